@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::read;
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::{
         refresher::{requests, status},
         standing,
@@ -27,7 +27,7 @@ struct SetRefreshSql {
 }
 
 /// Every table, and every dataset that is none yet: whether it is `ready` for queries, how fresh it is, and what is wrong.
-pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
+pub(super) async fn list(engine: &StatementContext) -> Result<Value> {
     let state = engine.node().linearizable().await?;
     let state = engine.visible(state)?;
     let waiting = state.awaited.keys().map(TableName::public).filter_map(|name| {
@@ -60,7 +60,7 @@ pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
 }
 
 /// Refreshes a dataset, and answers when that is done.
-pub(super) async fn refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn refresh(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let Refresh { table } = read("refresh", body)?;
     let mut done = requests::refresh(engine, &table).await?;
     done["message"] = format!("dataset {table} is refreshed").into();
@@ -68,7 +68,7 @@ pub(super) async fn refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
 }
 
 /// Cancels the running or pending refresh of a dataset.
-pub(super) async fn cancel_refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn cancel_refresh(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let Refresh { table } = read("cancel refresh", body)?;
     let cancelled = requests::cancel(engine, &table).await?;
     let message = match cancelled {
@@ -80,7 +80,7 @@ pub(super) async fn cancel_refresh(engine: &QueryEngine, body: &[u8]) -> Result<
 }
 
 /// Overrides the `refresh_sql` of a dataset.
-pub(super) async fn set_refresh_sql(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn set_refresh_sql(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let SetRefreshSql { table, refresh_sql } = read("set refresh_sql", body)?;
     requests::override_sql(engine, &table, refresh_sql).await?;
     Ok(

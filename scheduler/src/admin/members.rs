@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::read;
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -49,7 +49,7 @@ fn find<'a>(state: &'a ClusterState, named: &str) -> Result<&'a Executor> {
 ///
 /// # Errors
 /// `NotFound` for an executor that is not known; `Conflict` when nobody is left to take its partitions.
-pub(super) async fn drain(engine: &QueryEngine, body: &[u8], draining: bool) -> Result<Value> {
+pub(super) async fn drain(engine: &StatementContext, body: &[u8], draining: bool) -> Result<Value> {
     let wanted: OfExecutor = read("drain", body)?;
     let state = engine.node().linearizable().await?;
     let executor = find(&state, &wanted.executor)?;
@@ -73,7 +73,7 @@ fn owned(state: &ClusterState, executor: &ExecutorId) -> usize {
 ///
 /// # Errors
 /// `NotFound`, and `Conflict` saying what is to be done first.
-pub(super) async fn remove(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn remove(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: OfExecutor = read("remove", body)?;
     let state = engine.node().linearizable().await?;
     let executor = find(&state, &wanted.executor)?;
@@ -85,7 +85,7 @@ pub(super) async fn remove(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
 ///
 /// # Errors
 /// `Conflict` while other moves go on.
-pub(super) async fn rebalance(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn rebalance(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: Rebalance = read("rebalance", body)?;
     let state = engine.node().linearizable().await?;
     if !wanted.dry_run && !state.moves.is_empty() {

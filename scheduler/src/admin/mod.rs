@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::{context::QueryEngine, datasets::apply::Applier};
+use crate::{context::StatementContext, datasets::apply::Applier};
 
 pub(crate) fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> {
     let body = if body.is_empty() { b"{}" } else { body };
@@ -34,7 +34,7 @@ fn without_credentials(json: Value) -> Value {
     }
 }
 
-impl QueryEngine {
+impl StatementContext {
     pub(crate) async fn run_action(&self, name: &str, body: Bytes) -> Result<Bytes> {
         self.authorize_action(name, &body).await?;
         let json = match name {

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use super::read;
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::apply::loadable,
     statements::undo::restore::{changes_since, fitted},
     write::WriteKind,
@@ -55,7 +55,7 @@ struct Substitute {
 ///
 /// # Errors
 /// `NotFound`; `Invalid` when the loss is not accepted; `Conflict` when the partition can be served; those of reading the snapshot.
-pub(super) async fn recover(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: Recover = read("recover", body)?;
     let id = PartitionId(wanted.partition);
     let state = engine.node().linearizable().await?;
@@ -106,7 +106,7 @@ pub(super) async fn recover(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
 
 /// From the newest snapshot or backup that is not corrupt; `None` if there is none, or the partition came after the newest.
 async fn substitute(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     state: &ClusterState,
     table: &Table,
     lost: &Partition,
@@ -159,7 +159,7 @@ fn backed_up(state: &ClusterState, table: &Table, lost: &Partition) -> Option<Pu
 
 /// Loads the rows that a partition had at a version of its table.
 async fn load(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     table: &Table,
     lost: &Partition,
     rows: PublishedTable,

@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::read;
-use crate::{context::QueryEngine, snapshot::journals};
+use crate::{context::StatementContext, snapshot::journals};
 
 /// How long an executor may take to list its partitions.
 const INVENTORY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -79,7 +79,7 @@ struct Found {
 }
 
 /// Restores the cluster, or only reports what that would do: for a dry run, and while losses are not accepted.
-pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub(super) async fn restore(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = read("restore", body)?;
     moved::check(engine, &wanted).await?;
     let node = engine.node();
@@ -303,7 +303,7 @@ async fn check_journals(state: &ClusterState, report: &mut RestoreReport) {
 }
 
 /// Brings the restored catalog, and the adopted rows of `object_store` tables, into the store.
-async fn protect(engine: &QueryEngine, restored: &ClusterState, report: &mut RestoreReport) {
+async fn protect(engine: &StatementContext, restored: &ClusterState, report: &mut RestoreReport) {
     if let Err(error) = engine.node().save_catalog().await {
         report.notes.push(format!("the restored catalog is not in the object store yet: {}", error.message));
     }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::pinning,
     snapshot::{filed, past::snapshot_id},
     statements::undo::restore::{Source, restore},
@@ -43,7 +43,7 @@ struct Wanted {
 ///
 /// # Errors
 /// `NotFound` for a table or snapshot that does not exist; as the methods of [`Publisher`](crate::snapshot::Publisher).
-pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub async fn snapshots(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = serde_json::from_slice(body)
         .map_err(|e| Error::invalid(format!("what to do with snapshots cannot be read: {e}")))?;
     let name = table_name(&TableReference::from(wanted.table.as_str()))?;
@@ -81,7 +81,7 @@ pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
 }
 
 /// What the head lists; what the schedulers remember where the store does not answer.
-async fn list(engine: &QueryEngine, name: &TableName) -> Result<Value> {
+async fn list(engine: &StatementContext, name: &TableName) -> Result<Value> {
     let state = engine.node().linearizable().await?;
     if !state.has_relation(name) {
         let entries = entries_in(&filed::folders(&state, name)).await?;

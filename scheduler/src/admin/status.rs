@@ -13,7 +13,7 @@ use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use crate::{context::QueryEngine, datasets::refresher};
+use crate::{context::StatementContext, datasets::refresher};
 
 /// Longest time to wait for another scheduler's answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,7 +73,7 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
 }
 
 /// [`cluster_status`], with the `disk` of each node and a `problem` at each executor that is up and that this scheduler avoids.
-pub(super) async fn with_problems(engine: &QueryEngine) -> Value {
+pub(super) async fn with_problems(engine: &StatementContext) -> Value {
     let (mut status, disks) = futures::future::join(cluster_status(engine.node()), engine.disks()).await;
     crate::disks::add_to_status(&mut status, &disks);
     let problems = engine.suspects().problems();

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// What is asked for.
 #[derive(Debug, Default, Deserialize)]
@@ -24,7 +24,7 @@ struct Wanted {
 ///
 /// # Errors
 /// `NotFound` for a table that does not exist; no majority of schedulers is reached.
-pub async fn verify(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+pub async fn verify(engine: &StatementContext, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = if body.is_empty() {
         Wanted::default()
     } else {

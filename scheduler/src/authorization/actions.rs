@@ -2,7 +2,7 @@
 use ancho_common::{error::Result, identity::Role};
 use serde_json::Value;
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
@@ -57,7 +57,7 @@ pub(crate) fn is_audited(name: &str, body: &[u8]) -> bool {
     matches!(rule(name, body), Rule::Changes(_))
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// # Errors
     /// `PermissionDenied`, naming the role that the action needs.
     pub(crate) async fn authorize_action(&self, name: &str, body: &[u8]) -> Result<()> {

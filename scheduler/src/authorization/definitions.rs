@@ -13,12 +13,12 @@ use futures::FutureExt;
 
 use crate::{
     cold_tier::probe,
-    context::QueryEngine,
+    context::StatementContext,
     files::Use,
     write::load::{Begun, TableLoad},
 };
 
-impl QueryEngine {
+impl StatementContext {
     /// Checks a location that the request's user names. `what` is the statement, option or key that has it.
     pub(crate) async fn check_location(&self, purpose: Use, what: &str, location: &Location) -> Result<()> {
         self.local_files.check(self.is_admin(), purpose, what, location).await

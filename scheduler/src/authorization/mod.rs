@@ -23,12 +23,12 @@ use ancho_planner::catalog::guard::Guard;
 use datafusion::execution::SessionState;
 
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     permit::{Need, Permit, access_of},
     statements::statement::Statement,
 };
 
-impl QueryEngine {
+impl StatementContext {
     /// What the request's user may do in `state`.
     pub(crate) fn access(&self, state: &ClusterState) -> Result<Access> {
         access_of(&self.request.principal, state)

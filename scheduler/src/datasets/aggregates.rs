@@ -3,10 +3,10 @@ use ancho_common::{error::Result, spec::DatasetSpec, table_options::aggregates::
 use ancho_planner::{catalog::aggregates::check_filters, options::PlanOptions};
 use arrow::datatypes::SchemaRef;
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Fails if a `filter_sql` cannot be planned over these columns, or is not boolean.
-pub(super) fn check(engine: &QueryEngine, spec: &DatasetSpec, schema: &SchemaRef) -> Result<()> {
+pub(super) fn check(engine: &StatementContext, spec: &DatasetSpec, schema: &SchemaRef) -> Result<()> {
     let params = &spec.acceleration.params;
     if !params.contains_key(MAINTAINED_AGGREGATES) {
         return Ok(());

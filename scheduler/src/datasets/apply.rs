@@ -40,22 +40,22 @@ use super::{
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };
-use crate::{context::QueryEngine, datasets, snapshot};
+use crate::{context::StatementContext, datasets, snapshot};
 
 /// Applies specs through one engine.
 #[derive(Debug)]
 pub struct Applier<'a> {
-    engine: &'a QueryEngine,
+    engine: &'a StatementContext,
 }
 
 impl<'a> Applier<'a> {
     /// Through this engine.
     #[must_use]
-    pub fn new(engine: &'a QueryEngine) -> Self {
+    pub fn new(engine: &'a StatementContext) -> Self {
         Self { engine }
     }
 
-    pub(super) fn engine(&self) -> &'a QueryEngine {
+    pub(super) fn engine(&self) -> &'a StatementContext {
         self.engine
     }
 

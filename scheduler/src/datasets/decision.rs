@@ -30,7 +30,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    pub(super) fn name(self) -> &'static str {
+    pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Created => "created",
             Self::Refreshed => "refreshed",

@@ -2,12 +2,12 @@
 use ancho_common::spec::{DatasetSpec, Writes};
 use ancho_control::state::{Partition, Table};
 
-use super::decision::{is_disabled, stores_rows};
+use super::decision::{Change, is_disabled, stores_rows};
 
 /// The actions of `apply` after which the table has none of its former rows.
-const RELOADED: [&str; 3] = ["created", "refreshed", "replaced"];
+const RELOADED: [&str; 3] = [Change::Created.name(), Change::Refreshed.name(), Change::Replaced.name()];
 /// Those that leave the stored definition in effect.
-const NOT_APPLIED: [&str; 2] = ["failed", "blocked"];
+const NOT_APPLIED: [&str; 2] = ["failed", Change::Blocked.name()];
 
 /// What is known of a dataset's writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

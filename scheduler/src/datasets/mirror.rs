@@ -26,24 +26,24 @@ use serde_json::Value;
 
 use super::apply::{Applier, dataset_of, declared, done, is_made_for, loadable, matched, table_of};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     snapshot::contents::{Contents, head_of},
     write::WriteKind,
 };
 
 /// [`Applier::mirror`] for whoever is not part of a statement.
-pub(crate) fn mirrored<'a>(engine: &'a QueryEngine, spec: &'a DatasetSpec) -> BoxFuture<'a, Result<Value>> {
+pub(crate) fn mirrored<'a>(engine: &'a StatementContext, spec: &'a DatasetSpec) -> BoxFuture<'a, Result<Value>> {
     Box::pin(mirror(engine, spec))
 }
 
-async fn mirror(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Value> {
+async fn mirror(engine: &StatementContext, spec: &DatasetSpec) -> Result<Value> {
     Applier::new(engine).mirror(spec, false).await
 }
 
 /// As [`mirrored`], for a spec that was read from the table a while ago. `None` if another one was applied since: going on
 /// would put the former settings back.
 pub(super) fn mirrored_if_current<'a>(
-    engine: &'a QueryEngine,
+    engine: &'a StatementContext,
     spec: &'a DatasetSpec,
 ) -> BoxFuture<'a, Result<Option<Value>>> {
     Box::pin(async move {

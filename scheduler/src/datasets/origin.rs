@@ -5,7 +5,7 @@ use ancho_sources::table::{ScanRequest, SourceTableRef};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Listed files, or a remote table.
 pub(super) enum Origin {
@@ -16,7 +16,7 @@ pub(super) enum Origin {
 impl Origin {
     /// # Errors
     /// The source cannot be reached, or does not exist.
-    pub(super) async fn of(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Self> {
+    pub(super) async fn of(engine: &StatementContext, spec: &DatasetSpec) -> Result<Self> {
         match spec.source.remote_table() {
             Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
             None => engine.attempts(|_, _| async move { Ok(Self::Files(Listing::of(&spec.source).await?)) }).await,

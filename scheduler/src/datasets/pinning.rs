@@ -16,13 +16,13 @@ use ancho_control::{
 use uuid::Uuid;
 
 use super::mirror::mirrored;
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Pins a snapshot of a table, or with `None` unpins it; answers the head once queries read what it says.
 ///
 /// # Errors
 /// As [`Publisher::pin`](crate::snapshot::Publisher::pin); those of loading the copy, after which the pin holds for other clusters only.
-pub(crate) async fn choose(engine: &QueryEngine, name: &TableName, pin: Option<Uuid>) -> Result<Head> {
+pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Option<Uuid>) -> Result<Head> {
     let Some(id) = pin else {
         let head = engine.publisher().unpin(name).await?;
         propose(engine.node(), Command::DropTable { name: name.pinned(), if_exists: true }).await?;

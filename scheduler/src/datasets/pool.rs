@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 pub(super) async fn run<T: Send + 'static>(spec: &DatasetSpec, work: BoxFuture<'static, Result<T>>) -> Result<T> {
     let span = Span::child_or_root("refresh");
     span.set_text("db.collection.name", &spec.name);
-    let work = span.run(fail_on_panic(super::refresher::DUTY, work));
+    let work = span.run(Box::pin(fail_on_panic(super::refresher::DUTY, work)));
     if !spec.refresh().dedicated_thread_pool {
         return work.await;
     }

@@ -27,7 +27,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
 use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, retention};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// What one load reads. The load is listed in `system.loads` for as long as this exists.
 pub(super) struct Source {
@@ -55,7 +55,7 @@ impl Source {
     ///
     /// # Errors
     /// A declared type or `refresh_sql` is wrong, or the source cannot be read.
-    pub(super) async fn open(engine: &QueryEngine, spec: &DatasetSpec, origin: &Origin) -> Result<Self> {
+    pub(super) async fn open(engine: &StatementContext, spec: &DatasetSpec, origin: &Origin) -> Result<Self> {
         let listing = match origin {
             Origin::Files(listing) => listing,
             Origin::Remote(_, table) => {
@@ -104,11 +104,11 @@ impl Source {
     ///
     /// # Errors
     /// `refresh_sql` names an unknown column; a selected column has a type that is not supported.
-    pub(super) fn of_remote(engine: &QueryEngine, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
+    pub(super) fn of_remote(engine: &StatementContext, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
         Self::of_table(engine, &effective(&engine.node().state(), spec)?, table)
     }
 
-    fn of_table(engine: &QueryEngine, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
+    fn of_table(engine: &StatementContext, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
         let from = spec.source.remote().ok_or_else(|| Error::internal("files were to be read as a remote table"))?;
         Ok(Self {
             selected: selected(spec, &table.schema(), &table.unsupported_columns())?,

@@ -37,7 +37,7 @@ use super::{
     },
     ddl,
 };
-use crate::{context::QueryEngine, write::routes};
+use crate::{context::StatementContext, write::routes};
 
 /// An `ALTER TABLE` of one operation.
 #[derive(Debug, Clone)]
@@ -208,7 +208,7 @@ impl AlterTable {
     ///
     /// # Errors
     /// `NotFound`, `AlreadyExists` or `Invalid`, naming table and column; `Unavailable` while a partition has no serving owner.
-    pub async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+    pub async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         if let Operation::RenameTable(to) = &self.operation {
             let (name, to) = (object_name(&self.name)?, object_name(to)?);
             let command = Command::RenameTable { name, to, if_exists: self.if_exists };
@@ -232,7 +232,7 @@ impl AlterTable {
     }
 
     /// Runs a change that concerns the stored rows. The request's ID is recorded after its last step.
-    async fn run_steps(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+    async fn run_steps(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let state = engine.node().linearizable().await?;
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;

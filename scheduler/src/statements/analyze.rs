@@ -6,9 +6,9 @@ use ancho_control::state::{
 };
 use ancho_planner::statistics;
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
-impl QueryEngine {
+impl StatementContext {
     /// Analyzes one table, or all that can be queried.
     pub(super) async fn analyze(&self, name: Option<&TableName>) -> Result<u64> {
         self.attempts(|state, attempt| async move {

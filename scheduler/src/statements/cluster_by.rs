@@ -11,11 +11,11 @@ use ancho_planner::catalog::federation::writable;
 use datafusion::logical_expr::sqlparser::ast::Expr;
 
 use super::ddl::take_cluster_by;
-use crate::{context::QueryEngine, write::optimize};
+use crate::{context::StatementContext, write::optimize};
 
 /// Both steps can be repeated, so neither is recorded under the request's ID.
 pub(super) async fn cluster_by(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     name: &TableName,
     columns: &[Expr],
     caller: &Caller,

@@ -19,11 +19,11 @@ use super::{
     statement::Statement,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     write::{WriteKind, planned},
 };
 
-impl QueryEngine {
+impl StatementContext {
     pub(super) async fn explained(
         &self,
         inner: &Statement,

@@ -19,11 +19,11 @@ use datafusion::execution::SendableRecordBatchStream;
 
 use super::constraints::defaults;
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     write::{WriteKind, load::Begun},
 };
 
-impl QueryEngine {
+impl StatementContext {
     /// Writes the rows as one write. They come once, so a write that other writes come between is not run again.
     pub(crate) async fn ingest_rows(&self, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let state = self.state().await?;

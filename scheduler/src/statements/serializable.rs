@@ -18,7 +18,7 @@ use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use parking_lot::Mutex;
 
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     retry::Backoff,
     write::serializable::{MAX_LOST_WORK, Reads, Reserved},
 };
@@ -63,7 +63,7 @@ impl Losses {
     }
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// As [`write_attempts`](Self::write_attempts), at the session's isolation level, and without starving.
     pub(crate) async fn statement_attempts<T, F, Fut>(&self, caller: &Caller, work: F) -> Result<T>
     where

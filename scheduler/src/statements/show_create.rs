@@ -81,7 +81,7 @@ fn qualified(name: &TableName) -> String {
 }
 
 fn definition(table: &Table, states_local: bool) -> Result<String> {
-    let lines = like::elements(table, &like::ALL)?;
+    let lines = like::elements(table, &ancho_sql::parse::like::ALL)?;
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
         options(table, states_local).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();

@@ -25,7 +25,7 @@ use futures::TryStreamExt;
 
 use super::dml::run::{MAX_HELD_BYTES, hold};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::streams::{
         keyed::{Keys, failed, filtered, listed},
         through::Through,
@@ -33,7 +33,7 @@ use crate::{
     write::{WriteKind, check_takes_writes, expressions::nullable, fitting::Fitting, in_columns, outbox::deleted_rows},
 };
 
-impl QueryEngine {
+impl StatementContext {
     /// Lets a statement that changes rows of a dataset with write-through see all that its source has committed.
     pub(super) async fn catch_up_with_source(&self, name: &TableName, caller: &Caller) -> Result<()> {
         let writes_through = |table: &&Arc<Table>| table.writes() == Writes::Through;

@@ -9,10 +9,10 @@ use ancho_common::{
 use ancho_control::state::{Catalog, ClusterState, Relocation, RestoreReport};
 
 use super::{STATE_FOLDER, Wanted, reloads};
-use crate::{context::QueryEngine, files::Use};
+use crate::{context::StatementContext, files::Use};
 
 /// Checks the flags, and the locations that they name.
-pub(super) async fn check(engine: &QueryEngine, wanted: &Wanted) -> Result<()> {
+pub(super) async fn check(engine: &StatementContext, wanted: &Wanted) -> Result<()> {
     if wanted.copy && wanted.take_over {
         return Err(Error::invalid("--copy and --take-over contradict each other"));
     }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::{claim::Claim, metrics, millis, step, succeeded};
-use crate::{context::QueryEngine, datasets};
+use crate::{context::StatementContext, datasets};
 
 /// The actions of `apply` that load no rows from a source.
 const WITHOUT_LOAD: [&str; 4] = ["unchanged", "adjusted", "blocked", "waiting"];
@@ -28,7 +28,7 @@ const WITHOUT_LOAD: [&str; 4] = ["unchanged", "adjusted", "blocked", "waiting"];
 /// # Errors
 /// Those of `work`, and of the log.
 pub(crate) async fn apply(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     spec: &DatasetSpec,
     mut work: BoxFuture<'_, Result<Value>>,
 ) -> Result<Value> {

@@ -9,10 +9,10 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::{for_refresh, is_transient, metrics, read_definition, step, succeeded};
-use crate::{context::QueryEngine, datasets::apply::Applier};
+use crate::{context::StatementContext, datasets::apply::Applier};
 
 /// Runs an attempt that has begun. `None` if it was cancelled, or something else took its place.
-pub(super) async fn run(engine: &QueryEngine, name: &str, attempt: RefreshAttempt) -> Option<Result<Value>> {
+pub(super) async fn run(engine: &StatementContext, name: &str, attempt: RefreshAttempt) -> Option<Result<Value>> {
     let (node, id) = (engine.node(), attempt.id);
     let work = in_refresh(name.to_owned(), id, Box::pin(load(engine, name, attempt.trigger)));
     let result = tokio::select! {
@@ -37,7 +37,7 @@ pub(super) async fn run(engine: &QueryEngine, name: &str, attempt: RefreshAttemp
     result
 }
 
-async fn load(engine: &QueryEngine, name: &str, trigger: Trigger) -> Result<Value> {
+async fn load(engine: &StatementContext, name: &str, trigger: Trigger) -> Result<Value> {
     let state = engine.node().linearizable().await?;
     let dropped = || Error::not_found(format!("dataset {name} does not exist"));
     let spec = read_definition(name, state.definition_of(name).ok_or_else(dropped)?)?;

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::{attempt, claim::Claim, for_refresh, read_definition, step};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::{
         apply::{Applier, done},
         note,
@@ -35,7 +35,7 @@ const MAX_SQL_BYTES: usize = 64 * 1024;
 ///
 /// # Errors
 /// `NotFound`; `Invalid` for a table that is no dataset; those of the load, after which it has the rows that it had.
-pub(crate) async fn refresh(engine: &QueryEngine, name: &str) -> Result<Value> {
+pub(crate) async fn refresh(engine: &StatementContext, name: &str) -> Result<Value> {
     let node = engine.node();
     let state = node.linearizable().await?;
     let spec = declared(&state, name)?;
@@ -68,7 +68,7 @@ pub(crate) enum Cancelled {
 ///
 /// # Errors
 /// `NotFound`; `Invalid` for a table that is no dataset; `Unsupported` at cluster version 1.
-pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<Option<Cancelled>> {
+pub(crate) async fn cancel(engine: &StatementContext, name: &str) -> Result<Option<Cancelled>> {
     let state = engine.node().linearizable().await?;
     let policy = Policy::of(&declared(&state, name)?);
     state.require(ClusterVersion::V2, "cancelling a refresh")?;
@@ -88,7 +88,7 @@ pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<Option<Ca
 /// # Errors
 /// `NotFound`; `Invalid` for SQL that the spec could not have; `Unsupported` at cluster
 /// version 1.
-pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) -> Result<()> {
+pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: String) -> Result<()> {
     let state = engine.node().linearizable().await?;
     let spec = declared(&state, name)?;
     state.require(ClusterVersion::V2, "changing refresh_sql")?;
@@ -116,13 +116,13 @@ pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) 
 }
 
 /// Checks `refresh_sql` against the source, which may have columns that the table lacks.
-async fn check_in_source(engine: &QueryEngine, spec: &DatasetSpec) -> Result<()> {
+async fn check_in_source(engine: &StatementContext, spec: &DatasetSpec) -> Result<()> {
     let origin = Box::pin(Origin::of(engine, spec)).await?;
     Box::pin(Source::open(engine, spec, &origin)).await.map(drop)
 }
 
 /// Checks the columns and the filter against those of a table.
-fn check_names(engine: &QueryEngine, state: &Arc<ClusterState>, table: &Table, sql: &RefreshSql) -> Result<()> {
+fn check_names(engine: &StatementContext, state: &Arc<ClusterState>, table: &Table, sql: &RefreshSql) -> Result<()> {
     let schema = &table.schema.0;
     let exists = |name: &str| schema.fields().iter().any(|f| f.name() == name || f.name().to_lowercase() == name);
     if let Some(name) = sql.columns.iter().flatten().find(|name| !exists(name)) {

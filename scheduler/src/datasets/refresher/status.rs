@@ -15,7 +15,7 @@ use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};
 
 use super::{Specs, lag};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +28,7 @@ pub(super) struct Freshness {
 }
 
 impl Freshness {
-    pub(super) fn of(engine: &QueryEngine, dataset: &Declared<'_>, spec: &DatasetSpec, policy: &Policy) -> Self {
+    pub(super) fn of(engine: &StatementContext, dataset: &Declared<'_>, spec: &DatasetSpec, policy: &Policy) -> Self {
         let now = now_ms();
         let mut last_refresh_ms = dataset.last_refresh_ms();
         let mut measured = None;
@@ -45,7 +45,7 @@ impl Freshness {
 }
 
 /// The fields that `/v1/datasets` adds for each dataset, by name.
-pub(crate) fn fields(engine: &QueryEngine, state: &ClusterState) -> BTreeMap<String, Value> {
+pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMap<String, Value> {
     let (mut specs, all) = (Specs::default(), refresh::datasets(state));
     let described = specs.of(&all).into_iter().map(|(dataset, spec, policy)| {
         let freshness = Freshness::of(engine, &dataset, spec, policy);

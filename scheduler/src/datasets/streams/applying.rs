@@ -18,7 +18,7 @@ use super::{
     is_being_copied, remote_of, subscription,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::apply::{Applier, declared, done},
 };
 
@@ -32,7 +32,7 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(600);
 ///
 /// # Errors
 /// Those of the source and of the copy, after which the table is as it was; `Deadline` if the stream does not catch up.
-pub(crate) async fn apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
     let name = TableName::public(&spec.name);
     let state = engine.node().linearizable().await?;
     state.check_owns_source(&spec.name)?;
@@ -60,7 +60,7 @@ pub(crate) async fn apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: boo
     Ok(done(spec, "adjusted", table.rows()))
 }
 
-async fn create(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+async fn create(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
     if refresh || spec.refresh().ready_state == ReadyState::OnLoad {
         return Ok(done(spec, "created", copy(engine, spec, None).await?));
     }
@@ -72,7 +72,7 @@ async fn create(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Resu
 }
 
 /// Waits until the stream has come to the present end of the source's log, or copies the table if it is broken.
-async fn catch_up(engine: &QueryEngine, spec: &DatasetSpec, name: &TableName) -> Result<Value> {
+async fn catch_up(engine: &StatementContext, spec: &DatasetSpec, name: &TableName) -> Result<Value> {
     let source = ancho_sources::changes(remote_of(spec)?)?;
     let end = source.end_order().await?.unwrap_or(0);
     let (started, mut last_fine) = (Instant::now(), Instant::now());
@@ -111,7 +111,7 @@ async fn catch_up(engine: &QueryEngine, spec: &DatasetSpec, name: &TableName) ->
 }
 
 /// Up to which order a table has all changes; `None` if it needs a new copy.
-fn reached(engine: &QueryEngine, state: &ClusterState, table: &Table) -> Option<u64> {
+fn reached(engine: &StatementContext, state: &ClusterState, table: &Table) -> Option<u64> {
     let stored = Checkpoint::of(state, table.id).filter(|stored| stored.halt.is_none())?;
     let is_served = table.partitions.values().all(|p| p.version == 0 || state.serving_owner(p).is_some());
     let live = engine.writer().streams().get(table.id).map(|progress| progress.order);

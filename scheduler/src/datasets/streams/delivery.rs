@@ -40,7 +40,7 @@ use super::{
     subscription,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::apply::loadable,
     write::{expressions::nullable, outbox, transaction::StreamTransaction},
 };
@@ -75,7 +75,7 @@ struct Prepared {
 }
 
 struct Deliverer {
-    engine: Arc<QueryEngine>,
+    engine: Arc<StatementContext>,
     dataset: Arc<Streamed>,
     connection: Option<Box<dyn SourceWriter>>,
     /// The gauge has the keys of the present backlog.
@@ -84,7 +84,7 @@ struct Deliverer {
 }
 
 /// Delivers for as long as it is polled.
-pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
+pub(super) async fn run(engine: Arc<StatementContext>, dataset: Arc<Streamed>) {
     let (node, table) = (engine.node().clone(), dataset.table);
     metrics::delivered(&dataset.spec.name, 0);
     let mut deliverer = Deliverer { engine, dataset, connection: None, is_counted: false, rejected: HashMap::new() };
@@ -285,7 +285,7 @@ async fn prepare(attempt: &Attempt, table: &Arc<Table>, outbox: &Outbox, due: &[
 }
 
 /// Creates the outbox, keeps it as durable as its dataset, and replaces an empty one whose owner is down.
-async fn maintain_outbox(engine: &QueryEngine, id: TableId) -> Result<()> {
+async fn maintain_outbox(engine: &StatementContext, id: TableId) -> Result<()> {
     let state = engine.writer().provide_outbox(id).await?;
     let (Some(table), Some(outbox)) = (state.tables.get(&id), state.outbox(id)) else { return Ok(()) };
     let params = outbox::params(table);
@@ -307,7 +307,7 @@ async fn maintain_outbox(engine: &QueryEngine, id: TableId) -> Result<()> {
 }
 
 /// Does what a stream that has ended no longer can. The new copy will have these rows.
-async fn remove_delivered(engine: &QueryEngine, id: TableId, delivered: &HashSet<i64>) -> Result<()> {
+async fn remove_delivered(engine: &StatementContext, id: TableId, delivered: &HashSet<i64>) -> Result<()> {
     let owned = StreamTransaction::new(engine.writer());
     let (transaction, inside) = (&owned, engine.inside(owned.transaction()));
     let staged = inside.attempts(|state, attempt| async move {

@@ -29,7 +29,7 @@ use super::{
     stage::{PIECE_BYTES, stored_rows, unless_replaced},
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     write::transaction::{ChangeWrite, StreamTransaction},
 };
 
@@ -38,7 +38,7 @@ const COMPARED_KEYS: usize = 16_384;
 
 /// Stages a batch in `transaction`.
 pub(super) async fn stage(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     transaction: &StreamTransaction,
     table: TableId,
     batch: &Batch,

@@ -18,7 +18,7 @@ use super::{
     stage::stage,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     write::{
         serializable::{Reads, Reserved},
         transaction::StreamTransaction,
@@ -36,7 +36,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 const LONG_COMMIT: Duration = Duration::from_secs(5);
 
 struct Group {
-    engine: Arc<QueryEngine>,
+    engine: Arc<StatementContext>,
     members: Vec<Member>,
     news: Arc<Notify>,
     /// The order up to which the members that are in step have last committed changes.
@@ -46,7 +46,7 @@ struct Group {
 }
 
 /// Follows the datasets that `datasets` lists, for as long as it is polled.
-pub(super) async fn run(engine: Arc<QueryEngine>, datasets: watch::Receiver<Vec<Arc<Streamed>>>) {
+pub(super) async fn run(engine: Arc<StatementContext>, datasets: watch::Receiver<Vec<Arc<Streamed>>>) {
     let now = Instant::now();
     let mut group =
         Group { engine, members: Vec::new(), news: Arc::default(), horizon: 0, next_commit: now, next_idle_move: now };

@@ -16,11 +16,11 @@ use super::{
     checkpoint::Halt,
     columns, subscription,
 };
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// One connection to a change stream.
 pub(super) struct Reader {
-    pub(super) engine: Arc<QueryEngine>,
+    pub(super) engine: Arc<StatementContext>,
     pub(super) dataset: Arc<Streamed>,
     pub(super) table: Arc<Table>,
     pub(super) backlog: Arc<Mutex<Backlog>>,

@@ -17,7 +17,7 @@ use ancho_control::{
 use tokio::time::sleep;
 
 use super::{Streamed, pauses, remote_of};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Characters of the cluster's ID in a name. With the longest table ID, a name then has 47.
 const CLUSTER_CHARACTERS: usize = 20;
@@ -68,7 +68,7 @@ pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String) {
 }
 
 /// Releases a subscription, and tries until that works.
-pub(super) async fn release(engine: Arc<QueryEngine>, subscriber: String, subscription: Subscription) {
+pub(super) async fn release(engine: Arc<StatementContext>, subscriber: String, subscription: Subscription) {
     let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
     while let Err(error) = try_release(engine.node(), &subscriber, &subscription).await {
         tracing::warn!(dataset = subscription.dataset, subscriber, %error, "the source still keeps changes for a dropped table");

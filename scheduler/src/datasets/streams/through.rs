@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{checkpoint::Checkpoint, remote_of, subscription};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::{apply::declared, refresher::requests::refresh},
 };
 
@@ -28,14 +28,14 @@ const OUTCOME_PAUSE: Duration = Duration::from_millis(200);
 
 /// A connection to the source of a dataset with write-through.
 pub(crate) struct Through {
-    engine: QueryEngine,
+    engine: StatementContext,
     table: Arc<Table>,
     spec: DatasetSpec,
     source: Box<dyn SourceWriter>,
 }
 
 impl Through {
-    pub(crate) async fn connect(engine: &QueryEngine, table: &Arc<Table>) -> Result<Self> {
+    pub(crate) async fn connect(engine: &StatementContext, table: &Arc<Table>) -> Result<Self> {
         let spec = declared(table)?.spec()?;
         engine.node().state().check_owns_source(&spec.name)?;
         let source = ancho_sources::writer(remote_of(&spec)?).await.map_err(of_source)?;
@@ -108,7 +108,7 @@ impl Through {
     }
 
     /// A new connection, if the commit whose answer was lost has gone through.
-    async fn after_commit(engine: &QueryEngine, table: &Arc<Table>, request: &str, error: &Error) -> Result<Self> {
+    async fn after_commit(engine: &StatementContext, table: &Arc<Table>, request: &str, error: &Error) -> Result<Self> {
         let asking = async {
             loop {
                 if let Ok(through) = Self::connect(engine, table).await

@@ -16,7 +16,7 @@ use super::{
     alter::{add_index, unchanged},
     declare::{Declared, Shape, name_taken},
 };
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 type Editor<'a> = &'a (dyn Fn(&ClusterState, &Table, &mut ConstraintChange) -> Result<()> + Sync);
 
@@ -28,7 +28,7 @@ fn altered(table: &Table) -> Error {
     Error::invalid(format!("table {} was altered by another statement meanwhile; run this one again", table.name))
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Adds a constraint, and with `indexed` an index of the same name over its columns.
     pub(crate) async fn add_constraint(&self, id: TableId, declared: &Declared, indexed: bool) -> Result<()> {
         let state = self.node().linearizable().await?;

@@ -26,12 +26,12 @@ use parking_lot::Mutex;
 
 use super::{Copy, What};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     statements::constraints::defaults,
     write::{WriteKind, generated::input_schema},
 };
 
-impl QueryEngine {
+impl StatementContext {
     /// Adds the rows of the files to the table, and says how many they were.
     pub(super) async fn copy_from(&self, copy: &Copy, caller: &Caller) -> Result<u64> {
         let What::Table(name, columns) = &copy.what else {
@@ -70,7 +70,7 @@ impl QueryEngine {
 
 /// The files, with the names and types of the table's columns.
 async fn open(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     session: &SessionState,
     source: &SourceSpec,
     table: &Table,

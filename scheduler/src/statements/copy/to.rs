@@ -11,9 +11,9 @@ use datafusion::datasource::file_format::file_compression_type::FileCompressionT
 use futures::TryStreamExt;
 
 use super::{Copy, What, encoding::Encoding, parquet_types};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
-impl QueryEngine {
+impl StatementContext {
     /// Writes the rows to a new file, and says how many they were.
     pub(super) async fn copy_to(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let query = match &copy.what {

@@ -33,7 +33,7 @@ use futures::FutureExt;
 use uuid::Uuid;
 
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     statements::{constraints::defaults, statement::Statement},
     write::{
         WriteKind,
@@ -56,7 +56,7 @@ pub(crate) enum Source {
 
 /// Restores a table by one commit, in place or as the new table `to`. Returns the number of rows.
 pub(crate) async fn restore(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     name: &TableName,
     source: &Source,
     to: Option<TableName>,
@@ -77,7 +77,7 @@ pub(crate) async fn restore(
     }
 }
 
-async fn evaluate(engine: &QueryEngine, source: &Source) -> Result<Moment> {
+async fn evaluate(engine: &StatementContext, source: &Source) -> Result<Moment> {
     let (kind, sql) = match source {
         Source::Snapshot(id) => return Ok(Moment::Snapshot(id.to_string())),
         Source::Point(kind, sql) => (kind, sql),
@@ -96,7 +96,7 @@ async fn evaluate(engine: &QueryEngine, source: &Source) -> Result<Moment> {
     }
 }
 
-async fn in_place(engine: &QueryEngine, name: &TableName, moment: &Moment, caller: &Caller) -> Result<u64> {
+async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, caller: &Caller) -> Result<u64> {
     let restored = engine.write_attempts(|state, attempt| async move {
         let table = target(&state, name)?;
         let plan = rows_for(&attempt, name, moment, &table).boxed().await?;
@@ -117,7 +117,7 @@ fn target(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
 }
 
 async fn as_new(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     name: &TableName,
     moment: &Moment,
     to: TableName,
