@@ -19,11 +19,9 @@ use datafusion::{
 };
 
 use super::{
-    clustering::{self, AdviceTable},
-    disks::{self, DisksTable},
+    clustering, disks,
     loads::{LoadStatus, RunningLoads},
-    queries::{self, QueriesTable},
-    scrub::{self, ScrubTable},
+    queries, scrub,
 };
 
 pub(super) const LOADS: &str = "loads";
@@ -73,20 +71,16 @@ pub(super) fn table_with_loads(
     state: &ClusterState,
     running: &RunningLoads,
 ) -> Result<Option<Arc<dyn TableProvider>>> {
-    if name == queries::NAME {
-        return Ok(Some(Arc::new(QueriesTable)));
-    }
-    if name == disks::NAME {
-        return Ok(Some(Arc::new(DisksTable::new()?)));
-    }
-    if name == clustering::NAME {
-        return Ok(Some(Arc::new(AdviceTable::new(state))));
-    }
-    if matches!(name, scrub::FINDINGS | scrub::SCRUBS) {
-        return Ok(Some(Arc::new(ScrubTable::new(name)?)));
-    }
-    let Some(batch) = rows(name, state, running)? else { return Ok(None) };
-    Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
+    Ok(Some(match name {
+        queries::NAME => queries::table(),
+        disks::NAME => disks::table()?,
+        clustering::NAME => clustering::table(state),
+        scrub::FINDINGS | scrub::SCRUBS => scrub::table(name)?,
+        _ => {
+            let Some(batch) = rows(name, state, running)? else { return Ok(None) };
+            Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)
+        }
+    }))
 }
 
 /// Columns of a `system` table; none for an unknown name.
