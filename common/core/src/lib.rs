@@ -11,6 +11,24 @@ mod values;
 
 pub use ancho_types::{digits, key_filter, measure, sketch};
 
+pub use self::{
+    runtime::{
+        clock, compute, duration, error, fingerprint, identity, ids, machine, node_calls, otlp, recorder, redact,
+        release, rpc, tls, trace,
+    },
+    store::{cold_tier, object_stores, recovery, scrub, snapshot},
+    table::{
+        alter, lookup, partition, source,
+        table_options::{self, durability},
+    },
+    values::{
+        calendar, convert, csv, dialect, expressions, ipc, limits, row_ids, schema, sql_text, storable, text_types,
+        walk,
+    },
+};
 #[doc(hidden)]
-pub use self::{runtime::{disk, duty, notice}, store::holds, values::{ignored, literals}};
-pub use self::{runtime::{clock, compute, duration, error, fingerprint, identity, ids, machine, node_calls, otlp, recorder, redact, release, rpc, tls, trace}, store::{cold_tier, object_stores, recovery, scrub, snapshot}, table::{alter, lookup, partition, source, table_options::{self, durability}}, values::{calendar, convert, csv, dialect, expressions, ipc, limits, row_ids, schema, sql_text, storable, text_types, walk}};
+pub use self::{
+    runtime::{disk, duty, notice},
+    store::holds,
+    values::{ignored, literals},
+};
