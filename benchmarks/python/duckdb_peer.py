@@ -11,6 +11,8 @@ output. A failed request is answered with {"error": ...} and leaves the process 
 {"op": "query", "sql": text, "result": path or null}
     Runs a query to the end. "ms" covers planning, execution and the conversion to Arrow; writing the
     rows to `result` (an Arrow IPC stream) is not part of it. Answer: {"ms": ..., "rows": n}.
+{"op": "update", "sql": text}
+    Runs a statement that writes. Answer: {"rows": the count that it reports, or 0}.
 {"op": "clients", "scripts": [[text]]}
     Runs the scripts at the same time, each on a connection of its own. Answer: {"ms": the time of all,
     "clients": [[{"ms": ..., "rows": n}]]}.
@@ -83,6 +85,11 @@ def query(request):
     return {"ms": elapsed * 1000.0, "rows": table.num_rows}
 
 
+def update(request):
+    rows = connection.execute(request["sql"]).fetchall()
+    return {"rows": rows[0][0] if rows else 0}
+
+
 def clients(request):
     cursors = [connection.cursor() for _ in request["scripts"]]
     for cursor in cursors:
@@ -100,7 +107,7 @@ def clients(request):
     return run_clients(request["scripts"], cursors, fetch)
 
 
-OPERATIONS = {"open": open_database, "load": load, "query": query, "clients": clients}
+OPERATIONS = {"open": open_database, "load": load, "query": query, "update": update, "clients": clients}
 
 
 def roll_back():

@@ -54,13 +54,20 @@ impl Generator {
         Ok(data)
     }
 
-    /// Runs the script and reads what it prints.
-    pub(crate) fn run<T: DeserializeOwned>(&self, python: &PythonEnv, dir: &Path, scale: f64) -> anyhow::Result<T> {
+    /// Runs the script, with `more` arguments after its two, and reads what it prints.
+    pub(crate) fn run<T: DeserializeOwned>(
+        &self,
+        python: &PythonEnv,
+        dir: &Path,
+        scale: f64,
+        more: &[&str],
+    ) -> anyhow::Result<T> {
         let title = self.title;
         let output = Command::new(&python.python)
             .args(["-c", self.script])
             .arg(scale.to_string())
             .arg(dir)
+            .args(more)
             .output()
             .with_context(|| format!("start {} for the {title} generator", python.python.display()))?;
         ensure!(

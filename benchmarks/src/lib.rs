@@ -18,39 +18,41 @@
 //! * [`s3`]: an S3 server of one's own, also used by the end-to-end tests;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 //!
-//! Without the feature `bench`, only what `ancho demo` needs is built.
+//! With the feature `no-bench`, only what `ancho demo` needs is built.
 
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod clients;
 pub mod compare;
 pub mod dataset;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod events;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod findings;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod generator;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod load;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod measure;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod peer;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod postgres;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod python;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod refresh;
+#[cfg(not(feature = "no-bench"))]
+mod resident;
 pub mod runner;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod s3;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod scale_out;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod short;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod storage;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod tpcds;
 pub mod tpch;

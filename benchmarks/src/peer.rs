@@ -10,8 +10,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 /// The running program. Dropping it ends the process.
 pub(crate) struct Peer {
     name: &'static str,
-    /// Owned for its end: the process is killed with it.
-    _child: Child,
+    child: Child,
     requests: ChildStdin,
     answers: Lines<BufReader<ChildStdout>>,
     /// Set while a request is being written: when its caller gave up, half a line may have been sent.
@@ -35,14 +34,17 @@ impl Peer {
             .with_context(|| format!("start {} for {name}", python.python.display()))?;
         let requests = child.stdin.take().with_context(|| format!("the {name} process has no input"))?;
         let answers = child.stdout.take().with_context(|| format!("the {name} process has no output"))?;
-        Ok(Self {
-            name,
-            _child: child,
-            requests,
-            answers: BufReader::new(answers).lines(),
-            out_of_step: false,
-            unanswered: 0,
-        })
+        Ok(Self { name, child, requests, answers: BufReader::new(answers).lines(), out_of_step: false, unanswered: 0 })
+    }
+
+    pub(crate) fn pid(&self) -> Option<u32> {
+        self.child.id()
+    }
+
+    /// Ends the process, and waits until it has released its files.
+    pub(crate) async fn stop(&mut self) -> anyhow::Result<()> {
+        let name = self.name;
+        self.child.kill().await.with_context(|| format!("stop the {name} process"))
     }
 
     /// Sends a request and waits for its answer. Answers to requests whose callers gave up are skipped.

@@ -96,7 +96,7 @@ async fn watch_rows(mut connection: Connection, data: &Dataset, progress: &Progr
     }
 }
 
-async fn check_rows(connection: &mut Connection, data: &Dataset) -> anyhow::Result<()> {
+pub(crate) async fn check_rows(connection: &mut Connection, data: &Dataset) -> anyhow::Result<()> {
     let status = connection.cluster_status().await?;
     for table in &data.tables {
         let loaded = status.tables.iter().find(|t| t.name == table.name).map(|t| t.rows);

@@ -44,6 +44,65 @@ fn all_events_queries_agree_on_ancho_duckdb_and_clickhouse() {
     assert!(report["concurrent"]["results"][2]["queries_per_second"].is_number(), "{text}");
 }
 
+#[test]
+fn a_condition_that_a_peer_would_not_share_is_refused() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
+    let output =
+        command.args(["bench", "tpch", "--cold", "--peers", "datafusion"]).output().expect("the binary starts");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("--cold is not supported with other peers"), "{error}");
+}
+
+#[cfg(target_os = "linux")]
+mod conditions {
+    mod full {
+        use std::fs;
+
+        use crate::{bench, bench_with};
+
+        #[test]
+        fn web_and_log_queries_agree_with_duckdb() {
+            let dir = tempfile::tempdir().expect("a directory");
+            for (suite, count) in [("web", 30), ("log", 32)] {
+                let (text, _) = bench(dir.path(), &format!("events --suite {suite} --warmup 0 --verify --new-texts"));
+                assert!(text.ends_with(&format!("events: {count} passed, 0 failed\n")), "{text}");
+            }
+        }
+
+        #[test]
+        fn writes_leave_the_kept_data_unchanged_for_runs_under_other_conditions() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let run = |flags: &str| bench(dir.path(), &format!("tpch --queries 1,6 --verify --peers duckdb {flags}"));
+            run("--writes");
+            let (text, report) = run("--reuse --growth --warmup 0");
+            assert_eq!(report["scale"], 0.01);
+            assert!(report["growth"]["queries"][1]["times"][0].is_number(), "{text}");
+
+            let cluster = dir.path().join("data/tpch-0.001.cluster-2x2");
+            let loaded = || fs::metadata(cluster.join("loaded")).and_then(|file| file.modified()).expect("a time");
+            let before = loaded();
+            let (text, report) =
+                run("--reuse --restart pass --cold --memory 256MiB --segment-cache 8MiB --plans plans");
+            assert_eq!(loaded(), before);
+            let launch = fs::read_to_string(cluster.join("launch.json")).expect("the nodes' flags");
+            assert!(launch.contains("\"268435456\"") && launch.contains("\"8388608\""), "{launch}");
+            for (engine, process) in [("ancho", "executor-2"), ("duckdb", "duckdb")] {
+                assert_eq!(report["processes"][engine][process]["pids"].as_array().map(Vec::len), Some(2), "{report}");
+                assert!(text.contains(&format!("peak memory of {engine}: ")), "{text}");
+            }
+            assert!(fs::read_to_string(dir.path().join("plans/q6.txt")).expect("a plan").contains("planning="));
+        }
+
+        #[test]
+        fn imports_and_copies_have_times_and_sizes() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let (text, report) = bench_with(dir.path(), "load --import --scale 0.001 --repeat 1 --data-dir data");
+            let measures = report["measures"].as_array().expect("measures");
+            assert_eq!(measures.iter().filter(|measure| measure["ancho"].as_f64() > Some(0.0)).count(), 4, "{text}");
+        }
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn scale_out_reads_the_cpu_time_of_every_node() {

@@ -1,5 +1,6 @@
 //! The tables as Parquet files, generated once per folder and scale.
 
+use super::Suite;
 use crate::dataset::{Benchmark, Dataset, DatasetTable};
 use crate::generator::Generator;
 use crate::python::{PythonEnv, REQUIREMENTS, pins};
@@ -30,17 +31,24 @@ struct Manifest {
 /// # Errors
 /// When DuckDB cannot be installed or fails, or `dir` holds files that it did not write.
 pub fn generate(dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
+    generate_suite(Suite::Shop, dir, scale)
+}
+
+/// As [`generate`], for any suite. Each needs a directory of its own.
+#[doc(hidden)]
+pub fn generate_suite(suite: Suite, dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
     let dir = std::path::absolute(dir).with_context(|| format!("find the absolute path of {}", dir.display()))?;
     // The values come from DuckDB's hash function, which may change with its version.
     let duckdb = pins(REQUIREMENTS).find(|pin| pin.starts_with("duckdb==")).context("DuckDB is not pinned")?;
     let version = format!("layout {LAYOUT}, scale {scale}, {duckdb}");
     let write = |staged: &Path| -> anyhow::Result<Manifest> {
-        let printed: Manifest = GENERATOR.run(&PythonEnv::ensure(None)?, staged, scale)?;
+        let printed: Manifest = GENERATOR.run(&PythonEnv::ensure(None)?, staged, scale, &[suite.name()])?;
         Ok(Manifest { version: version.clone(), rows: printed.rows })
     };
     let manifest = GENERATOR.once(&dir, || read_complete(&dir, &version), write)?;
+    let (fact, key) = suite.fact();
     let tables = manifest.rows.into_iter().map(|(name, rows)| {
-        let bucket_column = (name == "events").then_some("event_id");
+        let bucket_column = (name == fact).then_some(key);
         DatasetTable { name, rows, bucket_column }
     });
     Ok(Dataset { benchmark: Benchmark::Events, dir, version, tables: tables.collect() })

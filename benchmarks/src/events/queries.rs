@@ -1,4 +1,4 @@
-//! The queries, in SQL that Ancho, DuckDB and ClickHouse all run.
+//! The queries, in SQL that Ancho and DuckDB both run. ClickHouse runs all of the shop's too.
 
 use crate::compare::SortKey;
 use crate::tpch::Query;
@@ -25,7 +25,7 @@ macro_rules! query {
     };
 }
 
-/// All queries in the order of their numbers.
+/// The shop's queries in the order of their numbers.
 #[rustfmt::skip]
 pub static QUERIES: [Query; 20] = [
     query!(1, "filtered sum", order: [], approximate: []),
@@ -48,4 +48,76 @@ pub static QUERIES: [Query; 20] = [
     query!(18, "anti join", order: [asc(0)], approximate: []),
     query!(19, "CTE used twice", order: [desc(1), asc(0)], approximate: []),
     query!(20, "correlated average", order: [], approximate: []),
+];
+
+/// Web analytics on one wide table.
+#[rustfmt::skip]
+pub(super) static WEB: [Query; 30] = [
+    query!(101, "filtered count", order: [], approximate: []),
+    query!(102, "totals of several columns", order: [], approximate: []),
+    query!(103, "dozens of sums over one column", order: [], approximate: []),
+    query!(104, "histogram by conditional sums", order: [asc(0)], approximate: []),
+    query!(105, "sums of 30 columns", order: [asc(0)], approximate: []),
+    query!(106, "distinct sparse IDs", order: [], approximate: []),
+    query!(107, "distinct long strings", order: [], approximate: []),
+    query!(108, "distinct IDs per day", order: [asc(0)], approximate: []),
+    query!(109, "distinct counts beside sums", order: [desc(1), asc(0)], approximate: []),
+    query!(110, "distinct IDs per string", order: [desc(1), asc(0)], approximate: []),
+    query!(111, "group by a sparse ID", order: [desc(1), asc(0)], approximate: []),
+    query!(112, "groups of one row", order: [asc(0)], approximate: []),
+    query!(113, "group by an ID and strings", order: [desc(3), asc(0), asc(1), asc(2)], approximate: []),
+    query!(114, "group by a long string", order: [desc(1), asc(0)], approximate: []),
+    query!(115, "group by few long strings", order: [desc(2), asc(0), asc(1)], approximate: []),
+    query!(116, "visits by their length", order: [asc(0)], approximate: []),
+    query!(117, "LIKE on long strings", order: [asc(0)], approximate: []),
+    query!(118, "ILIKE", order: [asc(0)], approximate: []),
+    query!(119, "regular expression", order: [asc(0)], approximate: []),
+    query!(120, "string functions", order: [asc(0)], approximate: []),
+    query!(121, "strftime of dates", order: [asc(0)], approximate: []),
+    query!(122, "parts of timestamps", order: [asc(0), asc(1)], approximate: []),
+    query!(123, "JSON with few values", order: [asc(0)], approximate: []),
+    query!(124, "filtered top-k of all columns", order: [desc(22), asc(0)], approximate: []),
+    query!(125, "top-k by a string", order: [desc(0), asc(1)], approximate: []),
+    query!(126, "large offset of rows", order: [desc(0), asc(1)], approximate: []),
+    query!(127, "offset of groups", order: [desc(2), asc(0), asc(1)], approximate: []),
+    query!(128, "one sparse ID", order: [asc(0)], approximate: []),
+    query!(129, "one site in one week", order: [desc(1), asc(0)], approximate: []),
+    query!(130, "one day by the hour", order: [asc(0)], approximate: []),
+];
+
+/// Analysts' queries on a log of requests.
+#[rustfmt::skip]
+pub(super) static LOG: [Query; 32] = [
+    query!(201, "join on a range of numbers", order: [asc(0)], approximate: []),
+    query!(202, "outer join on a range of times", order: [desc(1), asc(0)], approximate: []),
+    query!(203, "join on a key and a range", order: [asc(0)], approximate: []),
+    query!(204, "overlapping intervals", order: [asc(0)], approximate: []),
+    query!(205, "join on OR", order: [asc(0)], approximate: []),
+    query!(206, "ASOF JOIN with a key", order: [asc(0)], approximate: []),
+    query!(207, "outer ASOF JOIN without a key", order: [asc(0)], approximate: []),
+    query!(208, "join on sparse IDs", order: [asc(0), asc(1)], approximate: []),
+    query!(209, "failures without a later success", order: [asc(0)], approximate: []),
+    query!(210, "recursive CTE", order: [asc(0)], approximate: []),
+    query!(211, "ordered string_agg in many groups", order: [desc(1), asc(0)], approximate: []),
+    query!(212, "ordered array_agg in many groups", order: [asc(0)], approximate: []),
+    query!(213, "arg_max in many groups", order: [asc(0)], approximate: []),
+    query!(214, "DISTINCT ON", order: [asc(0)], approximate: []),
+    query!(215, "corr and regression", order: [asc(0)], approximate: []),
+    query!(216, "moments in many groups", order: [], approximate: []),
+    query!(217, "quantiles in few groups", order: [asc(0)], approximate: []),
+    query!(218, "medians in many groups", order: [], approximate: []),
+    query!(219, "filtered and boolean aggregates", order: [desc(1), asc(0)], approximate: []),
+    query!(220, "rollup", order: [asc(0), asc(1), asc(2)], approximate: []),
+    query!(221, "first_value", order: [asc(0)], approximate: []),
+    query!(222, "RANGE frame", order: [asc(0)], approximate: []),
+    query!(223, "sessions by lag", order: [], approximate: []),
+    query!(224, "moving average of all rows", order: [], approximate: []),
+    query!(225, "JSON fields", order: [asc(0)], approximate: []),
+    query!(226, "filter on a JSON array", order: [asc(0)], approximate: []),
+    query!(227, "strftime of timestamps", order: [asc(0)], approximate: []),
+    query!(228, "ILIKE and regexp_extract", order: [desc(1), asc(0)], approximate: []),
+    query!(229, "retention by cohort", order: [asc(0)], approximate: []),
+    query!(230, "offset into the middle", order: [asc(0), asc(1)], approximate: []),
+    query!(231, "six hours of failures", order: [desc(0)], approximate: []),
+    query!(232, "fetch all rows", order: [], approximate: []),
 ];

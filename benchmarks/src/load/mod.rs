@@ -5,8 +5,8 @@ mod duckdb;
 mod input;
 mod report;
 
+pub use crate::resident::peak_resident_bytes;
 pub use checksum::Checksum;
 pub use duckdb::load_in_duckdb;
 pub use input::{FileFormat, Input};
-pub(crate) use report::status_bytes;
-pub use report::{FormatReport, LoadReport, ProcessMemory, peak_resident_bytes};
+pub use report::{FormatReport, LoadReport, ProcessMemory};

@@ -2,7 +2,7 @@
 
 use super::input::FileFormat;
 use serde::Serialize;
-use std::{fmt, fs};
+use std::fmt;
 
 /// A whole run.
 #[derive(Debug, Clone, Serialize)]
@@ -94,18 +94,6 @@ fn median(values: &[f64]) -> Option<f64> {
     sorted.sort_by(f64::total_cmp);
     let upper = *sorted.get(sorted.len() / 2)?;
     Some(upper.midpoint(sorted[(sorted.len() - 1) / 2]))
-}
-
-/// The most resident memory that a process has had; `None` without Linux's `/proc`.
-pub fn peak_resident_bytes(pid: u32) -> Option<u64> {
-    status_bytes(pid, "VmHWM:")
-}
-
-/// A size in the status file of a process.
-pub(crate) fn status_bytes(pid: u32, label: &str) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix(label))?;
-    line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib << 10)
 }
 
 #[cfg(test)]

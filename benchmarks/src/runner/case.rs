@@ -26,7 +26,7 @@ impl<'a> Workload<'a> {
         let case = match self {
             Workload::Tpch => tpch::query(number).map(Case::Builtin),
             Workload::Tpcds(queries) => queries.iter().find(|query| query.number == number).map(Case::Tpcds),
-            Workload::Events => events::QUERIES.iter().find(|query| query.number == number).map(Case::Builtin),
+            Workload::Events => events::query(number).map(Case::Builtin),
         };
         case.with_context(|| format!("there is no {} query {number}", self.benchmark().title()))
     }

@@ -5,10 +5,12 @@ use super::engine::{ConcurrentRun, SqlEngine, TimedResult};
 use crate::dataset::{Benchmark, Dataset};
 use crate::python::PythonEnv;
 use crate::tpch::GeneratedData;
+use anyhow::Context;
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// The program of the child process; its protocol is described at its top.
 const SCRIPT: &str = concat!(
@@ -24,6 +26,9 @@ const TPCDS_SETTINGS: &[&str] =
 /// A running DuckDB with the tables loaded. Dropping it ends the process.
 pub struct DuckDbEngine {
     database: Embedded,
+    file: PathBuf,
+    /// Holds `file`, if that is a copy.
+    scratch: Option<TempDir>,
 }
 
 impl DuckDbEngine {
@@ -59,7 +64,26 @@ impl DuckDbEngine {
             Benchmark::Tpcds => TPCDS_SETTINGS,
         };
         let program = Program { title: "DuckDB", python, script: SCRIPT, settings };
-        Ok(Self { database: Embedded::start(&program, database, data, threads, timeout).await? })
+        let started = Embedded::start(&program, database, data, threads, timeout).await?;
+        Ok(Self { database: started, file: database.to_owned(), scratch: None })
+    }
+
+    /// Restarts with a limit on memory, and with `scratch` on a temporary copy of the file, which may be written to.
+    ///
+    /// # Errors
+    /// When the file cannot be copied or opened.
+    #[doc(hidden)]
+    pub async fn restart_with(&mut self, memory_bytes: Option<u64>, scratch: bool) -> anyhow::Result<()> {
+        if let Some(bytes) = memory_bytes {
+            self.database.add_setting(format!("SET memory_limit = '{bytes}B'"));
+        }
+        if scratch {
+            let dir = tempfile::tempdir_in(self.file.parent().context("the database has no directory")?)?;
+            let copy = self.scratch.insert(dir).path().join("scratch.duckdb");
+            std::fs::copy(&self.file, &copy).with_context(|| format!("copy {}", self.file.display()))?;
+            self.file = copy;
+        }
+        self.restart_processes().await
     }
 
     /// DuckDB's version.
@@ -88,5 +112,24 @@ impl SqlEngine for DuckDbEngine {
 
     async fn run_concurrently(&mut self, scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
         self.database.run_concurrently(scripts).await
+    }
+
+    async fn run_update(&mut self, sql: &str) -> anyhow::Result<i64> {
+        self.database.update(sql).await
+    }
+
+    async fn restart_processes(&mut self) -> anyhow::Result<()> {
+        self.database.update("CHECKPOINT").await?;
+        self.database.restart(&self.file).await?;
+        // Python imports modules for its first result.
+        self.run("SELECT 1").await.map(drop)
+    }
+
+    fn process_ids(&self) -> Vec<(String, u32)> {
+        self.database.pid().map(|pid| (Self::NAME.to_owned(), pid)).into_iter().collect()
+    }
+
+    fn stored_paths(&self) -> Vec<PathBuf> {
+        vec![self.file.clone()]
     }
 }

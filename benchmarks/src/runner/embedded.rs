@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use arrow::ipc::reader::StreamReader;
 use arrow::record_batch::RecordBatch;
 use serde::Deserialize;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 use std::fs::{self, File};
 use std::io::BufReader as FileReader;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,10 @@ pub(super) struct Program<'a> {
 /// The running database with the tables loaded. Dropping it ends the process.
 pub(super) struct Embedded {
     title: &'static str,
+    python: PythonEnv,
+    script: String,
+    /// The request that opened the database.
+    open: Value,
     peer: Peer,
     result_file: PathBuf,
     version: String,
@@ -59,9 +63,13 @@ impl Embedded {
             fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
         }
         let mut peer = Peer::start(title, program.python, program.script)?;
-        let opened = peer.request(open).await.with_context(|| format!("open {} with {title}", database.display()))?;
+        let opened =
+            peer.request(open.clone()).await.with_context(|| format!("open {} with {title}", database.display()))?;
         let mut engine = Self {
             title,
+            python: program.python.clone(),
+            script: program.script.to_owned(),
+            open,
             peer,
             result_file: database.with_added_extension("result.arrows"),
             version: opened["version"].as_str().unwrap_or("unknown").to_owned(),
@@ -72,6 +80,31 @@ impl Embedded {
 
     pub(super) fn version(&self) -> &str {
         &self.version
+    }
+
+    pub(super) fn pid(&self) -> Option<u32> {
+        self.peer.pid()
+    }
+
+    /// Adds a statement that runs after each later restart.
+    pub(super) fn add_setting(&mut self, statement: String) {
+        if let Some(settings) = self.open["settings"].as_array_mut() {
+            settings.push(statement.into());
+        }
+    }
+
+    /// Ends the process, and opens `database` in a new one.
+    pub(super) async fn restart(&mut self, database: &Path) -> anyhow::Result<()> {
+        self.peer.stop().await?;
+        self.peer = Peer::start(self.title, &self.python, &self.script)?;
+        self.open["database"] = json!(database);
+        let opened = self.peer.request(self.open.clone()).await;
+        opened.map(drop).with_context(|| format!("open {} with {}", database.display(), self.title))
+    }
+
+    pub(super) async fn update(&mut self, sql: &str) -> anyhow::Result<i64> {
+        let answer = self.peer.request(json!({"op": "update", "sql": sql})).await?;
+        answer["rows"].as_i64().with_context(|| format!("{} reported no row count", self.title))
     }
 
     async fn load(&mut self, data: &Dataset) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
 use serde::Deserialize;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -70,6 +71,30 @@ pub trait SqlEngine: Send {
     /// Runs the scripts at the same time, each as a client that sends one query after the other.
     async fn run_concurrently(&mut self, _scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
         anyhow::bail!("this engine takes only one client")
+    }
+
+    /// Runs a statement that writes, and returns its row count.
+    #[doc(hidden)]
+    async fn run_update(&mut self, _sql: &str) -> anyhow::Result<i64> {
+        anyhow::bail!("writes are not supported for {}", self.name())
+    }
+
+    /// Stops the engine and starts it again on the same files.
+    #[doc(hidden)]
+    async fn restart_processes(&mut self) -> anyhow::Result<()> {
+        anyhow::bail!("restarts are not supported for {}", self.name())
+    }
+
+    /// The names and IDs of its processes on this machine, where they are known.
+    #[doc(hidden)]
+    fn process_ids(&self) -> Vec<(String, u32)> {
+        Vec::new()
+    }
+
+    /// The files and directories that hold its tables, where they are known.
+    #[doc(hidden)]
+    fn stored_paths(&self) -> Vec<PathBuf> {
+        Vec::new()
     }
 }
 

@@ -3,7 +3,7 @@
 use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
 use anyhow::{Context, bail};
 use arrow::record_batch::RecordBatch;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 use arrow_flight::sql::EndTransaction;
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use arrow_flight::{FlightEndpoint, FlightInfo};
@@ -12,7 +12,7 @@ use futures::TryStreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::{array::AsArray, datatypes::DataType};
+use arrow::array::AsArray;
 use tonic::transport::{Channel, Endpoint};
 
 /// Location by which a server says that a ticket is redeemed where it was issued.
@@ -51,14 +51,14 @@ impl FlightSqlEngine {
     }
 
     /// Runs an admin action, and discards its reply.
-    #[cfg(feature = "bench")]
+    #[cfg(not(feature = "no-bench"))]
     pub(crate) async fn action(&mut self, name: &str, body: String) -> anyhow::Result<()> {
         let replies = self.client.do_action(arrow_flight::Action::new(name, body)).await?;
         replies.try_collect::<Vec<_>>().await.with_context(|| name.to_owned()).map(drop)
     }
 
     /// Begins a transaction.
-    #[cfg(feature = "bench")]
+    #[cfg(not(feature = "no-bench"))]
     pub(crate) async fn begin(&mut self) -> anyhow::Result<Transaction<'_>> {
         let id = self.client.begin_transaction().await.context("begin a transaction")?.to_vec();
         Ok(Transaction { engine: self, id })
@@ -91,13 +91,13 @@ impl FlightSqlEngine {
 }
 
 /// An open transaction of a connection.
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub(crate) struct Transaction<'a> {
     engine: &'a mut FlightSqlEngine,
     id: Vec<u8>,
 }
 
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 impl Transaction<'_> {
     pub(crate) async fn query(&mut self, sql: &str) -> anyhow::Result<Vec<RecordBatch>> {
         let info = self.engine.client.execute(sql.to_owned(), Some(self.id.clone().into())).await?;
@@ -123,8 +123,21 @@ fn location(endpoint: &FlightEndpoint) -> Option<&str> {
 }
 
 /// The milliseconds in a summary such as `rows=4, planning=3.250 ms, total=80.1 ms`.
-fn planning_of(summary: &str) -> Option<f64> {
+pub(super) fn planning_of(summary: &str) -> Option<f64> {
     summary.split_once("planning=")?.1.split_once(" ms")?.0.parse().ok()
+}
+
+/// Runs `EXPLAIN ANALYZE`, and returns its text.
+pub(super) async fn explain_analyze(engine: &mut dyn SqlEngine, sql: &str) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for batch in engine.run(&format!("EXPLAIN ANALYZE {sql}")).await? {
+        for row in 0..batch.num_rows() {
+            for column in batch.columns().iter().filter_map(|column| column.as_string_opt::<i32>()) {
+                text.extend([column.value(row), "\n"]);
+            }
+        }
+    }
+    Ok(text)
 }
 
 async fn open(url: &str) -> anyhow::Result<Channel> {
@@ -169,9 +182,7 @@ impl SqlEngine for FlightSqlEngine {
 
     /// From the summary of `EXPLAIN ANALYZE`: from the statement's arrival to its plan, without the scalar subqueries.
     async fn planning(&mut self, sql: &str) -> anyhow::Result<Option<Duration>> {
-        let rows = self.run(&format!("EXPLAIN ANALYZE {sql}")).await?;
-        let texts = rows.iter().flat_map(|batch| batch.columns()).filter(|c| c.data_type() == &DataType::Utf8);
-        let planning = texts.flat_map(|column| column.as_string::<i32>().iter().flatten()).find_map(planning_of);
+        let planning = planning_of(&explain_analyze(self, sql).await?);
         Ok(planning.map(|milliseconds| Duration::from_secs_f64(milliseconds / 1e3)))
     }
 }

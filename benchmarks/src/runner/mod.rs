@@ -1,44 +1,64 @@
 //! The suite runner: the same queries on several engines in turn, timed and verified.
 
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod case;
 mod cayenne_tables;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod chart;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod clickhouse;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod clients;
+#[cfg(not(feature = "no-bench"))]
+mod conditions;
 mod datafusion;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
+mod digest;
+#[cfg(not(feature = "no-bench"))]
 mod duckdb;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod embedded;
 mod engine;
 mod flight_sql;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
+mod growth;
+#[cfg(not(feature = "no-bench"))]
+mod measurement;
+#[cfg(not(feature = "no-bench"))]
 mod report;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod suite;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 mod summary;
 
 pub use self::datafusion::DataFusionEngine;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub use case::Workload;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub use chart::chart;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub use clickhouse::ClickHouseEngine;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub use clients::{ClientsReport, ClientsResult, run_clients};
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub use conditions::{Conditions, Restart, Writes};
+#[cfg(not(feature = "no-bench"))]
 pub use duckdb::DuckDbEngine;
 pub use engine::{ClientRun, ConcurrentRun, SqlEngine, TimedResult};
 pub use flight_sql::FlightSqlEngine;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub use growth::Growth;
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub use measurement::{Measurement, Observations, unix_seconds};
+#[cfg(not(feature = "no-bench"))]
 pub use report::{EngineResult, QueryReport, Report};
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub use suite::run_under;
+#[cfg(not(feature = "no-bench"))]
 pub use suite::{SuiteOptions, run_suite, run_workload};
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub use summary::Summary;

@@ -235,6 +235,10 @@ impl Report {
     }
 
     pub(super) fn footer(&self, benchmark: Benchmark) -> String {
+        self.totals() + &self.conclusion(benchmark)
+    }
+
+    pub(super) fn totals(&self) -> String {
         let totals = self.totals_ms();
         let mut text = format!("{:<5}{:>8}", "total", self.comparable().count());
         for total in &totals {
@@ -250,7 +254,11 @@ impl Report {
         for summary in self.summaries() {
             text += &format!("{summary}\n");
         }
-        text + &format!("{}: {} passed, {} failed\n", benchmark.name(), self.passed(), self.failed())
+        text
+    }
+
+    pub(super) fn conclusion(&self, benchmark: Benchmark) -> String {
+        format!("{}: {} passed, {} failed\n", benchmark.name(), self.passed(), self.failed())
     }
 }
 

@@ -1,14 +1,20 @@
 //! Runs the queries on all engines in turn and judges the answers.
 
 use super::case::{Case, Workload};
+use super::conditions::{Conditions, Restart, evict};
+use super::digest::same_rows;
 use super::engine::SqlEngine;
+use super::flight_sql::{explain_analyze, planning_of};
+use super::measurement::{Measurement, Observations, unix_seconds};
 use super::report::{EngineResult, QueryReport, Report};
 use crate::compare::{RowSet, diff_with};
 use crate::dataset::Benchmark;
 use crate::tpch::{AnswerKey, check_answer};
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use arrow::record_batch::RecordBatch;
+use std::fs;
 use std::io::Write;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,80 +86,197 @@ pub async fn run_workload(
     options: &SuiteOptions,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Report> {
+    let report = run_queries(workload, engines, options, &Conditions::default(), out).await?.report;
+    write!(out, "{}", report.footer(workload.benchmark()))?;
+    out.flush()?;
+    Ok(report)
+}
+
+/// As [`run_workload`] under `conditions`, with first runs, peak memory and stored sizes before the last line.
+pub async fn run_under(
+    conditions: &Conditions,
+    workload: Workload<'_>,
+    engines: &mut [Box<dyn SqlEngine>],
+    options: &SuiteOptions,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<Measurement> {
+    let measured = run_queries(workload, engines, options, conditions, out).await?;
+    write!(out, "{}{measured}{}", measured.report.totals(), measured.report.conclusion(workload.benchmark()))?;
+    out.flush()?;
+    Ok(measured)
+}
+
+async fn run_queries(
+    workload: Workload<'_>,
+    engines: &mut [Box<dyn SqlEngine>],
+    options: &SuiteOptions,
+    conditions: &Conditions,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<Measurement> {
     let benchmark = workload.benchmark();
     let mut queries = Vec::new();
     for number in &options.queries {
         queries.push(workload.case(*number)?);
     }
     ensure!(options.repeat > 0, "the number of timed runs must be above zero");
-    let judge = Judge::new(benchmark, engines, options)?;
+    let judge = Judge::new(benchmark, engines, options, conditions.writes.is_some())?;
     let names = engines.iter().map(|engine| engine.name().to_owned()).collect();
     let mut report = Report::new(names, options, judge.description());
     writeln!(out, "{}", report.header(benchmark))?;
-    for &query in &queries {
-        let mut runs = Vec::with_capacity(engines.len());
-        runs.resize_with(engines.len(), EngineRuns::default);
+    let mut observed = Observations::default();
+    engines.iter().try_for_each(|engine| observed.add_stored_size(engine.as_ref()))?;
+    let mut runner = Runner { engines, options, conditions, judge, observed, step: 0 };
+    let per_round = if conditions.restart == Some(Restart::Pass) { queries.len().max(1) } else { 1 };
+    for group in queries.chunks(per_round) {
+        let mut runs = vec![vec![EngineRuns::default(); report.engines.len()]; group.len()];
         for round in 0..options.warmup + options.repeat {
-            for (engine, runs) in engines.iter_mut().zip(&mut runs) {
-                run_once(engine.as_mut(), query.sql(), round >= options.warmup, options, runs).await;
+            if conditions.restart.is_some() {
+                for engine in runner.engines.iter_mut() {
+                    engine.restart_processes().await?;
+                }
+            }
+            for (&query, runs) in group.iter().zip(&mut runs) {
+                runner.round(query, round, runs).await?;
             }
         }
-        // Only the engine under test: what it spends before the first row is computed.
-        if let (Some(engine), Some(runs)) = (engines.first_mut(), runs.first_mut()) {
-            for _ in 0..options.repeat {
-                measure_planning(engine.as_mut(), query.sql(), options, runs).await;
+        for (&query, mut runs) in group.iter().zip(runs) {
+            runner.explain(query, &mut runs[0]).await;
+            let line = verdict(query, &report.engines, runs);
+            writeln!(out, "{}", report.line(&line))?;
+            report.queries.push(line);
+            if let (Some(on_query), Some(last)) = (&options.on_query, report.queries.last()) {
+                on_query(last, report.queries.len(), queries.len());
             }
-        }
-        let reference = judge.reference(query, engines, options, &runs).await;
-        let line = judge.verdict(query, &report.engines, runs, &reference);
-        writeln!(out, "{}", report.line(&line))?;
-        report.queries.push(line);
-        if let (Some(on_query), Some(last)) = (&options.on_query, report.queries.last()) {
-            on_query(last, report.queries.len(), queries.len());
         }
     }
-    write!(out, "{}", report.footer(benchmark))?;
-    out.flush()?;
-    Ok(report)
+    Ok(Measurement::new(report, runner.observed))
+}
+
+/// A run in progress.
+struct Runner<'a> {
+    engines: &'a mut [Box<dyn SqlEngine>],
+    options: &'a SuiteOptions,
+    conditions: &'a Conditions,
+    judge: Judge,
+    observed: Observations,
+    /// Rounds so far, of all queries.
+    step: usize,
+}
+
+impl Runner<'_> {
+    /// Runs a query once on each engine that has not failed it.
+    async fn round(&mut self, query: Case<'_>, round: usize, runs: &mut [EngineRuns]) -> anyhow::Result<()> {
+        let (options, conditions) = (self.options, self.conditions);
+        self.step += 1;
+        if let Some(writes) = &conditions.writes {
+            writes.apply(self.step, self.engines).await?;
+        }
+        let sql = text(query, conditions);
+        for (engine, runs) in self.engines.iter_mut().zip(runs.iter_mut()) {
+            if runs.error.is_some() {
+                continue;
+            }
+            if conditions.cold {
+                evict(engine.as_ref())?;
+            }
+            let start = unix_seconds();
+            let elapsed = run_once(engine.as_mut(), &sql, conditions.writes.is_none(), options, runs).await;
+            self.observed.add_run(format!("Q{}", query.number()), engine.as_ref(), start, elapsed);
+            if round >= options.warmup {
+                runs.milliseconds.extend(elapsed.map(|time| time.as_secs_f64() * 1000.0));
+            }
+        }
+        // The first run reads files and the last one caches; writes change the answer each time.
+        if round == 0 || round + 1 == options.warmup + options.repeat || conditions.writes.is_some() {
+            let reference = self.judge.reference(query, self.engines, options, runs).await;
+            self.judge.check(query, runs, &reference);
+        }
+        for runs in runs {
+            runs.answer = None;
+        }
+        Ok(())
+    }
+
+    /// Only the engine under test: what it spends before the first row is computed.
+    async fn explain(&mut self, query: Case<'_>, runs: &mut EngineRuns) {
+        let (options, conditions) = (self.options, self.conditions);
+        let engine = self.engines[0].as_mut();
+        match &conditions.plans {
+            None => {
+                for _ in 0..options.repeat {
+                    measure_planning(engine, &text(query, conditions), options, runs).await;
+                }
+            }
+            Some(_) if runs.error.is_some() => {}
+            Some(dir) => {
+                let file = dir.join(format!("q{}.txt", query.number()));
+                match save_plan(engine, &text(query, conditions), options.timeout, &file).await {
+                    Ok(planning) => runs.planning.extend(planning),
+                    Err(error) => runs.error = Some(format!("EXPLAIN ANALYZE failed: {error:#}")),
+                }
+            }
+        }
+    }
+}
+
+/// Plans are cached by their exact SQL, so a comment makes a text new.
+fn text(query: Case<'_>, conditions: &Conditions) -> String {
+    if conditions.new_texts { format!("/* {} */ {}", unix_seconds(), query.sql()) } else { query.sql().to_owned() }
+}
+
+/// Returns the milliseconds of planning.
+async fn save_plan(
+    engine: &mut dyn SqlEngine,
+    sql: &str,
+    timeout: Duration,
+    file: &Path,
+) -> anyhow::Result<Option<f64>> {
+    let plan = tokio::time::timeout(timeout, explain_analyze(engine, sql)).await??;
+    fs::write(file, format!("{sql}\n{plan}")).with_context(|| format!("write {}", file.display()))?;
+    Ok(planning_of(&plan))
 }
 
 /// What one engine made of one query.
 #[derive(Default, Clone)]
 struct EngineRuns {
     milliseconds: Vec<f64>,
-    /// Rows of the first run.
-    first: Option<Vec<RecordBatch>>,
-    rows: usize,
+    /// Rows of the current round.
+    answer: Option<Vec<RecordBatch>>,
+    /// Row count of the first run.
+    rows: Option<usize>,
     error: Option<String>,
+    /// The first wrong answer. The runs go on after it.
+    wrong: Option<String>,
     planning: Vec<f64>,
 }
 
-async fn run_once(engine: &mut dyn SqlEngine, sql: &str, timed: bool, options: &SuiteOptions, runs: &mut EngineRuns) {
-    if runs.error.is_some() {
-        return;
-    }
+/// Returns the time, unless the run fails. With `same_count`, it must give as many rows as the first one.
+async fn run_once(
+    engine: &mut dyn SqlEngine,
+    sql: &str,
+    same_count: bool,
+    options: &SuiteOptions,
+    runs: &mut EngineRuns,
+) -> Option<Duration> {
     let result = match tokio::time::timeout(options.timeout, engine.run_timed(sql)).await {
         Ok(Ok(result)) => result,
         Ok(Err(error)) => {
             runs.error = Some(format!("{error:#}"));
-            return;
+            return None;
         }
         Err(_) => {
             runs.error = Some(format!("no answer within {:?}", options.timeout));
-            return;
+            return None;
         }
     };
     let rows = result.row_count();
-    if runs.first.is_none() {
-        runs.rows = rows;
-        runs.first = Some(result.batches);
-    } else if rows != runs.rows {
-        runs.error = Some(format!("{} rows at first, {rows} in a later run", runs.rows));
-        return;
+    let first = *runs.rows.get_or_insert(rows);
+    if same_count && rows != first {
+        runs.error = Some(format!("{first} rows at first, {rows} in a later run"));
+        return None;
     }
-    if timed {
-        runs.milliseconds.push(result.elapsed.as_secs_f64() * 1000.0);
-    }
+    runs.answer = Some(result.batches);
+    Some(result.elapsed)
 }
 
 async fn measure_planning(engine: &mut dyn SqlEngine, sql: &str, options: &SuiteOptions, runs: &mut EngineRuns) {
@@ -176,12 +299,18 @@ enum Judge {
 }
 
 impl Judge {
-    fn new(benchmark: Benchmark, engines: &[Box<dyn SqlEngine>], options: &SuiteOptions) -> anyhow::Result<Self> {
+    /// Stored answers do not hold for tables that are `written` to.
+    fn new(
+        benchmark: Benchmark,
+        engines: &[Box<dyn SqlEngine>],
+        options: &SuiteOptions,
+        written: bool,
+    ) -> anyhow::Result<Self> {
         ensure!(!engines.is_empty(), "the suite needs an engine to run on");
         if !options.verify {
             return Ok(Judge::Unverified);
         }
-        if let Some(key) = AnswerKey::for_scale(options.scale).filter(|_| benchmark == Benchmark::Tpch) {
+        if let Some(key) = AnswerKey::for_scale(options.scale).filter(|_| benchmark == Benchmark::Tpch && !written) {
             return Ok(Judge::Stored(key));
         }
         let peers = engines.iter().enumerate().skip(1);
@@ -226,38 +355,32 @@ impl Judge {
         reference
     }
 
-    fn verdict(
-        &self,
-        query: Case<'_>,
-        names: &[String],
-        mut runs: Vec<EngineRuns>,
-        reference: &EngineRuns,
-    ) -> QueryReport {
+    fn check(&self, query: Case<'_>, runs: &mut [EngineRuns], reference: &EngineRuns) {
         for (position, runs) in runs.iter_mut().enumerate() {
-            if runs.error.is_some() {
+            if runs.error.is_some() || runs.wrong.is_some() {
                 continue;
             }
-            let rows = runs.first.take().unwrap_or_default();
+            let rows = runs.answer.take().unwrap_or_default();
             let wrong = match (self, query) {
                 (Judge::Stored(key), Case::Builtin(query)) => check_answer(*key, query, &rows).err().map(Into::into),
                 (Judge::Peer(at, _), Case::Builtin(_)) if position == *at => None,
                 // In TPC-DS the judge's own answer is checked too: that shows a reference that departs from its query.
                 (Judge::Peer(_, name), _) => {
-                    check_against(query, name, reference.first.as_deref(), reference.error.as_deref(), &rows).err()
+                    check_against(query, name, reference.answer.as_deref(), reference.error.as_deref(), &rows).err()
                 }
                 _ => None,
             };
-            runs.error = wrong.map(|error: anyhow::Error| format!("wrong answer: {error:#}"));
+            runs.wrong = wrong.map(|error: anyhow::Error| format!("wrong answer: {error:#}"));
         }
-        let results = names
-            .iter()
-            .zip(runs)
-            .map(|(name, runs)| {
-                EngineResult::new(name, runs.milliseconds, runs.rows, runs.error).planned_in(runs.planning)
-            })
-            .collect();
-        QueryReport::new(query, results)
     }
+}
+
+fn verdict(query: Case<'_>, names: &[String], runs: Vec<EngineRuns>) -> QueryReport {
+    let results = names.iter().zip(runs).map(|(name, runs)| {
+        EngineResult::new(name, runs.milliseconds, runs.rows.unwrap_or(0), runs.error.or(runs.wrong))
+            .planned_in(runs.planning)
+    });
+    QueryReport::new(query, results.collect())
 }
 
 fn check_against(
@@ -271,6 +394,10 @@ fn check_against(
         (Some(answer), None) => answer,
         (_, error) => bail!("not verified, since {name} failed: {}", error.unwrap_or("no rows came")),
     };
+    // Millions of rows would take gigabytes as a `RowSet`.
+    if matches!(query, Case::Builtin(query) if query.order.is_empty()) && same_rows(answer, actual) {
+        return Ok(());
+    }
     let expected = RowSet::from_batches(answer)?;
     let actual = RowSet::from_batches(actual)?;
     match query {

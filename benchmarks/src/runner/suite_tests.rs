@@ -28,6 +28,11 @@ impl SqlEngine for Scripted {
         let column: ArrayRef = Arc::new(Int64Array::from((self.answer)(self.run)?));
         Ok(vec![RecordBatch::try_from_iter([("n", column)])?])
     }
+
+    async fn restart_processes(&mut self) -> anyhow::Result<()> {
+        self.calls.lock().expect("no panic elsewhere").push("|");
+        Ok(())
+    }
 }
 
 type Calls = Arc<Mutex<Vec<&'static str>>>;
@@ -75,6 +80,29 @@ async fn wrong_rows_errors_and_changing_counts_fail_the_query() {
         assert_eq!((report.passed(), report.failed()), (0, 1), "{text}");
         assert!(text.contains(words), "{text}");
         assert!(text.ends_with("tpch: 0 passed, 1 failed\n"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_first_or_last_answer_fails_the_query() {
+    for wrong in [1, 3] {
+        let calls = Calls::default();
+        let subject = scripted("ancho", &calls, move |run| Ok(vec![i64::from(run == wrong)]));
+        let mut engines = vec![subject, scripted("peer", &calls, |_| Ok(vec![0]))];
+        let (report, text) = run(&mut engines, &SuiteOptions { warmup: 1, ..options(&[6]) }).await;
+        assert!(report.failed() == 1 && text.contains("wrong answer"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn all_engines_restart_before_each_pass_or_run() {
+    for (restart, expected) in [(Restart::Pass, "||abab||abab"), (Restart::Query, "||ab||ab||ab||ab")] {
+        let calls = Calls::default();
+        let mut engines = vec![scripted("a", &calls, |_| Ok(vec![1])), scripted("b", &calls, |_| Ok(vec![1]))];
+        let conditions = Conditions { restart: Some(restart), ..Conditions::default() };
+        let measured = run_under(&conditions, Workload::Tpch, &mut engines, &options(&[6, 19]), &mut Vec::new()).await;
+        assert_eq!(measured.expect("sensible options").report.passed(), 2);
+        assert_eq!(calls.lock().expect("done").concat(), expected);
     }
 }
 

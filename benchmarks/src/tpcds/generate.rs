@@ -97,7 +97,7 @@ fn read_complete(dir: &Path, version: &str) -> Option<GeneratedData> {
 
 fn run_generator(dir: &Path, scale: f64) -> anyhow::Result<GeneratedData> {
     let python = PythonEnv::ensure_cached("python-tpcds", REQUIREMENTS)?;
-    let data: GeneratedData = GENERATOR.run(&python, dir, scale)?;
+    let data: GeneratedData = GENERATOR.run(&python, dir, scale, &[])?;
     ensure!(data.queries.len() == QUERY_COUNT, "the generator gave {} of {QUERY_COUNT} queries", data.queries.len());
     Ok(data)
 }

@@ -14,11 +14,11 @@ use ancho_benchmarks::{
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use super::{Cluster, OutputArgs, cores, suite::bucket_count, with_processes};
+use super::{Cluster, OutputArgs, conditions::program, cores, import, suite::bucket_count, with_processes};
 use crate::{
     apply,
     connection::Connection,
-    local::ClusterFile,
+    local::{ClusterFile, UpOptions},
     tpch,
     values::{bytes, scale},
 };
@@ -50,8 +50,21 @@ pub struct Args {
     /// Loads of each format; the median time counts
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
+    /// Measure `ancho import` of all TPC-H tables and CREATE TABLE AS instead, with stored sizes; makes DuckDB a peer
+    #[arg(long, conflicts_with_all = ["buckets", "formats"])]
+    import: bool,
+    /// The binary of the cluster's nodes and of `ancho import`; by default this one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+impl Args {
+    fn cluster(&self, dir: &Path) -> anyhow::Result<UpOptions> {
+        let cluster = Cluster { dir, executors: usize::from(self.executors), streams: None, keep: false };
+        Ok(UpOptions { program: Some(program(self.binary.as_deref())?), ..cluster.options() })
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -75,6 +88,10 @@ enum Format {
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = args.output.dir()?;
     let data = tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
+    if args.import {
+        let (up, tables) = (args.cluster(&dir)?, data.dataset());
+        return Box::pin(import::run(&up, args.memory, &tables, args.repeat, &args.output)).await;
+    }
     let python = if args.peers.contains(&Peer::Duckdb) {
         Some(tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??)
     } else {
@@ -120,7 +137,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
 
 /// Each load has a new cluster: its peak memory is this load's, and no background work runs beside the peer.
 async fn load_in_ancho(args: &Args, dir: &Path, input: &Input) -> anyhow::Result<(f64, Vec<ProcessMemory>, Checksum)> {
-    let up = Cluster { dir, executors: usize::from(args.executors), streams: None, keep: false }.options();
+    let up = args.cluster(dir)?;
     let flag = |memory: u64| ["--memory".to_owned(), memory.to_string()];
     with_processes(&up, false, &flag(SCHEDULER_MEMORY), &flag(args.memory), async |url: String, _: Vec<PathBuf>| {
         let mut connection = Connection::open(&url).await?;

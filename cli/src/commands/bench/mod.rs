@@ -1,6 +1,9 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
+mod conditions;
 mod control;
+mod engine;
 mod events;
+mod import;
 mod load;
 mod partitions;
 mod peers;
@@ -52,7 +55,7 @@ pub enum BenchCommand {
     Load(load::Args),
     /// Snapshots, the loss of an executor and growth under TPC-H, beside plain downloads from the same store
     Recovery(recovery::Args),
-    /// 20 queries of event analytics over a fact table in time order
+    /// Event analytics over a fact table in time order: a shop, a wide table of page views, or a log
     Events(events::Args),
     /// CPU time of TPC-H and the busiest node's share, on 1, 2, 4 and 8 executors
     ScaleOut(scale_out::Args),
@@ -91,7 +94,9 @@ pub struct TpchArgs {
     #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = bucket_count())]
     buckets: u32,
     /// Measure a cluster with TLS and authentication against one without, in turns
-    #[arg(long, conflicts_with_all = ["peers", "url", "chart"])]
+    #[arg(long, conflicts_with_all = [
+        "peers", "url", "chart", "memory", "segment_cache", "restart", "cold", "writes", "growth", "reuse", "binary"
+    ])]
     secure_cost: bool,
 }
 
@@ -124,24 +129,31 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
 }
 
 async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
-    let options = args.suite.options(Benchmark::Tpch, QUERIES.len(), args.verify)?;
+    let scales = args.suite.options(Benchmark::Tpch, 1..=QUERIES.len(), args.verify)?;
+    args.suite.check_peers(args.compare.peers.iter().any(|peer| *peer != Peer::Duckdb))?;
     let dir = working_dir(args.suite.data_dir.as_deref())?;
-    let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
-    if args.secure_cost {
-        return Box::pin(secure_cost::run(&args.suite, &dir, &data.dataset(), args.buckets, &options)).await;
-    }
     let mut wanted = args.compare.peers.clone();
-    // Where no answers are stored, another engine's are the measure.
-    let stored = AnswerKey::for_scale(options.scale).is_some();
-    if args.verify && !stored && !wanted.contains(&Peer::Datafusion) {
-        wanted.push(Peer::Datafusion);
-    }
-    if args.suite.chart.is_some() {
+    if args.suite.chart.is_some() || (args.verify && args.suite.conditions.only_for_duckdb().is_some()) {
         wanted.push(Peer::Duckdb);
     }
-    let start_peers =
-        async |executor_dirs: Vec<PathBuf>| peers::start(&wanted, &data, &dir, &executor_dirs, &options).await;
-    args.suite.measure(&dir, &data.dataset(), args.buckets, Workload::Tpch, &options, start_peers).await
+    // Where no answers are stored, another engine's are the measure.
+    let stored = scales.iter().all(|options| AnswerKey::for_scale(options.scale).is_some());
+    if args.verify && !stored && !wanted.contains(&Peer::Duckdb) {
+        wanted.push(Peer::Datafusion);
+    }
+    let mut outcomes = Vec::new();
+    for options in &scales {
+        let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
+        let tables = data.dataset();
+        if args.secure_cost {
+            return Box::pin(secure_cost::run(&args.suite, &dir, &tables, args.buckets, options)).await;
+        }
+        let start_peers = async |executor_dirs: Vec<PathBuf>| {
+            peers::start(&args.suite, &wanted, &data, &executor_dirs, options).await
+        };
+        outcomes.push(args.suite.measure(&dir, &tables, args.buckets, Workload::Tpch, options, start_peers).await?);
+    }
+    args.suite.conclude(Benchmark::Tpch, &outcomes)
 }
 
 /// Where a benchmark writes.

@@ -1,5 +1,5 @@
 //! The systems that run the same queries as the cluster.
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use ancho_benchmarks::{
     dataset::Dataset,
@@ -10,7 +10,7 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::Peer;
+use super::{Peer, suite::SuiteArgs};
 
 /// The systems that run every benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -24,15 +24,15 @@ pub(super) enum External {
 /// Starts the peers. The one whose answers serve as a measure (DataFusion over Parquet) comes last. `executor_dirs`
 /// are the data directories of the cluster's executors, where they are on this machine.
 pub(super) async fn start(
+    suite: &SuiteArgs,
     wanted: &[Peer],
     data: &GeneratedData,
-    dir: &Path,
     executor_dirs: &[PathBuf],
     options: &SuiteOptions,
 ) -> anyhow::Result<Vec<Box<dyn SqlEngine>>> {
     let cores = options.cores;
     let (duckdb, clickhouse) = (wanted.contains(&Peer::Duckdb), wanted.contains(&Peer::Clickhouse));
-    let mut engines = external(duckdb, clickhouse, &data.dataset(), dir, options).await?;
+    let mut engines = external(suite, duckdb, clickhouse, &data.dataset(), options).await?;
     if wanted.contains(&Peer::Datafusion) {
         if !executor_dirs.is_empty() {
             let vortex = DataFusionEngine::over_cayenne(executor_dirs, data, cores).await;
@@ -43,24 +43,30 @@ pub(super) async fn start(
     Ok(engines)
 }
 
+/// Starts DuckDB on its file beside the generated ones, which is loaded once.
+pub(super) async fn start_duckdb(data: &Dataset, options: &SuiteOptions) -> anyhow::Result<DuckDbEngine> {
+    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
+    let database = data.dir.with_added_extension("duckdb");
+    DuckDbEngine::start_with(&python, &database, data, options.cores, Some(options.timeout)).await
+}
+
 /// Starts DuckDB and ClickHouse, each if it is wanted.
 pub(super) async fn external(
+    suite: &SuiteArgs,
     duckdb: bool,
     clickhouse: bool,
     data: &Dataset,
-    dir: &Path,
     options: &SuiteOptions,
 ) -> anyhow::Result<Vec<Box<dyn SqlEngine>>> {
-    let database = |engine: &str| dir.join(format!("{}-{}.{engine}", data.benchmark.name(), options.scale));
-    let (cores, timeout) = (options.cores, options.timeout);
     let mut engines: Vec<Box<dyn SqlEngine>> = Vec::new();
     if duckdb {
-        let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
-        let engine = DuckDbEngine::start_with(&python, &database("duckdb"), data, cores, Some(timeout)).await?;
+        let mut engine = start_duckdb(data, options).await?;
+        engine.restart_with(suite.total_memory(), suite.conditions.writes).await?;
         engines.push(Box::new(engine));
     }
     if clickhouse {
-        let engine = ClickHouseEngine::start(&database("clickhouse"), data, cores, timeout).await?;
+        let database = data.dir.with_added_extension("clickhouse");
+        let engine = ClickHouseEngine::start(&database, data, options.cores, options.timeout).await?;
         engines.push(Box::new(engine));
     }
     Ok(engines)

@@ -67,7 +67,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let mut measurement = ScaleOut::new(SuiteOptions {
         warmup: usize::from(args.warmup),
         repeat: usize::from(args.repeat),
-        queries: query_numbers(Benchmark::Tpch, &args.queries, QUERIES.len())?,
+        queries: query_numbers(Benchmark::Tpch, &args.queries, 1..=QUERIES.len())?,
         timeout: args.timeout,
         ..SuiteOptions::new(args.scale, cores())
     });

@@ -37,8 +37,9 @@ pub(super) async fn run(
             let started = local::up_with(up, is_secure, &[], &[], &|_| {}).await.map_err(report)?;
             engines.push(loaded_engine(name, started.cluster.access()?, data, buckets).await?);
         }
-        let measured = suite.run(data.benchmark, Workload::Tpch, &mut engines, options).await?;
-        let summary = measured.summaries().pop().filter(|summary| summary.left_out.is_empty());
+        let outcome = suite.run(data, Workload::Tpch, &mut engines, options).await?;
+        let summary = outcome.measured.report.summaries().pop().filter(|summary| summary.left_out.is_empty());
+        suite.conclude(data.benchmark, &[outcome])?;
         let ratio = summary.context("the plain cluster did not answer every query")?.total;
         let verdict = if ratio <= AIM { "met" } else { "missed" };
         writeln!(io::stdout(), "TLS and authentication: {ratio:.3} times the plain total; aim {AIM:.2}: {verdict}")?;

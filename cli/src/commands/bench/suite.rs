@@ -2,6 +2,7 @@
 use std::{
     fs,
     io::{self, Write},
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -9,30 +10,41 @@ use std::{
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset},
     runner::{
-        DuckDbEngine, FlightSqlEngine, Report, SqlEngine, SuiteOptions, Workload, chart, run_clients, run_workload,
+        ClientsReport, DuckDbEngine, FlightSqlEngine, Growth, Measurement, SqlEngine, SuiteOptions, Workload, chart,
+        run_clients, run_under,
     },
 };
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::{
     ValueEnum,
     builder::{EnumValueParser, RangedI64ValueParser},
 };
 
-use super::{Cluster, cores, with_cluster};
+use super::{
+    Cluster,
+    conditions::{ConditionArgs, program},
+    cores,
+    engine::{ClusterEngine, NAME},
+    with_processes,
+};
 use crate::{
     commands::connect_args::LoginArgs,
     connection::{Access, Connection},
+    local::{ClusterFile, UpOptions},
     output::{Reported, grouped, time},
-    tpch::load_through,
+    tpch::{check_rows, load_through},
     values::{duration, scale},
 };
+
+/// In a cluster's directory: the version of the data, once all of it is loaded.
+const LOADED: &str = "loaded";
 
 /// How to run the queries of a benchmark.
 #[derive(Debug, clap::Args)]
 pub(super) struct SuiteArgs {
-    /// Scale factor: 1 is 1 GB of raw TPC data, or 10 million events
+    /// Scale factor: 1 is 1 GB of raw TPC data, 10 million events of the shop, or 5 million page views or requests
     #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
-    pub(super) scale: f64,
+    scale: f64,
     /// Executors of the cluster to start
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     executors: u16,
@@ -72,6 +84,22 @@ pub(super) struct SuiteArgs {
     /// Leave the cluster's directory in place
     #[arg(long)]
     keep: bool,
+    #[command(flatten)]
+    pub(super) conditions: ConditionArgs,
+}
+
+/// The run at one scale.
+pub(super) struct Outcome {
+    pub(super) measured: Measurement,
+    concurrent: Option<ClientsReport>,
+    /// Rows of the largest table.
+    rows: u64,
+}
+
+impl Outcome {
+    fn passed(&self) -> bool {
+        self.measured.report.failed() == 0 && self.concurrent.as_ref().is_none_or(ClientsReport::passed)
+    }
 }
 
 /// What to compare with; each benchmark has its own list of systems.
@@ -87,12 +115,16 @@ pub(super) fn bucket_count() -> RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=1024)
 }
 
-/// The queries to run of a benchmark that has `count`: those `wanted`, or else all.
-pub(super) fn query_numbers(benchmark: Benchmark, wanted: &[usize], count: usize) -> anyhow::Result<Vec<usize>> {
-    if let Some(number) = wanted.iter().find(|number| !(1..=count).contains(*number)) {
-        bail!("there is no {} query {number}: the numbers go from 1 to {count}", benchmark.title());
+/// The queries to run: those `wanted`, or else `all`.
+pub(super) fn query_numbers(
+    benchmark: Benchmark,
+    wanted: &[usize],
+    all: RangeInclusive<usize>,
+) -> anyhow::Result<Vec<usize>> {
+    if let Some(number) = wanted.iter().find(|number| !all.contains(*number)) {
+        bail!("there is no {} query {number}: the numbers go from {} to {}", benchmark.title(), all.start(), all.end());
     }
-    Ok(if wanted.is_empty() { (1..=count).collect() } else { wanted.to_vec() })
+    Ok(if wanted.is_empty() { all.collect() } else { wanted.to_vec() })
 }
 
 pub(super) fn write_file(file: &Path, text: &str) -> anyhow::Result<()> {
@@ -118,17 +150,53 @@ pub(super) async fn loaded_engine(
     Ok(Box::new(engine))
 }
 
+/// Whether an earlier run has loaded `data` into the cluster in `dir`. A cluster that holds anything else is removed.
+fn is_loaded(dir: &Path, data: &Dataset) -> anyhow::Result<bool> {
+    let Some(cluster) = ClusterFile::read(dir)? else { return Ok(false) };
+    let shown = dir.display();
+    ensure!(
+        cluster.running().is_empty(),
+        "the cluster to reuse is running: stop it with `ancho down --data-dir {shown}`"
+    );
+    let loaded = fs::read_to_string(dir.join(LOADED)).is_ok_and(|version| version == data.version);
+    if !loaded {
+        fs::remove_dir_all(dir).with_context(|| format!("remove {shown}"))?;
+    }
+    Ok(loaded)
+}
+
 impl SuiteArgs {
-    /// The suite's options for a benchmark of `count` queries.
-    pub(super) fn options(&self, benchmark: Benchmark, count: usize, verify: bool) -> anyhow::Result<SuiteOptions> {
-        Ok(SuiteOptions {
+    /// The suite's options at each scale to run, for a benchmark with these query numbers.
+    pub(super) fn options(
+        &self,
+        benchmark: Benchmark,
+        numbers: RangeInclusive<usize>,
+        verify: bool,
+    ) -> anyhow::Result<Vec<SuiteOptions>> {
+        let options = SuiteOptions {
             warmup: usize::from(self.warmup),
             repeat: usize::from(self.repeat),
             verify,
-            queries: query_numbers(benchmark, &self.queries, count)?,
+            queries: query_numbers(benchmark, &self.queries, numbers)?,
             timeout: self.timeout,
             ..SuiteOptions::new(self.scale, cores())
-        })
+        };
+        // Rounded, because it names directories.
+        let larger = SuiteOptions { scale: (self.scale * 1e10).round() / 1e9, ..options.clone() };
+        Ok(if self.conditions.growth { vec![options, larger] } else { vec![options] })
+    }
+
+    /// Refuses conditions that `other_peers` than DuckDB would not share.
+    pub(super) fn check_peers(&self, other_peers: bool) -> anyhow::Result<()> {
+        match self.conditions.only_for_duckdb() {
+            Some(flag) if other_peers => bail!("{flag} is not supported with other peers than DuckDB"),
+            _ => Ok(()),
+        }
+    }
+
+    /// The `--memory` of all executors together.
+    pub(super) fn total_memory(&self) -> Option<u64> {
+        self.conditions.memory.map(|bytes| bytes.saturating_mul(u64::from(self.executors)))
     }
 
     /// Loads the cluster at `--url`, or one that is started in `dir`, and runs the workload on it and on the peers.
@@ -141,18 +209,43 @@ impl SuiteArgs {
         workload: Workload<'_>,
         options: &SuiteOptions,
         start_peers: impl AsyncFnOnce(Vec<PathBuf>) -> anyhow::Result<Vec<Box<dyn SqlEngine>>>,
-    ) -> anyhow::Result<()> {
-        let measured = async move |access: Access, executor_dirs: Vec<PathBuf>| -> anyhow::Result<()> {
-            let mut engines = vec![loaded_engine("ancho", access, data, buckets).await?];
-            engines.extend(start_peers(executor_dirs).await?);
-            self.run(data.benchmark, workload, &mut engines, options).await.map(drop)
-        };
+    ) -> anyhow::Result<Outcome> {
         if let Some(url) = &self.url {
-            return measured(self.login.access(url)?, Vec::new()).await;
+            let mut engines = vec![loaded_engine(NAME, self.login.access(url)?, data, buckets).await?];
+            engines.extend(start_peers(Vec::new()).await?);
+            return self.run(data, workload, &mut engines, options).await;
         }
-        let started =
-            async move |url: String, executor_dirs: Vec<PathBuf>| measured(Access::at(&url), executor_dirs).await;
-        with_cluster(&self.cluster(dir), started).await
+        let (reuse, flags) = (self.conditions.reuse, self.conditions.executor_flags());
+        let program = Some(program(self.conditions.binary.as_deref())?);
+        let mut up = UpOptions { program, ..self.cluster(dir).options() };
+        if reuse {
+            up.data_dir = data.dir.with_added_extension(format!("cluster-{}x{buckets}", self.executors));
+        }
+        let loaded = reuse && is_loaded(&up.data_dir, data)?;
+        let mut failed = None;
+        let measure = async |url: String, executor_dirs: Vec<PathBuf>| -> anyhow::Result<Outcome> {
+            let mut cluster = ClusterEngine::connect(&up, &flags, &url).await?;
+            if loaded {
+                check_rows(&mut Connection::open(&url).await?, data).await?;
+                cluster.run("SELECT 1").await?;
+            } else {
+                loaded_engine(NAME, Access::at(&url), data, buckets).await?;
+                write_file(&up.data_dir.join(LOADED), &data.version)?;
+                // The load must not count in peak memory, nor warm a cache for the first runs.
+                cluster.restart_processes().await?;
+            }
+            let mut engines: Vec<Box<dyn SqlEngine>> = vec![Box::new(cluster)];
+            engines.extend(start_peers(executor_dirs).await?);
+            let outcome = self.run(data, workload, &mut engines, options).await?;
+            if outcome.passed() {
+                return Ok(outcome);
+            }
+            // An error keeps the cluster's logs.
+            failed = Some(outcome);
+            Err(Reported.into())
+        };
+        let result = with_processes(&up, self.keep || reuse, &[], &flags, measure).await;
+        failed.map_or(result, Ok)
     }
 
     pub(super) fn cluster<'a>(&self, dir: &'a Path) -> Cluster<'a> {
@@ -161,28 +254,52 @@ impl SuiteArgs {
 
     pub(super) async fn run(
         &self,
-        benchmark: Benchmark,
+        data: &Dataset,
         workload: Workload<'_>,
         engines: &mut [Box<dyn SqlEngine>],
         options: &SuiteOptions,
-    ) -> anyhow::Result<Report> {
+    ) -> anyhow::Result<Outcome> {
         let mut out = io::stdout();
-        let report = run_workload(workload, engines, options, &mut out).await?;
+        let conditions = self.conditions.begin(data, engines).await?;
+        let measured = run_under(&conditions, workload, engines, options, &mut out).await?;
         let mut concurrent = None;
         if let Some(clients) = self.clients {
-            let measured = run_clients(workload, engines, &report, usize::from(clients), options.timeout).await?;
-            write!(out, "\n{measured}")?;
-            concurrent = Some(measured);
+            let report =
+                run_clients(workload, engines, &measured.report, usize::from(clients), options.timeout).await?;
+            write!(out, "\n{report}")?;
+            concurrent = Some(report);
+        }
+        Ok(Outcome { measured, concurrent, rows: data.tables.iter().map(|table| table.rows).max().unwrap_or(0) })
+    }
+
+    /// Reports the growth between two outcomes, writes the files of the last one, and fails if a query did.
+    pub(super) fn conclude(&self, benchmark: Benchmark, outcomes: &[Outcome]) -> anyhow::Result<()> {
+        #[derive(serde::Serialize)]
+        struct Json<'a> {
+            #[serde(flatten)]
+            report: serde_json::Value,
+            #[serde(flatten)]
+            measured: &'a Measurement,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            growth: Option<Growth>,
+        }
+        let (last, earlier) = outcomes.split_last().context("nothing was measured")?;
+        let report = &last.measured.report;
+        let growth = earlier.first().map(|first| Growth::new(first.measured.report.clone(), report, first.rows));
+        if let Some(growth) = &growth {
+            write!(io::stdout(), "\n{growth}")?;
         }
         if let Some(file) = &self.json {
-            write_file(file, &(report.to_json_with(concurrent.as_ref())? + "\n"))?;
+            let report = serde_json::from_str(&report.to_json_with(last.concurrent.as_ref())?)?;
+            write_file(
+                file,
+                &(serde_json::to_string_pretty(&Json { report, measured: &last.measured, growth })? + "\n"),
+            )?;
         }
         if let Some(file) = &self.chart {
-            write_file(file, &chart(&report, benchmark, DuckDbEngine::NAME)?)?;
+            write_file(file, &chart(report, benchmark, DuckDbEngine::NAME)?)?;
         }
-        out.flush()?;
         // The reports say what failed.
-        let failed = report.failed() > 0 || concurrent.is_some_and(|clients| !clients.passed());
-        if failed { Err(Reported.into()) } else { Ok(report) }
+        if outcomes.iter().all(Outcome::passed) { Ok(()) } else { Err(Reported.into()) }
     }
 }

@@ -35,14 +35,21 @@ pub struct TpcdsArgs {
 /// # Errors
 /// The data cannot be generated, the cluster or a peer cannot be started, or a query failed.
 pub(super) async fn run(args: TpcdsArgs) -> anyhow::Result<()> {
-    let options = args.suite.options(Benchmark::Tpcds, QUERY_COUNT, args.verify)?;
-    let dir = working_dir(args.suite.data_dir.as_deref())?;
-    let data = generate(dir.join(format!("tpcds-{}", options.scale)), options.scale).await?;
+    let scales = args.suite.options(Benchmark::Tpcds, 1..=QUERY_COUNT, args.verify)?;
     let duckdb = args.verify || args.suite.chart.is_some() || args.compare.peers.contains(&External::Duckdb);
     let clickhouse = args.compare.peers.contains(&External::Clickhouse);
-    let (all, needed) = (data.dataset(), data.dataset_for(&options.queries));
-    let start_peers = async |_: Vec<PathBuf>| peers::external(duckdb, clickhouse, &all, &dir, &options).await;
-    args.suite.measure(&dir, &needed, args.buckets, Workload::Tpcds(&data.queries), &options, start_peers).await
+    args.suite.check_peers(clickhouse)?;
+    let dir = working_dir(args.suite.data_dir.as_deref())?;
+    let mut outcomes = Vec::new();
+    for options in &scales {
+        let data = generate(dir.join(format!("tpcds-{}", options.scale)), options.scale).await?;
+        let (all, workload) = (data.dataset(), Workload::Tpcds(&data.queries));
+        // A later run may pick other queries.
+        let needed = if args.suite.conditions.reuse { all.clone() } else { data.dataset_for(&options.queries) };
+        let start_peers = async |_: Vec<PathBuf>| peers::external(&args.suite, duckdb, clickhouse, &all, options).await;
+        outcomes.push(args.suite.measure(&dir, &needed, args.buckets, workload, options, start_peers).await?);
+    }
+    args.suite.conclude(Benchmark::Tpcds, &outcomes)
 }
 
 async fn generate(dir: PathBuf, scale: f64) -> anyhow::Result<tpcds::GeneratedData> {

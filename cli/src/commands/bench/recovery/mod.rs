@@ -25,7 +25,7 @@ use arrow::{
 };
 
 use self::load::Load;
-use super::{Cluster, Peer, cores, peers, with_cluster, working_dir};
+use super::{Cluster, cores, peers, with_cluster, working_dir};
 use crate::{
     cluster_status::ClusterStatus,
     commands::apply,
@@ -66,7 +66,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = &working_dir(args.data_dir.as_deref())?;
     let data = &tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
     let suite = SuiteOptions::new(args.scale, cores());
-    let load = &Load::judged_by(peers::start(&[Peer::Duckdb], data, dir, &[], &suite).await?[0].as_mut()).await?;
+    let load = &Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
     let folder = tempfile::tempdir_in(dir)?;
     let url = args.store.unwrap_or_else(|| format!("file://{}", folder.path().display()));
     let run = format!("recovery-{}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());

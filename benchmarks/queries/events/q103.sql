@@ -1,0 +1,17 @@
+SELECT sum(load_ms * 1) AS s1, sum(2 * load_ms - 20) AS s2, sum(load_ms + 75) AS s3,
+    sum(load_ms * 4) AS s4, sum(5 * load_ms - 20) AS s5, sum(load_ms + 150) AS s6,
+    sum(load_ms * 7) AS s7, sum(8 * load_ms - 20) AS s8, sum(load_ms + 225) AS s9,
+    sum(load_ms * 10) AS s10, sum(11 * load_ms - 20) AS s11, sum(load_ms + 300) AS s12,
+    sum(load_ms * 13) AS s13, sum(14 * load_ms - 20) AS s14, sum(load_ms + 375) AS s15,
+    sum(load_ms * 16) AS s16, sum(17 * load_ms - 20) AS s17, sum(load_ms + 450) AS s18,
+    sum(load_ms * 19) AS s19, sum(20 * load_ms - 20) AS s20, sum(load_ms + 525) AS s21,
+    sum(load_ms * 22) AS s22, sum(23 * load_ms - 20) AS s23, sum(load_ms + 600) AS s24,
+    sum(load_ms * 25) AS s25, sum(26 * load_ms - 20) AS s26, sum(load_ms + 675) AS s27,
+    sum(load_ms * 28) AS s28, sum(29 * load_ms - 20) AS s29, sum(load_ms + 750) AS s30,
+    sum(load_ms * 31) AS s31, sum(32 * load_ms - 20) AS s32, sum(load_ms + 825) AS s33,
+    sum(load_ms * 34) AS s34, sum(35 * load_ms - 20) AS s35, sum(load_ms + 900) AS s36,
+    sum(load_ms * 37) AS s37, sum(38 * load_ms - 20) AS s38, sum(load_ms + 975) AS s39,
+    sum(load_ms * 40) AS s40, sum(41 * load_ms - 20) AS s41, sum(load_ms + 1050) AS s42,
+    sum(load_ms * 43) AS s43, sum(44 * load_ms - 20) AS s44, sum(load_ms + 1125) AS s45,
+    sum(load_ms * 46) AS s46, sum(47 * load_ms - 20) AS s47, sum(load_ms + 1200) AS s48
+FROM pageviews

@@ -1,0 +1,4 @@
+SELECT strftime(view_date, '%Y-%m %a') AS weekdays, count(*) AS views
+FROM pageviews
+GROUP BY weekdays
+ORDER BY weekdays

@@ -1,0 +1,5 @@
+SELECT ts, host, message
+FROM requests
+WHERE ts >= TIMESTAMP '2025-02-14 06:00:00' AND ts < TIMESTAMP '2025-02-14 12:00:00' AND status <> 200
+ORDER BY ts DESC
+LIMIT 50

@@ -1,0 +1,2 @@
+SELECT trace_id, ts, service, latency_ms
+FROM requests
