@@ -1,4 +1,4 @@
-"""The command line. It creates and drops the tables gen0 to gen3 in the cluster."""
+"""The command line. It creates and drops the tables gen0 to gen4 in the cluster."""
 
 import argparse
 import sys

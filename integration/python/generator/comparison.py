@@ -17,15 +17,17 @@ class Special(Enum):
     TRUE = "true"
 
 
-Value = None | Special | int | float | Decimal | str | datetime.date
+Value = None | Special | int | float | Decimal | str | datetime.date | tuple["Value", ...]
 Row = tuple[Value, ...]
 Rows = list[Row]
 
 _SHOWN = 8
 
 
-def normalized(value: Value) -> Value:
+def normalized(value: Value | list[Value]) -> Value:
     """A value that is equal to another exactly if SQL does not tell them apart."""
+    if isinstance(value, list):
+        return tuple(map(normalized, value))
     if isinstance(value, bool):
         return Special.TRUE if value else Special.FALSE
     if isinstance(value, float) and math.isnan(value):

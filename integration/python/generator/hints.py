@@ -21,6 +21,18 @@ _REWRITES = (
     "push_keys_to_scans",
     "spread_hot_keys",
 )
+_FAST_PATHS = (
+    "range_join",
+    "or_join",
+    "shared_sums",
+    "inline_sum_arguments",
+    "vectorized_aggregates",
+    "window_frames",
+    "sort_limit",
+    "plan_recursion",
+    "once_per_value",
+    "drop_unused_columns",
+)
 
 
 def _without(rules: tuple[str, ...]) -> str:
@@ -33,4 +45,5 @@ HINTS = {
     Check.RULES_OFF: RULES_OFF_HINT,
     Check.OPERATORS_OFF: _without(_OPERATORS),
     Check.REWRITES_OFF: _without(_REWRITES),
+    Check.FAST_PATHS_OFF: _without(_FAST_PATHS),
 }

@@ -20,7 +20,7 @@ def join_database(seed: int, skewed: bool = False) -> Database:
     rng = Random(f"{seed}/joins/database")
     sizes = [rng.randint(*bounds) for bounds in _SIZES]
     referred = [*sizes[1:], sizes[-1]]
-    tables = (_table(rng, *entry, sizes[-1]) for entry in zip(TABLE_NAMES, sizes, referred, strict=True))
+    tables = (_table(rng, *entry, sizes[-1]) for entry in zip(TABLE_NAMES[:4], sizes, referred, strict=True))
     stored = tuple(_store(rng, _skewed(rng, table) if skewed else table) for table in tables)
     return Database(stored, special_doubles=False)
 

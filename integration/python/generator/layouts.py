@@ -7,7 +7,7 @@ from .datatypes import Kind
 from .schema import Row, Table, random_row, random_table
 from .storage import AddColumn, BulkInsert, Command, Insert, Step, StoredTable
 
-TABLE_NAMES = ("gen0", "gen1", "gen2", "gen3")
+TABLE_NAMES = ("gen0", "gen1", "gen2", "gen3", "gen4")
 
 _NO_TAIL = "cayenne_tail_max_bytes = 0"
 _NO_BACKGROUND_COMPACTION = "cayenne_compaction_background_interval_ms = 0"

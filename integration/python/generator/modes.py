@@ -2,12 +2,13 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from random import Random
 
 from . import join_queries, operator_queries
+from .fast_path_queries import SHAPES
 from .hints import HINTS
 from .join_database import join_database
+from .large_table import operator_database
 from .layouts import Database, random_database
 from .scope import Context, Scope
 from .statements import GRAMMAR, Check, Generated, generate
@@ -31,9 +32,13 @@ def _join_query(database: Database, seed: int, number: int) -> Generated:
 
 def _operator_query(database: Database, seed: int, number: int) -> Generated:
     scope = Scope(Context(Random(f"{seed}/operators/{number}"), database, GRAMMAR, max_tables=4))
+    # Each half of a seed begins with all shapes, so that a short run reaches every one.
+    if (place := (number - 1) % 25) < len(SHAPES):
+        shape, switched_off = SHAPES[place]
+        return Generated(shape(scope), (Check.DUCKDB, switched_off))
     return Generated(operator_queries.query(scope), (Check.DUCKDB, scope.pick(*HINTS)))
 
 
 GENERAL = Mode(random_database, generate)
 JOINS = Mode(join_database, _join_query, " JOINS=1")
-OPERATORS = Mode(partial(join_database, skewed=True), _operator_query, " OPERATORS=1")
+OPERATORS = Mode(operator_database, _operator_query, " OPERATORS=1")

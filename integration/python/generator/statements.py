@@ -29,6 +29,7 @@ class Check(Enum):
     PARTITIONING = "ternary partitioning"
     OPERATORS_OFF = "own operators off"
     REWRITES_OFF = "plan rewrites off"
+    FAST_PATHS_OFF = "fast paths off"
 
 
 # How many of the queries get each check. Ternary partitioning costs three more queries, where it applies.

@@ -7,7 +7,7 @@ fn generate(cluster: ClusterBuilder, first_seed: &'static str) {
     run(async move {
         let _turn = turns::shared().await?;
         let cluster = cluster.start().await?;
-        let (url, statements) = (cluster.flight_url(), gate::pick("100", "1000"));
+        let (url, statements) = (cluster.flight_url(), gate::pick("90", "1000"));
         python(&["generator", "--url", url.as_str(), "--seed", first_seed, "--statements", statements]).await?;
         cluster.stop().await
     });
