@@ -237,7 +237,7 @@ impl Partition {
         }
         let replaced = replacement.commit().await?;
         let gone: Vec<_> = picked.iter().map(|entry| Arc::clone(&entry.file)).collect();
-        self.evict_cached(&gone).await;
+        self.evict_cached(&gone);
         Ok(CompactionReport {
             passes: 1,
             files_in: replaced.files_out,
@@ -268,6 +268,7 @@ impl Partition {
                     // A rewritten file has seen the deletes of the generation it was read from, which is an older one.
                     settled: entry.sequence < generation,
                     busy: held.contains(&entry.file.id),
+                    in_tail: entry.file.in_tail,
                 }
             })
             .collect()

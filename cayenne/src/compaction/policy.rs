@@ -12,6 +12,9 @@ use crate::options::compaction::CompactionOptions;
 const MAX_GROWTH: u64 = 4;
 /// A pick reads about this many target sizes at most, so that a pass ends in reasonable time.
 const MAX_TARGETS: u64 = 4;
+/// A pick that empties the tail is extended up to this share of the target size, instead of a sixteenth. A few
+/// single-row commits would otherwise rewrite megabytes, and evict them from the caches.
+const TAIL_EXTENSION_ONE_IN: u64 = 512;
 /// On a full disk, a file is rewritten once one in so many of its rows is deleted.
 const RECLAIM_ONE_IN: u64 = 20;
 
@@ -32,6 +35,8 @@ pub(crate) struct FileFacts {
     pub(crate) settled: bool,
     /// Whether a sealed write that is not published refers to rows of it.
     pub(crate) busy: bool,
+    /// Whether it is a small write in the metastore.
+    pub(crate) in_tail: bool,
 }
 
 impl FileFacts {
@@ -257,7 +262,8 @@ impl Policy<'_> {
 
     /// Files this small cost so little that their number counts more than their sizes.
     fn extend(&self, files: &mut Vec<usize>) {
-        let limit = self.table.target_bytes / 16;
+        let empties_tail = files.iter().any(|index| self.files[*index].in_tail);
+        let limit = self.table.target_bytes / if empties_tail { TAIL_EXTENSION_ONE_IN } else { 16 };
         let mut sum: u64 = files.iter().map(|index| self.bytes(*index)).sum();
         let mut others = self.free(|file| self.small(file));
         others.retain(|index| !files.contains(index));
@@ -292,6 +298,7 @@ mod tests {
             since_ms: 0,
             settled: false,
             busy: false,
+            in_tail: false,
         }
     }
 
@@ -322,6 +329,20 @@ mod tests {
         files.extend([file(1 << 20), file(14 << 20), file(14 << 20)]);
         assert_eq!(pick(&files, table(false), &quiet()).unwrap().files, (0..8).collect::<Vec<_>>());
         assert_eq!(pick(&files, table(true), &quiet()).unwrap().files, (0..10).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn small_updates_do_not_rewrite_the_loaded_file() {
+        let options = CompactionOptions { trigger_age: None, ..CompactionOptions::default() };
+        let loaded = FileFacts { deleted_rows: 10, ..file(8 << 20) };
+        let mut files = vec![loaded.clone()];
+        for generation in 2..100 {
+            files.push(FileFacts { generation, in_tail: true, ..file(4 << 10) });
+            while let Some(pick) = pick(&files, table(true), &options) {
+                rewrite(&mut files, &pick);
+            }
+            assert!(files[0] == loaded && files.len() < options.trigger_files, "{files:?}");
+        }
     }
 
     #[test]
@@ -386,6 +407,7 @@ mod tests {
                 since_ms: generation * 50,
                 settled,
                 busy: busy == 0,
+                in_tail: !settled && bytes < 1 << 14,
             })
     }
 
