@@ -14,11 +14,15 @@ use datafusion::{
 /// # Errors
 /// The columns of a scanned table do not make a schema.
 pub fn columns_of(node: &LogicalPlan) -> Result<DFSchema> {
-    let mut schema = merge_schema(&node.inputs());
-    if let LogicalPlan::TableScan(scan) = node {
-        schema.merge(&DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?);
+    match node {
+        // Many rules ask for each node, and making a schema sorts or hashes all its names.
+        LogicalPlan::TableScan(scan) if scan.filters.is_empty() => Ok(DFSchema::clone(&scan.projected_schema)),
+        LogicalPlan::Join(join) if join.on.is_empty() && join.filter.is_none() => Ok(DFSchema::clone(&join.schema)),
+        LogicalPlan::TableScan(scan) => {
+            DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())
+        }
+        _ => Ok(merge_schema(&node.inputs())),
     }
-    Ok(schema)
 }
 
 /// The node with `change` made to each part of its expressions, inner ones first. They keep their names.

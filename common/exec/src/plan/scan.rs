@@ -614,7 +614,9 @@ impl ExecutionPlan for CayenneScanExec {
         let opened = async move {
             let open = || async {
                 let Some(aggregate) = &aggregate else {
-                    return pace(opener.scan_filtered(request, filters, lookups, cached).await?);
+                    // Slow predicates are in a filter of this plan.
+                    let plan = pace(opener.scan_filtered(request, filters, lookups, cached).await?)?;
+                    return crate::operators::replace(plan, context.session_config(), |_| {});
                 };
                 let (group_by, measures) = (aggregate.group_by.clone(), aggregate.measures.clone());
                 let wanted = LocalAggregate { group_by, measures, filter_id: aggregate.filter_id(&context)? };
@@ -651,8 +653,9 @@ impl ExecutionPlan for CayenneScanExec {
         if args.partition().is_some() {
             return Ok(Arc::new(Statistics::new_unknown(&self.schema())));
         }
-        let projection = Some(&self.projection);
-        let mut statistics = self.source.statistics.clone().project(projection);
+        let all = &self.source.statistics;
+        let column_statistics = self.projection.iter().map(|column| all.column_statistics[*column].clone()).collect();
+        let mut statistics = Statistics { column_statistics, ..*all };
         // What is read of a row decides which side of a join is the smaller one.
         let schema = self.schema();
         let width = schema.fields().iter().map(|f| estimated_width(f.data_type())).sum();

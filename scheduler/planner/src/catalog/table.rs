@@ -64,8 +64,8 @@ impl AnchoTable {
     }
 
     /// Estimates, hidden columns included.
-    fn estimates(&self, rows: u64) -> Statistics {
-        let mut statistics = statistics(&self.table, rows);
+    fn estimates(&self, rows: u64, projection: Option<&Vec<usize>>) -> Statistics {
+        let mut statistics = statistics(&self.table, rows, projection);
         statistics.column_statistics.resize(self.schema.fields().len(), ColumnStatistics::new_unknown());
         statistics
     }
@@ -105,12 +105,17 @@ impl AnchoTable {
             partitions,
             total_partitions: self.table.partitions.len(),
             layout,
-            statistics: self.planned_estimates(topology, &kept),
+            statistics: self.planned_estimates(topology, &kept, projection),
         })
     }
 
-    fn planned_estimates(&self, topology: &Topology, partitions: &[&Partition]) -> Statistics {
-        let mut estimates = self.estimates(partitions.iter().map(|p| p.rows).sum());
+    fn planned_estimates(
+        &self,
+        topology: &Topology,
+        partitions: &[&Partition],
+        projection: Option<&Vec<usize>>,
+    ) -> Statistics {
+        let mut estimates = self.estimates(partitions.iter().map(|p| p.rows).sum(), projection);
         if !topology.bounds {
             estimates.column_statistics.fill(ColumnStatistics::new_unknown());
         }
@@ -127,7 +132,7 @@ impl AnchoTable {
         }
         let estimates = |placed: &[PlacedPartition]| {
             let partitions = placed.iter().filter_map(|p| self.table.partitions.get(&p.scan.partition));
-            self.planned_estimates(topology, &partitions.collect::<Vec<_>>())
+            self.planned_estimates(topology, &partitions.collect::<Vec<_>>(), None)
         };
         source.statistics = estimates(&source.partitions);
         Some(ScanSource { statistics: estimates(&taken), partitions: taken, ..source.clone() })
@@ -156,16 +161,14 @@ fn matching_partitions<'a>(
 }
 
 /// Estimates for so many rows of a table. All inexact: a count must come from the stored rows themselves.
-fn statistics(table: &Table, rows: u64) -> Statistics {
+/// Bounds are parsed from text, so only the columns that are read get them.
+fn statistics(table: &Table, rows: u64, projection: Option<&Vec<usize>>) -> Statistics {
+    let summary = |i: usize| table.columns.get(i).filter(|_| projection.is_none_or(|read| read.contains(&i)));
     let schema = &table.schema.0;
     let rows = usize::try_from(rows).unwrap_or(usize::MAX);
     let width: usize = schema.fields().iter().map(|f| estimated_width(f.data_type())).sum();
-    let column_statistics = schema
-        .fields()
-        .iter()
-        .enumerate()
-        .map(|(i, field)| column_statistics(table.columns.get(i), field.data_type()))
-        .collect();
+    let column_statistics =
+        schema.fields().iter().enumerate().map(|(i, field)| column_statistics(summary(i), field.data_type())).collect();
     Statistics {
         num_rows: Precision::Inexact(rows),
         total_byte_size: Precision::Inexact(rows.saturating_mul(width)),
@@ -207,7 +210,7 @@ impl TableProvider for AnchoTable {
     }
 
     fn statistics(&self) -> Option<Statistics> {
-        let mut statistics = self.estimates(self.table.rows());
+        let mut statistics = self.estimates(self.table.rows(), None);
         statistics.column_statistics.truncate(self.shown.fields().len());
         Some(statistics)
     }

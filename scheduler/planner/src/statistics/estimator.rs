@@ -36,13 +36,13 @@ impl WeakEstimator {
             && tables
                 .iter()
                 .all(|(id, statistics)| self.tables.get(id).is_some_and(|own| own.ptr_eq(&Arc::downgrade(statistics))));
-        is_same.then(|| Estimator(Arc::new(Model { tables: tables.clone(), samples: Arc::clone(&self.samples) })))
+        is_same.then(|| Estimator(Arc::new(Model::new(tables.clone(), Arc::clone(&self.samples)))))
     }
 }
 
 impl Estimator {
     pub(super) fn new(tables: HashMap<TableId, Arc<TableStatistics>>, properties: ExecutionProps) -> Self {
-        Self(Arc::new(Model { tables, samples: Arc::new(SampleFilters::new(properties)) }))
+        Self(Arc::new(Model::new(tables, Arc::new(SampleFilters::new(properties)))))
     }
 
     pub(crate) fn downgrade(&self) -> WeakEstimator {
@@ -82,15 +82,16 @@ impl Estimator {
     pub(super) fn profile(&self, plan: &LogicalPlan) -> Profile {
         let (mut stack, mut nodes) = (vec![plan], Vec::new());
         while let Some(node) = stack.pop() {
-            let inputs = node.inputs();
-            nodes.push((node, inputs.len()));
+            let known = self.0.filtered.get(node);
+            let inputs = if known.is_some() { Vec::new() } else { node.inputs() };
+            nodes.push((node, inputs.len(), known));
             stack.extend(inputs);
         }
         // In reverse, each node follows its inputs, and these are in order.
         let mut done: Vec<Profile> = Vec::new();
-        for (node, inputs) in nodes.into_iter().rev() {
+        for (node, inputs, known) in nodes.into_iter().rev() {
             let inputs = done.split_off(done.len() - inputs);
-            done.push(self.0.derive(node, inputs));
+            done.push(known.unwrap_or_else(|| self.0.derive(node, inputs)));
         }
         done.pop().unwrap_or(Profile { rows: 1.0, columns: Vec::new() })
     }

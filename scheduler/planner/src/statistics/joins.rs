@@ -1,6 +1,7 @@
 //! The cardinality of joins.
 use std::collections::BTreeMap;
 
+use ancho_semantics::asof::is_asof;
 use datafusion::{
     common::{JoinType, NullEquality},
     logical_expr::{Expr, Join},
@@ -74,7 +75,7 @@ pub(super) fn join(samples: &SampleFilters, join: &Join, left: &Profile, right: 
     match join.join_type {
         JoinType::Inner => beside(left_semi, right_semi, inner),
         JoinType::Left => {
-            let rows = (inner + left_unmatched).max(left.rows);
+            let rows = if is_asof(join) { left.rows } else { (inner + left_unmatched).max(left.rows) };
             beside(left.clone(), padded(right_semi, left_unmatched / rows), rows)
         }
         JoinType::Right => {

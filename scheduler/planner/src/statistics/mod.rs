@@ -12,6 +12,7 @@ mod cache;
 mod collection;
 mod common_exprs;
 mod estimator;
+mod filtered_scans;
 mod frequencies;
 mod joins;
 mod needs;

@@ -12,6 +12,7 @@ use datafusion::{
 
 use super::common_exprs::inlined;
 use super::{
+    filtered_scans::FilteredScans,
     joins, predicates,
     profile::{ColumnProfile, Profile, Relation, Scope, Source, bounded, combinations},
     sample_filters::SampleFilters,
@@ -30,9 +31,14 @@ const GROUPING_SETS: f64 = 2.0;
 pub(super) struct Model {
     pub(super) tables: HashMap<TableId, Arc<TableStatistics>>,
     pub(super) samples: Arc<SampleFilters>,
+    pub(super) filtered: FilteredScans,
 }
 
 impl Model {
+    pub(super) fn new(tables: HashMap<TableId, Arc<TableStatistics>>, samples: Arc<SampleFilters>) -> Self {
+        Self { tables, samples, filtered: FilteredScans::default() }
+    }
+
     /// The profile of `node`, with one entry for each of its columns.
     pub(super) fn derive(&self, node: &LogicalPlan, inputs: Vec<Profile>) -> Profile {
         let mut profile = self.known_columns(node, inputs);
@@ -40,7 +46,9 @@ impl Model {
         let unknown = ColumnProfile::at_most(profile.rows, relation(node, profile.rows));
         profile.columns.resize(node.schema().fields().len(), unknown);
         let rows = profile.rows;
-        profile.with_rows(rows)
+        let profile = profile.with_rows(rows);
+        self.filtered.keep(node, &profile);
+        profile
     }
 
     /// The rows, and the leading columns of which something is known.

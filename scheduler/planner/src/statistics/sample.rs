@@ -1,18 +1,20 @@
 //! A uniform sample of a table's rows, in some of its columns.
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    slice,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_common::storable::is_text;
 use ancho_control::state::Table;
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch, UInt64Array, new_empty_array},
-    compute::{cast, concat, take},
-    datatypes::DataType,
-    row::{RowConverter, SortField},
+    array::{Array, ArrayRef, AsArray, RecordBatch, UInt64Array, new_empty_array},
+    compute::{cast, concat, filter, is_not_null, sort, take},
+    datatypes::{DataType, UInt64Type},
 };
-use datafusion::{common::internal_datafusion_err, error::Result};
+use datafusion::{
+    common::{
+        hash_utils::{RandomState, create_hashes},
+        internal_datafusion_err,
+    },
+    error::Result,
+};
 
 use super::table::{column_type, row_count};
 
@@ -81,17 +83,18 @@ fn compact(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
 
 /// The Duj1 estimator of Haas and Stokes, which is exact if the sample has all `rows`.
 fn estimate_distinct(array: &ArrayRef, rows: f64) -> Result<f64> {
-    let converter = RowConverter::new(vec![SortField::new(array.data_type().clone())])?;
-    let encoded = converter.convert_columns(slice::from_ref(array))?;
-    let mut counts = HashMap::new();
-    for index in (0..array.len()).filter(|index| array.is_valid(*index)) {
-        *counts.entry(encoded.row(index)).or_insert(0_usize) += 1;
-    }
-    if counts.is_empty() {
+    let valid = filter(array, &is_not_null(array)?)?;
+    if valid.is_empty() {
         return Ok(1.0);
     }
-    let values = counts.values().sum::<usize>() as f64;
-    let singletons = counts.values().filter(|count| **count == 1).count() as f64;
+    let mut hashes = vec![0_u64; valid.len()];
+    create_hashes([&valid], &RandomState::default(), &mut hashes)?;
+    let hashes = sort(&UInt64Array::from(hashes), None)?;
+    let (values, mut distinct, mut singletons) = (valid.len() as f64, 0.0, 0.0);
+    for run in hashes.as_primitive::<UInt64Type>().values().chunk_by(u64::eq) {
+        distinct += 1.0;
+        singletons += f64::from(run.len() == 1);
+    }
     let rate = (array.len() as f64 / rows).min(1.0);
-    Ok(values * counts.len() as f64 / (values - singletons + singletons * rate))
+    Ok(values * distinct / (values - singletons + singletons * rate))
 }

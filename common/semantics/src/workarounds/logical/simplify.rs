@@ -15,7 +15,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         DFSchema,
-        tree_node::{Transformed, TreeNode},
+        tree_node::{Transformed, TreeNode, TreeNodeRecursion},
     },
     error::Result,
     logical_expr::{
@@ -31,6 +31,13 @@ use super::{
 use crate::workarounds::casts::{Removal, converts_exactly, removal};
 
 pub(super) fn simplify_expressions(node: LogicalPlan, simplify: Apply<'_>) -> Rewritten {
+    // Setting the simplifier up is costly, and most nodes only name columns.
+    let search = node.apply_expressions(|expr| {
+        Ok(if matches!(expr, Expr::Column(_)) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+    })?;
+    if search == TreeNodeRecursion::Continue {
+        return Ok(Transformed::no(node));
+    }
     let schema = columns_of(&node)?;
     let shielded = map_keeping_names(node, |expr| expr.transform_up(|expr| shield(expr, &schema)))?;
     if !shielded.transformed {
