@@ -107,6 +107,7 @@ fn cluster() -> Arc<ClusterState> {
         ("some", &[], 200_000),
         ("some_bucketed", &["bucket(8, k)"], 25_000),
         ("few", &[], 1_000),
+        ("narrow", &[], 100_000),
     ] {
         with_table(&mut state, name, partition_by, rows);
     }
@@ -141,6 +142,16 @@ async fn plan_for(state: &Arc<ClusterState>, sql: &str, options: PlanOptions, st
     let statement = of_query(parse_query(sql)?)?;
     let logical = attempt.logical(statement, None).await?;
     Ok(display_plan_ascii(attempt.physical(logical).await?.as_ref(), false))
+}
+
+#[tokio::test]
+async fn narrow_tables_are_cached_up_to_their_limit() {
+    let state = cluster();
+    for (table, is_cached) in [("narrow", true), ("some", false)] {
+        let sql = format!("select a.k from a join \"{table}\" d on a.v = d.k");
+        let text = plan(&state, &sql, PlanOptions::default()).await.unwrap();
+        assert_eq!(text.contains("SmallTableExec"), is_cached, "{text}");
+    }
 }
 
 #[tokio::test]

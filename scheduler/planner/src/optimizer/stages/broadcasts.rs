@@ -2,11 +2,11 @@
 //!
 //! * If both inputs are bucketed alike on a key, a task's probe rows can only match the build rows on its own executor.
 //! * If the build side reads only small tables, each task computes all of it from its executor's cache.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     plan::{
-        scan::{CayenneScanExec, ScanSource},
+        scan::{CayenneScanExec, estimated_width},
         stable_scan::small_table::SmallTableExec,
     },
     workarounds::barrier::BarrierExec,
@@ -15,6 +15,7 @@ use ancho_control::state::ClusterState;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::Result,
+    physical_expr::utils::collect_columns,
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::{
         coalesce_partitions::CoalescePartitionsExec,
@@ -35,6 +36,9 @@ use crate::optimizer::bucket_lineage::inputs_are_colocated;
 const MAX_ROWS: usize = 1 << 16;
 /// Most stored bytes. Every executor reads them again after each commit.
 const MAX_BYTES: u64 = 4 << 20;
+/// The same limits for a table of which only a few columns are read: at most [`MAX_BYTES`] in memory.
+const MAX_ROWS_IF_NARROW: usize = 1 << 17;
+const MAX_BYTES_IF_NARROW: u64 = 16 << 20;
 /// Most partitions. Every task's plan lists them all.
 const MAX_PARTITIONS: usize = 64;
 
@@ -76,7 +80,7 @@ impl Broadcasts<'_> {
         }
         if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
             return match leaf.original().downcast_ref::<CayenneScanExec>() {
-                Some(scan) if self.is_small(scan.source()) => {
+                Some(scan) if self.is_small(scan) => {
                     Ok(SmallTableExec::replacing(scan)?.map(|table| Arc::new(table) as Plan))
                 }
                 _ => Ok(None),
@@ -101,12 +105,22 @@ impl Broadcasts<'_> {
         with_children(node, children).map(Some)
     }
 
-    fn is_small(&self, source: &ScanSource) -> bool {
+    fn is_small(&self, scan: &CayenneScanExec) -> bool {
+        let source = scan.source();
+        let Some(&rows) = source.statistics.num_rows.get_value() else { return false };
+        let filtered = scan.predicates().iter().flat_map(collect_columns).map(|column| column.index());
+        let read: BTreeSet<usize> = scan.projection().iter().copied().chain(filtered).collect();
+        let fields = read.into_iter().filter_map(|column| source.schema.fields().get(column));
+        let width: usize = fields.map(|field| estimated_width(field.data_type())).sum();
+        let (max_rows, max_bytes) = match rows.saturating_mul(width) as u64 <= MAX_BYTES {
+            true => (MAX_ROWS_IF_NARROW, MAX_BYTES_IF_NARROW),
+            false => (MAX_ROWS, MAX_BYTES),
+        };
         let Some(table) = self.state.tables.get(&source.table_id) else { return false };
         let stored = source.partitions.iter().map(|p| table.partitions.get(&p.scan.partition).map(|p| p.bytes));
         source.partitions.len() <= MAX_PARTITIONS
-            && source.statistics.num_rows.get_value().is_some_and(|rows| *rows <= MAX_ROWS)
-            && stored.sum::<Option<u64>>().is_some_and(|bytes| bytes <= MAX_BYTES)
+            && rows <= max_rows
+            && stored.sum::<Option<u64>>().is_some_and(|bytes| bytes <= max_bytes)
     }
 }
 
