@@ -57,7 +57,7 @@ where
         tracing::debug!(%error, "trying a statement again");
         retry.stale_routes += usize::from(error.kind == ErrorKind::StaleRoute);
         // A replica has no version from before it was copied; the primary is mostly the oldest.
-        retry.options.any_replica = retry.stale_routes == 0;
+        retry.options.any_replica &= retry.stale_routes == 0;
         // A changed state is tried at once, but not in a hot loop.
         tokio::time::sleep(Duration::from_millis(20)).await;
         let _ = tokio::time::timeout(PAUSE, changes.changed()).await;

@@ -60,15 +60,14 @@ impl StatementContext {
     /// `known` is the plan of an earlier call, if there is one.
     async fn rows(&self, call: Call<'_>, known: Option<&Query>, parsed: Option<&DfStatement>) -> Result<QueryStream> {
         self.attempts(|state, mut attempt| async move {
-            let query = match (known, parsed) {
-                (Some(query), _) if query.basis.holds_on(&state) => self.for_values(&attempt, call, query).await?,
-                (_, Some(statement)) => Box::pin(self.plan_query((&attempt, &state), call, statement)).await?,
-                (_, None) => match self.parse(call.sql, &state)? {
-                    Statement::Query(statement) => {
-                        Box::pin(self.plan_query((&attempt, &state), call, &statement)).await?
-                    }
-                    _ => return Err(Error::internal("a cached statement is no query").into()),
-                },
+            let query = if let Some(query) = known.filter(|query| query.basis.holds_on(&state)) {
+                self.for_values(&attempt, call, query).await?
+            } else {
+                let reparsed = parsed.is_none().then(|| self.parse(call.sql, &state)).transpose()?;
+                let ((Some(statement), _) | (None, Some(Statement::Query(statement)))) = (parsed, &reparsed) else {
+                    return Err(Error::internal("a cached statement is no query").into());
+                };
+                Box::pin(self.plan_query((&attempt, &state), call, statement)).await?
             };
             let stream = match &query.plan.logical {
                 Logical::Reusable(plan) => {

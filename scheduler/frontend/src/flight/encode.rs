@@ -26,6 +26,9 @@ use crate::{metrics::StatementMeter, statements::EdgeRows, status::to_status};
 /// Size that slices of rows aim for: the estimate may be off and the message still fits.
 pub const TARGET_MESSAGE_BYTES: usize = 2 * 1024 * 1024;
 
+/// After a batch of so many rows, another is expected.
+const MANY_ROWS: usize = 1024;
+
 /// The largest message the client of a call takes: what its header says, never below the default.
 ///
 /// # Errors
@@ -130,6 +133,8 @@ impl Encoder {
     }
 
     fn message(&mut self, batch: &RecordBatch) -> Result<FlightData> {
+        // Otherwise each body grows by doubling, which copies it again. A small batch is mostly the only one.
+        self.context.set_reserve_scratch(batch.num_rows() >= MANY_ROWS);
         let (_, encoded) = self
             .generator
             .encode(batch, &mut self.tracker, &self.options, &mut self.context)
