@@ -83,6 +83,40 @@ async fn buckets_need_no_shuffle(client: &Client) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// `tree` links each number to its half, so that the iterations visit 1 to 8191 once.
+async fn recursion_repeats_only_what_changes(client: &Client) -> anyhow::Result<()> {
+    const RULE: &str = "ancho_plan_recursion";
+    let tree = "WITH RECURSIVE tree AS (SELECT DISTINCT k * 3 - r AS id, k * 3 - r - (k * 3 - r) % 2 AS even
+            FROM fact, region WHERE r < 3),
+        walk(id) AS (SELECT k FROM fact WHERE v = 1
+            UNION ALL SELECT t.id FROM tree t JOIN walk w ON t.even = w.id * 2 WHERE t.id < 8192)";
+    let all = format!("{tree} SELECT count(*) FROM walk");
+    let (with, without) = (plan(client, "", &all).await?, plan(client, RULE, &all).await?);
+    ensure!(!with.contains("FilterExec") && without.contains("FilterExec"), "{with}\n{without}");
+    ensure!(with.find("WorkTableExec") < with.rfind("DataSourceExec"), "the work table is not the build side\n{with}");
+    let joined = format!("{tree} SELECT count(*) FROM walk JOIN other ON id = k");
+    // No iteration runs, so nothing is divided by zero.
+    let unreached = "WITH RECURSIVE walk(id) AS (SELECT k FROM fact WHERE v < 0
+        UNION ALL SELECT k FROM fact JOIN walk ON id = v WHERE 1 / d > 0) SELECT count(*) FROM walk";
+    for (sql, expected) in [(all.as_str(), 8191), (joined.as_str(), 400), (unreached, 0)] {
+        for hint in [String::new(), format!("/*+ disable_rules({RULE}) */")] {
+            let found = single_integer(&client.query(&format!("{hint} {sql}")).await?)?;
+            ensure!(found == expected, "{hint} {sql} gives {found}, not {expected}");
+        }
+    }
+    Ok(())
+}
+
+async fn unused_columns_are_dropped_early(client: &Client) -> anyhow::Result<()> {
+    let (sql, later) = ("SELECT sum(v) FROM fact", "optimize_projections");
+    for (disabled, columns) in [(later.to_owned(), "[v]"), (format!("{later}, ancho_drop_unused_columns"), "[k, d, v]")]
+    {
+        let plan = plan(client, &disabled, sql).await?;
+        ensure!(plan.contains(&format!("projection={columns}")), "{plan}");
+    }
+    Ok(())
+}
+
 /// `region` is the build side of a join.
 async fn check_weight(client: &Client, region: &str, expected: i64) -> anyhow::Result<()> {
     let sql = format!("SELECT max(weight) FROM fact f JOIN (SELECT * FROM {region}) r ON f.d % 5 = r.r");
@@ -116,6 +150,8 @@ fn queries_get_the_stages_and_tasks_that_their_data_needs() {
         small_tables_are_sent_once(&client).await?;
         stages_fit_their_data(&client).await?;
         buckets_need_no_shuffle(&client).await?;
+        recursion_repeats_only_what_changes(&client).await?;
+        unused_columns_are_dropped_early(&client).await?;
         each_reader_sees_its_version(&client).await?;
         cluster.stop().await?;
         Ok(())

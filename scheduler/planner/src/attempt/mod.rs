@@ -43,7 +43,14 @@ use crate::{
     catalog::{files, loads::LoadProgress},
     clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
+    optimizer::{
+        cost_phase::CostPhase,
+        hints::is_enabled,
+        recursion::{self as iterations, MAX_INVARIANT_BYTES, map_invariants},
+        rules,
+        shared::{Results, table::numbered},
+        stages,
+    },
     recursion,
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
@@ -75,6 +82,9 @@ pub(crate) struct Planned {
     /// The logical plan after the cost-based phase and its estimator, if that phase ran.
     pub costed: Option<(LogicalPlan, Estimator)>,
 }
+
+/// The cost-based phase with its plan and estimator, if it ran.
+type Costs<'a> = Option<(&'a CostPhase, &'a (LogicalPlan, Estimator))>;
 
 /// A partition that is read, and its owner.
 #[derive(Debug, Clone)]
@@ -233,11 +243,18 @@ impl Attempt {
             plan = costs.costed(&self.session, &mut estimator, |known| phase.rewrite(plan, known, &self.session))?;
             costed = Some((plan.clone(), estimator));
         }
-        let plan = self.gather_recursive(results.attach(plan)?).await?;
+        let costs = phase.as_ref().zip(costed.as_ref());
+        let plan = Box::pin(self.gather_recursive(results.attach(plan)?, costs)).await?;
+        let physical = self.distributed(plan, costs).await?;
+        Ok(Planned { physical, costed })
+    }
+
+    /// The distributed plan of an optimized plan, or of a part of one.
+    async fn distributed(&self, plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = rules::finish_logical(plan, &self.session)?;
-        let selected = match (&phase, &costed) {
-            (Some(phase), Some((_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
-            _ => None,
+        let selected = match costs {
+            Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
+            None => None,
         };
         let (plan, session) = match selected.as_deref() {
             Some((plan, session)) => (plan, session),
@@ -245,8 +262,8 @@ impl Attempt {
         };
         let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
-        let (logical, estimator) = match &costed {
-            Some((logical, estimator)) => (logical, estimator.clone()),
+        let (logical, estimator) = match costs {
+            Some((_, (logical, estimator))) => (logical, estimator.clone()),
             None if stages::needs_statistics(plan, &self.session) => (plan, statistics::collect(self, plan).await),
             None => (plan, Estimator::default()),
         };
@@ -262,7 +279,7 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
-        Ok(Planned { physical, costed })
+        Ok(physical)
     }
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.
@@ -312,7 +329,10 @@ impl Attempt {
     }
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
-        let physical = self.planned_with(plan, memo).await?.physical;
+        self.execute(self.planned_with(plan, memo).await?.physical)
+    }
+
+    fn execute(&self, physical: Arc<dyn ExecutionPlan>) -> PlanResult<SendableRecordBatchStream> {
         if let (Some(counts), Some(topology)) = (&self.filter_counts, self.session.config().get_extension::<Topology>())
         {
             clustering::observe(&physical, &topology.state, counts);
@@ -365,7 +385,34 @@ impl Attempt {
         })
     }
 
-    async fn gather_recursive(&self, plan: LogicalPlan) -> PlanResult<LogicalPlan> {
+    /// A plan that reads the result of `subplan` from memory.
+    fn run_invariant<'a>(&'a self, subplan: LogicalPlan, costs: Costs<'a>) -> BoxFuture<'a, PlanResult<LogicalPlan>> {
+        Box::pin(async move {
+            let schema = numbered(subplan.schema().as_arrow());
+            let stream = self.execute(self.distributed(subplan.clone(), costs).await?)?;
+            let batches = shared_rows::rows(self, stream, Arc::clone(&schema), MAX_INVARIANT_BYTES).await?;
+            Ok(iterations::reading(&subplan, schema, batches)?)
+        })
+    }
+
+    async fn gather_recursive(&self, mut plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<LogicalPlan> {
+        if recursion::find(&plan)?.is_empty() {
+            return Ok(plan);
+        }
+        if is_enabled(&self.session, iterations::NAME) {
+            let (mut invariants, mut results) = (Vec::new(), Vec::new());
+            plan = map_invariants(plan, &mut |subplan| {
+                invariants.push(subplan.clone());
+                subplan
+            })?;
+            for subplan in invariants {
+                // One that fails stays in its place, where no iteration may ever reach it.
+                let result = self.run_invariant(subplan, costs).await;
+                results.push(result.inspect_err(|error| tracing::debug!(%error, "a subplan runs in each iteration")));
+            }
+            let mut results = results.into_iter();
+            plan = map_invariants(plan, &mut |subplan| results.next().and_then(PlanResult::ok).unwrap_or(subplan))?;
+        }
         let mut gathered: HashMap<TableScan, Vec<RecordBatch>> = HashMap::new();
         for scan in recursion::find(&plan)? {
             let rows = self.collect(LogicalPlan::TableScan(scan.clone())).await?;

@@ -1,4 +1,4 @@
-//! Runs a shared subplan, and charges its rows to the scheduler's memory pool until the statement ends.
+//! Collects the rows of a subplan, and charges them to the scheduler's memory pool until the statement ends.
 use std::sync::Arc;
 
 use ancho_common::{error::Error, plan::pace::EndOfTask};
@@ -6,17 +6,19 @@ use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
     datatypes::SchemaRef,
 };
-use datafusion::{error::Result, execution::memory_pool::MemoryConsumer, logical_expr::LogicalPlan};
+use datafusion::{
+    error::Result,
+    execution::{SendableRecordBatchStream, memory_pool::MemoryConsumer},
+};
 use futures::TryStreamExt;
 
 use super::Attempt;
-use crate::{refusal::PlanResult, reuse::memo::Memo};
+use crate::refusal::PlanResult;
 
-/// The rows of `query`. It fails if they do not fit `schema`, `max_bytes` or the pool.
+/// The rows of `stream`. It fails if they do not fit `schema`, `max_bytes` or the pool.
 pub(super) async fn rows(
     attempt: &Attempt,
-    query: LogicalPlan,
-    memo: &Memo,
+    mut stream: SendableRecordBatchStream,
     schema: SchemaRef,
     max_bytes: usize,
 ) -> PlanResult<Vec<RecordBatch>> {
@@ -24,7 +26,7 @@ pub(super) async fn rows(
     let end = session.config().get_extension::<EndOfTask>();
     let end = end.ok_or_else(|| Error::internal("a subplan is shared outside a statement"))?;
     let memory = MemoryConsumer::new("shared subplan").register(&session.runtime_env().memory_pool);
-    let (mut stream, mut batches) = (attempt.stream_with(query, memo).await?, Vec::new());
+    let mut batches = Vec::new();
     while let Some(batch) = stream.try_next().await? {
         let (batch, bytes) = compacted(&batch, &schema)?;
         memory.try_grow(bytes)?;

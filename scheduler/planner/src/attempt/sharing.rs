@@ -149,7 +149,8 @@ async fn apply(
             let stored = Arc::new(schema.project(&choice.columns).map_err(|error| Error::internal(error.to_string()))?);
             // The query may read results that were shared before it.
             let query = Results::of(plan)?.attach(memo.rebound(choice.query.clone(), attempt.session())?)?;
-            let batches = shared_rows::rows(attempt, query, &memo.result(name), stored, max_bytes(*uses)).await?;
+            let stream = attempt.stream_with(query, &memo.result(name)).await?;
+            let batches = shared_rows::rows(attempt, stream, stored, max_bytes(*uses)).await?;
             let table = SharedTable::filled(Arc::clone(schema), batches);
             let actual = format!(", actual_rows={}", table.rows());
             (choice.reading(plan, table, &[])?, actual)

@@ -78,12 +78,17 @@ fn without(session: SessionState, is_removed: impl Fn(&str) -> bool) -> SessionS
     let (mut logical, mut physical) = (session.optimizers().to_vec(), session.physical_optimizers().to_vec());
     logical.retain(|rule| !is_removed(rule.name()));
     physical.retain(|rule| !is_removed(rule.name()));
-    if logical.len() == session.optimizers().len() && physical.len() == session.physical_optimizers().len() {
+    let mut analyzer = session.analyzer().rules.clone();
+    analyzer.retain(|rule| !is_removed(rule.name()));
+    if analyzer.len() == session.analyzer().rules.len()
+        && logical.len() == session.optimizers().len()
+        && physical.len() == session.physical_optimizers().len()
+    {
         return session;
     }
     // The builder would start the statement's clock anew.
     let properties = session.execution_props().clone();
-    let builder = SessionStateBuilder::new_from_existing(session);
+    let builder = SessionStateBuilder::new_from_existing(session).with_analyzer_rules(analyzer);
     let mut session = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
     *session.execution_props_mut() = properties;
     session
@@ -94,7 +99,7 @@ mod tests {
     use super::*;
 
     /// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
-    const REQUIRED: [&str; 23] = [
+    const REQUIRED: [&str; 24] = [
         "rewrite_set_comparison",
         "simplify_expressions",
         "replace_distinct_aggregate",
@@ -113,6 +118,7 @@ mod tests {
         "OutputRequirements",
         "join_selection",
         "ancho_spread_joins",
+        "ancho_orient_asof_joins",
         "EnsureRequirements",
         "EnsureCooperative",
         "ancho_replace_faulty_operators",

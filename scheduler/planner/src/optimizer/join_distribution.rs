@@ -93,7 +93,7 @@ pub(super) fn is_whole(join: &HashJoinExec) -> bool {
     streams(join.left()) == 1 && streams(join.right()) == 1
 }
 
-fn rows(side: &Arc<dyn ExecutionPlan>) -> Option<usize> {
+pub(super) fn rows(side: &Arc<dyn ExecutionPlan>) -> Option<usize> {
     let statistics = StatisticsContext::new().compute(side.as_ref(), &StatisticsArgs::new());
     statistics.ok()?.num_rows.get_value().copied()
 }

@@ -1,4 +1,5 @@
 //! Optimizer rules. [`rules`] lists all of them in order; [`hints`] lets a statement disable some.
+mod asof_joins;
 mod bucket_lineage;
 pub mod colocate;
 pub(crate) mod cost;
@@ -12,8 +13,11 @@ pub mod join_selection;
 pub(crate) mod maintained;
 pub mod projections;
 pub mod pushdown;
+pub(crate) mod recursion;
 pub(crate) mod reduce;
 pub mod rules;
 pub(crate) mod shared;
 pub mod stages;
+mod sum_arguments;
 pub mod top_n_per_group;
+mod unused_columns;

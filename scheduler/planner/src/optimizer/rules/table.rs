@@ -10,7 +10,7 @@ use ancho_common::{
 use ancho_semantics::{
     dialect::floats::canonicalize_keys,
     exact::decimal_kernels::DecimalKernels,
-    functions::analyzer,
+    functions::{analyzer, vectorized::vectorize},
     workarounds::{barrier::InsertBarriers, logical, operators::ReplaceFaultyOperators},
 };
 use ancho_sql::limits::passes as limits;
@@ -29,6 +29,7 @@ use crate::{
     catalog::time_zone::LocalCasts,
     distribute::{guard, slots::StampSlots},
     optimizer::{
+        asof_joins::OrientAsofJoins,
         colocate::ColocateBuckets,
         cost::join_order::JoinOrder,
         distinct,
@@ -37,12 +38,14 @@ use crate::{
         maintained::UseMaintainedAggregates,
         projections::PushProjections,
         pushdown::PushFilters,
+        recursion::PlanIterations,
         reduce::{
             self, aggregate_keys::PushKeysBelowAggregates, exchanges::Exchanges, index_keys::PushKeysToIndexes,
             scan_keys::PushKeysToScans,
         },
-        stages,
+        stages, sum_arguments,
         top_n_per_group::TopNPerGroup,
+        unused_columns::DropUnusedColumns,
     },
 };
 
@@ -54,6 +57,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Runs a repeated `WITH` query or subquery once, and holds its result in the scheduler"),
     ]),
     ("analysis", &[
+        optional("ancho_drop_unused_columns", Analyze(|| vec![Arc::new(DropUnusedColumns)]),
+            "Removes the columns that a statement never names from its scans, which speeds up the other rules"),
         required("ancho_coerce_types", Analyze(analyzer::coercing), "Checks calls and operators, and decides on types"),
         required("casts_in_session_time_zone", Analyze(|| vec![Arc::new(LocalCasts)]),
             "Applies the session's time zone to casts"),
@@ -120,8 +125,12 @@ pub static PHASES: &[(&str, &[Entry])] = &[
     ("finishing", &[
         optional("ancho_distinct_as_grouping", Finish(|plan, session| Ok(distinct::as_grouping(plan, session))),
             "Computes `count`, `sum` and `avg` with `DISTINCT` by two levels of grouping, which spill"),
+        optional("ancho_inline_sum_arguments", Finish(|plan, _| sum_arguments::inline(plan)),
+            "Moves exact arithmetic from a projection into the sums and averages above it"),
         required("ancho_canonical_floats", Finish(|plan, _| canonicalize_keys(plan)),
             "Gives equal float keys equal bits"),
+        optional("ancho_vectorized_aggregates", Finish(|plan, _| vectorize(plan)),
+            "Computes ordered, `DISTINCT` and statistical aggregates and `DISTINCT ON` on arrays, without a sort"),
     ]),
     ("physical", &[
         cost_based("ancho_select_joins", Part,
@@ -132,12 +141,18 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         required("ancho_insert_barriers", Physical(|_| Arc::new(InsertBarriers)), "Hides inputs from faulty rules"),
         required("OutputRequirements", DataFusion, "Records the order of the result"),
         required("join_selection", DataFusion, "Chooses the mode of joins that have none yet"),
+        required("ancho_orient_asof_joins", Physical(|_| Arc::new(OrientAsofJoins)),
+            "Builds on the right input of an `ASOF JOIN`"),
         required("ancho_spread_joins", Physical(|colocate| Arc::new(SpreadJoins { colocate })),
             "Fits those modes to a cluster"),
+        cost_based("ancho_plan_recursion", Physical(|_| Arc::new(PlanIterations::Joins)),
+            "A recursive query runs its invariant subplans once, and builds its joins on the work table"),
         optional("LimitedDistinctAggregation", DataFusion, "Stops a `DISTINCT` at its limit"),
         optional("ancho_push_filters", Physical(|_| Arc::new(PushFilters(Pre))), "Moves filters into scans"),
         optional("WindowTopN", DataFusion, "Has no effect with Ancho's settings"),
         required("EnsureRequirements", DataFusion, "Adds the shuffles and sorts that operators need"),
+        cost_based("ancho_plan_recursion", Physical(|_| Arc::new(PlanIterations::Streams)),
+            "Keeps the work table in one stream"),
         optional("CombinePartialFinalAggregate", DataFusion, "Merges adjacent steps of an aggregate"),
         optional("OptimizeAggregateOrder", DataFusion, "Lets ordered aggregates use their input's order"),
         optional("ancho_push_projections", Physical(push_projections), "Moves projections towards the scans"),
@@ -188,13 +203,19 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             Distributed(|plan, from| Ok(replace(plan, from.session.config(), PacedExec::allow_whole_batches)?)),
             "Runs the following operators in place of DataFusion's"),
         optional("ancho_hash_aggregate", Part, "Finds groups through an array or a hash table, and spills"),
+        optional("ancho_shared_sums", Part, "Computes exact sums, averages and counts together, in 64 bits"),
         optional("ancho_hash_join", Part, "Indexes the build side by an array, a bitmap or a hash table"),
         optional("ancho_spilling_join", Part, "Lets that join spill"),
+        optional("ancho_range_join", Part, "Lets it search inequalities in a sorted index, with or without keys"),
+        optional("ancho_or_join", Part, "Lets it index each alternative of an `OR` or an `IN` list"),
         optional("ancho_sort", Part, "Sorts by normalized keys, and spills sorted runs"),
+        optional("ancho_sort_limit", Part, "Uses that sort if `LIMIT` and `OFFSET` add up to more than 1,000 rows"),
         optional("ancho_window_partitions", Part, "Holds one window partition at a time, in query memory"),
         optional("ancho_window_ranking", Part, "Computes `row_number`, `rank` and `dense_rank` a batch at a time"),
         optional("ancho_window_running", Part, "Does the same for running counts, sums and extremes"),
-        optional("ancho_block_scan", Part, "Scans cached, decoded columns"),
+        optional("ancho_window_frames", Part, "Computes other window functions for many frames and partitions at once"),
+        optional("ancho_once_per_value", Part, "Evaluates a costly expression of one column once for each value"),
+        optional("ancho_block_scan", Part, "Filters and caches compressed columns"),
     ]),
 ];
 

@@ -59,7 +59,9 @@ fn each_step_is_listed_in_the_phase_that_runs_it() {
         for entry in *entries {
             let fitting: &[&str] = match entry.step {
                 Step::DataFusion => &["logical", "physical"],
-                Step::Analyze(_) if entry.is_optional() => panic!("analyzer rules cannot be disabled: {}", entry.name),
+                Step::Analyze(make) if entry.is_optional() && make().iter().any(|rule| rule.name() != entry.name) => {
+                    panic!("an analyzer rule is disabled by its own name: {}", entry.name)
+                }
                 Step::Analyze(_) => &["analysis"],
                 Step::Logical(_) => &["logical"],
                 Step::Cost(_) => &["cost"],
