@@ -1,4 +1,4 @@
-//! The inner loops of `sum` and `avg` by group.
+//! The inner loops of `sum` and `avg` by group, for values of any size.
 use std::sync::Arc;
 
 use arrow::{
@@ -12,18 +12,6 @@ use datafusion::{
 };
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::nulls::filtered_null_mask;
 
-/// With this few groups, successive rows often update the same total, and each would wait for the one before it. They
-/// are added to [`LANES`] subtotals in turn.
-const FEW_GROUPS: usize = 64;
-const LANES: usize = 4;
-
-/// Fewer rows do not repay setting up the subtotals.
-const MIN_LANE_ROWS: usize = 256;
-
-/// Subtotals have 64 bits: room for this many values of this many bits, sign included.
-const MAX_LANE_ROWS: usize = 1 << 15;
-const LANE_VALUE_BITS: u32 = 48;
-
 /// The rows that are not NULL and pass the filter; `None` for all.
 pub(super) fn kept_rows(values: &dyn Array, filter: Option<&BooleanArray>) -> Option<NullBuffer> {
     filtered_null_mask(filter, values).filter(|kept| kept.null_count() > 0)
@@ -36,70 +24,25 @@ pub(super) fn add<N: Copy + Into<i128>>(
     groups: &[usize],
     kept: Option<&NullBuffer>,
 ) -> bool {
-    let has_few_groups = totals.len() <= FEW_GROUPS;
     let mut wrapped = false;
     let mut add_one = |group: usize, value: i128| {
         let (sum, overflowed) = totals[group].overflowing_add(value);
         totals[group] = sum;
         wrapped |= overflowed;
     };
-    if let Some(kept) = kept {
-        for row in kept.valid_indices() {
-            add_one(groups[row], values[row].into());
-        }
-        return wrapped;
-    }
-    for (values, groups) in values.chunks(MAX_LANE_ROWS).zip(groups.chunks(MAX_LANE_ROWS)) {
-        let mut done = 0;
-        if has_few_groups
-            && values.len() >= MIN_LANE_ROWS
-            && let Some(subtotals) = subtotals(values, groups)
-        {
-            for (group, subtotal) in subtotals.into_iter().enumerate().filter(|(_, subtotal)| *subtotal != 0) {
-                add_one(group, subtotal.into());
-            }
-            done = values.len() / LANES * LANES;
-        }
-        for (value, group) in values[done..].iter().zip(&groups[done..]) {
-            add_one(*group, (*value).into());
-        }
+    match kept {
+        Some(kept) => kept.valid_indices().for_each(|row| add_one(groups[row], values[row].into())),
+        None => values.iter().zip(groups).for_each(|(value, group)| add_one(*group, (*value).into())),
     }
     wrapped
 }
 
-/// The totals of all whole sets of [`LANES`] rows, if their values are small.
-fn subtotals<N: Copy + Into<i128>>(values: &[N], groups: &[usize]) -> Option<[i64; FEW_GROUPS]> {
-    let mut lanes = [[0_i64; FEW_GROUPS]; LANES];
-    let mut bits = 0_i128;
-    for (values, groups) in values.chunks_exact(LANES).zip(groups.chunks_exact(LANES)) {
-        for ((lane, value), group) in lanes.iter_mut().zip(values).zip(groups) {
-            let value: i128 = (*value).into();
-            bits |= value.wrapping_add(1 << (LANE_VALUE_BITS - 1));
-            let subtotal = &mut lane[group % FEW_GROUPS];
-            *subtotal = subtotal.wrapping_add(value as i64);
-        }
-    }
-    (bits >> LANE_VALUE_BITS == 0).then(|| std::array::from_fn(|group| lanes.iter().map(|lane| lane[group]).sum()))
-}
-
 /// Adds the number of kept rows of each group.
 fn count(counts: &mut [u64], groups: &[usize], kept: Option<&NullBuffer>) {
-    if let Some(kept) = kept {
-        kept.valid_indices().for_each(|row| counts[groups[row]] += 1);
-        return;
+    match kept {
+        Some(kept) => kept.valid_indices().for_each(|row| counts[groups[row]] += 1),
+        None => groups.iter().for_each(|group| counts[*group] += 1),
     }
-    let mut rest = groups;
-    if counts.len() <= FEW_GROUPS && groups.len() >= MIN_LANE_ROWS {
-        let mut lanes = [[0_u64; FEW_GROUPS]; LANES];
-        for groups in groups.chunks_exact(LANES) {
-            lanes.iter_mut().zip(groups).for_each(|(lane, group)| lane[group % FEW_GROUPS] += 1);
-        }
-        for lane in &lanes {
-            counts.iter_mut().zip(lane).for_each(|(count, more)| *count += more);
-        }
-        rest = &groups[groups.len() / LANES * LANES..];
-    }
-    rest.iter().for_each(|group| counts[*group] += 1);
 }
 
 /// Which groups have had a value. Rows are visited only while some group has had none.
@@ -213,9 +156,8 @@ mod tests {
 
     #[test]
     fn totals_and_counts_equal_those_of_a_loop_over_rows() {
-        let limit = 1_i128 << (LANE_VALUE_BITS - 1);
-        for (rows, group_count) in [(3, 2), (1023, 5), (1023, 65), (MAX_LANE_ROWS + 300, 1)] {
-            for extreme in [limit - 1, -limit, limit, 1 << 64] {
+        for (rows, group_count) in [(3, 2), (1023, 65)] {
+            for extreme in [-5_i128, 1 << 64] {
                 let values: Vec<i128> = (0..rows).map(|row| if row % 9 == 0 { -7 } else { extreme }).collect();
                 let groups: Vec<usize> = (0..rows).map(|row| row * row % group_count).collect();
                 for kept in [None, Some((0..rows).map(|row| row % 3 > 0).collect::<NullBuffer>())] {

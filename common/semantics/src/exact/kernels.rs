@@ -2,6 +2,8 @@
 //!
 //! The values under NULL slots are inspected like any others. A large one only sends its batch to the checked kernel,
 //! which skips it.
+pub(super) use ancho_kernels::arithmetic::fit_64_bits;
+use ancho_kernels::arithmetic::{bits_of_32, bits_of_64};
 use arrow::{
     array::{Array, AsArray, Decimal128Array},
     buffer::NullBuffer,
@@ -23,11 +25,6 @@ pub(super) fn excess_bits(value: i128) -> u64 {
     ((value >> 64) as u64).wrapping_add((value as u64) >> 63)
 }
 
-/// Whether all values fit an `i64`. The loop has no early exit, so that it vectorises.
-pub(super) fn fit_64_bits(values: &[i128]) -> bool {
-    values.iter().fold(0, |bits, value| bits | excess_bits(*value)) == 0
-}
-
 /// `left op right` as Arrow computes it, if the operands are `Decimal128` whose values all fit 64 bits.
 pub(super) fn decimals(
     op: Operator,
@@ -37,8 +34,11 @@ pub(super) fn decimals(
 ) -> Option<Decimal128Array> {
     let (left_scale, right_scale) = (scale(&left.data_type()), scale(&right.data_type()));
     let (left, right, result_scale) = (Operand::of(left)?, Operand::of(right)?, scale(result));
+    let same_scales = left_scale == result_scale && right_scale == result_scale;
     let values = match op {
         Operator::Multiply if result_scale == left_scale + right_scale => combine(left, right, product),
+        Operator::Plus if same_scales => combine(left, right, |a, b| i128::from(a) + i128::from(b)),
+        Operator::Minus if same_scales => combine(left, right, |a, b| i128::from(a) - i128::from(b)),
         Operator::Plus | Operator::Minus if result_scale == left_scale.max(right_scale) => {
             let factor = |scale: i32| 10_i64.checked_pow(result_scale.abs_diff(scale));
             let sign = if op == Operator::Minus { -1 } else { 1 };
@@ -128,17 +128,13 @@ pub(super) fn integers_cannot_overflow(op: Operator, left: &ColumnarValue, right
 
 /// The least `n` for which all values are in `-2^n..2^n`.
 fn magnitude_bits(operand: &ColumnarValue) -> Option<u32> {
-    let of_32 =
-        |values: &[i32]| i32::BITS - values.iter().fold(0_i32, |bits, &v| bits | (v ^ (v >> 31))).leading_zeros();
-    let of_64 =
-        |values: &[i64]| i64::BITS - values.iter().fold(0_i64, |bits, &v| bits | (v ^ (v >> 63))).leading_zeros();
     match operand {
-        ColumnarValue::Scalar(ScalarValue::Int32(Some(value))) => Some(of_32(&[*value])),
-        ColumnarValue::Scalar(ScalarValue::Int64(Some(value))) => Some(of_64(&[*value])),
+        ColumnarValue::Scalar(ScalarValue::Int32(Some(value))) => Some(bits_of_32(&[*value])),
+        ColumnarValue::Scalar(ScalarValue::Int64(Some(value))) => Some(bits_of_64(&[*value])),
         ColumnarValue::Scalar(_) => None,
         ColumnarValue::Array(array) => match array.data_type() {
-            DataType::Int32 => Some(of_32(&array.as_primitive::<Int32Type>().values()[..])),
-            DataType::Int64 => Some(of_64(&array.as_primitive::<Int64Type>().values()[..])),
+            DataType::Int32 => Some(bits_of_32(&array.as_primitive::<Int32Type>().values()[..])),
+            DataType::Int64 => Some(bits_of_64(&array.as_primitive::<Int64Type>().values()[..])),
             _ => None,
         },
     }

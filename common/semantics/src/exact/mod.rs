@@ -11,6 +11,7 @@
 //! * `kernels` skips the check per row where a batch cannot overflow. [`decimal_kernels`] puts it into physical plans, as
 //!   calls of `decimal_functions`.
 //! * `group_totals` has the inner loops of `sum` and `avg`; `date_kernels` computes dates and years without a calendar.
+//! * `steps` names the plain arithmetic that aggregates compute themselves.
 //! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
 //! * [`case`] computes the branches of a CASE for their own rows only.
 //! * [`named_cast`] is a cast that shows in names.
@@ -45,6 +46,8 @@ pub mod operators;
 mod quotient;
 pub mod rule;
 pub(crate) mod sign;
+#[doc(hidden)]
+pub mod steps;
 pub mod sum;
 pub mod year_bounds;
 

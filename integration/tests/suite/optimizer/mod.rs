@@ -5,10 +5,12 @@ mod index_joins;
 mod join_filters;
 mod join_order;
 mod plan_cache;
+mod range_joins;
 mod reduction;
 mod repeated_work;
 mod shuffles;
 mod stages;
+mod sums;
 mod writes;
 
 use ancho_integration::Client;

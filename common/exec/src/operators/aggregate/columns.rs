@@ -1,15 +1,16 @@
 //! Encodes the values of a key column as 64-bit words that are equal if and only if the values are, and decodes them.
 use std::sync::Arc;
 
+use ancho_kernels::groups::NULL;
 use arrow::{
     array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, make_array},
-    buffer::{Buffer, NullBuffer},
+    buffer::{BooleanBuffer, Buffer, NullBuffer},
     compute::cast,
     datatypes::DataType,
 };
 use datafusion::error::Result;
 
-use super::{strings::Dictionary, words::NULL};
+use super::strings::Dictionary;
 
 pub(super) struct Encoder {
     data_type: DataType,
@@ -22,7 +23,7 @@ impl Encoder {
     pub(super) fn new(data_type: &DataType) -> Option<Self> {
         use DataType::{Boolean, Date32, Date64, Decimal128, Duration, Time32, Time64, Timestamp, Utf8, Utf8View};
         let dictionary = match data_type {
-            Utf8 | Utf8View => Some(Dictionary::new()),
+            Utf8 | Utf8View => Some(Dictionary::default()),
             Boolean | Date32 | Date64 | Time32(_) | Time64(_) | Timestamp(..) | Duration(_) | Decimal128(..) => None,
             other if other.is_integer() => None,
             _ => return None,
@@ -60,10 +61,11 @@ impl Encoder {
 
     pub(super) fn decode(&self, words: &[i64]) -> Result<ArrayRef> {
         if let Some(dictionary) = &self.dictionary {
-            let strings: ArrayRef = Arc::new(dictionary.decode(words)?);
+            let strings: ArrayRef = Arc::new(dictionary.decode(words));
             return Ok(cast(&strings, &self.data_type)?);
         }
-        let nulls = words.contains(&NULL).then(|| words.iter().map(|word| *word != NULL).collect::<NullBuffer>());
+        let valid = || NullBuffer::new(BooleanBuffer::collect_bool(words.len(), |row| words[row] != NULL));
+        let nulls = words.contains(&NULL).then(valid);
         let values = words.iter().map(|word| if *word == NULL { 0 } else { *word });
         let values = match self.data_type.primitive_width() {
             None => return Ok(Arc::new(BooleanArray::new(values.map(|value| value != 0).collect(), nulls))),

@@ -1,6 +1,7 @@
 //! Numbers the groups of an aggregate, from 0 without gaps.
 use std::{ops::Range, sync::Arc};
 
+use ancho_kernels::groups::WordTable;
 use arrow::{
     array::{Array, ArrayRef, AsArray, UInt32Array},
     compute::take,
@@ -15,7 +16,7 @@ use datafusion::{
     },
 };
 
-use super::{columns::Encoder, strings::Dictionary, words::WordTable};
+use super::{columns::Encoder, strings::Dictionary};
 
 /// Each string column costs a lookup of its own. If the strings of a wider key rarely repeat, one lookup is faster.
 const MAX_COLUMNS_WITH_STRINGS: usize = 4;
@@ -35,6 +36,13 @@ impl Keys {
             Some(keys) => Self::Encoded(Box::new(keys)),
             None => Self::Generic(generic(schema)?),
         })
+    }
+
+    /// Keeps encoding strings that rarely repeat, for grouping sets, which group the codes again.
+    pub(super) fn insist_on_codes(&mut self) {
+        if let Self::Encoded(keys) = self {
+            keys.insists = true;
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -89,6 +97,7 @@ pub(super) struct EncodedKeys {
     words: Vec<Vec<i64>>,
     /// Rows so far.
     rows: usize,
+    insists: bool,
 }
 
 impl EncodedKeys {
@@ -97,7 +106,14 @@ impl EncodedKeys {
             schema.fields().iter().map(|field| Encoder::new(field.data_type())).collect::<Option<_>>()?;
         let width = encoders.len();
         let words = vec![Vec::new(); width];
-        Some(Self { schema: Arc::clone(schema), encoders, table: WordTable::new(width), words, rows: 0 })
+        Some(Self {
+            schema: Arc::clone(schema),
+            encoders,
+            table: WordTable::new(width),
+            words,
+            rows: 0,
+            insists: false,
+        })
     }
 
     /// The dictionary of a key that is one string. Its codes are the group numbers, and the table stays empty.
@@ -109,7 +125,7 @@ impl EncodedKeys {
     }
 
     fn len(&self) -> usize {
-        self.only_dictionary().map_or(self.table.len(), Dictionary::len)
+        self.only_dictionary().map_or(self.table.groups(), Dictionary::len)
     }
 
     fn size(&self) -> usize {
@@ -127,7 +143,7 @@ impl EncodedKeys {
 
     /// Returns false, and adds no group, if a value has no encoding or encoding does not pay.
     fn intern(&mut self, columns: &[ArrayRef], groups: &mut Vec<usize>) -> Result<bool> {
-        if self.has_too_many_strings() {
+        if !self.insists && self.has_too_many_strings() {
             return Ok(false);
         }
         for ((encoder, values), words) in self.encoders.iter_mut().zip(columns).zip(&mut self.words) {
@@ -225,6 +241,6 @@ fn gather(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
     Ok(match taken.data_type() {
         DataType::Utf8View => Arc::new(taken.as_string_view().gc()),
         DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),
-        _ => taken,
+        _ => ancho_semantics::functions::vectorized::views::compacted(&taken)?.unwrap_or(taken),
     })
 }

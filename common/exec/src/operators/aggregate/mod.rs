@@ -2,21 +2,26 @@
 //!
 //! It uses the aggregates' own accumulators and state formats, so its steps can be mixed with DataFusion's.
 //!
-//! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, and `words` maps rows of
-//!   words to numbers, through an array if their ranges are dense and through the hash table of `index` otherwise.
-//! * `table` holds the groups with their accumulators.
+//! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, for the tables of
+//!   `ancho_kernels::groups`.
+//! * `program` compiles exact sums, averages and counts, and `sums` computes them together, also for `ungrouped`.
+//! * `table` holds the groups with those sums and the other calls' accumulators.
 //! * `sets` derives grouping sets from the groups of the finest one.
-//! * `stream` drives a table: it emits early, stops aggregating or spills.
+//! * `stream` drives a table: it spills, or emits early and stops aggregating as `reduction` says.
 mod columns;
-mod index;
 mod keys;
+mod program;
+mod reduction;
 mod sets;
 mod stream;
 mod strings;
+mod sums;
+#[cfg(test)]
+mod sums_tests;
 mod table;
 #[cfg(test)]
 mod tests;
-mod words;
+mod ungrouped;
 
 use std::{ops::Range, sync::Arc};
 
@@ -33,15 +38,21 @@ use datafusion::{
     },
 };
 
+use self::{program::Program, ungrouped::Ungrouped};
 use super::{Operator, Switches};
 
 const RULE: &str = "ancho_hash_aggregate";
+const SHARED_SUMS: &str = "ancho_shared_sums";
 
-pub(super) const RULES: &[&str] = &[RULE];
+pub(super) const RULES: &[&str] = &[RULE, SHARED_SUMS];
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     let aggregate = node.downcast_ref::<AggregateExec>().filter(|_| switches.is_on(RULE))?;
-    Some(Arc::new(HashAggregate::of(aggregate)?))
+    let shares_sums = switches.is_on(SHARED_SUMS);
+    if shares_sums && let Some(ungrouped) = Ungrouped::of(aggregate) {
+        return Some(Arc::new(ungrouped));
+    }
+    Some(Arc::new(HashAggregate::of(aggregate, shares_sums)?))
 }
 
 #[derive(Debug)]
@@ -56,6 +67,9 @@ struct HashAggregate {
 struct Spec {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     calls: Vec<Call>,
+    /// The sums among the calls, over the node's input and over spilled states.
+    input_program: Option<Arc<Program>>,
+    spill_program: Option<Arc<Program>>,
     /// Empty for a plain `GROUP BY`. The grouping ID is a column of `schema` only.
     sets: Vec<sets::GroupingSet>,
     /// The input holds partial states instead of rows.
@@ -78,8 +92,26 @@ struct Call {
     state: Range<usize>,
 }
 
+impl Call {
+    /// The node's calls. Their states are appended to `fields`.
+    fn all_of(node: &AggregateExec, fields: &mut Vec<FieldRef>) -> Option<Vec<Self>> {
+        let mut calls = Vec::new();
+        for (function, filter) in node.aggr_expr().iter().zip(node.filter_expr()) {
+            let start = fields.len();
+            fields.extend(function.state_fields().ok()?);
+            calls.push(Call {
+                function: Arc::clone(function),
+                arguments: function.expressions(),
+                filter: filter.clone(),
+                state: start..fields.len(),
+            });
+        }
+        (calls.len() == node.aggr_expr().len()).then_some(calls)
+    }
+}
+
 impl HashAggregate {
-    fn of(node: &AggregateExec) -> Option<Self> {
+    fn of(node: &AggregateExec, shares_sums: bool) -> Option<Self> {
         let (merges, is_partial) = match node.mode() {
             AggregateMode::Partial => (false, true),
             AggregateMode::Final | AggregateMode::FinalPartitioned => (true, false),
@@ -96,7 +128,6 @@ impl HashAggregate {
             && *node.input_order_mode() == InputOrderMode::Linear
             && node.properties().output_ordering().is_none()
             && node.limit_options().is_none()
-            && node.aggr_expr().len() == node.filter_expr().len()
             && node.aggr_expr().iter().all(|function| function.order_bys().is_empty());
         if !is_supported {
             return None;
@@ -105,29 +136,25 @@ impl HashAggregate {
         let mut fields: Vec<FieldRef> = group_by.group_schema(&input_schema).ok()?.fields().to_vec();
         let sets = if group_by.is_single() { Vec::new() } else { sets::of(node, fields.pop()?.data_type())? };
         let key_schema = Arc::new(Schema::new(fields.clone()));
-        let mut calls = Vec::new();
-        for (function, filter) in node.aggr_expr().iter().zip(node.filter_expr()) {
-            let start = fields.len();
-            fields.extend(function.state_fields().ok()?);
-            calls.push(Call {
-                function: Arc::clone(function),
-                arguments: function.expressions(),
-                filter: filter.clone(),
-                state: start..fields.len(),
-            });
-        }
+        let calls = Call::all_of(node, &mut fields)?;
         if merges && fields.len() > input_schema.fields().len() {
             return None;
         }
         let fields: Vec<_> = fields.iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
+        let state_schema = Arc::new(Schema::new(fields));
+        let program = |rows: Option<&Schema>| if shares_sums { Program::of(&calls, &state_schema, rows) } else { None };
+        let spill_program = if is_partial { None } else { program(None) };
+        let input_program = if merges { spill_program.clone() } else { program(Some(input_schema.as_ref())) };
         let spec = Spec {
             keys: group_by.expr().iter().map(|(key, _)| with_kernels(key, &input_schema)).collect(),
             calls,
+            input_program,
+            spill_program,
             sets,
             merges,
             is_partial,
             key_schema,
-            state_schema: Arc::new(Schema::new(fields)),
+            state_schema,
             schema: node.schema(),
         };
         Some(Self { input: Arc::clone(node.input()), spec: Arc::new(spec), metrics: ExecutionPlanMetricsSet::new() })

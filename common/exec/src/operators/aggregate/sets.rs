@@ -1,6 +1,7 @@
 //! Derives the partial states of grouping sets from those of the finest set, so that each input row is hashed once.
 use std::{cmp::Reverse, collections::HashMap, sync::Arc};
 
+use ancho_kernels::groups::WordTable;
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, RecordBatch, new_null_array},
     datatypes::{DataType, Schema},
@@ -16,7 +17,6 @@ use super::{
     Spec,
     keys::{KeyList, Keys, copy_of},
     table::{Output, accumulator},
-    words::WordTable,
 };
 
 /// Up to this many sets are in memory at a time: the finest, the last one, and the one that is being merged.
@@ -27,7 +27,7 @@ const MAX_KEYS: usize = 32;
 
 /// Functions with small states. Merging reorders the rows, which `array_agg` or `first_value` would show.
 const ORDER_INSENSITIVE: &[&str] =
-    &["sum", "count", "avg", "min", "max", "bool_and", "bool_or", "stddev", "stddev_pop", "var", "var_pop"];
+    &["sum", "count", "avg", "min", "max", "ancho_float_min", "ancho_float_max", "bool_and", "bool_or", "stddev", "stddev_pop", "var", "var_pop"];
 
 #[derive(Debug)]
 pub(super) struct GroupingSet {
@@ -214,7 +214,7 @@ impl Merge {
             let words: Vec<Vec<i64>> = self.columns.iter().map(|column| keys.words_of(*column, members)).collect();
             let table = self.words.get_or_insert_with(|| WordTable::new(words.len()));
             table.intern(&words, groups);
-            return Ok(table.len());
+            return Ok(table.groups());
         }
         let values = self.columns.iter().map(|column| keys.values(*column, members)).collect::<Result<Vec<_>>>()?;
         let table = match self.values.take() {

@@ -24,6 +24,7 @@ use futures::{StreamExt, stream::try_unfold};
 
 use super::{
     Spec,
+    reduction::Reduction,
     sets::{Expansion, SETS_IN_MEMORY},
     table::{Output, Table},
 };
@@ -41,7 +42,7 @@ const MIN_SPILL_BYTES: usize = 1 << 20;
 const MAX_GROUPS: usize = 1 << 30;
 
 /// Longest time between two returns to the runtime.
-const TURN: Duration = Duration::from_millis(10);
+pub(super) const TURN: Duration = Duration::from_millis(10);
 
 pub(super) fn aggregate(
     spec: Arc<Spec>,
@@ -52,17 +53,14 @@ pub(super) fn aggregate(
 ) -> Result<SendableRecordBatchStream> {
     let schema = Arc::clone(&spec.schema);
     let options = &context.session_config().options().execution;
-    let reduction = spec.is_partial.then(|| Reduction {
-        min_rows: options.skip_partial_aggregation_probe_rows_threshold,
-        max_ratio: options.skip_partial_aggregation_probe_ratio_threshold,
-        rows: 0,
-        emitted: 0,
-        is_skipping: false,
-        skipped: MetricBuilder::new(metrics).counter("skipped_aggregation_rows", partition),
+    let reduction = spec.is_partial.then(|| {
+        let min_rows = options.skip_partial_aggregation_probe_rows_threshold;
+        let reduction = Reduction::new(min_rows, options.skip_partial_aggregation_probe_ratio_threshold);
+        (reduction, MetricBuilder::new(metrics).counter("skipped_aggregation_rows", partition))
     });
     let consumer = MemoryConsumer::new(format!("HashAggregate[{partition}]")).with_can_spill(true);
     let aggregation = Aggregation {
-        table: Table::new(&spec)?,
+        table: Table::new(&spec, false)?,
         reservation: consumer.register(context.memory_pool()),
         baseline: BaselineMetrics::new(metrics, partition),
         spill_metrics: SpillMetrics::new(metrics, partition),
@@ -84,28 +82,6 @@ pub(super) fn aggregate(
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
 }
 
-/// How much a partial aggregate reduces its input.
-struct Reduction {
-    min_rows: usize,
-    /// Of groups to rows.
-    max_ratio: f64,
-    rows: usize,
-    /// Groups that have left the table.
-    emitted: usize,
-    is_skipping: bool,
-    skipped: Count,
-}
-
-impl Reduction {
-    /// Whether aggregating is not worth its cost, with `groups` in the table.
-    fn is_poor(&self, groups: usize) -> bool {
-        // While the table fills, even a few repeated keys foretell many more.
-        let is_filling = self.emitted == 0 && self.rows < self.min_rows.saturating_mul(8);
-        let max_ratio = if is_filling { self.max_ratio + (1.0 - self.max_ratio) * 0.75 } else { self.max_ratio };
-        self.rows >= self.min_rows && (self.emitted + groups) as f64 > max_ratio * self.rows as f64
-    }
-}
-
 struct Aggregation {
     spec: Arc<Spec>,
     context: Arc<TaskContext>,
@@ -121,7 +97,8 @@ struct Aggregation {
     partitioner: Option<Partitioner>,
     /// Spilled partitions, with their number of splits.
     waiting: Vec<(Spilled, u32)>,
-    reduction: Option<Reduction>,
+    /// For a partial aggregate, with the rows that have passed through.
+    reduction: Option<(Reduction, Count)>,
     reservation: MemoryReservation,
     baseline: BaselineMetrics,
     spill_metrics: SpillMetrics,
@@ -163,7 +140,7 @@ impl Aggregation {
     fn consume(&mut self, batch: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
         let Some(batch) = batch else {
             if let Some(input) = self.input.take()
-                && self.reduction.as_ref().is_some_and(|reduction| reduction.rows == 0)
+                && self.reduction.as_ref().is_some_and(|(reduction, _)| !reduction.has_seen_rows())
             {
                 self.expansion = Expansion::of_no_rows(&self.spec, &input.schema())?;
             }
@@ -172,18 +149,18 @@ impl Aggregation {
         if batch.num_rows() == 0 {
             return Ok(None);
         }
-        if let Some(reduction) = self.reduction.as_ref().filter(|reduction| reduction.is_skipping) {
-            reduction.skipped.add(batch.num_rows());
+        if let Some((reduction, skipped)) = &mut self.reduction
+            && reduction.skips(batch.num_rows())
+        {
+            skipped.add(batch.num_rows());
             return self.table.pass_through(&batch).map(Some);
         }
-        self.table.add(&batch, self.splits > 0)?;
+        self.table.add(&batch)?;
         let refusal = self.reserve().err();
-        if let Some(reduction) = &mut self.reduction {
-            reduction.rows += batch.num_rows();
+        if let Some((reduction, _)) = &mut self.reduction {
             // Coarser sets reduce the rows even if the finest does not.
-            reduction.is_skipping = self.spec.sets.is_empty() && reduction.is_poor(self.table.len());
-            if reduction.is_skipping || refusal.is_some() {
-                reduction.emitted += self.table.len();
+            let is_full = refusal.is_some();
+            if (self.spec.sets.is_empty() && reduction.ends_table(self.table.len(), is_full)) || is_full {
                 self.flush()?;
             }
         } else if let Some(refusal) = refusal {
@@ -210,7 +187,7 @@ impl Aggregation {
     /// Moves the table's groups to the output.
     fn flush(&mut self) -> Result<()> {
         if self.table.len() > 0 {
-            let table = std::mem::replace(&mut self.table, Table::new(&self.spec)?);
+            let table = std::mem::replace(&mut self.table, Table::new(&self.spec, self.splits > 0)?);
             let output = table.finish(self.partitioner.is_some())?;
             if self.spec.sets.is_empty() {
                 self.reservation.resize(self.reservation.size().min(output.size()));
@@ -256,6 +233,7 @@ impl Aggregation {
         let Some((partition, splits)) = self.waiting.pop() else { return Ok(false) };
         self.input = Some(partition.read()?);
         self.splits = splits;
+        self.table = Table::new(&self.spec, true)?;
         Ok(true)
     }
 }

@@ -1,6 +1,7 @@
 //! The groups of an aggregate with their accumulators, in memory.
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
+use ancho_kernels::totals::Groups;
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
     datatypes::SchemaRef,
@@ -15,19 +16,22 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::Groups
 use super::{
     Call, Spec,
     keys::{KeyList, Keys, copy_of},
+    sums::{SLICE_ROWS, Sums},
 };
 
-/// Rows that are aggregated at a time, so that computed arguments and group numbers stay in the processor's cache.
-const SLICE_ROWS: usize = 4096;
-
 /// Functions whose accumulators have no cost for each call. The adapter, for one, visits all groups.
-const CHEAP_TO_CALL: &[&str] = &["sum", "count", "avg", "min", "max"];
+const CHEAP_TO_CALL: &[&str] = &["sum", "count", "avg", "min", "max", "ancho_float_min", "ancho_float_max"];
 
 pub(super) struct Table {
     spec: Arc<Spec>,
     keys: Keys,
+    /// Computes some calls in place of their accumulators, until it declines rows.
+    sums: Option<Sums>,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
-    slice_rows: usize,
+    /// The calls that get a slice at a time, and those that get whole batches.
+    by_slice: Vec<usize>,
+    by_batch: Vec<usize>,
+    was_spilled: bool,
     /// The group of each row of the current slice.
     groups: Vec<usize>,
 }
@@ -46,7 +50,7 @@ fn is_cheap_to_call(call: &Call) -> bool {
         && call.function.groups_accumulator_supported()
 }
 
-fn evaluate(exprs: &[Arc<dyn PhysicalExpr>], rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+pub(super) fn evaluate(exprs: &[Arc<dyn PhysicalExpr>], rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
     exprs.iter().map(|expr| expr.evaluate(rows)?.into_array(rows.num_rows())).collect()
 }
 
@@ -56,12 +60,25 @@ fn operands(call: &Call, rows: &RecordBatch) -> Result<(Vec<ArrayRef>, Option<Ar
 }
 
 impl Table {
-    pub(super) fn new(spec: &Arc<Spec>) -> Result<Self> {
+    /// For the node's input, or for partial states that were spilled.
+    pub(super) fn new(spec: &Arc<Spec>, was_spilled: bool) -> Result<Self> {
+        let mut keys = Keys::new(&spec.key_schema)?;
+        if !spec.sets.is_empty() {
+            keys.insist_on_codes();
+        }
+        let sums = if was_spilled { &spec.spill_program } else { &spec.input_program }.as_ref().map(Sums::new);
+        let (by_slice, by_batch): (Vec<usize>, Vec<usize>) = (0..spec.calls.len())
+            .filter(|call| sums.as_ref().is_none_or(|sums| !sums.computes(*call)))
+            .partition(|call| is_cheap_to_call(&spec.calls[*call]));
+        let accumulators = spec.calls.iter().map(accumulator).collect::<Result<_>>()?;
         Ok(Self {
             spec: Arc::clone(spec),
-            keys: Keys::new(&spec.key_schema)?,
-            accumulators: spec.calls.iter().map(accumulator).collect::<Result<_>>()?,
-            slice_rows: if spec.calls.iter().all(is_cheap_to_call) { SLICE_ROWS } else { usize::MAX },
+            keys,
+            sums,
+            accumulators,
+            by_slice,
+            by_batch,
+            was_spilled,
             groups: Vec::new(),
         })
     }
@@ -71,32 +88,57 @@ impl Table {
     }
 
     pub(super) fn size(&self) -> usize {
-        self.keys.size() + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
+        let accumulators = self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>();
+        self.keys.size() + self.sums.as_ref().map_or(0, Sums::size) + accumulators
     }
 
-    /// Adds a batch of the node's input, or one of partial states that was spilled.
-    pub(super) fn add(&mut self, batch: &RecordBatch, was_spilled: bool) -> Result<()> {
-        for start in (0..batch.num_rows()).step_by(self.slice_rows) {
-            self.add_slice(&batch.slice(start, self.slice_rows.min(batch.num_rows() - start)), was_spilled)?;
+    pub(super) fn add(&mut self, batch: &RecordBatch) -> Result<()> {
+        let keys = if self.was_spilled {
+            batch.columns()[..self.spec.keys.len()].to_vec()
+        } else {
+            evaluate(&self.spec.keys, batch)?
+        };
+        let (mut groups, mut all_groups) = (std::mem::take(&mut self.groups), Vec::new());
+        for start in (0..batch.num_rows()).step_by(SLICE_ROWS) {
+            let rows = batch.slice(start, SLICE_ROWS.min(batch.num_rows() - start));
+            let keys: Vec<ArrayRef> = keys.iter().map(|key| key.slice(start, rows.num_rows())).collect();
+            self.keys.intern(&keys, &mut groups)?;
+            let numbered = Groups { of_rows: &groups, count: self.len() };
+            if let Some(declined) = self.sums.take_if(|sums| !sums.add(&rows, numbered)) {
+                self.take_over(&declined)?;
+            }
+            self.update(false, &rows, &groups)?;
+            if !self.by_batch.is_empty() {
+                all_groups.extend_from_slice(&groups);
+            }
+        }
+        self.groups = groups;
+        self.update(true, batch, &all_groups)
+    }
+
+    fn update(&mut self, is_whole_batch: bool, rows: &RecordBatch, groups: &[usize]) -> Result<()> {
+        let group_count = self.keys.len();
+        for &index in if is_whole_batch { &self.by_batch } else { &self.by_slice } {
+            let (call, accumulator) = (&self.spec.calls[index], &mut self.accumulators[index]);
+            if self.was_spilled || self.spec.merges {
+                accumulator.merge_batch(&rows.columns()[call.state.clone()], groups, group_count)?;
+            } else {
+                let (arguments, filter) = operands(call, rows)?;
+                let filter = filter.as_ref().map(|filter| filter.as_boolean());
+                accumulator.update_batch(&arguments, groups, filter, group_count)?;
+            }
         }
         Ok(())
     }
 
-    fn add_slice(&mut self, rows: &RecordBatch, was_spilled: bool) -> Result<()> {
-        if was_spilled {
-            self.keys.intern(&rows.columns()[..self.spec.keys.len()], &mut self.groups)?;
-        } else {
-            self.keys.intern(&evaluate(&self.spec.keys, rows)?, &mut self.groups)?;
-        }
-        let group_count = self.keys.len();
-        for (call, accumulator) in self.spec.calls.iter().zip(&mut self.accumulators) {
-            if was_spilled || self.spec.merges {
-                accumulator.merge_batch(&rows.columns()[call.state.clone()], &self.groups, group_count)?;
-            } else {
-                let (arguments, filter) = operands(call, rows)?;
-                let filter = filter.as_ref().map(|filter| filter.as_boolean());
-                accumulator.update_batch(&arguments, &self.groups, filter, group_count)?;
+    /// Has the accumulators go on from the states of `sums`.
+    fn take_over(&mut self, sums: &Sums) -> Result<()> {
+        for (call, accumulator) in self.accumulators.iter_mut().enumerate().filter(|(call, _)| sums.computes(*call)) {
+            for start in (0..sums.groups()).step_by(SLICE_ROWS) {
+                let end = sums.groups().min(start + SLICE_ROWS);
+                accumulator.merge_batch(&sums.state(call, &(start..end)), &(start..end).collect::<Vec<_>>(), end)?;
             }
+            self.by_slice.push(call);
         }
         Ok(())
     }
@@ -114,39 +156,54 @@ impl Table {
 
     /// The groups as the node's output, or as partial states to spill.
     pub(super) fn finish(self, to_spill: bool) -> Result<Output> {
-        let Self { spec, keys, accumulators, .. } = self;
-        let len = keys.len();
+        let Self { spec, keys, sums, accumulators, .. } = self;
+        let (len, has_states) = (keys.len(), to_spill || spec.is_partial);
         let keys = keys.finish()?;
         let mut values = Vec::new();
-        for mut accumulator in accumulators {
-            if to_spill || spec.is_partial {
-                values.extend(accumulator.state(EmitTo::All)?);
+        for (call, mut accumulator) in accumulators.into_iter().enumerate() {
+            values.push(if sums.as_ref().is_some_and(|sums| sums.computes(call)) {
+                Vec::new()
+            } else if has_states {
+                accumulator.state(EmitTo::All)?
             } else {
-                values.push(accumulator.evaluate(EmitTo::All)?);
-            }
+                vec![accumulator.evaluate(EmitTo::All)?]
+            });
         }
         let schema = Arc::clone(if to_spill { &spec.state_schema } else { &spec.schema });
-        Ok(Output { schema, keys, values, emitted: 0, len })
+        Ok(Output { spec, schema, has_states, keys, sums, values, emitted: 0, len })
     }
 }
 
 /// The groups of a finished table.
 pub(super) struct Output {
+    spec: Arc<Spec>,
     schema: SchemaRef,
+    has_states: bool,
     keys: KeyList,
-    values: Vec<ArrayRef>,
+    /// Its totals stay compact, and become arrays a batch at a time.
+    sums: Option<Sums>,
+    /// The columns of each call that `sums` does not compute.
+    values: Vec<Vec<ArrayRef>>,
     emitted: usize,
     len: usize,
 }
 
 impl Output {
     pub(super) fn size(&self) -> usize {
-        self.keys.size() + self.values.iter().map(|column| column.get_array_memory_size()).sum::<usize>()
+        let values = self.values.iter().flatten().map(|column| column.get_array_memory_size()).sum::<usize>();
+        self.keys.size() + self.sums.as_ref().map_or(0, Sums::size) + values
     }
 
-    /// The keys, the other columns and the number of groups.
+    /// The keys, the partial states and the number of groups.
     pub(super) fn into_parts(self) -> (KeyList, Vec<ArrayRef>, usize) {
-        (self.keys, self.values, self.len)
+        let mut states = Vec::new();
+        for (call, values) in self.values.into_iter().enumerate() {
+            states.extend(values);
+            if let Some(sums) = &self.sums {
+                states.extend(sums.state(call, &(0..self.len)));
+            }
+        }
+        (self.keys, states, self.len)
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
@@ -157,9 +214,28 @@ impl Output {
         let groups = self.emitted..self.len.min(self.emitted.saturating_add(max_rows));
         self.emitted = groups.end;
         let mut columns = self.keys.columns(groups.clone())?;
-        for column in &self.values {
-            columns.push(copy_of(column, groups.clone())?);
+        for (call, values) in self.values.iter().enumerate() {
+            match self.sums.as_ref().filter(|sums| sums.computes(call)) {
+                Some(sums) if self.has_states => columns.extend(sums.state(call, &groups)),
+                Some(sums) => columns.push(self.results(sums, call, &groups)?),
+                None => {
+                    for column in values {
+                        columns.push(copy_of(column, groups.clone())?);
+                    }
+                }
+            }
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
+    }
+
+    /// The call's own accumulator divides an average, and reports a total that does not fit.
+    fn results(&self, sums: &Sums, index: usize, groups: &Range<usize>) -> Result<ArrayRef> {
+        let call = &self.spec.calls[index];
+        if let Some(results) = sums.result(index, groups, call.function.field().data_type()) {
+            return Ok(results);
+        }
+        let mut accumulator = accumulator(call)?;
+        accumulator.merge_batch(&sums.state(index, groups), &(0..groups.len()).collect::<Vec<_>>(), groups.len())?;
+        accumulator.evaluate(EmitTo::All)
     }
 }

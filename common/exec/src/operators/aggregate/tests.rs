@@ -151,7 +151,7 @@ fn equal_views_are_one_group_only_while_they_point_into_the_same_buffers() {
         vec![take(strings.as_ref(), &indices, None).unwrap()]
     };
     // The long batch makes the cache grow.
-    let sizes = [(&first, 2000), (&second, 2000), (&first, 100_000), (&first, 5000), (&second, 2000)];
+    let sizes = [(&first, 2000), (&second, 2000), (&first, 110_000), (&first, 5000), (&second, 2000)];
     assert_groups_match_the_model(&sizes.map(|(strings, rows)| some(strings, rows)));
 }
 
@@ -199,13 +199,13 @@ async fn run(node: &AggregateExec, pool: usize) -> (Vec<RecordBatch>, MetricsSet
     let config = SessionConfig::new().with_batch_size(3000);
     let runtime = RuntimeEnvBuilder::new().with_memory_limit(pool, 1.0).build_arc().unwrap();
     let context = Arc::new(TaskContext::default().with_session_config(config).with_runtime(runtime));
-    let operator = HashAggregate::of(node).unwrap();
+    let operator = HashAggregate::of(node, true).unwrap();
     let batches: Vec<RecordBatch> = operator.execute(0, Arc::clone(&context)).unwrap().try_collect().await.unwrap();
     assert_eq!(context.memory_pool().reserved(), 0);
     (batches, operator.metrics())
 }
 
-fn sorted(batches: &[RecordBatch]) -> Vec<Vec<u8>> {
+pub(super) fn sorted(batches: &[RecordBatch]) -> Vec<Vec<u8>> {
     let mut all: Vec<_> = batches.iter().flat_map(|batch| rows(batch.columns())).collect();
     all.sort_unstable();
     all
@@ -218,7 +218,7 @@ async fn by_datafusion(node: AggregateExec) -> Vec<Vec<u8>> {
 #[tokio::test]
 async fn all_modes_equal_datafusion_with_and_without_memory() {
     const PLENTY: usize = 1 << 30;
-    for (batches, distinct, pool) in [(2, 5, PLENTY), (2, 4000, PLENTY), (6, 100_000, 1)] {
+    for (batches, distinct, pool) in [(2, 5, PLENTY), (2, 4000, PLENTY), (7, 100_000, 1)] {
         let raw = input(batches, distinct);
         let single = || node(AggregateMode::Single, Arc::clone(&raw), &raw);
         let expected = by_datafusion(single()).await;
@@ -276,12 +276,12 @@ async fn grouping_sets_equal_datafusion() {
 #[tokio::test]
 async fn a_partial_aggregate_passes_rows_through_only_if_it_does_not_reduce_them() {
     for (distinct, skipped) in [(5, 0), (1 << 30, 5000)] {
-        let raw = input(2, distinct);
+        let raw = input(3, distinct);
         let partial = node(AggregateMode::Partial, Arc::clone(&raw), &raw);
         let mut config = SessionConfig::new();
         config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = 100;
         config.options_mut().execution.skip_partial_aggregation_probe_ratio_threshold = 0.5;
-        let operator = HashAggregate::of(&partial).unwrap();
+        let operator = HashAggregate::of(&partial, true).unwrap();
         let context = Arc::new(TaskContext::default().with_session_config(config));
         let states: Vec<RecordBatch> = operator.execute(0, context).unwrap().try_collect().await.unwrap();
         assert_eq!(operator.metrics().sum_by_name("skipped_aggregation_rows").unwrap().as_usize(), skipped);

@@ -1,0 +1,104 @@
+//! Decides whether a partial aggregate's table is worth keeping, and whether grouping is worth it at all.
+//!
+//! A table pays if new groups get rarer as it grows. If they do not, only frequent or adjacent keys repeat, and a small
+//! table in the processor's cache finds those as well. Samples grow with the input, so that a long input with many groups
+//! is grouped in the end.
+
+/// New groups are getting rarer if their rate falls below this part of the earlier one.
+const DECLINE: f64 = 0.93;
+
+/// A table is first judged after the rows before it, divided by this.
+const SAMPLE_SHARE: usize = 8;
+
+/// Passing rows through lasts until the input is this many times as long.
+const SKIP_FACTOR: usize = 4;
+
+pub(super) struct Reduction {
+    min_rows: usize,
+    /// Of groups to rows.
+    max_ratio: f64,
+    /// All input so far.
+    rows: usize,
+    /// The input before the current table. It is ahead of `rows` while they pass through.
+    start: usize,
+    /// The table's rows and groups when it was last sampled.
+    sample: Option<(usize, usize)>,
+}
+
+impl Reduction {
+    pub(super) fn new(min_rows: usize, max_ratio: f64) -> Self {
+        Self { min_rows, max_ratio, rows: 0, start: 0, sample: None }
+    }
+
+    /// Counts a batch, and returns whether it passes through.
+    pub(super) fn skips(&mut self, rows: usize) -> bool {
+        let skips = self.rows < self.start;
+        self.rows += rows;
+        if skips {
+            self.start = self.start.max(self.rows);
+        }
+        skips
+    }
+
+    pub(super) fn has_seen_rows(&self) -> bool {
+        self.rows > 0
+    }
+
+    /// After the batch was added: whether the table is emitted now.
+    pub(super) fn ends_table(&mut self, groups: usize, is_full: bool) -> bool {
+        let rows = self.rows - self.start;
+        if !is_full && !self.grows_steadily(rows, groups) {
+            return false;
+        }
+        let is_poor = self.rows >= self.min_rows && groups as f64 > self.max_ratio * rows as f64;
+        self.start = if is_poor { self.rows.saturating_mul(SKIP_FACTOR) } else { self.rows };
+        self.sample = None;
+        true
+    }
+
+    /// Samples the table each time that its rows have doubled.
+    fn grows_steadily(&mut self, rows: usize, groups: usize) -> bool {
+        let first = self.min_rows.max(self.start / SAMPLE_SHARE) / 2;
+        if rows < self.sample.map_or(first, |(sampled, _)| 2 * sampled) {
+            return false;
+        }
+        let Some((old_rows, old_groups)) = self.sample.replace((rows, groups)) else { return false };
+        let rate = (groups - old_groups) as f64 / (rows - old_rows) as f64;
+        groups >= self.min_rows / 4 && rate >= DECLINE * old_groups as f64 / old_rows as f64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The shares of 20 million rows that are skipped and that are output, and the largest table.
+    fn simulate(groups_after: fn(f64) -> f64) -> (f64, f64, f64) {
+        let mut reduction = Reduction::new(100_000, 0.8);
+        let (mut rows, mut skipped, mut emitted, mut largest) = (0.0, 0.0, 0.0, 0.0_f64);
+        for _ in 0..2000 {
+            if reduction.skips(10_000) {
+                skipped += 1e4;
+                continue;
+            }
+            rows += 1e4;
+            largest = largest.max(groups_after(rows));
+            if reduction.ends_table(groups_after(rows) as usize, false) {
+                emitted += groups_after(std::mem::take(&mut rows));
+            }
+        }
+        (skipped / 2e7, (skipped + emitted + groups_after(rows)) / 2e7, largest)
+    }
+
+    #[test]
+    fn a_table_is_kept_only_while_it_pays() {
+        let unique = simulate(|rows| rows);
+        assert!(unique.0 > 0.9, "{unique:?}");
+        let clustered = simulate(|rows| rows / 4.0);
+        assert!(clustered.0 == 0.0 && clustered.2 < 7e5, "{clustered:?}");
+        let uniform = simulate(|rows| 3e5 * (1.0 - (-rows / 3e5).exp()));
+        assert!(uniform.0 == 0.0 && uniform.1 < 0.016, "{uniform:?}");
+        let many = simulate(|rows| 1.5e6 * (1.0 - (-rows / 1.5e6).exp()));
+        assert!(many.1 < 0.2, "{many:?}");
+    }
+}
