@@ -2,7 +2,7 @@
 //!
 //! The file format has no checksums, and the SHA-256 of the whole says nothing of a range. So the pass that compares the SHA-256 also
 //! takes a CRC-32 of each block, and every read compares those of the blocks that it touches. That pass is the writer's reading
-//! back, the download of a copy, or else the first read after the partition was opened (docs/decisions/0044-checked-reads.md).
+//! back, the download of a copy, or else the first read of a file whose checksums are not stored (docs/decisions/0044-checked-reads.md).
 
 use std::fs::File;
 use std::io;
@@ -11,13 +11,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
+use vortex::buffer::{ByteBuffer, ByteBufferMut};
 
 use super::data_file::DataFile;
+use super::positional::{Wait, append_at};
 
 /// Bytes under one checksum.
 pub(crate) const BLOCK: usize = 16 << 10;
-/// Bytes that the pass over a whole file reads at a time.
-const STRIDE: usize = 16 * BLOCK;
+/// Bytes that are read at a time, so that they are checked while they are in the CPU's cache.
+const STRIDE: usize = 8 * BLOCK;
 
 /// The CRC-32 of each block of a file.
 pub(crate) type BlockSums = Arc<[u32]>;
@@ -35,15 +37,23 @@ impl CheckedFile {
 
     /// So many bytes from an offset on. Blocks.
     pub(crate) fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
-        let (sums, start, all) = (self.sums()?, size(offset)?, size(self.file.summary.bytes)?);
+        Ok(Bytes::from_owner(self.read_with(&self.sums()?, offset, length, Wait::ForDisk)?))
+    }
+
+    /// The same, given the file's checksums. The result keeps all blocks that it touches, and is aligned as in the file.
+    pub(crate) fn read_with(&self, sums: &[u32], offset: u64, length: usize, wait: Wait) -> io::Result<ByteBuffer> {
+        let (start, all) = (size(offset)?, size(self.file.summary.bytes)?);
         let end = start.checked_add(length).filter(|end| *end <= all).ok_or(io::ErrorKind::UnexpectedEof)?;
-        let first = start / BLOCK;
-        let mut blocks = vec![0; end.next_multiple_of(BLOCK).min(all) - first * BLOCK];
-        self.handle.read_exact_at(&mut blocks, (first * BLOCK) as u64)?;
-        if blocks.chunks(BLOCK).zip(&sums[first..]).any(|(block, sum)| crc32fast::hash(block) != *sum) {
-            return Err(changed());
+        let (first, last) = (start - start % BLOCK, end.next_multiple_of(BLOCK).min(all));
+        let mut blocks = ByteBufferMut::with_capacity(last - first);
+        for at in (first..last).step_by(STRIDE) {
+            append_at(&self.handle, &mut blocks, at as u64, STRIDE.min(last - at), wait)?;
+            let read = blocks.as_slice()[at - first..].chunks(BLOCK);
+            if read.zip(&sums[at / BLOCK..]).any(|(block, sum)| crc32fast::hash(block) != *sum) {
+                return Err(changed());
+            }
         }
-        Ok(Bytes::from(blocks).slice(start % BLOCK..start % BLOCK + length))
+        Ok(blocks.freeze().slice_unaligned(start - first..end - first))
     }
 
     pub(crate) fn sums(&self) -> io::Result<BlockSums> {

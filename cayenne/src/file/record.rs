@@ -32,7 +32,7 @@ pub(crate) struct FileRecord {
     /// Relative to the partition directory.
     pub(crate) path: String,
     pub(crate) sha256: [u8; 32],
-    /// Of a file that was just read back; they are not stored.
+    /// Of a file that was just read back.
     pub(crate) sums: Option<super::checked::BlockSums>,
     pub(crate) storage: Storage,
     /// Of all rows that the file holds.

@@ -267,7 +267,7 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
             stats
         ])?;
         insert_runs(tx, &file.path, &file.runs)?;
-        insert_statistics(tx, &file.path, &file.statistics)?;
+        insert_statistics(tx, file)?;
         if let Storage::Cold(object) = &file.storage {
             super::cold::insert_cold(tx, &file.path, object)?;
         }

@@ -22,6 +22,8 @@ mod table_settings;
 mod transfer;
 mod upkeep;
 
+pub(crate) use statistics::MIN_STORED_CHECKSUMS;
+
 use std::cell::{Cell, OnceCell};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};

@@ -1,4 +1,4 @@
-//! The optimizer statistics of data files.
+//! The optimizer statistics and the block checksums of data files.
 //!
 //! Nothing depends on them, so the format is the same with and without their table, which the first entry creates. An
 //! older build ignores it, and removes a file's entries through the foreign key.
@@ -7,6 +7,8 @@ use rusqlite::{Transaction, params};
 
 use super::Metastore;
 use crate::error::Result;
+use crate::file::checked::BlockSums;
+use crate::file::record::FileRecord;
 use crate::file::statistics::Entry;
 
 const TABLE: &str = "
@@ -19,7 +21,22 @@ CREATE TABLE IF NOT EXISTS file_statistics (
 );
 ";
 
+/// The entry with a file's SHA-256 and then the CRC-32 of each block, little-endian.
+const CHECKSUMS: &str = "block checksums";
+/// A file of fewer blocks is hashed about as fast as its checksums are looked up.
+pub(crate) const MIN_STORED_CHECKSUMS: usize = 32;
+
 impl Metastore {
+    /// The block checksums of the file with this content. `None` if they are missing or corrupt.
+    pub(crate) fn checksums(&self, file: &str, sha256: &[u8; 32]) -> Option<BlockSums> {
+        decode_checksums(&self.statistics(file, &[CHECKSUMS.to_owned()])?.pop()?, sha256)
+    }
+
+    /// Not synced, since they can be computed again.
+    pub(crate) fn set_checksums(&mut self, file: &str, sha256: &[u8; 32], sums: &[u32]) -> Result<()> {
+        self.commit("record checksums", |tx| insert(tx, file, &[checksums_entry(sha256, sums)])).map(|_| ())
+    }
+
     /// The contents of a file's entries of these names. `None` if one is missing or corrupt.
     pub(crate) fn statistics(&self, file: &str, names: &[String]) -> Option<Vec<Vec<u8>>> {
         let sql = "SELECT crc32, content FROM file_statistics WHERE file = ?1 AND name = ?2";
@@ -36,18 +53,18 @@ impl Metastore {
         Some(contents)
     }
 
-    /// Replaces all entries of a file.
+    /// Replaces all entries of a file but its checksums.
     pub(crate) fn set_statistics(&mut self, file: &str, entries: &[Entry]) -> Result<()> {
         self.commit_durably("record statistics", |tx| replace(tx, file, entries))
     }
 }
 
 /// Records the entries of a new file. A failure does not fail the write, unless it ended the transaction.
-pub(super) fn insert_statistics(tx: &Transaction<'_>, file: &str, entries: &[Entry]) -> rusqlite::Result<()> {
-    if entries.is_empty() {
-        return Ok(());
-    }
-    match replace(tx, file, entries) {
+pub(super) fn insert_statistics(tx: &Transaction<'_>, record: &FileRecord) -> rusqlite::Result<()> {
+    let file = record.path.as_str();
+    let sums = record.sums.as_ref().filter(|sums| sums.len() >= MIN_STORED_CHECKSUMS);
+    let sums = sums.map(|sums| checksums_entry(&record.sha256, sums));
+    match insert(tx, file, &record.statistics).and_then(|()| insert(tx, file, sums.as_slice())) {
         Err(error) if !tx.is_autocommit() => {
             tracing::warn!(file, %error, "the statistics of a data file were not recorded");
             Ok(())
@@ -58,10 +75,46 @@ pub(super) fn insert_statistics(tx: &Transaction<'_>, file: &str, entries: &[Ent
 
 fn replace(tx: &Transaction<'_>, file: &str, entries: &[Entry]) -> rusqlite::Result<()> {
     tx.execute_batch(TABLE)?;
-    tx.execute("DELETE FROM file_statistics WHERE file = ?1", params![file])?;
-    let mut insert = tx.prepare("INSERT INTO file_statistics (file, name, crc32, content) VALUES (?1, ?2, ?3, ?4)")?;
+    tx.execute("DELETE FROM file_statistics WHERE file = ?1 AND name <> ?2", params![file, CHECKSUMS])?;
+    insert(tx, file, entries)
+}
+
+fn checksums_entry(sha256: &[u8; 32], sums: &[u32]) -> Entry {
+    let content = sha256.iter().copied().chain(sums.iter().flat_map(|sum| sum.to_le_bytes())).collect();
+    Entry { name: CHECKSUMS.to_owned(), content }
+}
+
+fn decode_checksums(content: &[u8], sha256: &[u8; 32]) -> Option<BlockSums> {
+    let sums = content.strip_prefix(sha256.as_slice())?.as_chunks::<4>().0;
+    Some(sums.iter().map(|sum| u32::from_le_bytes(*sum)).collect())
+}
+
+fn insert(tx: &Transaction<'_>, file: &str, entries: &[Entry]) -> rusqlite::Result<()> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    tx.execute_batch(TABLE)?;
+    let mut insert =
+        tx.prepare("INSERT OR REPLACE INTO file_statistics (file, name, crc32, content) VALUES (?1, ?2, ?3, ?4)")?;
     for entry in entries {
         insert.execute(params![file, entry.name, crc32fast::hash(&entry.content), entry.content])?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::file::checked::FileHasher;
+
+    #[test]
+    fn stored_checksums_keep_their_format_and_serve_only_their_file() {
+        let stored = include_bytes!("../../fixtures/block_checksums_1.bin").as_slice();
+        let mut hasher = FileHasher::default();
+        hasher.update(&(0..40_000).map(|at| (at % 251) as u8).collect::<Vec<u8>>());
+        let (sha256, sums) = hasher.finish();
+        assert_eq!(checksums_entry(&sha256, &sums).content, stored);
+        assert_eq!(decode_checksums(stored, &sha256), Some(sums));
+        assert_eq!(decode_checksums(stored, &[0; 32]), None);
+    }
 }

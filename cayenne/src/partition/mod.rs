@@ -1,5 +1,6 @@
 //! A partition: one directory, opened by one writer.
 
+pub(crate) mod checksums;
 pub(crate) mod cold;
 pub(crate) mod garbage;
 pub(crate) mod index_usage;

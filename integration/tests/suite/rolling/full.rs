@@ -27,6 +27,8 @@ const DEFINITIONS: &[&str] = &[
     "DROP TABLE {s}.dropped",
     "CREATE TABLE {s}.numbered (k INT AUTO_INCREMENT PRIMARY KEY)",
     "INSERT INTO {s}.numbered VALUES (1)",
+    // Large enough for stored block checksums, which the last release must ignore.
+    "CREATE TABLE {s}.large AS SELECT value AS k, md5(CAST(value AS VARCHAR)) AS h FROM range(60000)",
 ];
 
 /// Adds the objects of a round, and reads those of all rounds so far, each as its user.
@@ -38,6 +40,12 @@ async fn define_and_read(admin: &Client, round: usize) -> anyhow::Result<()> {
         let user = admin.with_token(&admin.log_in(&name, "a password").await?);
         let total = single_integer(&user.query(&format!("SELECT n FROM {name}.total")).await?)?;
         ensure!(total == 210, "{name} has {total} in round {round}");
+        admin.update(&format!("ANALYZE {name}.large")).await?;
+        admin.update(&format!("UPDATE {name}.large SET k = k + 0 WHERE k % 2 = 0")).await?;
+        admin.update(&format!("OPTIMIZE TABLE {name}.large")).await?;
+        let intact =
+            admin.query(&format!("SELECT count(*) FROM {name}.large WHERE h = md5(CAST(k AS VARCHAR))")).await?;
+        ensure!(single_integer(&intact)? == 60_000, "{name}.large in round {round}");
     }
     Ok(())
 }
