@@ -113,12 +113,13 @@ pub use partition::index_usage::IndexUsage;
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};
-pub use scan::blocks::scan_cached;
 pub use scan::by_join::index_keys_hint;
 pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
+#[doc(hidden)]
+pub use scan::scan_plain;
 pub use scan::table::CayenneTable;
-pub use scan::{ScanRequest, scan};
+pub use scan::{ScanRequest, scan, scan_cached};
 pub use schema::SchemaChange;
 pub use schema::check::check_schema;
 pub use schema::type_conversion::{TypeConversion, UnsupportedTypeAction};

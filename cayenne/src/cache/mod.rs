@@ -1,13 +1,10 @@
-//! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's layout tree and
+//! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's zone maps and
 //! the position of every segment, and [`segments`]. Each has a bound of its own.
 pub(crate) mod column_block;
 pub(crate) mod segments;
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
-
-use datafusion::execution::cache::cache_manager::FileMetadataCache;
-use datafusion::execution::cache::default_cache::DefaultCache;
 
 use segments::{SegmentStats, Segments};
 
@@ -19,14 +16,17 @@ static SHARED: LazyLock<ReadCache> = LazyLock::new(|| ReadCache::new(SHARED_BYTE
 /// A bounded, shareable cache of footers and segments. Cloning gives another handle to the same cache.
 #[derive(Clone)]
 pub struct ReadCache {
-    footers: Arc<FileMetadataCache>,
+    footers: Arc<Segments>,
     segments: Arc<Segments>,
 }
 
 impl ReadCache {
     /// A cache that keeps at most `bytes` of footers and 256 MiB of segments, least recently used ones go first.
     pub fn new(bytes: usize) -> Self {
-        Self { footers: Arc::new(DefaultCache::new(bytes)), segments: Arc::new(Segments::new(DEFAULT_SEGMENT_BYTES)) }
+        Self {
+            footers: Arc::new(Segments::new(bytes as u64)),
+            segments: Arc::new(Segments::new(DEFAULT_SEGMENT_BYTES)),
+        }
     }
 
     /// The same with room for so many bytes of segments; 0 keeps none.
@@ -37,7 +37,7 @@ impl ReadCache {
 
     /// How the segments stand.
     pub async fn segment_stats(&self) -> SegmentStats {
-        self.segments.stats().await
+        self.segments.stats()
     }
 
     pub(crate) fn segments(&self) -> &Arc<Segments> {
@@ -51,21 +51,21 @@ impl ReadCache {
 
     /// How many footers are cached.
     pub fn len(&self) -> usize {
-        self.footers.len()
+        self.footers.entries()
     }
 
     /// Whether nothing is cached.
     pub fn is_empty(&self) -> bool {
-        self.footers.is_empty()
+        self.footers.entries() == 0
     }
 
     /// The upper bound in bytes.
     pub fn limit_bytes(&self) -> usize {
-        self.footers.cache_limit()
+        self.footers.limit_bytes() as usize
     }
 
-    pub(crate) fn footers(&self) -> Arc<FileMetadataCache> {
-        Arc::clone(&self.footers)
+    pub(crate) fn footers(&self) -> &Segments {
+        &self.footers
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use datafusion::common::Statistics;
-use object_store::path::Path as ObjectPath;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
@@ -13,7 +12,6 @@ use super::checked::BlockSums;
 use super::cold::Cold;
 use super::record::{FileRecord, Storage};
 use super::resident::Resident;
-use crate::error::Place;
 use crate::format::layout;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
@@ -34,7 +32,7 @@ pub(crate) struct DataFile {
     /// This process has made it part of a version.
     published: AtomicBool,
     pub(crate) sha256: [u8; 32],
-    /// Known once the file at the path was found to have that hash.
+    /// Of bytes that were found to have that hash. After a restart the first read loads them.
     pub(crate) sums: Mutex<Option<BlockSums>>,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
@@ -92,11 +90,5 @@ impl DataFile {
             *shared = Arc::downgrade(&statistics);
             statistics
         })
-    }
-
-    /// Its name in plans and in the cache of footers.
-    pub(crate) fn location(&self, place: &Place) -> ObjectPath {
-        let name = self.name.rsplit('/').next().unwrap_or(&self.name);
-        ObjectPath::from_iter([place.table.as_str(), place.partition.as_str(), name])
     }
 }

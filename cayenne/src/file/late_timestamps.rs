@@ -1,7 +1,7 @@
 //! Timestamps after 9999-12-30 22:00, which Vortex's timestamp type refuses.
 //!
 //! In a file that has one, its column is stored as 64-bit integers that count microseconds, whatever the unit of the
-//! table's column. Scans convert them back (`scan/evolve.rs`). All other files are written as they always were.
+//! table's column. Scans convert them back (`schema/adapt.rs`). All other files are written as they always were.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

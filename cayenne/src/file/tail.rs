@@ -71,7 +71,7 @@ pub(crate) async fn encode(
         statistics: Vec::new(),
     };
     check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
-    context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer)).await;
+    context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer));
     Ok(Some(record))
 }
 

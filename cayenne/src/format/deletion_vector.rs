@@ -5,10 +5,6 @@
 
 use roaring::RoaringTreemap;
 use sha2::{Digest, Sha256};
-use vortex::buffer::Buffer;
-use vortex::error::VortexResult;
-use vortex::scan::selection::Selection;
-use vortex::scan::strict_sorted_buffer::StrictSortedBuffer;
 
 /// The deleted positions of one file, at least one. Immutable; more deletes make a new vector.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,13 +31,6 @@ impl DeletionVector {
 
     pub(crate) fn positions(&self) -> &RoaringTreemap {
         &self.positions
-    }
-
-    /// The rows that are left, for a scan of the file.
-    pub(crate) fn selection(&self) -> VortexResult<Selection> {
-        // A sorted list, not a bitmap: the library's bitmaps are of another version of the crate, and a list is shared by all pieces.
-        let positions: Buffer<u64> = self.positions.iter().collect();
-        StrictSortedBuffer::try_new(positions).map(Selection::ExcludeByIndex)
     }
 
     /// `file` is the file's name, which the checksum covers.

@@ -36,18 +36,18 @@ impl<'a> Blocks<'a> {
     }
 
     /// Columns of a row, whose file is numbered as in the version. `None` unless all are in memory.
-    pub(super) async fn cached(&mut self, at: Position, columns: &[usize]) -> Option<Vec<ArrayRef>> {
+    pub(super) fn cached(&mut self, at: Position, columns: &[usize]) -> Option<Vec<ArrayRef>> {
         if columns.is_empty() {
             return Some(Vec::new());
         }
         let (entry, rows) = self.place(at);
-        let block = self.block(Key::Block(entry.file.id, rows.start)).await?;
+        let block = self.block(Key::Block(entry.file.id, rows.start))?;
         row_of(&block, u64::from(at.row) - rows.start, columns)
     }
 
     /// As [`cached`](Self::cached), but decodes the columns that are not in memory.
     pub(super) async fn read(&mut self, at: Position, columns: &[usize]) -> Result<Vec<ArrayRef>> {
-        if let Some(row) = self.cached(at, columns).await {
+        if let Some(row) = self.cached(at, columns) {
             return Ok(row);
         }
         let (pin, (entry, rows)) = (self.pin, self.place(at));
@@ -63,7 +63,7 @@ impl<'a> Blocks<'a> {
         }
         let block = RowBlock::from(block);
         let row = row_of(&block, u64::from(at.row) - rows.start, columns);
-        pin.inner().options.cache.segments().put(key, Piece::Rows(Arc::clone(schema), Arc::clone(&block))).await;
+        pin.inner().options.cache.segments().put(key, Piece::Rows(Arc::clone(schema), Arc::clone(&block)));
         self.last = Some((key, block));
         row.ok_or_else(|| Error::DataFusion(internal_datafusion_err!("a decoded block lacks a column")))
     }
@@ -78,12 +78,12 @@ impl<'a> Blocks<'a> {
         (entry, first..stored.rows.min(first + length))
     }
 
-    async fn block(&mut self, key: Key) -> Option<RowBlock> {
+    fn block(&mut self, key: Key) -> Option<RowBlock> {
         if let Some((_, block)) = self.last.as_ref().filter(|(last, _)| *last == key) {
             return Some(Arc::clone(block));
         }
         let pin = self.pin;
-        match pin.inner().options.cache.segments().get(key).await {
+        match pin.inner().options.cache.segments().get(key) {
             Some(Piece::Rows(schema, block)) if Arc::ptr_eq(&schema, &pin.view().schema) => {
                 self.last = Some((key, Arc::clone(&block)));
                 Some(block)

@@ -17,7 +17,7 @@ const MAX_UNINDEXED_ROWS: u64 = 64;
 
 /// The visible rows whose values may have one of the sorted `hashes`; declines if there are more than `max_rows`. Files are
 /// numbered as in the version.
-pub(super) async fn candidates(
+pub(super) fn candidates(
     pin: &PinnedVersion,
     definition: &Definition,
     hashes: &[u64],
@@ -36,7 +36,7 @@ pub(super) async fn candidates(
             }
         };
         let searched = match pin.inner().lookup.find(entry.file.id, &definition.text) {
-            Some(run) => match bytes_of(pin, entry, &run, effort).await? {
+            Some(run) => match bytes_of(pin, entry, &run, effort)? {
                 Some(bytes) => run.find_in(&bytes, hashes, add),
                 None => run.find(hashes, add),
             },
@@ -56,7 +56,7 @@ pub(super) async fn candidates(
 }
 
 /// The whole run; `None` if it is to be searched on disk.
-async fn bytes_of(pin: &PinnedVersion, entry: &VisibleFile, run: &Run, effort: Effort) -> Result<Option<Bytes>, Stop> {
+fn bytes_of(pin: &PinnedVersion, entry: &VisibleFile, run: &Run, effort: Effort) -> Result<Option<Bytes>, Stop> {
     let (path, length) = match run.place() {
         Place::Inline(bytes) => return Ok(Some(bytes.clone())),
         Place::File { path, bytes, .. } => (path, *bytes),
@@ -65,12 +65,12 @@ async fn bytes_of(pin: &PinnedVersion, entry: &VisibleFile, run: &Run, effort: E
     if length > MAX_CACHED_RUN.min(cache.limit_bytes() / 8) {
         return effort.may_read().map(|()| None);
     }
-    if let Some(Piece::Run(bytes)) = cache.get(key).await {
+    if let Some(Piece::Run(bytes)) = cache.get(key) {
         return Ok(Some(bytes));
     }
     effort.may_read()?;
     let whole = std::fs::read(path).ok().filter(|bytes| bytes.len() as u64 == length);
     let bytes = Bytes::from(whole.ok_or(Stop::Declined)?);
-    cache.put(key, Piece::Run(bytes.clone())).await;
+    cache.put(key, Piece::Run(bytes.clone()));
     Ok(Some(bytes))
 }

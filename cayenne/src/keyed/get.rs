@@ -135,7 +135,7 @@ async fn get_by_index(
     let mut hashes: Vec<u64> = hashes.into_iter().flatten().collect();
     hashes.sort_unstable();
     hashes.dedup();
-    let candidates = by_index::candidates(pin, definition, &hashes, request.max_rows, effort).await?;
+    let candidates = by_index::candidates(pin, definition, &hashes, request.max_rows, effort)?;
     // The index holds hashes, so each candidate's values are read with its row and compared.
     let columns = [request.columns, definition.columns.as_slice()].concat();
     let (mut blocks, mut rows) = (Blocks::new(pin), Vec::with_capacity(candidates.len()));
@@ -190,7 +190,7 @@ async fn values(
     effort: Effort,
 ) -> Result<Vec<ArrayRef>, Stop> {
     match effort {
-        Effort::Memory => blocks.cached(at, columns).await.ok_or(Stop::NeedsRead),
+        Effort::Memory => blocks.cached(at, columns).ok_or(Stop::NeedsRead),
         Effort::Read => Ok(blocks.read(at, columns).await?),
     }
 }

@@ -18,7 +18,7 @@ pub struct Tuning {
     pub row_order: RowOrder,
     /// As [`PartitionOptions::indexes`].
     pub indexes: Vec<Vec<String>>,
-    /// Splits of a file that a scan decodes at once; `None` for up to four for each core, as memory allows.
+    /// Chunks of each column that a scan reads ahead; `None` for 8 from disk and 16 from the cold tier, as memory allows.
     pub scan_concurrency: Option<std::num::NonZeroUsize>,
     /// Settings of SQLite. Changing them waits for a commit that is under way.
     pub metastore: MetastoreTuning,

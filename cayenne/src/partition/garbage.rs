@@ -1,7 +1,7 @@
 //! Dropping versions that nobody needs, and their files. Runs only when it is called.
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use uuid::Uuid;
 
@@ -54,15 +54,28 @@ impl Partition {
         .await
     }
 
+    /// Ends the grace period of the superseded versions that have a file, and of those before them. Answers whether the file
+    /// is gone: the current version or a pin keeps it.
+    ///
+    /// # Errors
+    /// Those of [`collect_garbage`](Self::collect_garbage).
+    #[doc(hidden)]
+    pub async fn expire_versions_with(&self, file: Uuid) -> Result<bool> {
+        let superseded = self.inner.state.lock().superseded_ms(file);
+        let superseded = superseded.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
+        if let Some(end) = superseded.and_then(|at| at.checked_add(self.inner.options.retention.grace)) {
+            self.collect_garbage(end).await?;
+        }
+        Ok(self.inner.known_file(file).is_none())
+    }
+
     /// Evicts the cache entries of replaced files. Otherwise frequent small writes fill both caches with files that nobody
     /// reads again.
-    pub(crate) async fn evict_cached(&self, files: &[Arc<DataFile>]) {
+    pub(crate) fn evict_cached(&self, files: &[Arc<DataFile>]) {
         let cache = &self.inner.options.cache;
-        for file in files {
-            cache.footers().remove(&file.location(&self.inner.place));
-        }
         let ids: Vec<Uuid> = files.iter().map(|file| file.id).collect();
-        cache.segments().evict(&ids).await;
+        cache.footers().evict(&ids);
+        cache.segments().evict(&ids);
     }
 }
 

@@ -3,13 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
-use vortex::array::buffer::BufferHandle;
-use vortex::buffer::{Alignment, ByteBuffer};
-use vortex::error::VortexResult;
-use vortex::io::VortexReadAt;
+use vortex::buffer::ByteBuffer;
 
 use crate::cache::segments::{Key, Piece};
 use crate::error::Result;
@@ -43,40 +38,12 @@ impl TailReader {
             return Ok(resident.bytes.clone().into());
         }
         let (cache, key) = (partition.inner.options.cache.segments(), Key::Tail(file.id));
-        if let Some(Piece::Bytes(bytes)) = cache.get(key).await {
+        if let Some(Piece::Bytes(bytes)) = cache.get(key) {
             return Ok(bytes);
         }
         let loaded = partition.blocking("reading the tail", move |inner| load(inner, &file)).await;
         let bytes = ByteBuffer::from(loaded.map_err(std::io::Error::other)?);
-        cache.put(key, Piece::Bytes(bytes.clone())).await;
+        cache.put(key, Piece::Bytes(bytes.clone()));
         Ok(bytes)
-    }
-}
-
-impl VortexReadAt for TailReader {
-    fn concurrency(&self) -> usize {
-        1
-    }
-
-    fn size(&self) -> BoxFuture<'static, VortexResult<u64>> {
-        std::future::ready(Ok(self.file.summary.bytes)).boxed()
-    }
-
-    fn read_at(
-        &self,
-        offset: u64,
-        length: usize,
-        alignment: Alignment,
-    ) -> BoxFuture<'static, VortexResult<BufferHandle>> {
-        let bytes = self.clone().bytes();
-        let resident = self.file.resident.is_some();
-        async move {
-            let read = bytes.await?.read_at(offset, length, alignment).await?;
-            // A slice in the cache of footers would keep all of a file that is not counted any more.
-            let copy =
-                read.as_host_opt().filter(|_| resident).map(|slice| ByteBuffer::copy_from_aligned(slice, alignment));
-            Ok(copy.map_or(read, BufferHandle::new_host))
-        }
-        .boxed()
     }
 }

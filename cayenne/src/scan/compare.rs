@@ -15,7 +15,7 @@ use futures::StreamExt;
 use uuid::Uuid;
 
 use super::reader::PinnedFile;
-use super::{Predicates, ScanRequest, pruned_files, scan_pruned};
+use super::{Mode, Predicates, ScanRequest, blocks, pruned_files};
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::state::VisibleFile;
@@ -68,11 +68,11 @@ async fn digest(
 ) -> Result<Digest> {
     let mut digest = Digest::default();
     let (table, total, predicates) = (&pin.view().schema, files.len(), Predicates::split(&request.predicates));
-    let (files, pruning) = pruned_files(table, files, None, total, &predicates, request)?;
+    let (files, pruning) = pruned_files(table, files, None, total, &predicates)?;
     if files.is_empty() {
         return Ok(digest);
     }
-    let plan = scan_pruned(pin, table, &files, pruning, &predicates, request)?;
+    let plan = blocks::plan(Mode::Encoded, pin, table, files, pruning, predicates, request)?;
     let mut batches = plan.execute(0, Arc::new(TaskContext::default()))?;
     while digest.rows <= most {
         let Some(batch) = batches.next().await else { break };

@@ -9,7 +9,7 @@ use datafusion::physical_plan::union::UnionExec;
 
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
-use crate::scan::{ScanRequest, scan};
+use crate::scan::{Mode, ScanRequest, scan_in};
 
 /// The pins in groups of one form each. The order inside a group is kept.
 pub(crate) fn by_stored_names(pins: &[PinnedVersion]) -> Vec<Vec<PinnedVersion>> {
@@ -25,7 +25,11 @@ pub(crate) fn by_stored_names(pins: &[PinnedVersion]) -> Vec<Vec<PinnedVersion>>
 }
 
 /// Reads each group by a scan of its own. Together they have as many streams as were asked for.
-pub(crate) fn scan_groups(groups: &[Vec<PinnedVersion>], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+pub(super) fn scan_groups(
+    mode: Mode,
+    groups: &[Vec<PinnedVersion>],
+    request: &ScanRequest,
+) -> Result<Arc<dyn ExecutionPlan>> {
     let streams = request.streams.max(1);
     let bins = streams.min(groups.len());
     let mut plans: Vec<Vec<Arc<dyn ExecutionPlan>>> = vec![Vec::new(); bins];
@@ -33,7 +37,7 @@ pub(crate) fn scan_groups(groups: &[Vec<PinnedVersion>], request: &ScanRequest) 
         let bin = index % bins;
         // A bin of several groups is one stream; what is left over of the streams goes to the first bins.
         let share = if groups.len() > bins { 1 } else { streams / bins + usize::from(bin < streams % bins) };
-        plans[bin].push(scan(group, &ScanRequest { streams: share, ..request.clone() })?);
+        plans[bin].push(scan_in(mode, group, &ScanRequest { streams: share, ..request.clone() })?);
     }
     let one_stream = |plans: Vec<Arc<dyn ExecutionPlan>>| -> Result<Arc<dyn ExecutionPlan>> {
         Ok(match plans.len() {

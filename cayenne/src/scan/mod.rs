@@ -1,88 +1,58 @@
 //! Reading pinned versions as a DataFusion plan.
 //!
-//! The plan is `DataSourceExec` over the files that survive pruning, with a `FilterExec` above it for
-//! predicates that the file format would not evaluate exactly as DataFusion does:
+//! The plan is a `BlockScanExec` over the files that survive pruning, with a `FilterExec` above it for predicates that may
+//! be slow:
 //!
-//! * [`blocks`]: another plan for the same rows, over cached and decoded columns;
+//! * [`blocks`]: the plan node, which reads and filters encoded columns;
 //! * [`by_key`] and [`by_index`]: the key index and secondary indexes say which rows can match;
 //! * [`by_join`]: secondary indexes say it for the keys of a join;
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
 //! * [`compare`]: whether two versions give the same rows;
-//! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
+//! * [`convert`]: which predicates are quick and cannot fail;
 //! * [`join_keys`]: leaves out rows that have no partner in a join;
-//! * [`evolve`]: reads files of older schemas as if they had today's columns, [`mixed`] partitions that store them differently;
-//! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
-//! * `memory`: charges what is decoded ahead to a pool;
-//! * [`row_ids`]: names the rows, for those who want to delete some;
+//! * [`mixed`]: partitions that store the same columns under different names;
+//! * [`reader`]: a file with its pin and its wanted rows;
+//! * `memory`: charges what a stream holds to a pool;
 //! * [`selected`]: rows of one file by position, deleted or not;
-//! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`;
+//! * `facts`: shows the pruning in `EXPLAIN`;
 //! * [`table`]: a set of partitions as a DataFusion table.
 
 pub(crate) mod blocks;
 pub(crate) mod by_index;
 pub(crate) mod by_join;
 pub(crate) mod by_key;
-mod cached;
-mod cold;
 pub(crate) mod compare;
 pub(crate) mod convert;
-pub(crate) mod evolve;
+mod facts;
 pub(crate) mod join_keys;
-pub(crate) mod memory;
+mod memory;
 pub(crate) mod mixed;
 pub(crate) mod prune;
 pub(crate) mod reader;
-pub(crate) mod row_ids;
 pub(crate) mod selected;
-pub(crate) mod source;
 pub(crate) mod split;
 pub(crate) mod table;
-mod timestamps;
-mod zones;
 
 use std::collections::HashSet;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, SchemaRef};
-use datafusion::common::stats::Precision;
-use datafusion::common::{ColumnStatistics, internal_datafusion_err};
-use datafusion::config::ConfigOptions;
-use datafusion::datasource::listing::PartitionedFile;
-use datafusion::datasource::object_store::ObjectStoreUrl;
-use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, FileSource};
-use datafusion::datasource::source::DataSourceExec;
-use datafusion::datasource::table_schema;
-use datafusion::error::Result as DFResult;
 use datafusion::execution::memory_pool::MemoryPool;
-use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr};
-use datafusion::physical_expr::projection::{ProjectionExpr, ProjectionExprs};
-use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
-use datafusion::physical_expr::{
-    DynamicFilterTracking, EquivalenceProperties, PhysicalExpr, PhysicalSortExpr, conjunction, split_conjunction,
-};
-use datafusion::physical_plan::filter::FilterExecBuilder;
-use datafusion::physical_plan::filter_pushdown::PushedDown;
-use datafusion::physical_plan::metrics::MetricBuilder;
-use datafusion::physical_plan::{ExecutionPlan, Partitioning, SortOrderPushdownResult};
+use datafusion::physical_expr::expressions::DynamicFilterPhysicalExpr;
+use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
+use datafusion::physical_plan::ExecutionPlan;
 use uuid::Uuid;
-use vortex_datafusion::VortexSource;
 
 use self::by_join::{IndexKeysHint, narrow};
 use crate::error::{Error, Result};
-use crate::format::row_id::{FILE_COLUMN, ROW_COLUMN};
-use crate::format::session::read_session;
 use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;
-use crate::stats::DataSummary;
+use blocks::Mode;
 use by_key::KeyFacts;
-use convert::ExactConverter;
-use evolve::{FileAdapters, over_files, under_table_names};
+use facts::{Pruning, Stored};
 use join_keys::JoinKeyHint;
-use memory::ReadAhead;
-use reader::{LocalReaderFactory, PinnedFile};
-use source::{CayenneSource, Pruning, Stored};
+use reader::PinnedFile;
 
 /// What to read.
 #[derive(Debug, Clone)]
@@ -98,18 +68,19 @@ pub struct ScanRequest {
     pub limit: Option<usize>,
     /// Number of output streams, at least 1. A file may be cut over several; surplus streams are empty.
     pub streams: usize,
-    /// Return two more columns after those of the projection, [`FILE_COLUMN`] and [`ROW_COLUMN`]. Together they name
+    /// Return two more columns after those of the projection, [`FILE_COLUMN`](crate::FILE_COLUMN) and
+    /// [`ROW_COLUMN`](crate::ROW_COLUMN). Together they name
     /// a row, as [`StagedWriter::delete_rows`](crate::StagedWriter::delete_rows) wants it.
     pub row_ids: bool,
-    /// Return the rows of each stream in the order in which they are stored, which costs some concurrency.
+    /// Return the rows of each stream in the order in which they are stored, even below a top-k.
     pub in_order: bool,
     /// Read only these data files of the pinned versions; `None` for all.
     pub files: Option<Arc<HashSet<Uuid>>>,
-    /// Count the zones that are skipped, for the plan's metrics. Zone maps are read twice then.
+    /// Not needed: the plan's metrics always count the zones that are skipped.
     pub count_zones: bool,
     /// What decoded rows are charged to until they are handed on; `None` for nothing. Without room the scan fails.
     pub memory_pool: Option<Arc<dyn MemoryPool>>,
-    /// Splits of a file that are decoded at once; `None` for what the partition is tuned to.
+    /// Chunks of each column that are read ahead from disk or the cold tier; `None` for what the partition is tuned to.
     pub splits: Option<NonZeroUsize>,
 }
 
@@ -137,16 +108,36 @@ impl Default for ScanRequest {
 /// # Errors
 /// [`Error::NoPartition`], [`Error::MixedSchemas`], and DataFusion's for predicates that do not fit the schema.
 pub fn scan(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+    scan_in(Mode::Encoded, pins, request)
+}
+
+/// As [`scan`], for queries that may be repeated: columns that are slow to decode are also cached decoded, if memory is spare.
+///
+/// # Errors
+/// Those of [`scan`].
+pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+    scan_in(Mode::Expanding, pins, request)
+}
+
+/// As [`scan`], but Vortex decodes every column and each predicate runs on Arrow arrays. It is slow, and checks the others.
+///
+/// # Errors
+/// Those of [`scan`].
+#[doc(hidden)]
+pub fn scan_plain(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+    scan_in(Mode::Plain, pins, request)
+}
+
+fn scan_in(mode: Mode, pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
     let groups = mixed::by_stored_names(pins);
     if groups.len() > 1 {
         common_columns(pins)?;
-        return mixed::scan_groups(&groups, request);
+        return mixed::scan_groups(mode, &groups, request);
     }
     let table = common_schema(pins)?;
-    let first = pins.first().ok_or(Error::NoPartition)?;
     let (files, key) = wanted_files(pins, request)?;
     let total = pins.iter().map(|pin| pin.files().len()).sum();
-    scan_narrowed(first, &table, files, key, total, request)
+    scan_narrowed(mode, &pins[0], &table, files, key, total, request)
 }
 
 /// As [`scan`], of certain files out of `total`. They need not be visible in a version.
@@ -157,11 +148,12 @@ pub(crate) fn scan_files(
     total: usize,
     request: &ScanRequest,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    scan_narrowed(pin, table, files, None, total, request)
+    scan_narrowed(Mode::Encoded, pin, table, files, None, total, request)
 }
 
 /// As [`scan_files`], of files that the index of keys may have left.
 fn scan_narrowed(
+    mode: Mode,
     pin: &PinnedVersion,
     table: &TableSchema,
     files: Vec<PinnedFile>,
@@ -170,9 +162,9 @@ fn scan_narrowed(
     request: &ScanRequest,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let mut predicates = Predicates::split(&request.predicates);
-    let (files, pruning) = pruned_files(table, files, key, total, &predicates, request)?;
+    let (files, pruning) = pruned_files(table, files, key, total, &predicates)?;
     predicates.drop_needless_hints(&pruning);
-    scan_pruned(pin, table, &files, pruning, &predicates, request)
+    blocks::plan(mode, pin, table, files, pruning, predicates, request)
 }
 
 /// The files, or rows of them, that statistics and secondary indexes leave.
@@ -182,7 +174,6 @@ fn pruned_files(
     key: Option<KeyFacts>,
     total: usize,
     predicates: &Predicates,
-    request: &ScanRequest,
 ) -> Result<(Vec<PinnedFile>, Pruning)> {
     let keep = prune::prune(&files, &predicates.exact, &table.logical)?;
     let stored = stored(&files, &keep);
@@ -190,105 +181,8 @@ fn pruned_files(
     let by_key: Option<u64> = files.iter().map(PinnedFile::selected_rows).sum();
     let (files, lookup) = narrow(files, predicates, table)?;
     let rows_by_key = by_key.filter(|rows| *rows > 0);
-    let pruning = Pruning {
-        total,
-        pruned: total - files.len(),
-        rows_by_key,
-        key,
-        stored,
-        lookup,
-        count_zones: request.count_zones,
-    };
+    let pruning = Pruning { total, pruned: total - files.len(), rows_by_key, key, stored, lookup };
     Ok((files, pruning))
-}
-
-fn scan_pruned(
-    pin: &PinnedVersion,
-    table: &TableSchema,
-    files: &[PinnedFile],
-    pruning: Pruning,
-    predicates: &Predicates,
-    request: &ScanRequest,
-) -> Result<Arc<dyn ExecutionPlan>> {
-    // Rows that are missing here would make a wrong answer about the table.
-    let partial = pruning.pruned > 0 || files.iter().any(|file| file.selected_rows().is_some());
-
-    let cache = pin.inner().options.cache.footers();
-    let vortex = VortexSource::new(table_schema(&table.stored, request.row_ids), read_session().clone())
-        .with_expression_converter(Arc::new(ExactConverter::new(read_session())))
-        .with_file_metadata_cache(cache);
-    let bytes_read = MetricBuilder::new(vortex.metrics()).global_counter("bytes_read");
-    let reads = MetricBuilder::new(vortex.metrics()).global_counter("reads");
-    let vortex = vortex.with_vortex_reader_factory(Arc::new(LocalReaderFactory { bytes_read, reads }));
-    let ahead = ReadAhead::new(pin.inner().tuning().scan_concurrency, request, &table.logical);
-    let vortex: Arc<dyn FileSource> = Arc::new(vortex.with_scan_concurrency(ahead.per_core()));
-    let vortex = if request.in_order { in_order(&vortex)? } else { vortex };
-    let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning, ahead));
-    let (source, residual) = push_predicates(source, predicates, table)?;
-
-    let mut read: Vec<usize> = match &request.projection {
-        Some(projection) => projection.clone(),
-        None => (0..table.columns()).collect(),
-    };
-    let wanted = read.len();
-    let mut exprs = ProjectionExprs::from_indices(&read, source.table_schema().table_schema()).as_ref().to_vec();
-    let extra: Vec<usize> = match &residual {
-        Some(residual) => {
-            let mut extra: Vec<usize> = collect_columns(residual).iter().map(|column| column.index()).collect();
-            extra.retain(|index| !read.contains(index));
-            extra.sort_unstable();
-            extra
-        }
-        None => Vec::new(),
-    };
-    exprs.extend_from_slice(ProjectionExprs::from_indices(&extra, source.table_schema().table_schema()).as_ref());
-    read.extend(extra);
-    // What is returned: the columns asked for and the row's name, without those that only the predicate needs.
-    let mut returned: Vec<usize> = (0..wanted).collect();
-    if request.row_ids {
-        returned.extend([read.len(), read.len() + 1]);
-        exprs.extend(row_id_exprs(table.columns()));
-    }
-
-    let streams = request.streams.max(1);
-    let mut summary = DataSummary::empty(table.columns());
-    files.iter().for_each(|file| summary.merge_without(file.entry.summary(), file.entry.deleted_rows()));
-    let mut statistics = summary.statistics();
-    if request.row_ids {
-        statistics.column_statistics.push(ColumnStatistics::new_unknown());
-    }
-    if partial {
-        statistics = statistics.to_inexact();
-    }
-    statistics.total_byte_size = Precision::Absent;
-    if residual.is_some() {
-        // The filter above reckons with bounds, which nobody needs here, and fails where a condition widens them
-        // (`ts >= CAST(ts AS DATE)`).
-        statistics.column_statistics.fill(ColumnStatistics::new_unknown());
-    }
-    let source = source.try_pushdown_projection(&ProjectionExprs::new(exprs.clone()))?.unwrap_or(source);
-    let config = FileScanConfigBuilder::new(ObjectStoreUrl::local_filesystem(), source)
-        .with_file_groups(file_groups(files, streams, request.row_ids)?)
-        .with_statistics(statistics)
-        .with_limit(if residual.is_none() { request.limit } else { None })
-        // Declared, so that DataFusion neither cuts the files again nor lets one stream take files of another:
-        // a stream must give the same rows whenever it is executed.
-        .with_output_partitioning(Some(Partitioning::UnknownPartitioning(streams)))
-        .with_expr_adapter(Some(Arc::new(FileAdapters { defaults: table.defaults.clone() })))
-        .build();
-    let plan = under_table_names(DataSourceExec::from_data_source(config), &read, table)?;
-    match residual {
-        None => Ok(plan),
-        Some(residual) => {
-            let residual = reassign_expr_columns(residual, &plan.schema())?;
-            let projection = (exprs.len() > returned.len()).then_some(returned);
-            let filter = FilterExecBuilder::new(residual, plan)
-                .apply_projection(projection)?
-                .with_fetch(request.limit)
-                .build()?;
-            Ok(Arc::new(filter))
-        }
-    }
 }
 
 /// What files hold, by whether they are kept.
@@ -305,20 +199,6 @@ fn stored(files: &[PinnedFile], keep: &[bool]) -> Stored {
         }
     }
     stored
-}
-
-/// Vortex gives rows in their order if it is asked for a sort order that the files are said to have; which one does not matter.
-fn in_order(source: &Arc<dyn FileSource>) -> Result<Arc<dyn FileSource>> {
-    let schema = Arc::clone(source.table_schema().table_schema());
-    let first: Arc<dyn PhysicalExpr> = Arc::new(Column::new(schema.field(0).name(), 0));
-    let order = vec![PhysicalSortExpr::new_default(first)];
-    let properties = EquivalenceProperties::new_with_orderings(schema, [order.clone()]);
-    match source.try_pushdown_sort(&order, &properties)? {
-        SortOrderPushdownResult::Exact { inner } => Ok(inner),
-        SortOrderPushdownResult::Inexact { .. } | SortOrderPushdownResult::Unsupported => {
-            Err(Error::DataFusion(internal_datafusion_err!("the file format gives rows in no order")))
-        }
-    }
 }
 
 /// The columns of all pins, which store them under the same names.
@@ -361,23 +241,6 @@ fn wanted_files(pins: &[PinnedVersion], request: &ScanRequest) -> Result<(Vec<Pi
     Ok((files, key))
 }
 
-fn table_schema(schema: &SchemaRef, row_ids: bool) -> table_schema::TableSchema {
-    let builder = table_schema::TableSchema::builder(Arc::clone(schema));
-    if !row_ids {
-        return builder.build();
-    }
-    builder.with_table_partition_cols(vec![Arc::new(Field::new(FILE_COLUMN, DataType::Utf8View, false))]).build()
-}
-
-fn row_id_exprs(columns: usize) -> [ProjectionExpr; 2] {
-    let file: Arc<dyn PhysicalExpr> = Arc::new(Column::new(FILE_COLUMN, columns));
-    let row: Arc<dyn PhysicalExpr> = Arc::new(row_ids::RowPosition);
-    [
-        ProjectionExpr { expr: file, alias: FILE_COLUMN.to_owned() },
-        ProjectionExpr { expr: row, alias: ROW_COLUMN.to_owned() },
-    ]
-}
-
 /// The conjuncts of a request, by how binding they are.
 struct Predicates {
     /// Rows that fail one of these must not come out.
@@ -403,64 +266,4 @@ impl Predicates {
             self.hints.clear();
         }
     }
-}
-
-/// Gives the source what it evaluates exactly, and returns the rest as one predicate.
-fn push_predicates(
-    source: Arc<dyn FileSource>,
-    predicates: &Predicates,
-    table: &TableSchema,
-) -> Result<(Arc<dyn FileSource>, Option<Arc<dyn PhysicalExpr>>)> {
-    let config = ConfigOptions::default();
-    let mut source = source;
-    let mut residual = Vec::new();
-    if !predicates.exact.is_empty() {
-        let (pushable, rest): (Vec<_>, Vec<_>) = predicates
-            .exact
-            .iter()
-            .cloned()
-            .partition(|predicate| !DynamicFilterTracking::classify(predicate).contains_dynamic_filter());
-        let over_files = pushable.iter().map(|part| over_files(part, table)).collect::<DFResult<Vec<_>>>()?;
-        let pushed = source.try_pushdown_filters(over_files, &config)?;
-        if let Some(updated) = pushed.updated_node {
-            source = updated;
-        }
-        residual.extend(
-            pushable
-                .into_iter()
-                .zip(pushed.filters)
-                .filter_map(|(predicate, outcome)| matches!(outcome, PushedDown::No).then_some(predicate)),
-        );
-        residual.extend(rest);
-    }
-    if !predicates.hints.is_empty() {
-        let over_files = predicates.hints.iter().map(|part| over_files(part, table)).collect::<DFResult<Vec<_>>>()?;
-        let pushed = source.try_pushdown_filters(over_files, &config)?;
-        if let Some(updated) = pushed.updated_node {
-            source = updated;
-        }
-    }
-    let residual = (!residual.is_empty()).then(|| conjunction(residual));
-    Ok((source, residual))
-}
-
-fn file_groups(files: &[PinnedFile], streams: usize, row_ids: bool) -> Result<Vec<FileGroup>> {
-    let sizes: Vec<split::FileSize> = files
-        .iter()
-        .map(|file| {
-            let stored = &file.entry.file.summary;
-            // Rows that are known by their positions are few: not worth cutting a file for.
-            split::FileSize { rows: file.selected_rows().unwrap_or(stored.rows), bytes: stored.bytes }
-        })
-        .collect();
-    let whole = files.iter().map(|file| file.partitioned_file(row_ids)).collect::<Result<Vec<PartitionedFile>>>()?;
-    let cut = |piece: split::Piece| {
-        let file = whole[piece.file].clone();
-        match piece.range {
-            Some((start, end)) => file.with_range(start, end),
-            None => file,
-        }
-    };
-    let groups = split::split(&sizes, streams).into_iter();
-    Ok(groups.map(|pieces| FileGroup::new(pieces.into_iter().map(cut).collect())).collect())
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use datafusion::physical_plan::ExecutionPlan;
 use roaring::RoaringTreemap;
 
+use super::facts::Pruning;
 use super::reader::PinnedFile;
-use super::source::Pruning;
-use super::{Predicates, ScanRequest, prune, scan_pruned, stored};
+use super::{Mode, Predicates, ScanRequest, blocks, prune, stored};
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::state::VisibleFile;
@@ -26,6 +26,6 @@ pub(crate) fn scan_positions(
     let stored = stored(&files, &keep);
     files.retain(|_| keep.contains(&true));
     let pruned = 1 - files.len();
-    let pruning = Pruning { total: 1, pruned, rows_by_key: None, key: None, stored, lookup: None, count_zones: false };
-    scan_pruned(pin, table, &files, pruning, &predicates, request)
+    let pruning = Pruning { total: 1, pruned, rows_by_key: None, key: None, stored, lookup: None };
+    blocks::plan(Mode::Encoded, pin, table, files, pruning, predicates, request)
 }

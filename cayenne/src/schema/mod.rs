@@ -12,8 +12,10 @@
 //!
 //! * [`table_schema`]: both names of every field, and what missing columns read as;
 //! * [`change`]: one step from a schema to the next, or why not;
+//! * [`adapt`]: old values in their new types;
 //! * [`check`]: which schemas can be stored, and [`type_conversion`]: what to do with the other columns.
 
+pub(crate) mod adapt;
 pub(crate) mod change;
 pub(crate) mod check;
 pub(crate) mod table_schema;

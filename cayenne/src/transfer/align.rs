@@ -124,7 +124,7 @@ impl Alignment {
         if let (Some(keyed), Some(guard)) = (keyed, guard) {
             keyed.try_cover(&partition, &guard).await;
         }
-        partition.evict_cached(&gone).await;
+        partition.evict_cached(&gone);
         Ok(())
     }
 }

@@ -1,22 +1,27 @@
-//! The scan over cached column blocks returns the rows that a filter over the written batch does.
+//! The scan over encoded columns returns the rows that a filter over the written batch does.
 
 use std::sync::Arc;
 
 use ancho_types::key_filter::{KeyFilter, KeySet};
 use arrow::array::{
     ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int8Array, Int64Array, RecordBatch,
-    StringArray, StringViewArray, TimestampMicrosecondArray, UInt32Array,
+    StringArray, StringViewArray, StructArray, TimestampMicrosecondArray, UInt32Array,
 };
 use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
 use arrow::datatypes::Int64Type;
-use cayenne::{Partition, PartitionOptions, ReadCache, ScanRequest, WriteMode, join_key_hint, scan_cached};
+use cayenne::{
+    Checksum, Error, Partition, PartitionOptions, ReadCache, ScanRequest, WriteMode, join_key_hint, scan_cached,
+};
 use datafusion::common::DFSchema;
+use datafusion::error::DataFusionError;
 use datafusion::execution::TaskContext;
+use datafusion::execution::memory_pool::GreedyMemoryPool;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr, lit};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionContext;
 use futures::TryStreamExt;
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use tempfile::TempDir;
 
 use crate::harness::*;
@@ -131,6 +136,12 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
         "name NOT LIKE '%name 0%0%'",
         "ratio > 9370.5",
         "tiny < id AND id < 600",
+        "tiny >= id OR wide = id AND id > 74000",
+        "wide IN (2, 6, 10, 14, 18, 22, 26, 70002, 9223372036854775806)",
+        "name ILIKE '%NAME 0700%' OR contains(kind, 'r 299')",
+        "name <> '' AND id < 100",
+        "(kind IS NULL OR substr(kind, 13) = '7') AND id > 60000",
+        "CASE WHEN tiny > -100 THEN false ELSE true END AND id < 9000",
     ]
     .into_iter()
     .enumerate()
@@ -142,7 +153,7 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
 }
 
 #[tokio::test]
-async fn row_ids_are_those_of_the_file_scan() {
+async fn row_ids_are_those_of_the_plain_scan() {
     let dir = TempDir::new().unwrap();
     let (partition, rows) = stored(&dir, 256 << 20).await;
     delete(&partition, |id| (65_000..66_000).contains(&id) && id % 3 == 0).await;
@@ -155,25 +166,135 @@ async fn row_ids_are_those_of_the_file_scan() {
         let request = ScanRequest { projection, predicates, streams, row_ids: true, ..ScanRequest::default() };
         let plan = scan_cached(&pins, &request).unwrap();
         assert_eq!(plan.children().first().map_or(plan.name(), |child| child.name()), "BlockScanExec", "{sql}");
-        let (found, expected) = (by_id(plan).await, by_id(cayenne::scan(&pins, &request).unwrap()).await);
+        let (found, expected) = (by_id(plan).await, by_id(cayenne::scan_plain(&pins, &request).unwrap()).await);
         assert_eq!(found.schema().fields(), expected.schema().fields(), "{sql}");
         assert!(found.num_rows() > 0 && found.columns() == expected.columns(), "{sql}");
     }
 }
 
 #[tokio::test]
-async fn blocks_are_decoded_once_and_only_where_rows_pass() {
+async fn chunks_are_read_once_and_only_where_rows_pass() {
     let dir = TempDir::new().unwrap();
     let (partition, rows) = stored(&dir, 256 << 20).await;
-    for (decoded, cached) in [(13, 0), (0, 13)] {
-        let plan = plan(&partition, vec![predicate(&rows, "id > 74000")], 1);
-        assert_eq!(by_id(Arc::clone(&plan)).await.num_rows(), 1000);
-        assert_eq!(["blocks_decoded", "blocks_cached"].map(|name| metric(&plan, name)), [decoded, cached]);
-        assert_eq!(["zones_total", "zones_pruned"].map(|name| metric(&plan, name)), [10, 9]);
+    let counted = async |sql: &str| {
+        let predicate = predicate(&rows, sql);
+        let plan = plan(&partition, vec![Arc::clone(&predicate)], 1);
+        assert_eq!(by_id(Arc::clone(&plan)).await.columns(), filtered(&rows, &predicate).columns(), "{sql}");
+        ["zones_pruned", "blocks_decoded", "blocks_cached"].map(|name| metric(&plan, name))
+    };
+    assert_eq!(counted("id > 74000 AND id % 2 = 5").await, [9, 1, 0]);
+    assert_eq!(counted("id > 74000").await, [9, 11, 1]);
+    for sql in [
+        "id > 74000",
+        "day >= DATE '1971-03-20'",
+        "moment > TIMESTAMP '1970-01-01 20:40:00'",
+        "name = 'a long name 074001'",
+        "name LIKE 'a long name 074%'",
+    ] {
+        assert_eq!(counted(sql).await, [9, 0, 12], "{sql}");
     }
-    let other = TempDir::new().unwrap();
-    let (partition, _) = stored(&other, 1 << 20).await;
-    assert_eq!(plan(&partition, Vec::new(), 1).name(), "DataSourceExec", "the columns do not fit");
+    assert_eq!(counted("day IS NULL").await[0], 8);
+    assert_eq!(counted("day IS NOT NULL AND id < 9500").await[0], 9);
+}
+
+/// IDs, values that do not compress, and structs whose fields have chunks and dictionaries of their own.
+fn large_rows() -> RecordBatch {
+    let ids = || 0..140_000_i64;
+    let noise = ids().map(|id| id.wrapping_mul(6_364_136_223_846_793_005).rotate_left(17));
+    let noise: ArrayRef = Arc::new(Int64Array::from_iter_values(noise));
+    let word: ArrayRef = Arc::new(StringViewArray::from_iter_values(ids().map(|id| ["a", "b", "c"][id as usize % 3])));
+    let (fields, values, _) =
+        StructArray::try_from(vec![("noise", Arc::clone(&noise)), ("word", word)]).unwrap().into_parts();
+    let nested: ArrayRef = Arc::new(StructArray::new(fields, values, Some(ids().map(|id| id % 999 != 0).collect())));
+    let id: ArrayRef = Arc::new(Int64Array::from_iter_values(ids()));
+    RecordBatch::try_from_iter([("id", id), ("noise", noise), ("nested", nested)]).unwrap()
+}
+
+fn reopened(dir: &TempDir, cache_bytes: u64) -> Partition {
+    let cache = ReadCache::new(1 << 20).with_segments(cache_bytes);
+    Partition::open(dir.path(), PartitionOptions { cache, ..PartitionOptions::default() }).unwrap()
+}
+
+fn data_file(dir: &TempDir) -> std::path::PathBuf {
+    std::fs::read_dir(dir.path().join("files")).unwrap().next().unwrap().unwrap().path()
+}
+
+#[tokio::test]
+async fn a_file_beyond_both_caches_is_read_once_per_scan() {
+    let (dir, rows) = (TempDir::new().unwrap(), large_rows());
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    partition.close();
+    let file = std::fs::File::open(data_file(&dir)).unwrap();
+    let partition = reopened(&dir, 1 << 20);
+    for is_repeated in [false, true] {
+        posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED).unwrap();
+        let plan = plan(&partition, Vec::new(), 1);
+        assert!(concat_batches(&plan.schema(), &run(Arc::clone(&plan)).await).unwrap().columns() == rows.columns());
+        assert!(metric(&plan, "bytes_read") < metric(&plan, "bytes_total") * 11 / 10);
+        assert_eq!(metric(&plan, "blocks_cached") > 0, is_repeated);
+    }
+}
+
+#[tokio::test]
+async fn stored_checksums_spare_the_first_read_a_pass_and_still_find_corruption() {
+    let (dir, rows) = (TempDir::new().unwrap(), large_rows().project(&[0, 1]).unwrap());
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, &[rows]).await;
+    partition.close();
+    let mut bytes = std::fs::read(data_file(&dir)).unwrap();
+    let mut expected = Checksum::of(&bytes).0.to_vec();
+    expected.extend(bytes.chunks(16 << 10).flat_map(|block| crc32fast::hash(block).to_le_bytes()));
+    let metastore = || rusqlite::Connection::open(dir.path().join("partition.db")).unwrap();
+    let stored = || -> Vec<u8> {
+        let sql = "SELECT content FROM file_statistics WHERE name = 'block checksums'";
+        metastore().query_row(sql, [], |row| row.get(0)).unwrap()
+    };
+    let read = async |column: usize| {
+        let partition = reopened(&dir, 0);
+        let request = ScanRequest { projection: Some(vec![column]), ..ScanRequest::default() };
+        let plan = scan_cached(&[partition.pin(None).unwrap()], &request).unwrap();
+        let read = datafusion::physical_plan::collect(plan, Arc::default()).await;
+        assert_eq!(partition.damage().is_some(), read.is_err());
+        partition.close();
+        read.map(|batches| batches.iter().map(RecordBatch::num_rows).sum::<usize>())
+    };
+    assert_eq!(stored(), expected);
+    for loss in ["UPDATE file_statistics SET content = zeroblob(length(content))", "DROP TABLE file_statistics"] {
+        metastore().execute_batch(loss).unwrap();
+        assert_eq!(read(1).await.unwrap(), 140_000, "{loss}");
+        assert_eq!(stored(), expected, "{loss}");
+    }
+    let wrong = [&expected[..32], &vec![0; expected.len() - 32]].concat();
+    metastore()
+        .execute("UPDATE file_statistics SET content = ?1, crc32 = ?2", (&wrong, crc32fast::hash(&wrong)))
+        .unwrap();
+    assert_eq!((read(1).await.unwrap(), stored()), (140_000, expected), "wrong checksums are replaced");
+    bytes[200_000] ^= 1;
+    std::fs::write(data_file(&dir), bytes).unwrap();
+    assert_eq!(read(0).await.unwrap(), 140_000);
+    let error = read(1).await.unwrap_err();
+    let DataFusionError::External(cause) = error.find_root() else { panic!("{error}") };
+    assert!(matches!(cause.downcast_ref::<Error>(), Some(Error::FileDamaged { .. })), "{error}");
+}
+
+#[tokio::test]
+async fn long_strings_come_in_small_batches() {
+    let dir = TempDir::new().unwrap();
+    let texts = ["a", "b"].map(|letter| letter.repeat(4000));
+    let text: ArrayRef = Arc::new(StringArray::from_iter_values((0..1000).map(|id| &texts[id % 2])));
+    let id: ArrayRef = Arc::new(Int64Array::from_iter_values(0..1000));
+    let rows = RecordBatch::try_from_iter([("id", id), ("text", text)]).unwrap();
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let request = ScanRequest {
+        predicates: vec![predicate(&rows, "text > CAST(id AS VARCHAR)")],
+        memory_pool: Some(Arc::new(GreedyMemoryPool::new(2 << 20))),
+        ..ScanRequest::default()
+    };
+    let batches = run(scan_cached(&[partition.pin(None).unwrap()], &request).unwrap()).await;
+    assert!(batches.iter().all(|batch| batch.num_rows() * 4000 <= 1 << 20));
+    assert!(concat_batches(&rows.schema(), &batches).unwrap() == rows);
 }
 
 #[tokio::test]

@@ -39,8 +39,8 @@ async fn decoded_rows_are_charged_while_a_file_is_read() {
     all.grow(8 << 20);
     rows.try_next().await.unwrap();
     drop(all);
-    // Keys, views and the texts behind them.
-    assert!(pool.reserved() >= 10_000 * (8 + 16 + 14), "{}", pool.reserved());
+    // The keys, views and texts of one batch.
+    assert!(pool.reserved() >= 8192 * (8 + 16 + 14), "{}", pool.reserved());
     while rows.try_next().await.unwrap().is_some() {}
     assert_eq!(pool.reserved(), 0);
     let error = read(10_000).0.try_next().await.unwrap_err();

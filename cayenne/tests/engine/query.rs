@@ -289,13 +289,13 @@ async fn files_are_pruned_and_explain_says_so() {
     let plan = explain(&ours, "SELECT name FROM t WHERE id BETWEEN 2100 AND 3050").await;
     assert!(plan.contains("files_total=6, files_pruned=4"), "{plan}");
     assert!(plan.contains("predicate: "), "{plan}");
-    assert!(!plan.contains("FilterExec"), "the file scan evaluates this filter itself: {plan}");
-    let plan = explain(&ours, "SELECT name FROM t WHERE id % 2 = 0 AND id > 4000").await;
+    assert!(!plan.contains("FilterExec"), "the scan evaluates this filter itself: {plan}");
+    let plan = explain(&ours, "SELECT name FROM t WHERE reverse(name) > '5' AND id > 4000").await;
     assert!(plan.contains("FilterExec") && plan.contains("files_pruned=4"), "{plan}");
     let analyzed = answer(&ours, "EXPLAIN ANALYZE SELECT name FROM t WHERE id = 17").await.unwrap().join("\n");
     assert!(analyzed.contains("files_pruned=5"), "{analyzed}");
     let counted = explain(&ours, "SELECT count(*), min(id), max(id) FROM t").await;
-    assert!(!counted.contains("DataSourceExec"), "answered from exact statistics: {counted}");
+    assert!(!counted.contains("BlockScanExec"), "answered from exact statistics: {counted}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

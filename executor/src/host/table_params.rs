@@ -23,7 +23,7 @@ pub struct TableTuning {
     pub row_order: RowOrder,
     /// Columns of each secondary index.
     pub indexes: Vec<Vec<String>>,
-    /// Splits of a file that are decoded at once; `None` for the engine's choice.
+    /// Chunks of each column that a scan reads ahead; `None` for the engine's choice.
     pub scan_concurrency: Option<NonZeroUsize>,
     /// Files of one write that are encoded at once, if the executor has as many streams.
     pub write_concurrency: usize,

@@ -1,32 +1,44 @@
-//! The plan node of a scan over column blocks.
+//! The plan node of a scan.
 
 use std::fmt::{self, Formatter};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ancho_types::key_filter::KeyFilter;
 use arrow::datatypes::{DataType, Field, SchemaBuilder, SchemaRef};
-use datafusion::common::internal_err;
+use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Statistics, internal_err};
+use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_expr::expressions::DynamicFilterPhysicalExpr;
+use datafusion::physical_expr::utils::reassign_expr_columns;
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr, conjunction};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, SchedulingType};
-use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
+use datafusion::physical_plan::filter_pushdown::{
+    ChildPushdownResult, FilterPushdownPhase, FilterPushdownPropagation, PushedDown,
+};
+use datafusion::physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
+use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties};
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, apply_expression_roots,
+};
 
+use super::Mode;
 use super::condition::Condition;
 use super::stream::BlockStream;
+use super::zone_map::ZonePruner;
 use crate::cache::column_block::ZONE_ROWS;
-use crate::format::row_id::FILE_COLUMN;
+use crate::format::row_id::{FILE_COLUMN, ROW_COLUMN};
+use crate::scan::facts::Pruning;
 use crate::scan::join_keys::JoinKeyHint;
-use crate::scan::reader::{LocalReaderFactory, PinnedFile};
-use crate::scan::row_ids::row_field;
-use crate::scan::source::Pruning;
-use crate::scan::split::{self, FileSize};
-use crate::scan::{Predicates, ScanRequest};
+use crate::scan::memory::buffer_bytes;
+use crate::scan::reader::PinnedFile;
+use crate::scan::{Predicates, ScanRequest, split};
 use crate::schema::TableSchema;
+use crate::stats::DataSummary;
 
 /// Some zones of a file.
 #[derive(Debug, Clone)]
@@ -35,91 +47,146 @@ pub(super) struct Piece {
     pub(super) zones: Range<u64>,
 }
 
+/// The metrics of reading, as docs/tuning.md explains them.
+#[derive(Debug)]
+pub(super) struct Counts {
+    /// Before any condition, for progress.
+    pub(super) rows_scanned: Count,
+    pub(super) zones_total: Count,
+    pub(super) zones_pruned: Count,
+    pub(super) zone_rows_pruned: Count,
+    pub(super) chunks_cached: Count,
+    pub(super) chunks_read: Count,
+    pub(super) bytes_read: Count,
+    pub(super) reads: Count,
+}
+
+impl Counts {
+    fn new(metrics: &ExecutionPlanMetricsSet) -> Self {
+        let counter = |name: &'static str| MetricBuilder::new(metrics).global_counter(name);
+        Self {
+            rows_scanned: counter("rows_scanned"),
+            zones_total: counter("zones_total"),
+            zones_pruned: counter("zones_pruned"),
+            zone_rows_pruned: counter("zone_rows_pruned"),
+            chunks_cached: counter("blocks_cached"),
+            chunks_read: counter("blocks_decoded"),
+            bytes_read: counter("bytes_read"),
+            reads: counter("reads"),
+        }
+    }
+}
+
 /// What all streams of a scan share.
 #[derive(Debug)]
 pub(super) struct BlockScan {
-    pub(super) table: Arc<TableSchema>,
+    pub(super) mode: Mode,
+    pub(super) table: TableSchema,
+    pub(super) request: ScanRequest,
+    /// With the columns that only a filter above needs.
     pub(super) projection: Vec<usize>,
-    /// The file and the position of each row follow the projection.
-    pub(super) row_ids: bool,
     pub(super) output: SchemaRef,
     pub(super) conditions: Vec<Condition>,
     /// Filters of joins, each with its column.
     pub(super) join_keys: Vec<(usize, Arc<KeyFilter>)>,
-    pub(super) dynamic_filters: Vec<Arc<dyn PhysicalExpr>>,
-    pub(super) readers: Arc<LocalReaderFactory>,
+    /// See [`buffer_bytes`].
+    pub(super) buffer_bytes: usize,
+    pub(super) counts: Counts,
     pub(super) metrics: ExecutionPlanMetricsSet,
+    exact: Vec<Arc<dyn PhysicalExpr>>,
+    dynamic_filters: Vec<Arc<dyn PhysicalExpr>>,
+    pruners: OnceLock<Vec<ZonePruner>>,
+    pruning: Pruning,
+    streams: Vec<Vec<Piece>>,
+    files: Vec<PinnedFile>,
 }
 
-/// Has the metrics of the file scan. `bytes_read` and `reads` count only what `blocks_decoded` needed; `blocks_cached` were
-/// found in the cache.
-#[derive(Debug)]
+impl BlockScan {
+    /// Built for the first file that is large enough.
+    pub(super) fn pruners(&self) -> &[ZonePruner] {
+        let build = || self.exact.iter().filter_map(|part| ZonePruner::new(part, &self.table.logical)).collect();
+        self.pruners.get_or_init(build).as_slice()
+    }
+}
+
+#[derive(Debug, Clone)]
 pub(super) struct BlockScanExec {
     scan: Arc<BlockScan>,
-    streams: Vec<Vec<Piece>>,
+    /// Dynamic filters that DataFusion's optimizer has added, over the table's columns.
+    pushed: Vec<Arc<dyn PhysicalExpr>>,
     properties: Arc<PlanProperties>,
 }
 
 impl BlockScanExec {
     pub(super) fn try_new(
-        table: Arc<TableSchema>,
-        files: &[PinnedFile],
-        pruning: &Pruning,
+        mode: Mode,
+        table: &TableSchema,
+        files: Vec<PinnedFile>,
+        pruning: Pruning,
         projection: Vec<usize>,
-        predicates: &Predicates,
-        request: &ScanRequest,
+        predicates: Predicates,
+        request: ScanRequest,
     ) -> Result<Self> {
-        let (streams, row_ids) = (request.streams.max(1), request.row_ids);
         let metrics = ExecutionPlanMetricsSet::new();
         pruning.report(&metrics);
-        let counter = |name: &'static str| MetricBuilder::new(&metrics).global_counter(name);
-        let readers = Arc::new(LocalReaderFactory { bytes_read: counter("bytes_read"), reads: counter("reads") });
         let (mut join_keys, mut dynamic_filters) = (Vec::new(), Vec::new());
-        for hint in &predicates.hints {
+        for hint in predicates.hints.iter().filter(|_| mode != Mode::Plain) {
             match hint.downcast_ref::<JoinKeyHint>() {
                 Some(hint) => join_keys.extend(hint.column_and_keys()),
                 None => dynamic_filters.push(Arc::clone(hint)),
             }
         }
         let mut output = SchemaBuilder::from(table.logical.project(&projection)?);
-        if row_ids {
+        if request.row_ids {
             output.push(Field::new(FILE_COLUMN, DataType::Utf8View, false));
-            output.push(row_field());
+            output.push(Field::new(ROW_COLUMN, DataType::UInt64, false));
         }
         let output = Arc::new(output.finish());
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&output)),
-            Partitioning::UnknownPartitioning(streams),
+            Partitioning::UnknownPartitioning(request.streams),
             EmissionType::Incremental,
             Boundedness::Bounded,
         );
-        let conditions = Condition::exact(&predicates.exact, &table.logical)?;
-        let scan =
-            BlockScan { table, projection, row_ids, output, conditions, join_keys, dynamic_filters, readers, metrics };
-        Ok(Self {
-            scan: Arc::new(scan),
-            streams: pieces(files, streams),
-            properties: Arc::new(properties.with_scheduling_type(SchedulingType::Cooperative)),
-        })
+        let scan = BlockScan {
+            mode,
+            table: table.clone(),
+            conditions: Condition::exact(&predicates.exact, &table.logical)?,
+            buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams),
+            streams: pieces(&files, request.streams),
+            counts: Counts::new(&metrics),
+            exact: predicates.exact,
+            pruners: OnceLock::new(),
+            request,
+            projection,
+            output,
+            join_keys,
+            metrics,
+            dynamic_filters,
+            pruning,
+            files,
+        };
+        let properties = Arc::new(properties.with_scheduling_type(SchedulingType::Cooperative));
+        Ok(Self { scan: Arc::new(scan), pushed: Vec::new(), properties })
     }
 }
 
 fn pieces(files: &[PinnedFile], streams: usize) -> Vec<Vec<Piece>> {
-    // With a byte for each row, the ranges are rows.
-    let sizes = files.iter().map(|file| file.entry.file.summary.rows).map(|rows| FileSize { rows, bytes: rows });
-    let sizes: Vec<FileSize> = sizes.collect();
+    let sizes: Vec<u64> = files.iter().map(|file| file.entry.file.summary.rows).collect();
     let zones = |piece: split::Piece| {
-        let (start, end) =
-            piece.range.map_or((0, sizes[piece.file].rows), |(a, b)| (a.unsigned_abs(), b.unsigned_abs()));
         let zone = |row: u64| row.div_ceil(ZONE_ROWS as u64);
-        Piece { file: files[piece.file].clone(), zones: zone(start)..zone(end) }
+        Piece { file: files[piece.file].clone(), zones: zone(piece.rows.start)..zone(piece.rows.end) }
     };
     split::split(&sizes, streams).into_iter().map(|pieces| pieces.into_iter().map(zones).collect()).collect()
 }
 
 impl DisplayAs for BlockScanExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "BlockScanExec: projection={:?}", self.scan.projection)
+        write!(f, "BlockScanExec: projection={:?}, {}", self.scan.projection, self.scan.pruning)?;
+        if !self.scan.exact.is_empty() {
+            write!(f, ", predicate: {}", conjunction(self.scan.exact.iter().cloned()))?;
+        }
+        Ok(())
     }
 }
 
@@ -138,9 +205,10 @@ impl ExecutionPlan for BlockScanExec {
 
     fn apply_expressions(
         &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+        f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
+        // A join feeds its dynamic filter only if it finds it here.
+        apply_expression_roots(&self.pushed, f)
     }
 
     fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
@@ -148,16 +216,58 @@ impl ExecutionPlan for BlockScanExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let Some(pieces) = self.streams.get(stream) else { return internal_err!("a scan has no stream {stream}") };
+        let scan = &self.scan;
+        let Some(pieces) = scan.streams.get(stream) else { return internal_err!("a scan has no stream {stream}") };
+        let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let batch_rows = context.session_config().batch_size();
-        let reader = BlockStream::new(Arc::clone(&self.scan), pieces.clone(), stream, batch_rows);
+        // Boxed, since it moves with each batch.
+        let reader = Box::new(BlockStream::new(Arc::clone(scan), pieces.clone(), filters, batch_rows));
         let batches = futures::stream::try_unfold(reader, |mut reader| async move {
             Ok(reader.next().await?.map(|batch| (batch, reader)))
         });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.scan.output), batches)))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&scan.output), batches)))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
         Some(self.scan.metrics.clone_inner())
+    }
+
+    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], args: &StatisticsArgs) -> Result<Arc<Statistics>> {
+        let BlockScan { table, request, projection, output, files, .. } = &*self.scan;
+        let mut statistics = Statistics::new_unknown(output);
+        if args.partition().is_some() {
+            return Ok(Arc::new(statistics));
+        }
+        let rows: u64 = files.iter().map(|file| file.selected_rows().unwrap_or(file.entry.rows())).sum();
+        statistics.num_rows = Precision::Inexact(rows as usize);
+        let is_filtered = !request.predicates.is_empty() || !self.pushed.is_empty() || request.limit.is_some();
+        if !is_filtered && files.iter().all(|file| file.selection().is_none()) {
+            let mut summary = DataSummary::empty(table.columns());
+            files.iter().for_each(|file| summary.merge_without(file.entry.summary(), file.entry.deleted_rows()));
+            let all = summary.statistics();
+            statistics.num_rows = all.num_rows;
+            for (shown, column) in statistics.column_statistics.iter_mut().zip(projection) {
+                *shown = all.column_statistics[*column].clone();
+            }
+        }
+        Ok(Arc::new(statistics))
+    }
+
+    /// Takes dynamic filters as hints, so each filter also stays where it is.
+    fn handle_child_pushdown_result(
+        &self,
+        _: FilterPushdownPhase,
+        offered: ChildPushdownResult,
+        _: &ConfigOptions,
+    ) -> Result<FilterPushdownPropagation<Arc<dyn ExecutionPlan>>> {
+        let answers = vec![PushedDown::No; offered.parent_filters.len()];
+        let mut node = self.clone();
+        for parent in offered.parent_filters {
+            if parent.filter.is::<DynamicFilterPhysicalExpr>() && self.scan.request.limit.is_none() {
+                node.pushed.extend(reassign_expr_columns(parent.filter, &self.scan.table.logical).ok());
+            }
+        }
+        let result = FilterPushdownPropagation::with_parent_pushdown_result(answers);
+        Ok(result.with_updated_node(Arc::new(node) as Arc<dyn ExecutionPlan>))
     }
 }

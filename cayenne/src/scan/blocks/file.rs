@@ -1,124 +1,443 @@
-//! The column blocks of one data file: from the cache, or decoded from the file and cached.
+//! The chunks and zone maps of one data file, in the table's columns: from the cache, or read and offered to it.
 
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use arrow::array::ArrayRef;
-use arrow::datatypes::{DataType, Field};
+use arrow::array::{ArrayRef, new_null_array};
+use arrow::datatypes::Field;
 use datafusion::error::{DataFusionError, Result};
-use vortex::array::VortexSessionExecute;
-use vortex::array::stream::ArrayStreamExt;
-use vortex::arrow::ArrowSessionExt;
-use vortex::dtype::DType;
-use vortex::error::VortexResult;
-use vortex::expr::{get_item, root};
-use vortex::file::{OpenOptionsSessionExt, VortexFile};
-use vortex::io::VortexReadAt;
+use vortex::array::ArrayRef as Encoded;
+use vortex::error::{VortexError, vortex_err};
+use vortex::file::{DeserializeStep, Footer};
 
-use super::condition::{Summary, stored_integer};
-use crate::cache::column_block::{BLOCK_ROWS, Bounds, ColumnBlock, ZONE_ROWS};
-use crate::cache::segments::{Key, Piece};
+use super::Mode;
+use super::bytes::{FileBytes, length, slack};
+use super::condition::Summary;
+use super::decode::{decode, is_flat};
+use super::exec::BlockScan;
+use super::layout::{ColumnLayout, FileLayout, Leaf, Source, Values};
+use super::zone_map::ZoneMap;
+use crate::cache::ReadCache;
+use crate::cache::column_block::{BLOCK_ROWS, Bounds, Chunk, ColumnBlock, Dictionary, ZONE_ROWS};
+use crate::cache::segments::{ChunkId, Key, Piece};
 use crate::format::session::read_session;
-use crate::scan::evolve::adapt;
-use crate::scan::reader::{LocalReaderFactory, PinnedFile};
-use crate::scan::source::named;
+use crate::partition::verify::verify_file;
+use crate::scan::reader::PinnedFile;
+use crate::schema::adapt::adapt;
+use crate::schema::table_schema::relabel;
 
-/// The bounds of a column in a file's statistics, deleted rows included.
-pub(super) fn file_bounds(file: &PinnedFile, column: usize) -> Option<Bounds> {
-    let statistics = file.entry.statistics().column_statistics.get(column)?;
-    let min = i64::try_from(stored_integer(statistics.min_value.get_value()?)?).ok()?;
-    let max = i64::try_from(stored_integer(statistics.max_value.get_value()?)?).ok()?;
-    Some(Bounds { min, max, has_nulls: statistics.null_count.get_value() != Some(&0) })
+/// Where the values of a column are.
+#[derive(Clone, Default)]
+enum Origin {
+    #[default]
+    Unknown,
+    /// The column was added later; this is a block of its default.
+    Missing(Arc<Chunk>),
+    Stored(Arc<ColumnLayout>),
 }
 
-impl Summary for PinnedFile {
-    fn bounds(&self, column: usize) -> Option<Bounds> {
-        file_bounds(self, column)
-    }
+/// A chunk in use. It serves the next block too, even if the cache has refused it.
+#[derive(Clone)]
+struct Held {
+    number: usize,
+    chunk: Arc<Chunk>,
+    /// 0 if the cache counts it.
+    own_bytes: usize,
+}
+
+#[derive(Clone, Default)]
+struct Column {
+    /// See [`ChunkId::column`].
+    hash: u64,
+    origin: Origin,
+    held: Vec<Held>,
+    /// The segments of the last shared source, by their offsets.
+    shared: Vec<(u64, Encoded)>,
 }
 
 /// See the module. The file is opened at the first miss.
 pub(super) struct BlockFile {
     pub(super) pinned: PinnedFile,
+    scan: Arc<BlockScan>,
     modified: Option<SystemTime>,
-    readers: Arc<LocalReaderFactory>,
-    opened: Option<VortexFile>,
+    bytes: FileBytes,
+    layout: Option<Arc<FileLayout>>,
+    /// By their index in the table.
+    columns: Vec<Column>,
+    held_bytes: usize,
+}
+
+/// A zone as the loaded zone maps describe it, or else the file's statistics.
+pub(super) struct Zone<'a>(pub(super) &'a BlockFile, pub(super) u64);
+
+impl Summary for Zone<'_> {
+    fn bounds(&self, column: usize) -> Option<Bounds> {
+        self.0.zone_map(column).and_then(|map| map.bounds(self.1)).or_else(|| self.0.pinned.bounds(column))
+    }
+
+    fn text_bounds(&self, column: usize) -> Option<&(String, String)> {
+        self.0.zone_map(column)?.text_bounds(self.1)
+    }
 }
 
 impl BlockFile {
-    /// Fails if the file is missing or has another length, also where its blocks are cached.
-    pub(super) async fn new(pinned: PinnedFile, readers: Arc<LocalReaderFactory>) -> Result<Self> {
+    /// Fails if the file is missing or has another length, also where its chunks are cached.
+    pub(super) async fn new(scan: Arc<BlockScan>, pinned: PinnedFile) -> Result<Self> {
         let file = &pinned.entry.file;
-        match if file.in_tail { Ok(None) } else { pinned.pin.inner().check_length(file) } {
-            Ok(modified) => Ok(Self { pinned, modified, readers, opened: None }),
-            // This also marks the partition as corrupt, which gets it replaced.
-            Err(error) => Err(named(error.into(), pinned).await),
+        let modified = if file.in_tail { Ok(None) } else { pinned.pin.inner().check_length(file) };
+        let modified = explained(modified.map_err(DataFusionError::from), &pinned).await?;
+        let bytes = FileBytes::new(Arc::clone(&scan), pinned.clone());
+        let columns = vec![Column::default(); scan.table.columns()];
+        Ok(Self { pinned, scan, modified, bytes, layout: None, columns, held_bytes: 0 })
+    }
+
+    pub(super) fn rows(&self) -> u64 {
+        self.pinned.entry.file.summary.rows
+    }
+
+    /// What it holds outside the cache.
+    pub(super) fn memory(&self) -> usize {
+        self.held_bytes + self.bytes.started_bytes()
+    }
+
+    /// About what a zone takes in the chunks that were used last.
+    pub(super) fn zone_bytes(&self) -> usize {
+        let last = self.columns.iter().filter_map(|column| column.held.last());
+        last.map(|held| held.own_bytes * ZONE_ROWS / held.chunk.len().max(ZONE_ROWS)).sum()
+    }
+
+    /// If it is loaded.
+    pub(super) fn zone_map(&self, column: usize) -> Option<&ZoneMap> {
+        match &self.columns[column].origin {
+            Origin::Stored(layout) => layout.zone_map.get(),
+            Origin::Unknown | Origin::Missing(_) => None,
         }
     }
 
-    /// The rows of a zone, by their position in the file.
-    pub(super) fn zone_rows(&self, zone: u64) -> Range<u64> {
-        zone * ZONE_ROWS as u64..((zone + 1) * ZONE_ROWS as u64).min(self.pinned.entry.file.summary.rows)
-    }
-
-    /// A block of the column that the file stores as `field`, and whether it was cached.
-    pub(super) async fn block(&mut self, field: &Field, block: u64) -> Result<(Arc<ColumnBlock>, bool)> {
-        let file = Arc::clone(&self.pinned.entry.file);
-        let column = file.schema.stored.index_of(field.name())?;
-        let key = Key::Column { file: file.id, modified: self.modified, column, block };
-        let cache = Arc::clone(self.pinned.pin.inner().options.cache.segments());
-        if let Some(Piece::Column(values)) = cache.get(key).await {
-            return Ok((values, true));
+    pub(super) async fn load_zone_maps(&mut self, columns: &[usize]) -> Result<()> {
+        for column in columns {
+            if self.rows() > ZONE_ROWS as u64 && self.zone_map(*column).is_none() {
+                let loaded = Box::pin(self.load_zone_map(*column)).await;
+                explained(loaded, &self.pinned).await?;
+            }
         }
-        let rows = block * BLOCK_ROWS as u64..((block + 1) * BLOCK_ROWS as u64).min(file.summary.rows);
-        let values = match self.decode(field, rows).await {
-            Ok(zones) => Arc::new(ColumnBlock::new(zones)?),
-            Err(error) => return Err(named(error, self.pinned.clone()).await),
-        };
-        cache.put(key, Piece::Column(Arc::clone(&values))).await;
-        Ok((values, false))
+        Ok(())
     }
 
-    async fn decode(&mut self, field: &Field, rows: Range<u64>) -> Result<Vec<ArrayRef>> {
-        let name = self.pinned.entry.file.name.clone();
-        let failed = |error: vortex::error::VortexError| {
-            DataFusionError::External(Box::new(error.with_context(format!("Failed to read Vortex file: {name}"))))
+    /// Fills the empty places of these columns with a block of `rows`. The zones that come `later` may be read ahead.
+    /// `is_dense` says that enough rows are used for an expanded form to pay.
+    pub(super) async fn fetch(
+        &mut self,
+        columns: &[usize],
+        rows: &Range<u64>,
+        later: &VecDeque<u64>,
+        is_dense: bool,
+        blocks: &mut [Option<Arc<ColumnBlock>>],
+    ) -> Result<()> {
+        let fetch = async {
+            for column in columns {
+                self.locate(*column).await?;
+            }
+            let mut has_started = false;
+            for column in columns {
+                if let Some(depth) = self.bytes.depth().filter(|_| !has_started) {
+                    self.read_ahead(columns, rows, later, depth);
+                    has_started = true;
+                }
+                if blocks[*column].is_none() {
+                    blocks[*column] = Some(Arc::new(self.block(*column, rows, is_dense).await?));
+                }
+            }
+            Ok::<_, DataFusionError>(())
         };
-        let file = match self.opened.take() {
-            Some(file) => file,
+        let fetched = fetch.await;
+        explained(fetched, &self.pinned).await
+    }
+
+    fn cache(&self) -> &ReadCache {
+        &self.pinned.pin.inner().options.cache
+    }
+
+    fn chunk_id(&self, column: usize, number: usize) -> ChunkId {
+        ChunkId { file: self.pinned.entry.file.id, modified: self.modified, column: self.columns[column].hash, number }
+    }
+
+    fn failed(&self, error: VortexError) -> DataFusionError {
+        let context = format!("Failed to read Vortex file: {}", self.pinned.entry.file.name);
+        DataFusionError::External(Box::new(error.with_context(context)))
+    }
+
+    /// The column as the file was written with it.
+    fn written(&self, column: usize) -> Option<&Field> {
+        let (fields, name) =
+            (self.pinned.entry.file.schema.stored.fields(), self.scan.table.stored.field(column).name());
+        fields.get(column).into_iter().chain(fields.iter()).find(|field| field.name() == name).map(Arc::as_ref)
+    }
+
+    fn stays_encoded(&self, column: usize) -> bool {
+        self.scan.mode != Mode::Plain && is_flat(self.scan.table.stored.field(column).data_type())
+    }
+
+    /// Values in the table's type, with its names for nested fields.
+    fn in_table(&self, column: usize, values: &ArrayRef) -> Result<ArrayRef> {
+        let table = &self.scan.table;
+        Ok(relabel(&adapt(values, table.stored.field(column))?, table.logical.field(column).data_type())?)
+    }
+
+    async fn layout(&mut self) -> Result<Arc<FileLayout>> {
+        if self.layout.is_none()
+            && let Some(Piece::Layout(cached, _)) = self.cache().footers().get(Key::Layout(self.pinned.entry.file.id))
+        {
+            self.layout = cached.downcast::<FileLayout>().ok().filter(|layout| layout.modified == self.modified);
+        }
+        if let Some(layout) = &self.layout {
+            return Ok(Arc::clone(layout));
+        }
+        let footer = Box::pin(self.read_footer()).await?;
+        Ok(Arc::clone(self.layout.insert(Arc::new(FileLayout::new(footer, self.modified)))))
+    }
+
+    async fn read_footer(&mut self) -> Result<Footer> {
+        let end = self.bytes.read_end().await?;
+        let size = self.pinned.entry.file.summary.bytes;
+        let mut parser = Footer::deserializer(end, read_session().clone()).with_size(size);
+        loop {
+            let range = match parser.deserialize().map_err(|error| self.failed(error))? {
+                DeserializeStep::NeedMoreData { offset, len } => offset..offset + len as u64,
+                DeserializeStep::Done(footer) if footer.row_count() == self.rows() => return Ok(footer),
+                _ => return Err(self.failed(vortex_err!("its footer does not count {} rows", self.rows()))),
+            };
+            parser.prefix_data(self.bytes.read(range).await?);
+        }
+    }
+
+    /// Caches the layout, which has grown by so many bytes.
+    fn keep_layout(&self, bytes: usize) {
+        if let Some(layout) = &self.layout {
+            let piece = Piece::Layout(layout.clone(), layout.grow(bytes));
+            self.cache().footers().put(Key::Layout(self.pinned.entry.file.id), piece);
+        }
+    }
+
+    /// Finds the column's origin.
+    async fn locate(&mut self, column: usize) -> Result<()> {
+        if !matches!(self.columns[column].origin, Origin::Unknown) {
+            return Ok(());
+        }
+        let scan = Arc::clone(&self.scan);
+        let field = scan.table.stored.field(column);
+        if self.written(column).is_none() {
+            let value = match scan.table.defaults.get(field.name()) {
+                Some(value) => value.to_array()?,
+                None => new_null_array(field.data_type(), 1),
+            };
+            let chunk = Chunk::constant(self.in_table(column, &value)?, BLOCK_ROWS.min(self.rows() as usize))?;
+            self.columns[column].origin = Origin::Missing(Arc::new(chunk));
+            return Ok(());
+        }
+        let file = self.layout().await?;
+        let (mut hasher, stays_encoded) = (DefaultHasher::new(), self.stays_encoded(column));
+        (field.name(), field.data_type(), scan.table.logical.field(column).data_type(), stays_encoded)
+            .hash(&mut hasher);
+        let hash = hasher.finish();
+        let mut known = file.columns.lock();
+        if !known.contains_key(&hash) {
+            let layout = file.column(field.name(), stays_encoded).map_err(|error| self.failed(error))?;
+            self.keep_layout(layout.bytes());
+            known.insert(hash, Arc::new(layout));
+        }
+        self.columns[column].hash = hash;
+        self.columns[column].origin = Origin::Stored(Arc::clone(&known[&hash]));
+        Ok(())
+    }
+
+    async fn load_zone_map(&mut self, column: usize) -> Result<()> {
+        self.locate(column).await?;
+        let Origin::Stored(layout) = self.columns[column].origin.clone() else { return Ok(()) };
+        let Some(source) = layout.zones.as_ref().filter(|_| layout.zone_map.get().is_none()) else { return Ok(()) };
+        let stored = self.read(column, source).await?;
+        let wanted = self.scan.table.stored.field(column);
+        let map = ZoneMap::new(stored, &layout.dtype, self.rows(), self.written(column).unwrap_or(wanted), wanted);
+        let bytes = map.bytes();
+        if layout.zone_map.set(map).is_ok() {
+            self.keep_layout(bytes);
+        }
+        Ok(())
+    }
+
+    async fn block(&mut self, column: usize, rows: &Range<u64>, is_dense: bool) -> Result<ColumnBlock> {
+        let layout = match &self.columns[column].origin {
+            Origin::Stored(layout) => Arc::clone(layout),
+            Origin::Missing(chunk) => return Ok(ColumnBlock::new(vec![(Arc::clone(chunk), 0..length(rows))])),
+            Origin::Unknown => return Err(self.failed(vortex_err!("column {} was not located", column))),
+        };
+        let (numbers, mut parts) = (layout.overlapping(rows), Vec::new());
+        // Old chunks go first, so that new ones reuse their memory, but their dictionary stays.
+        let _dictionary = layout.leaves[numbers.start].values.as_ref().map(|values| values.decoded.lock().upgrade());
+        for gone in self.columns[column].held.extract_if(.., |held| !numbers.contains(&held.number)) {
+            self.held_bytes -= gone.own_bytes;
+        }
+        for number in numbers {
+            let leaf = &layout.leaves[number];
+            let held = self.columns[column].held.iter().find(|held| held.number == number).cloned();
+            let chunk = match held {
+                Some(held) => held.chunk,
+                None => self.hold(column, number, leaf, is_dense).await?,
+            };
+            let within = |row: u64| (row.clamp(leaf.rows.start, leaf.rows.end) - leaf.rows.start) as usize;
+            parts.push((chunk, within(rows.start)..within(rows.end)));
+        }
+        Ok(ColumnBlock::new(parts))
+    }
+
+    async fn hold(&mut self, column: usize, number: usize, leaf: &Leaf, is_dense: bool) -> Result<Arc<Chunk>> {
+        let id = self.chunk_id(column, number);
+        let (chunk, own_bytes) = match self.cached(id, is_dense)? {
+            Some(chunk) => (chunk, 0),
+            None => Box::pin(self.read_chunk(column, id, leaf)).await?,
+        };
+        self.held_bytes += own_bytes;
+        self.columns[column].held.push(Held { number, chunk: Arc::clone(&chunk), own_bytes });
+        Ok(chunk)
+    }
+
+    /// The fastest cached form of a chunk. Only a hit expands it, so that a first scan does no extra work.
+    fn cached(&self, id: ChunkId, is_dense: bool) -> Result<Option<Arc<Chunk>>> {
+        let cache = self.cache().segments();
+        let Some(Piece::Chunk(chunk, _, dictionary)) = cache.get(Key::Chunk(id)) else { return Ok(None) };
+        self.scan.counts.chunks_cached.add(1);
+        if let Some(Piece::Chunk(expanded, ..)) = cache.get(Key::Expanded(id)) {
+            return Ok(Some(expanded));
+        }
+        if self.scan.mode == Mode::Expanding
+            && is_dense
+            && chunk
+                .expanded_bytes()
+                .is_some_and(|bytes| bytes <= self.scan.buffer_bytes * 4 && cache.make_spare_room(bytes))
+            && let Some(expanded) = chunk.expanded()?.map(Arc::new)
+        {
+            cache.put(Key::Expanded(id), Piece::Chunk(Arc::clone(&expanded), expanded.bytes(), dictionary));
+            return Ok(Some(expanded));
+        }
+        Ok(Some(chunk))
+    }
+
+    /// Offers it to the cache. Returns it with the bytes that the cache does not count.
+    async fn read_chunk(&mut self, column: usize, id: ChunkId, leaf: &Leaf) -> Result<(Arc<Chunk>, usize)> {
+        tokio::task::coop::consume_budget().await;
+        self.scan.counts.chunks_read.add(1);
+        let dictionary = match &leaf.values {
+            Some(values) => Some(self.dictionary(column, values).await?),
+            None => None,
+        };
+        let array = self.read(column, &leaf.source).await?;
+        let mut bytes: usize = leaf.source.segments.iter().map(|segment| slack(length(&segment.range))).sum();
+        let wanted = self.scan.table.stored.field(column);
+        let chunk = match &dictionary {
+            Some(dictionary) => Chunk::coded(array, Arc::clone(dictionary))?,
+            None if self.stays_encoded(column) => Chunk::new(array, wanted)?,
             None => {
-                let bytes = self.readers.counted(&self.pinned, read_session())?;
-                open(bytes, self.pinned.entry.file.summary.bytes).await.map_err(failed)?
+                let values =
+                    decode(array, self.written(column).unwrap_or(wanted)).map_err(|error| self.failed(error))?;
+                Chunk::plain(self.in_table(column, &values)?)
             }
         };
-        let zones = decode_zones(self.opened.insert(file), field, rows).await.map_err(failed)?;
-        Ok(zones.iter().map(|zone| adapt(zone, field)).collect::<Result<_, _>>()?)
+        bytes += chunk.bytes();
+        let (chunk, all) = (Arc::new(chunk), bytes + dictionary.as_ref().map_or(0, |dictionary| dictionary.bytes()));
+        let piece = Piece::Chunk(Arc::clone(&chunk), bytes, dictionary);
+        let is_kept =
+            self.scan.mode != Mode::Plain && self.cache().segments().offer(Key::Chunk(id), piece, &leaf.missed_at);
+        Ok((chunk, if is_kept { 0 } else { all }))
+    }
+
+    async fn dictionary(&mut self, column: usize, values: &Values) -> Result<Arc<Dictionary>> {
+        let known = values.decoded.lock().upgrade();
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let array = self.read(column, &values.source).await?;
+        let dictionary = Arc::new(Dictionary::new(array, self.scan.table.stored.field(column))?);
+        *values.decoded.lock() = Arc::downgrade(&dictionary);
+        Ok(dictionary)
+    }
+
+    /// The column that keeps the source's segments if they are shared.
+    fn keeper(column: usize, source: &Source) -> usize {
+        if source.field.is_some() { 0 } else { column }
+    }
+
+    fn shared(&self, column: usize, source: &Source, offset: u64) -> Option<&Encoded> {
+        self.columns[Self::keeper(column, source)].shared.iter().find(|(at, _)| *at == offset).map(|(_, array)| array)
+    }
+
+    async fn read(&mut self, column: usize, source: &Source) -> Result<Encoded> {
+        let mut arrays = Vec::with_capacity(source.segments.len());
+        for segment in &source.segments {
+            if let Some(array) = self.shared(column, source, segment.range.start) {
+                arrays.push(array.clone());
+                continue;
+            }
+            let bytes = self.bytes.read(segment.range.clone()).await?;
+            arrays.push(segment.parse(bytes).map_err(|error| self.failed(error))?);
+        }
+        let array = source.assemble(&arrays).map_err(|error| self.failed(error))?;
+        if source.is_shared {
+            let offsets = source.segments.iter().map(|segment| segment.range.start);
+            self.columns[Self::keeper(column, source)].shared = offsets.zip(arrays).collect();
+        }
+        Ok(array)
+    }
+
+    /// Starts the reads for these rows together, and those of the next chunks of columns that are read without gaps.
+    fn read_ahead(&mut self, columns: &[usize], rows: &Range<u64>, later: &VecDeque<u64>, depth: usize) {
+        self.bytes.advance_to(rows.start);
+        let is_wanted = |leaf: &Leaf| {
+            let next = later.partition_point(|zone| (zone + 1) * ZONE_ROWS as u64 <= leaf.rows.start);
+            leaf.rows.start < rows.end || later.get(next).is_some_and(|zone| zone * (ZONE_ROWS as u64) < leaf.rows.end)
+        };
+        let (mut wanted, mut is_due) = (Vec::new(), false);
+        for column in columns {
+            let Column { origin: Origin::Stored(layout), held, .. } = &self.columns[*column] else { continue };
+            let now = layout.overlapping(rows);
+            let is_sequential = held.iter().any(|held| (now.start..=now.end).contains(&(held.number + 1)));
+            let end = if is_sequential { now.end.saturating_add(depth) } else { now.end };
+            for (number, leaf) in layout.leaves.iter().enumerate().take(end).skip(now.start) {
+                if held.iter().any(|held| held.number == number)
+                    || !is_wanted(leaf)
+                    || self.cache().segments().contains(Key::Chunk(self.chunk_id(*column, number)))
+                {
+                    continue;
+                }
+                let values = leaf.values.iter().filter(|values| values.decoded.lock().strong_count() == 0);
+                let segments = values.flat_map(|values| &values.source.segments).chain(&leaf.source.segments);
+                let before = wanted.len();
+                for range in segments.map(|segment| &segment.range) {
+                    if self.shared(*column, &leaf.source, range.start).is_none() && !self.bytes.has_started(range) {
+                        wanted.push((leaf.rows.clone(), range.clone()));
+                    }
+                }
+                is_due |= wanted.len() > before && number <= now.end + depth / 2;
+            }
+        }
+        // Waiting until half is used up lets neighbouring segments share a read.
+        if is_due {
+            self.bytes.read_ahead(wanted);
+        }
     }
 }
 
-async fn open(bytes: Arc<dyn VortexReadAt>, size: u64) -> VortexResult<VortexFile> {
-    Ok(read_session().open_options().with_file_size(size).open(bytes).await?.with_caching())
-}
-
-async fn decode_zones(file: &VortexFile, field: &Field, rows: Range<u64>) -> VortexResult<Vec<ArrayRef>> {
-    let expected = usize::try_from(rows.end - rows.start)?;
-    let column = get_item(field.name().as_str(), root()).bind(file.dtype())?.optimize_recursive()?;
-    let values = file.scan()?.with_projection(column).with_row_range(rows).into_array_stream()?.read_all().await?;
-    vortex::error::vortex_ensure!(values.len() == expected, "a block has {} rows, not {expected}", values.len());
-    let target = match (values.dtype(), field.data_type()) {
-        // See `late_timestamps`.
-        (DType::Primitive(..), DataType::Timestamp(..)) => field.clone().with_data_type(DataType::Int64),
-        _ => field.clone(),
+/// Replaces an error by the file's corruption, if it has any. That also marks the partition, which gets it repaired.
+async fn explained<T>(result: Result<T>, pinned: &PinnedFile) -> Result<T> {
+    let error = match result {
+        Err(error) if pinned.entry.file.cold().is_none() => error,
+        other => return other,
     };
-    let (session, target) = (read_session(), target.with_nullable(true));
-    let mut context = session.create_execution_ctx();
-    let zone = |start: usize| {
-        session.arrow().execute_arrow(
-            values.slice(start..expected.min(start + ZONE_ROWS))?,
-            Some(&target),
-            &mut context,
-        )
-    };
-    (0..expected).step_by(ZONE_ROWS).map(zone).collect()
+    let pinned = pinned.clone();
+    match tokio::task::spawn_blocking(move || verify_file(pinned.pin.inner(), &pinned.entry.file)).await {
+        Ok(Err(corruption)) => Err(corruption.into()),
+        _ => Err(error),
+    }
 }

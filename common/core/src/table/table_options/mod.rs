@@ -202,7 +202,7 @@ table_options! {
     write_concurrency: u64 = 4;
     "cayenne_write_concurrency", Storage, Allowed, AtLeast(0, AUTO);
 
-    /// splits of a file that are decoded in parallel; 0, `off`, `disabled` and `none` mean one
+    /// chunks of each column that a scan reads ahead; 0, `off`, `disabled` and `none` mean one
     scan_concurrency: Option<u64> = None, "`auto`";
     "cayenne_scan_concurrency", Storage, Allowed, AtLeast(0, &["auto", "off", "disabled", "none"]);
 
