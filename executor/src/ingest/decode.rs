@@ -1,12 +1,16 @@
 //! Rows out of an Arrow IPC stream.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    ipc::string_views,
+};
 use arrow::{
-    array::{Array, ArrayData, ArrayRef, AsArray, MutableArrayData, RecordBatch, make_array},
+    array::{Array, ArrayData, ArrayRef, MutableArrayData, RecordBatch, make_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
+    datatypes::SchemaRef,
     error::ArrowError,
-    ipc::reader::StreamDecoder,
+    ipc::{convert::try_schema_from_ipc_buffer, reader::StreamDecoder, writer::StreamWriter},
 };
 use bytes::Bytes;
 
@@ -25,40 +29,58 @@ pub(super) async fn batches(ipc: Bytes) -> Result<Vec<RecordBatch>> {
 }
 
 fn decode(ipc: Bytes) -> Result<Vec<RecordBatch>> {
-    let bad = |e| Error::invalid(format!("rows are not a whole Arrow IPC stream: {e}"));
-    let mut decoder = StreamDecoder::new();
-    let mut buffer = Buffer::from(ipc);
+    read(&Buffer::from(ipc)).map_err(|e| Error::invalid(format!("rows are not a whole Arrow IPC stream: {e}")))
+}
+
+fn read(message: &Buffer) -> Result<Vec<RecordBatch>, ArrowError> {
+    let (mut decoder, mut rest) = (StreamDecoder::new(), message.clone());
+    let real = if message.len() > INLINE_LIMIT { strings_as_binary(&mut decoder, &mut rest)? } else { None };
+    // The decoder has copied the buffers that were not aligned.
+    let is_in_message = |buffer: &Buffer| buffer.data_ptr() == message.data_ptr();
     let mut batches = Vec::new();
-    while !buffer.is_empty() {
-        if let Some(batch) = decoder.decode(&mut buffer).map_err(bad)? {
-            let columns: Result<_, _> = batch.columns().iter().map(copied_column).collect();
-            batches.push(columns.and_then(|columns| RecordBatch::try_new(batch.schema(), columns)).map_err(bad)?);
+    while !rest.is_empty() {
+        if let Some(mut batch) = decoder.decode(&mut rest)? {
+            if let Some(schema) = &real {
+                batch = string_views::checked(&batch, schema)?;
+            }
+            let columns = batch.columns().iter().map(|column| copied_column(column, &is_in_message));
+            batches.push(RecordBatch::try_new(batch.schema(), columns.collect::<Result<_, _>>()?)?);
         }
     }
-    decoder.finish().map_err(bad)?;
+    decoder.finish()?;
     Ok(batches)
 }
 
+/// If the stream's schema has a form [`string_views::as_binary`], the decoder gets that instead, and the real one is returned.
+fn strings_as_binary(decoder: &mut StreamDecoder, stream: &mut Buffer) -> Result<Option<SchemaRef>, ArrowError> {
+    let Some(&[0xff, 0xff, 0xff, 0xff, a, b, c, d]) = stream.first_chunk::<8>() else { return Ok(None) };
+    let length = 8 + u32::from_le_bytes([a, b, c, d]) as usize;
+    let Some(first) = stream.get(..length) else { return Ok(None) };
+    let schema = try_schema_from_ipc_buffer(first)?;
+    let Some(binary) = string_views::as_binary(&schema) else { return Ok(None) };
+    decoder.decode(&mut Buffer::from(StreamWriter::try_new(Vec::<u8>::new(), &binary)?.get_ref().as_slice()))?;
+    stream.advance(length);
+    Ok(Some(Arc::new(schema)))
+}
+
 /// Validating strings costs more than copying them, and the decoder has done it. These kernels do not repeat it.
-fn copied_column(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+fn copied_column(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayRef, ArrowError> {
+    if let Some(views) = string_views::compact(column, must_copy) {
+        return Ok(views);
+    }
     let data = column.to_data();
     if !data.data_type().is_string() {
-        return copied(&data).map(make_array);
+        return copied(&data, must_copy).map(make_array);
     }
     let mut copy = MutableArrayData::new(vec![&data], false, data.len());
     copy.try_extend(0, 0, data.len())?;
-    let copy = make_array(copy.freeze());
-    // Views still point into the message.
-    match copy.as_string_view_opt() {
-        Some(views) if !views.data_buffers().is_empty() => Ok(Arc::new(views.gc())),
-        _ => Ok(copy),
-    }
+    Ok(make_array(copy.freeze()))
 }
 
-fn copied(data: &ArrayData) -> Result<ArrayData, ArrowError> {
-    let copy = |buffer: &Buffer| Buffer::from_slice_ref(buffer.as_slice());
+fn copied(data: &ArrayData, must_copy: &dyn Fn(&Buffer) -> bool) -> Result<ArrayData, ArrowError> {
+    let copy = |buffer: &Buffer| if must_copy(buffer) { Buffer::from(buffer.as_slice()) } else { buffer.clone() };
     let nulls = data.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(copy(n.buffer()), n.offset(), n.len())));
-    let children = data.child_data().iter().map(copied).collect::<Result<_, _>>()?;
+    let children = data.child_data().iter().map(|child| copied(child, must_copy)).collect::<Result<_, _>>()?;
     data.clone()
         .into_builder()
         .buffers(data.buffers().iter().map(copy).collect())
@@ -69,10 +91,7 @@ fn copied(data: &ArrayData) -> Result<ArrayData, ArrowError> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::{
-        array::{Int64Array, StringArray, StringViewArray},
-        ipc::writer::StreamWriter,
-    };
+    use arrow::array::{Int64Array, StringArray, StringViewArray};
 
     use super::*;
 

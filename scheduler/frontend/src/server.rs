@@ -204,6 +204,10 @@ fn serve_flight(
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .http2_max_header_list_size(MAX_HEADER_LIST_BYTES)
+        // With the defaults, an ingestion makes a system call for every 16 KiB, and waits within each batch.
+        .max_frame_size(rpc::MAX_FRAME)
+        .initial_stream_window_size(rpc::STREAM_WINDOW)
+        .initial_connection_window_size(rpc::STREAM_WINDOW)
         .layer(MapResponseLayer::new(undecodable_as_invalid::<tonic::body::Body>))
         .add_service(ProtectedFlight::new(flight.into_server(), extras.authenticator.clone()))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());

@@ -231,7 +231,7 @@ impl Writer {
                         guard.admit(&added)?;
                         guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
                     }
-                    router.push(&added).await?;
+                    router.push_normalized(&added).await?;
                 }
                 if let Some(names) = changes.replaced {
                     router.delete(&names, true).await?;

@@ -1,11 +1,15 @@
 //! Rows into a table by Flight SQL bulk ingestion, as one write.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    ipc::string_views,
+};
 use ancho_scheduler::frontend::ingest_options::END_MARKER;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch},
-    datatypes::{DataType, SchemaRef},
+    array::{ArrayRef, RecordBatch},
+    buffer::Buffer,
+    datatypes::SchemaRef,
 };
 use arrow_flight::{
     FlightData, FlightDescriptor,
@@ -87,11 +91,10 @@ pub(super) fn pieces(batch: &RecordBatch) -> Result<Vec<RecordBatch>> {
 }
 
 fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
-    let columns = batch.columns().iter().map(|column| match column.data_type() {
-        DataType::Utf8View => Arc::new(column.as_string_view().gc()) as ArrayRef,
-        DataType::BinaryView => Arc::new(column.as_binary_view().gc()) as ArrayRef,
-        _ => Arc::clone(column),
-    });
+    // The size of a batch counts whole allocations.
+    let is_slice = |buffer: &Buffer| buffer.capacity() > 2 * buffer.len();
+    let own = |column: &ArrayRef| string_views::compact(column, &is_slice).unwrap_or_else(|| Arc::clone(column));
+    let columns = batch.columns().iter().map(own);
     Ok(RecordBatch::try_new(batch.schema(), columns.collect())?)
 }
 

@@ -4,6 +4,8 @@
 //! on offsets out of range. So lengths are checked against the input first, and panics become errors.
 use std::panic::{UnwindSafe, catch_unwind};
 
+#[doc(hidden)]
+pub use ancho_types::string_views;
 use arrow::{
     array::RecordBatch,
     datatypes::{Schema, SchemaRef},

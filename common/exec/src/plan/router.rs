@@ -12,6 +12,7 @@ use ancho_core::{
     compute::refresh,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
+    ipc::string_views,
     partition::{PartitionKey, Partitioner, limit::MAX_PARTITIONS},
     row_ids, text_types,
     trace::TraceContext,
@@ -21,8 +22,9 @@ use ancho_proto::v1::{
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array},
+    buffer::Buffer,
     compute::take_record_batch,
-    datatypes::{DataType, UInt64Type},
+    datatypes::UInt64Type,
     ipc::writer::StreamWriter,
 };
 use async_trait::async_trait;
@@ -208,7 +210,13 @@ impl RowRouter {
     /// A value is not valid JSON or no UUID, a partition expression fails, a key has no owner, or an owner refuses rows.
     pub async fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = text_types::normalized(&self.target.schema, batch)?;
-        let parts = self.partitioner.split(&batch)?;
+        self.push_normalized(&batch).await
+    }
+
+    /// As [`push`](Self::push), for rows whose JSON and UUID values have been through [`text_types::normalized`].
+    #[doc(hidden)]
+    pub async fn push_normalized(&mut self, batch: &RecordBatch) -> Result<()> {
+        let parts = self.partitioner.split(batch)?;
         for (key, _) in &parts {
             if !self.routes.contains_key(key) && self.deferred.seen.insert(key.clone()) {
                 self.deferred.keys.push(key.clone());
@@ -219,7 +227,7 @@ impl RowRouter {
             return self.hold_rows(parts).await;
         }
         self.deferred.bytes += batch.get_array_memory_size();
-        self.deferred.batches.push(batch.into_owned());
+        self.deferred.batches.push(batch.clone());
         if self.deferred.bytes > DEFERRED_BYTES || self.deferred.keys.len() > MAX_PARTITIONS || self.is_full() {
             self.route_deferred().await?;
         }
@@ -243,11 +251,12 @@ impl RowRouter {
     }
 
     async fn hold_rows(&mut self, parts: Vec<(PartitionKey, RecordBatch)>) -> Result<()> {
+        let is_split = parts.len() > 1;
         for (key, rows) in parts {
             let Some(route) = self.routes.get(&key).cloned() else {
                 return Err(Error::internal(format!("table {}: key {key} has no route", self.target.table)));
             };
-            self.hold(route, Content::Rows, own_texts(rows)?).await?;
+            self.hold(route, Content::Rows, own_texts(&rows, is_split)?).await?;
         }
         self.relieve().await
     }
@@ -480,21 +489,11 @@ fn by_partition(names: &RecordBatch) -> Result<Vec<(PartitionId, RecordBatch)>> 
 
 /// The rows of one partition with texts of their own. Views share the texts of the whole batch, which would otherwise
 /// go to every partition.
-fn own_texts(batch: RecordBatch) -> Result<RecordBatch> {
-    let is_view = |column: &ArrayRef| matches!(column.data_type(), DataType::Utf8View | DataType::BinaryView);
-    if !batch.columns().iter().any(is_view) {
-        return Ok(batch);
-    }
-    let columns = batch
-        .columns()
-        .iter()
-        .map(|column| match column.data_type() {
-            DataType::Utf8View => Arc::new(column.as_string_view().gc()) as ArrayRef,
-            DataType::BinaryView => Arc::new(column.as_binary_view().gc()) as ArrayRef,
-            _ => Arc::clone(column),
-        })
-        .collect();
-    RecordBatch::try_new(batch.schema(), columns)
+fn own_texts(batch: &RecordBatch, is_split: bool) -> Result<RecordBatch> {
+    // A part waits for others, and must not keep a whole message alive meanwhile.
+    let must_copy = |buffer: &Buffer| is_split && buffer.capacity() > 2 * buffer.len();
+    let own = |column: &ArrayRef| string_views::compact(column, &must_copy).unwrap_or_else(|| Arc::clone(column));
+    RecordBatch::try_new(batch.schema(), batch.columns().iter().map(own).collect())
         .map_err(|e| Error::internal(format!("rows cannot be made compact: {e}")))
 }
 
@@ -512,7 +511,7 @@ fn encode(batches: &[RecordBatch]) -> Result<Vec<(usize, Vec<u8>)>> {
     let mut pending = vec![arrow::compute::concat_batches(&first.schema(), batches).map_err(failed)?];
     let mut out = Vec::new();
     while let Some(batch) = pending.pop() {
-        let mut bytes = Vec::with_capacity(batch.get_array_memory_size() + 1024);
+        let mut bytes = Vec::with_capacity(batch.columns().iter().map(encoded_bytes).sum::<usize>() + 1024);
         let mut writer = StreamWriter::try_new(&mut bytes, &batch.schema()).map_err(failed)?;
         writer.write(&batch).and_then(|()| writer.finish()).map_err(failed)?;
         drop(writer);
@@ -527,6 +526,16 @@ fn encode(batches: &[RecordBatch]) -> Result<Vec<(usize, Vec<u8>)>> {
     Ok(out)
 }
 
+/// About what a column takes in a message. Its buffers may be slices of a much larger allocation.
+fn encoded_bytes(column: &ArrayRef) -> usize {
+    let data = column.to_data();
+    let own = match data.child_data() {
+        [] => data.buffers().iter().map(|buffer| buffer.len() + 128).sum(),
+        _ => data.get_slice_memory_size().unwrap_or(0),
+    };
+    own + column.len() / 8 + 512
+}
+
 /// Bytes of the largest row: it must fit one message to its owner.
 const LARGEST_ROW: usize = 63 << 20;
 
@@ -534,7 +543,7 @@ const LARGEST_ROW: usize = 63 << 20;
 mod tests {
     use arrow::{
         array::{Int64Array, StringViewArray, UInt64Array},
-        datatypes::{Field, Schema},
+        datatypes::{DataType, Field, Schema},
     };
 
     use super::*;
@@ -596,7 +605,7 @@ mod tests {
         let keys = Int64Array::from_iter_values(0..1000);
         let whole = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(keys), Arc::new(texts)]).unwrap();
         let part = take_record_batch(&whole, &UInt32Array::from(vec![1, 2, 3])).unwrap();
-        let own = own_texts(part.clone()).unwrap();
+        let own = own_texts(&part, true).unwrap();
         assert_eq!(own, part);
         let messages = |batch| encode(std::slice::from_ref(batch)).unwrap();
         let (shared, compact) = (messages(&part), messages(&own));

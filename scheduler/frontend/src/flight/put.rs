@@ -1,12 +1,14 @@
 //! DoPut: updates, and parameters bound to prepared statements.
+use std::sync::{Arc, OnceLock};
+
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    ipc,
+    ipc::{self, string_views},
     limits::{memory::process_memory, too_large},
 };
-use arrow::{array::RecordBatch, compute::concat_batches};
+use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef, ipc::writer::IpcWriteOptions};
 use arrow_flight::{
-    FlightData,
+    FlightData, SchemaAsIpc,
     decode::{DecodedPayload, FlightDataDecoder},
     error::FlightError,
     sql::{
@@ -113,7 +115,9 @@ fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> R
 
 /// The rows of a stream as they come, once their schema is here.
 async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchStream> {
-    let mut decoder = decoder(first, rest);
+    let real = Arc::new(OnceLock::new());
+    let (first, noted) = (strings_as_binary(first, &real), Arc::clone(&real));
+    let mut decoder = decoder(first, rest.map_ok(move |message| strings_as_binary(message, &noted)).boxed());
     let schema = loop {
         match decoder.next().await {
             Some(message) => match message.map_err(unreadable)?.payload {
@@ -124,10 +128,14 @@ async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchSt
             None => return Err(Error::invalid("no rows were sent, not even their schema")),
         }
     };
-    let columns = schema.fields().clone();
+    let (columns, real) = (schema.fields().clone(), real.get().cloned());
+    let schema = real.clone().unwrap_or(schema);
     let batches = decoder.filter_map(move |message| {
         std::future::ready(match message.map(|m| m.payload) {
-            Ok(DecodedPayload::RecordBatch(batch)) => Some(Ok(batch)),
+            Ok(DecodedPayload::RecordBatch(batch)) => Some(match &real {
+                Some(real) => string_views::checked(&batch, real).map_err(|error| unreadable(error.into()).into()),
+                None => Ok(batch),
+            }),
             Ok(DecodedPayload::Schema(next)) if *next.fields() != columns => {
                 Some(Err(Error::invalid("the schema of the rows changed during the ingestion").into()))
             }
@@ -136,6 +144,17 @@ async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchSt
         })
     });
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+}
+
+/// Replaces a schema by its form [`string_views::as_binary`], and notes the `real` one. A changed schema stays as it is.
+fn strings_as_binary(message: FlightData, real: &OnceLock<SchemaRef>) -> FlightData {
+    let Ok(schema) = ipc::read_schema(&message.data_header).map(Arc::new) else { return message };
+    match string_views::as_binary(&schema) {
+        Some(binary) if real.get_or_init(|| Arc::clone(&schema)).fields() == schema.fields() => {
+            SchemaAsIpc::new(&binary, &IpcWriteOptions::default()).into()
+        }
+        _ => message,
+    }
 }
 
 fn updated(rows: i64) -> (Bytes, i64) {
