@@ -7,6 +7,7 @@ mod aggregate;
 pub mod implementation;
 mod join;
 mod node;
+mod per_value;
 mod sort;
 mod spill;
 mod switches;
@@ -49,7 +50,8 @@ pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The implementation for a node, if there is one of ours.
 fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
-    aggregate::operator(node, switches)
+    per_value::operator(node, switches)
+        .or_else(|| aggregate::operator(node, switches))
         .or_else(|| join::operator(node, switches))
         .or_else(|| window::operator(node, switches))
         .or_else(|| sort::operator(node, switches))

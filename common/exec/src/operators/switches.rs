@@ -2,7 +2,7 @@
 use ancho_core::error::{Error, Result};
 use http::{HeaderMap, HeaderValue};
 
-use super::{aggregate, join, sort, window};
+use super::{aggregate, join, per_value, sort, window};
 
 const HEADER: &str = "x-ancho-disabled";
 
@@ -12,7 +12,7 @@ pub const BLOCK_SCAN: &str = "ancho_block_scan";
 /// The names that `disable_rules` takes for them.
 #[must_use]
 pub fn rule_names() -> Vec<&'static str> {
-    [aggregate::RULES, join::RULES, sort::RULES, window::RULES, &[BLOCK_SCAN]].concat()
+    [aggregate::RULES, join::RULES, sort::RULES, window::RULES, &[per_value::RULE, BLOCK_SCAN]].concat()
 }
 
 /// In a session's configuration. By default all are on.

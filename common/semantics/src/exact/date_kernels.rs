@@ -1,6 +1,7 @@
-//! Dates of timestamps and years of dates by integer arithmetic. A batch with a distant value is left to Arrow.
+//! Dates of timestamps and fields of both by integer arithmetic. A batch with a distant value is left to Arrow.
 use std::sync::Arc;
 
+use ancho_core::calendar::instants::is_utc;
 use arrow::{
     array::{Array, ArrayRef, AsArray, Date32Array, Int32Array},
     datatypes::{DataType, Date32Type, TimeUnit},
@@ -38,25 +39,71 @@ fn all_near(days: &[i32]) -> bool {
     days.iter().map(|day| u32::from(!is_near((*day).into()))).fold(0, |any, distant| any | distant) == 0
 }
 
-/// The result of a call of `date_part`, if it asks for the years of a column of dates.
-pub(super) fn years(call: &ScalarFunctionArgs) -> Option<ColumnarValue> {
-    let [ColumnarValue::Scalar(field), ColumnarValue::Array(dates)] = call.args.as_slice() else { return None };
-    let dates = dates.as_primitive_opt::<Date32Type>()?;
-    if !field.try_as_str()??.eq_ignore_ascii_case("year") || !all_near(dates.values()) {
-        return None;
+/// The result of a call of `date_part`, if it asks for a usual field of a column of dates, or of timestamps in UTC.
+pub(super) fn parts(call: &ScalarFunctionArgs) -> Option<ColumnarValue> {
+    let [ColumnarValue::Scalar(field), ColumnarValue::Array(times)] = call.args.as_slice() else { return None };
+    let parts = field_of(&field.try_as_str()??.to_ascii_lowercase(), times)?;
+    Some(ColumnarValue::Array(Arc::new(Int32Array::new(parts.into(), times.nulls().cloned()))))
+}
+
+fn field_of(field: &str, times: &dyn Array) -> Option<Vec<i32>> {
+    fn each(mut values: Vec<i32>, part: impl Fn(i32) -> i32) -> Vec<i32> {
+        values.iter_mut().for_each(|value| *value = part(*value));
+        values
     }
-    let years: Int32Array = dates.unary(year);
-    Some(ColumnarValue::Array(Arc::new(years)))
+    let days = || match times.as_primitive_opt::<Date32Type>() {
+        Some(dates) => all_near(dates.values()).then(|| dates.values().to_vec()),
+        None => of_seconds(times, |seconds| (seconds / 86_400) as i32 - NEAR_DAYS as i32),
+    };
+    let seconds = || of_seconds(times, |seconds| (seconds % 86_400) as i32);
+    Some(match field {
+        "year" => each(days()?, |day| civil(day).0),
+        "quarter" => each(days()?, |day| (civil(day).1 + 2) / 3),
+        "month" => each(days()?, |day| civil(day).1),
+        "day" => each(days()?, |day| civil(day).2),
+        "dow" => each(days()?, |day| (day + 4).rem_euclid(7)),
+        "isodow" => each(days()?, |day| (day + 3).rem_euclid(7) + 1),
+        "hour" => each(seconds()?, |second| (second as u32 / 3600) as i32),
+        "minute" => each(seconds()?, |second| (second as u32 / 60 % 60) as i32),
+        "second" => each(seconds()?, |second| (second as u32 % 60) as i32),
+        _ => return None,
+    })
+}
+
+/// A function of each timestamp's seconds since the first near day.
+fn of_seconds(timestamps: &dyn Array, part: impl Fn(u64) -> i32) -> Option<Vec<i32>> {
+    fn each<const PER_SECOND: i64>(ticks: &[i64], part: impl Fn(u64) -> i32) -> Option<Vec<i32>> {
+        const END: u64 = 2 * NEAR_DAYS as u64 * 86_400;
+        let mut parts = vec![0; ticks.len()];
+        for (out, ticks) in parts.iter_mut().zip(ticks) {
+            let seconds = ticks.div_euclid(PER_SECOND).wrapping_add(NEAR_DAYS * 86_400) as u64;
+            *out = part((seconds < END).then_some(seconds)?);
+        }
+        Some(parts)
+    }
+    let DataType::Timestamp(unit, zone) = timestamps.data_type() else { return None };
+    let data = is_utc(zone.as_deref()).then(|| timestamps.to_data())?;
+    let ticks = &data.buffer::<i64>(0)[..data.len()];
+    match unit {
+        TimeUnit::Second => each::<1>(ticks, part),
+        TimeUnit::Millisecond => each::<1_000>(ticks, part),
+        TimeUnit::Microsecond => each::<1_000_000>(ticks, part),
+        TimeUnit::Nanosecond => each::<1_000_000_000>(ticks, part),
+    }
 }
 
 /// Howard Hinnant's `civil_from_days`. It counts from 1 March of the year -24000, so that nothing is negative.
-fn year(day: i32) -> i32 {
+#[inline]
+fn civil(day: i32) -> (i32, i32, i32) {
     const ERA_DAYS: u32 = 146_097;
     let day = (day + 719_468 + 60 * ERA_DAYS as i32) as u32;
     let (era, day_of_era) = (day / ERA_DAYS, day % ERA_DAYS);
     let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    (era * 400 + year_of_era + u32::from(day_of_year >= 306)) as i32 - 24_000
+    let year = (era * 400 + year_of_era + u32::from(day_of_year >= 306)) as i32 - 24_000;
+    let after_march = (5 * day_of_year + 2) / 153;
+    let month = if after_march < 10 { after_march + 3 } else { after_march - 9 };
+    (year, month as i32, (day_of_year - (153 * after_march + 2) / 5 + 1) as i32)
 }
 
 #[cfg(test)]
@@ -70,11 +117,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn years_equal_arrows() {
+    fn fields_equal_arrows() {
         let edge = NEAR_DAYS as i32;
         let days = Date32Array::from_iter_values((-edge..edge).step_by(997).chain(-800..12_000).chain([edge - 1]));
-        let years: Int32Array = days.unary(year);
-        assert_eq!(&years, date_part(&days, DatePart::Year).unwrap().as_primitive::<Int32Type>());
+        let ticks: Int64Array =
+            days.unary(|day| i64::from(day) * 86_400_000 + (i64::from(day) * 7_919_001).rem_euclid(86_400_000));
+        let timestamps = cast(&ticks, &DataType::Timestamp(TimeUnit::Millisecond, Some("+00:00".into()))).unwrap();
+        for (field, part, times) in [
+            ("year", DatePart::Year, &days as &dyn Array),
+            ("quarter", DatePart::Quarter, &days),
+            ("month", DatePart::Month, &days),
+            ("dow", DatePart::DayOfWeekSunday0, &days),
+            ("isodow", DatePart::DayOfWeekMonday1, timestamps.as_ref()),
+            ("day", DatePart::Day, timestamps.as_ref()),
+            ("hour", DatePart::Hour, timestamps.as_ref()),
+            ("minute", DatePart::Minute, timestamps.as_ref()),
+            ("second", DatePart::Second, timestamps.as_ref()),
+        ] {
+            let expected = date_part(times, part).unwrap();
+            assert!(field_of(field, times).unwrap() == expected.as_primitive::<Int32Type>().values()[..], "{field}");
+        }
     }
 
     #[test]

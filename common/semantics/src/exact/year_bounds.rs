@@ -82,8 +82,8 @@ impl ScalarUDFImpl for DatePart {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if let Some(years) = super::date_kernels::years(&arguments) {
-            return Ok(years);
+        if let Some(parts) = super::date_kernels::parts(&arguments) {
+            return Ok(parts);
         }
         crate::dialect::time::extract::of_interval(&arguments)
             .unwrap_or_else(|| self.engine.invoke_with_args(arguments))

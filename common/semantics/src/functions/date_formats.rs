@@ -1,5 +1,5 @@
 //! `strftime` and `strptime` with DuckDB's formats, and the reading of PostgreSQL's templates.
-use std::{borrow::Cow, fmt::Write, sync::Arc};
+use std::{iter::once, sync::Arc};
 
 use ancho_core::{
     convert::quoted,
@@ -10,14 +10,14 @@ use arrow::{
     datatypes::{DataType, TimeUnit},
 };
 use chrono::{
-    FixedOffset, Weekday,
-    format::{Item, Parsed, StrftimeItems, parse_and_remainder},
+    Datelike, FixedOffset, Timelike, Weekday,
+    format::{Item, Numeric, Pad, Parsed, StrftimeItems, parse_and_remainder},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
-    dates::moments,
-    scalar::{Previous, Scalar, Takes, bad_argument, text_at, text_column, texts},
+    dates::{Moment, moments},
+    scalar::{Previous, Scalar, Takes, bad_argument, text_at, texts, written_column},
 };
 
 /// Reads a string by a template of PostgreSQL. Like `strptime` it gives a timestamp without a zone: UTC if the string has an offset.
@@ -83,18 +83,42 @@ fn output_items(format: &str, whole_hours: bool) -> Result<Vec<Item<'static>>> {
 fn strftime(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let (moments, formats) = (moments(&arguments[0])?, texts(&arguments[1])?);
     let mut previous = Previous::new();
-    text_column(rows, &mut |row| {
-        let (Some(moment), Some(format)) = (moments[row], text_at(formats, row)) else { return Ok(None) };
+    written_column(rows, &mut |row, text| {
+        let (Some(moment), Some(format)) = (moments[row], text_at(formats, row)) else { return Ok(false) };
         let whole_hours = moment.offset % 3_600 == 0;
         let items: &Vec<Item<'static>> = previous.get((format, whole_hours), || output_items(format, whole_hours))?;
-        let zoned =
-            FixedOffset::east_opt(moment.offset).and_then(|zone| moment.local.and_local_timezone(zone).single());
-        let mut text = String::new();
-        match zoned.map(|zoned| write!(text, "{}", zoned.format_with_items(items.iter()))) {
-            Some(Ok(())) => Ok(Some(Cow::Owned(text))),
-            _ => Err(bad_argument(format!("a timestamp cannot be written in the format {}", quoted(format)))),
-        }
+        let written = items.iter().try_for_each(|item| write_item(text, item, moment));
+        let failed = || bad_argument(format!("a timestamp cannot be written in the format {}", quoted(format)));
+        written.map(|()| true).ok_or_else(failed)
     })
+}
+
+/// Chrono's formatter is slow, so the usual items are written here.
+fn write_item(text: &mut String, item: &Item<'_>, moment: Moment) -> Option<()> {
+    let time = moment.local;
+    let mut two_digits = |number: u32| {
+        text.push(char::from(b'0' + (number / 10 % 10) as u8));
+        text.push(char::from(b'0' + (number % 10) as u8));
+    };
+    match item {
+        Item::Numeric(Numeric::Year, Pad::Zero) if (0..10_000).contains(&time.year()) => {
+            two_digits(time.year() as u32 / 100);
+            two_digits(time.year() as u32);
+        }
+        Item::Numeric(Numeric::Month, Pad::Zero) => two_digits(time.month()),
+        Item::Numeric(Numeric::Day, Pad::Zero) => two_digits(time.day()),
+        Item::Numeric(Numeric::Hour, Pad::Zero) => two_digits(time.hour()),
+        Item::Numeric(Numeric::Minute, Pad::Zero) => two_digits(time.minute()),
+        Item::Numeric(Numeric::Second, Pad::Zero) => two_digits(time.second()),
+        Item::OwnedLiteral(literal) | Item::OwnedSpace(literal) => text.push_str(literal),
+        // Formatting with a zone allocates its name. An item that needs the zone fails before it writes.
+        _ if moment.offset == 0 && time.format_with_items(once(item)).write_to(text).is_ok() => {}
+        _ => {
+            let zoned = time.and_local_timezone(FixedOffset::east_opt(moment.offset)?).single()?;
+            zoned.format_with_items(once(item)).write_to(text).ok()?;
+        }
+    }
+    Some(())
 }
 
 #[derive(Debug)]

@@ -3,24 +3,30 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
-        instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, ticks, zone_of},
+        instants::{DAY, SECOND, datetime, is_utc, nanoseconds, nanoseconds_of, ticks, zone_of},
         offsets::{offset_at, parse_zone},
     },
     convert::quoted,
     error::Error,
 };
+use ancho_kernels::functions::intervals;
 use arrow::{
-    array::{ArrayRef, Date32Array, Int64Array},
+    array::{Array, ArrayRef, Date32Array, Int64Array},
+    buffer::NullBuffer,
     datatypes::{DataType, Date32Type},
 };
 use chrono::{Datelike, NaiveDateTime};
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
-use super::scalar::{Previous, Scalar, Takes, bad_argument, texts};
+use super::scalar::{Previous, Scalar, Takes, bad_argument, constant_text, texts};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const DIFFERENCE: &[Takes] = &[Takes::Text, Takes::Time, Takes::Time];
-    let crossed = |name| Scalar::new(name, DIFFERENCE, DataType::Int64, |a, _| differences(a, boundaries));
+    let crossed = |name| {
+        Scalar::new(name, DIFFERENCE, DataType::Int64, |a, _| {
+            fixed_boundaries(a).map_or_else(|| differences(a, boundaries), Ok)
+        })
+    };
     let whole = |name| Scalar::new(name, DIFFERENCE, DataType::Int64, |a, _| differences(a, whole_units));
     let last = Scalar::new("last_day", &[Takes::Time], DataType::Date32, |a, _| last_day(&a[0]));
     [crossed("date_diff"), crossed("datediff"), whole("date_sub"), whole("datesub"), last].map(Scalar::function).into()
@@ -98,7 +104,11 @@ pub(super) fn moments(values: &ArrayRef) -> Result<Vec<Option<Moment>>> {
         let local = if offset == 0 { utc } else { datetime(instant + nanoseconds(offset.into(), SECOND))? };
         Ok(Moment { local, offset })
     };
-    ticks.iter().map(|ticks| ticks.map(moment).transpose()).collect()
+    let mut moments = Vec::with_capacity(ticks.len());
+    for ticks in &ticks {
+        moments.push(ticks.map(moment).transpose()?);
+    }
+    Ok(moments)
 }
 
 fn differences(arguments: &[ArrayRef], count: fn(Unit, Moment, Moment) -> i128) -> Result<ArrayRef> {
@@ -124,6 +134,29 @@ fn boundaries(unit: Unit, start: Moment, end: Moment) -> i128 {
         Unit::Days(days) => between(nanoseconds_of(start.local), nanoseconds_of(end.local), DAY) / i128::from(days),
         Unit::Nanoseconds(length) => between(start.instant(), end.instant(), length),
     }
+}
+
+/// [`boundaries`] without the calendar, for one unit from a second to a day and times in UTC.
+fn fixed_boundaries(arguments: &[ArrayRef]) -> Option<ArrayRef> {
+    /// About 100,000 years. The calendar refuses some times beyond.
+    const NEAR_SECONDS: i64 = 3_000_000_000_000;
+    let length = match Unit::parse(constant_text(&arguments[0])?).ok()? {
+        Unit::Days(1) => DAY,
+        Unit::Nanoseconds(length @ SECOND..) => length,
+        _ => return None,
+    };
+    let near = (NEAR_SECONDS / (length / SECOND)).unsigned_abs();
+    let units = |times: &ArrayRef| {
+        let (ticks, resolution) = ticks(times).ok()?;
+        (resolution <= length && is_utc(zone_of(times.data_type()).as_deref())).then_some(())?;
+        let mut units = ticks.values().to_vec();
+        if resolution < length {
+            intervals(&mut units, length / resolution);
+        }
+        units.iter().all(|units| units.unsigned_abs() < near).then_some(units)
+    };
+    let counts = units(&arguments[2])?.into_iter().zip(units(&arguments[1])?).map(|(end, start)| end - start);
+    Some(Arc::new(Int64Array::new(counts.collect(), NullBuffer::union(arguments[1].nulls(), arguments[2].nulls()))))
 }
 
 /// How many whole units lie between them. From January 31 to the last day of February is a month.

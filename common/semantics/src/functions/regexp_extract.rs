@@ -6,12 +6,17 @@ use ancho_core::{
     error::{Condition, Error},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray},
+    array::{Array, ArrayRef, AsArray, Int64Array, StringViewArray},
+    buffer::NullBuffer,
     datatypes::{DataType, Int64Type},
 };
-use datafusion::{common::Result, error::DataFusionError, functions::regex::compile_regex, logical_expr::ScalarUDF};
+use datafusion::{common::Result, error::DataFusionError, logical_expr::ScalarUDF};
+use regex::Regex;
 
-use super::scalar::{Previous, Scalar, Takes, bad_argument, list_column, list_of_texts, text_column, texts};
+use super::{
+    regexes,
+    scalar::{Previous, Scalar, Takes, bad_argument, list_column, list_of_texts, text_column, texts},
+};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const TAKES: &[Takes] = &[Takes::Text, Takes::Text, Takes::Integer, Takes::Text];
@@ -29,20 +34,44 @@ struct Call<'a> {
     flags: Option<&'a str>,
 }
 
-impl<'a> Call<'a> {
+/// The arguments in all rows.
+struct Calls<'a> {
+    texts: &'a StringViewArray,
+    patterns: &'a StringViewArray,
+    groups: Option<&'a Int64Array>,
+    flags: Option<&'a StringViewArray>,
+    nulls: Option<NullBuffer>,
+}
+
+impl<'a> Calls<'a> {
+    fn new(arguments: &'a [ArrayRef]) -> Result<Self> {
+        Ok(Self {
+            texts: texts(&arguments[0])?,
+            patterns: texts(&arguments[1])?,
+            groups: arguments.get(2).and_then(|groups| groups.as_primitive_opt::<Int64Type>()),
+            flags: arguments.get(3).map(texts).transpose()?,
+            nulls: arguments.iter().fold(None, |nulls, argument| NullBuffer::union(nulls.as_ref(), argument.nulls())),
+        })
+    }
+
     /// `None` if an argument is NULL.
-    fn at(arguments: &'a [ArrayRef], row: usize) -> Result<Option<Self>> {
-        if arguments.iter().any(|argument| argument.is_null(row)) {
+    fn at(&self, row: usize) -> Result<Option<Call<'a>>> {
+        if self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
             return Ok(None);
         }
-        let groups = arguments.get(2).and_then(|groups| groups.as_primitive_opt::<Int64Type>());
-        let group = groups.map_or(0, |groups| groups.value(row));
-        Ok(Some(Self {
-            text: texts(&arguments[0])?.value(row),
-            pattern: texts(&arguments[1])?.value(row),
+        let group = self.groups.map_or(0, |groups| groups.value(row));
+        Ok(Some(Call {
+            text: self.texts.value(row),
+            pattern: self.patterns.value(row),
             group: usize::try_from(group).map_err(|_| bad_argument(format!("the group {group} is negative")))?,
-            flags: arguments.get(3).map(texts).transpose()?.map(|flags| flags.value(row)),
+            flags: self.flags.map(|flags| flags.value(row)),
         }))
+    }
+}
+
+impl Call<'_> {
+    fn compile(&self) -> Result<Arc<Regex>> {
+        regexes::compiled(self.pattern, self.flags.unwrap_or_default()).ok_or_else(|| self.bad_pattern())
     }
 
     fn bad_pattern(&self) -> DataFusionError {
@@ -54,25 +83,25 @@ impl<'a> Call<'a> {
 
 /// An empty string where nothing matches.
 fn first(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let mut previous = Previous::new();
+    let (calls, mut previous) = (Calls::new(arguments)?, Previous::new());
     text_column(rows, &mut |row| {
-        let Some(call) = Call::at(arguments, row)? else { return Ok(None) };
-        let compile = || compile_regex(call.pattern, call.flags).map_err(|_| call.bad_pattern());
-        let regex = previous.get((call.pattern, call.flags), compile)?;
+        let Some(call) = calls.at(row)? else { return Ok(None) };
+        let compile = || call.compile().map(|regex| (regex.capture_locations(), regex));
+        let (groups, regex) = previous.get((call.pattern, call.flags), compile)?;
         let found = match call.group {
-            0 => regex.find(call.text),
-            group => regex.captures(call.text).and_then(|groups| groups.get(group)),
+            0 => regex.find(call.text).map(|found| (found.start(), found.end())),
+            group if group < groups.len() => regex.captures_read(groups, call.text).and_then(|_| groups.get(group)),
+            _ => None,
         };
-        Ok(Some(Cow::Borrowed(found.map_or("", |found| found.as_str()))))
+        Ok(Some(Cow::Borrowed(found.map_or("", |(start, end)| &call.text[start..end]))))
     })
 }
 
 fn all(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let mut previous = Previous::new();
+    let (calls, mut previous) = (Calls::new(arguments)?, Previous::new());
     list_column(rows, &mut |row, push| {
-        let Some(call) = Call::at(arguments, row)? else { return Ok(false) };
-        let compile = || compile_regex(call.pattern, call.flags).map_err(|_| call.bad_pattern());
-        let regex = previous.get((call.pattern, call.flags), compile)?;
+        let Some(call) = calls.at(row)? else { return Ok(false) };
+        let regex = previous.get((call.pattern, call.flags), || call.compile())?;
         if call.group >= regex.captures_len() {
             return Err(bad_argument(format!("the pattern {} has no group {}", quoted(call.pattern), call.group)));
         }

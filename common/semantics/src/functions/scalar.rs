@@ -173,6 +173,13 @@ pub(super) fn text_at(texts: &StringViewArray, row: usize) -> Option<&str> {
     texts.is_valid(row).then(|| texts.value(row))
 }
 
+/// The string of an argument that repeats one, as a constant does.
+pub(super) fn constant_text(argument: &ArrayRef) -> Option<&str> {
+    let texts = argument.as_string_view_opt().filter(|texts| texts.null_count() == 0)?;
+    let (first, rest) = texts.views().split_first()?;
+    rest.iter().all(|view| view == first).then(|| texts.value(0))
+}
+
 /// What was made of the previous row's argument, which is mostly a constant.
 pub(super) struct Previous<K, V>(Option<(K, V)>);
 
@@ -181,12 +188,12 @@ impl<K: PartialEq, V> Previous<K, V> {
         Self(None)
     }
 
-    pub(super) fn get(&mut self, key: K, make: impl FnOnce() -> Result<V>) -> Result<&V> {
-        let entry = match self.0.take() {
-            Some(entry) if entry.0 == key => entry,
-            _ => (key, make()?),
-        };
-        Ok(&self.0.insert(entry).1)
+    pub(super) fn get(&mut self, key: K, make: impl FnOnce() -> Result<V>) -> Result<&mut V> {
+        self.0.take_if(|(known, _)| *known != key);
+        Ok(match &mut self.0 {
+            Some((_, value)) => value,
+            empty => &mut empty.insert((key, make()?)).1,
+        })
     }
 }
 
@@ -204,6 +211,23 @@ pub(super) fn text_column<'a>(
         bytes += text.as_ref().map_or(0, |text| text.len());
         memory::check("a function", bytes as u64, rows)?;
         column.append_option(text);
+    }
+    memory::check_slice("a function", bytes as u64, rows)?;
+    Ok(Arc::new(column.finish()))
+}
+
+/// As [`text_column`], for strings that are written piece by piece. `write` returns false for NULL.
+pub(super) fn written_column(
+    rows: usize,
+    write: &mut dyn FnMut(usize, &mut String) -> Result<bool>,
+) -> Result<ArrayRef> {
+    let (mut column, mut text, mut bytes) = (StringViewBuilder::with_capacity(rows), String::new(), 0);
+    for row in 0..rows {
+        text.clear();
+        let is_valid = write(row, &mut text)?;
+        bytes += text.len();
+        memory::check("a function", bytes as u64, rows)?;
+        column.append_option(is_valid.then_some(&text));
     }
     memory::check_slice("a function", bytes as u64, rows)?;
     Ok(Arc::new(column.finish()))

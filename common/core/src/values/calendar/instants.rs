@@ -75,8 +75,11 @@ pub fn nanoseconds_of(time: NaiveDateTime) -> i128 {
 
 /// The date and time so many nanoseconds after 1970.
 pub fn datetime(nanoseconds: i128) -> Result<NaiveDateTime> {
-    let seconds = i64::try_from(nanoseconds.div_euclid(SECOND.into())).ok();
-    let fraction = nanoseconds.rem_euclid(SECOND.into()) as u32;
+    // Dividing 128 bits is slow.
+    let (seconds, fraction) = match i64::try_from(nanoseconds) {
+        Ok(near) => (Some(near.div_euclid(SECOND)), near.rem_euclid(SECOND) as u32),
+        Err(_) => (nanoseconds.div_euclid(SECOND.into()).try_into().ok(), nanoseconds.rem_euclid(SECOND.into()) as u32),
+    };
     let time = seconds.and_then(|seconds| DateTime::from_timestamp(seconds, fraction));
     // Chrono panics where a zone's offset leads beyond its own range.
     let time = time.filter(|time| time.timestamp().abs() < 8_000_000_000_000);

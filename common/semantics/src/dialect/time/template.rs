@@ -127,12 +127,13 @@ enum Case {
 }
 
 impl Case {
-    fn apply(self, word: &str) -> String {
-        match self {
-            Self::Upper => word.to_uppercase(),
-            Self::Lower => word.to_lowercase(),
-            Self::Capitalized => word.to_owned(),
-        }
+    /// All words are ASCII.
+    fn write(self, word: &str, text: &mut String) {
+        text.extend(word.chars().map(|letter| match self {
+            Self::Upper => letter.to_ascii_uppercase(),
+            Self::Lower => letter.to_ascii_lowercase(),
+            Self::Capitalized => letter,
+        }));
     }
 }
 
@@ -186,25 +187,25 @@ impl Template {
         Ok(Self(pieces))
     }
 
-    pub(super) fn format(&self, moment: Moment) -> String {
-        let mut text = String::new();
+    pub(super) fn write(&self, moment: Moment, text: &mut String) {
         for piece in &self.0 {
             match *piece {
                 Piece::Literal(character) => text.push(character),
                 Piece::Pattern { field: Field::Word(width, word), case, padded, .. } => {
                     let width = if padded { width } else { 0 };
-                    text.push_str(&format!("{:width$}", case.apply(&word(moment))));
+                    let word = word(moment);
+                    case.write(&word, text);
+                    text.extend(std::iter::repeat_n(' ', width.saturating_sub(word.len())));
                 }
                 Piece::Pattern { field: Field::Number(width, number), padded, ordinal, .. } => {
-                    push_number(&mut text, number(moment.local), if padded { width } else { 0 }, ordinal);
+                    push_number(text, number(moment.local), if padded { width } else { 0 }, ordinal);
                 }
                 Piece::Pattern { field: Field::Fraction(digits), ordinal, .. } => {
                     let fraction = moment.local.nanosecond() / 10_u32.pow(9 - digits);
-                    push_number(&mut text, fraction.into(), digits as usize, ordinal);
+                    push_number(text, fraction.into(), digits as usize, ordinal);
                 }
             }
         }
-        text
     }
 }
 
@@ -225,7 +226,15 @@ fn literal<'a>(rest: &'a str, pieces: &mut Vec<Piece>) -> &'a str {
 }
 
 fn push_number(text: &mut String, number: i64, width: usize, ordinal: Option<Case>) {
-    text.push_str(&format!("{}{:0width$}", if number < 0 { "-" } else { "" }, number.abs()));
+    let (mut digits, mut start, mut rest) = ([b'0'; 20], 20, number.unsigned_abs());
+    while rest > 0 {
+        start -= 1;
+        digits[start] += (rest % 10) as u8;
+        rest /= 10;
+    }
+    text.extend((number < 0).then_some('-'));
+    text.extend(digits[start.min(20 - width.max(1))..].iter().copied().map(char::from));
+    let Some(case) = ordinal else { return };
     let suffix = match (number.abs() % 100, number.abs() % 10) {
         (11..=13, _) => "th",
         (_, 1) => "st",
@@ -233,7 +242,7 @@ fn push_number(text: &mut String, number: i64, width: usize, ordinal: Option<Cas
         (_, 3) => "rd",
         _ => "th",
     };
-    text.extend(ordinal.map(|case| case.apply(suffix)));
+    case.write(suffix, text);
 }
 
 #[cfg(test)]
@@ -251,7 +260,9 @@ mod tests {
             ("\"a\\\"Y\" \\\" é \"open", "a\"Y \" é open"),
             ("FM", ""),
         ] {
-            assert_eq!(Template::parse(template, true).unwrap().format(moment), expected);
+            let mut text = String::new();
+            Template::parse(template, true).unwrap().write(moment, &mut text);
+            assert_eq!(text, expected);
         }
         assert!(Template::parse("TMMonth", true).is_err());
         assert!(Template::parse("HH24 DD", false).is_err());

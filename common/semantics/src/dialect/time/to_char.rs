@@ -13,7 +13,7 @@ use ancho_core::{
     storable::value_type,
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, BooleanArray, StringArray},
+    array::{Array, ArrayRef, AsArray, BooleanArray, StringBuilder, new_null_array},
     compute::{CastOptions, cast_with_options, nullif},
     datatypes::{DataType, Int64Type, TimeUnit},
 };
@@ -95,25 +95,34 @@ impl ScalarUDFImpl for ToChar {
             let [values, formats] = take_function_args(self.name, arrays)?;
             let formats = formats.as_string::<i32>();
             let is_template = BooleanArray::from_unary(formats, |format| !is_builtin(format, &data_type));
-            let args = vec![Arc::clone(values).into(), nullif(formats, &is_template)?.into()];
-            let others = self.builtin.invoke_with_args(ScalarFunctionArgs { args, ..arguments.clone() })?;
-            let others = others.into_array(values.len())?;
+            let others = if is_template.false_count() == 0 {
+                new_null_array(&DataType::Utf8, values.len())
+            } else {
+                let args = vec![Arc::clone(values).into(), nullif(formats, &is_template)?.into()];
+                self.builtin
+                    .invoke_with_args(ScalarFunctionArgs { args, ..arguments.clone() })?
+                    .into_array(values.len())?
+            };
             if is_template.true_count() == 0 {
                 return Ok(others);
             }
             let moments = self.moments(values)?;
             let has_date = !matches!(data_type, DataType::Time32(_) | DataType::Time64(_));
             let mut last: Option<(&str, Template)> = None;
-            let rows = formats.iter().zip(moments).zip(others.as_string::<i32>()).map(|row| match row {
-                ((Some(format), Some(moment)), None) => {
-                    if last.as_ref().is_none_or(|(known, _)| *known != format) {
-                        last = Some((format, Template::parse(format, has_date)?));
-                    }
-                    Ok(last.as_ref().map(|(_, template)| template.format(moment)))
+            let (mut results, mut text) = (StringBuilder::new(), String::new());
+            for ((format, moment), other) in formats.iter().zip(moments).zip(others.as_string::<i32>()) {
+                let (Some(format), Some(moment), None) = (format, moment, other) else {
+                    results.append_option(other);
+                    continue;
+                };
+                if last.as_ref().is_none_or(|(known, _)| *known != format) {
+                    last = Some((format, Template::parse(format, has_date)?));
                 }
-                (_, other) => Ok(other.map(str::to_owned)),
-            });
-            Ok(Arc::new(rows.collect::<Result<StringArray>>()?))
+                text.clear();
+                last.iter().for_each(|(_, template)| template.write(moment, &mut text));
+                results.append_value(&text);
+            }
+            Ok(Arc::new(results.finish()))
         })
     }
 }

@@ -6,6 +6,7 @@ use ancho_core::{
     error::{Condition, Error, Result},
     text_types::{TextType, invalid_json, json_characters},
 };
+pub(super) use ancho_kernels::functions::json::Step;
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor},
@@ -13,28 +14,6 @@ use serde::{
 use serde_json::value::RawValue;
 
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
-
-/// One step of a path. One that has both a key and an index fits objects and arrays.
-#[derive(Debug)]
-pub(super) struct Step {
-    key: Option<String>,
-    /// From 0, or from the end if it is negative.
-    index: Option<i64>,
-}
-
-impl Step {
-    pub(super) fn index(index: i64) -> Self {
-        Self { key: None, index: Some(index) }
-    }
-
-    fn key(key: &str) -> Self {
-        Self { key: Some(key.to_owned()), index: None }
-    }
-
-    pub(super) fn key_or_index(text: &str) -> Self {
-        Self { key: Some(text.to_owned()), index: text.parse().ok() }
-    }
-}
 
 /// The steps of `$.a[0]`, of the JSON pointer `/a/0`, or of a plain key.
 pub(super) fn parse(path: &str) -> Result<Vec<Step>> {
@@ -80,6 +59,11 @@ fn first_step(path: &str) -> Option<(Step, &str)> {
 
 /// The text of the value at a path, without space around it. Of equal keys the first counts.
 pub(super) fn find<'a>(json: &'a str, steps: &[Step]) -> Result<Option<&'a str>> {
+    ancho_kernels::functions::json::find(json, steps).map_or_else(|| parse_and_find(json, steps), Ok)
+}
+
+/// For rare texts and paths, and for the messages about invalid ones.
+fn parse_and_find<'a>(json: &'a str, steps: &[Step]) -> Result<Option<&'a str>> {
     let mut value = json.trim_matches(WHITESPACE);
     if steps.is_empty() {
         TextType::Json.parse(value)?;
@@ -113,14 +97,17 @@ pub(super) fn members(object: &str) -> Result<Vec<(Cow<'_, str>, &RawValue)>> {
     serde_json::from_str::<Members<'_>>(object).map(|members| members.0).map_err(|cause| invalid_json(object, &cause))
 }
 
-/// The characters of a JSON string.
+/// The characters of a valid JSON string.
 pub(super) fn unquoted(string: &str) -> Result<Cow<'_, str>> {
+    if !string.as_bytes().contains(&b'\\') {
+        return Ok(Cow::Borrowed(&string[1..string.len() - 1]));
+    }
     serde_json::from_str::<Text<'_>>(string).map(|text| text.0).map_err(|cause| invalid_json(string, &cause))
 }
 
 /// Valid JSON without space between its tokens.
 pub(super) fn minified(json: &str) -> Cow<'_, str> {
-    if !json.contains(WHITESPACE) {
+    if json.bytes().all(|byte| byte > b' ') {
         return Cow::Borrowed(json);
     }
     let kept = json_characters(json).filter(|(character, in_string)| *in_string || !WHITESPACE.contains(character));
@@ -177,6 +164,21 @@ mod tests {
         }
         assert!(find(r#"{"a": 1, "#, &parse("a").unwrap()).is_err());
         assert_eq!(minified(r#"{ "a\" b" : [ 1 ] }"#), r#"{"a\" b":[1]}"#);
+    }
+
+    #[test]
+    fn the_single_pass_agrees_with_the_parser_on_every_changed_character() {
+        let json = r#"{"b":{"a":0}, "a":[-1.5e+3,{"c":"a longer ü\n\u00e4"},true,null,[]],"a":{"1":false}}"#;
+        let paths = ["$", "a", "/a/1/c", "$.a[-1]", "$.b.a.x"].map(|path| parse(path).unwrap());
+        assert!(ancho_kernels::functions::json::find(json, &paths[2]).is_some());
+        for (at, old) in json.char_indices() {
+            for new in ["", "\"", "\\", ",", ":", "0", "]", "}", "\n", "-"] {
+                let changed = [&json[..at], new, &json[at + old.len_utf8()..]].concat();
+                for steps in &paths {
+                    assert_eq!(find(&changed, steps).ok(), parse_and_find(&changed, steps).ok(), "{changed}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -9,7 +9,9 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::path::{self, Step};
-use crate::functions::scalar::{Previous, Scalar, Takes, list_column, list_of_texts, text_at, text_column, texts};
+use crate::functions::scalar::{
+    Previous, Scalar, Takes, constant_text, list_column, list_of_texts, text_at, text_column, texts,
+};
 
 const JSON: &[Takes] = &[Takes::Text];
 const AT_PATH: &[Takes] = &[Takes::Text, Takes::TextOrInteger];
@@ -34,6 +36,11 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 
 /// Each row's value at the path in the second argument; the whole value if there is no such argument.
 fn at_path(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
+    if let Some(path) = arguments.get(1).and_then(constant_text)
+        && let Ok(steps) = path::parse(path)
+    {
+        return at_steps(&arguments[0], &steps);
+    }
     let mut previous = Previous::new();
     let mut found = Vec::with_capacity(arguments[0].len());
     for (row, json) in texts(&arguments[0])?.iter().enumerate() {
@@ -54,8 +61,20 @@ fn at_path(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
     Ok(found)
 }
 
-/// The same for a path with one step in each argument.
+fn at_steps<'a>(values: &'a ArrayRef, steps: &[Step]) -> Result<Vec<Option<&'a str>>> {
+    let mut found = Vec::with_capacity(values.len());
+    for json in texts(values)? {
+        found.push(json.map_or(Ok(None), |json| path::find(json, steps))?);
+    }
+    Ok(found)
+}
+
+/// As [`at_path`] for a path with one step in each argument.
 fn at_keys(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
+    let constant = |keys: &ArrayRef| constant_text(keys).map(Step::key_or_index);
+    if let Some(steps) = arguments[1..].iter().map(constant).collect::<Option<Vec<_>>>() {
+        return at_steps(&arguments[0], &steps);
+    }
     let mut found = Vec::with_capacity(arguments[0].len());
     for (row, json) in texts(&arguments[0])?.iter().enumerate() {
         let step = |keys: &ArrayRef| match keys.as_primitive_opt::<Int64Type>() {

@@ -15,6 +15,7 @@ use datafusion::{
 };
 
 use super::patched::Patch;
+use crate::functions::regexes;
 
 /// Turns on Unicode, which is on anyway.
 const NEUTRAL_FLAG: &str = "u";
@@ -106,8 +107,20 @@ impl Patch for Replacement {
                 _ => escaped.into(),
             };
         }
-        builtin.inner().invoke_with_args(args)
+        with_constants(&args).map_or_else(|| builtin.inner().invoke_with_args(args), Ok)
     }
+}
+
+/// The built-in function would compile the pattern for each batch.
+fn with_constants(call: &ScalarFunctionArgs) -> Option<ColumnarValue> {
+    let [ColumnarValue::Array(texts), ..] = call.args.as_slice() else { return None };
+    let texts = texts.as_string_view_opt().filter(|_| *call.return_type() == DataType::Utf8View)?;
+    let constant = |position: usize| match call.args.get(position) {
+        Some(ColumnarValue::Scalar(value)) => value.try_as_str()?,
+        Some(ColumnarValue::Array(_)) => None,
+        None => Some(""),
+    };
+    regexes::replace(texts, constant(1)?, constant(2)?, constant(3)?).map(ColumnarValue::Array)
 }
 
 /// A replacement in the syntax of the `regex` crate. `$1` and `${name}` stay groups where the pattern has such a group.
