@@ -1,0 +1,132 @@
+//! Decides when freed memory returns to the system: late, since a page fault costs more than filling the page, but before an
+//! executor outgrows its limit.
+use std::{
+    ffi::{c_int, c_long},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
+    thread,
+    time::Duration,
+};
+
+use ancho_common::machine::resident_bytes;
+
+use super::pool::{POOL, SMALLEST};
+
+/// `mi_option_purge_delay` in mimalloc.h.
+const PURGE_DELAY: c_int = 15;
+const PURGE_DELAY_MS: c_long = 5000;
+/// The delay of a process whose resident memory is watched.
+const WATCHED_DELAY_MS: c_long = 30_000;
+/// Below this `--memory`, shared and huge pages would soon outweigh the used ones.
+const SMALL_MEMORY: u64 = 512 << 20;
+/// Resident memory may exceed the limit by this much before a purge. The program's code is part of it.
+const SLACK: u64 = 64 << 20;
+/// Resident memory is read after this many bytes of new buffers, and by time for the sake of small blocks.
+const CHECK_BYTES: usize = 32 << 20;
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// The limit of a watched process. It is locked during a check.
+static LIMIT: Mutex<Option<u64>> = Mutex::new(None);
+static UNCHECKED_BYTES: AtomicUsize = AtomicUsize::new(0);
+static IS_TIGHT: AtomicBool = AtomicBool::new(false);
+
+// SAFETY: the signatures are those of mimalloc.h, and the functions check the option's number.
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+    safe fn mi_option_set_default(option: c_int, value: c_long);
+    #[cfg(test)]
+    safe fn mi_option_get(option: c_int) -> c_long;
+}
+
+/// Keeps freed pages for longer, unless the environment sets the delay. Call it before threads start.
+pub(crate) fn configure() {
+    POOL.set_capacity(8 << 20);
+    mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
+}
+
+/// Keeps an executor's freed pages from counting much beyond `memory`. Call it after [`configure`], before threads start.
+pub(crate) fn fit(memory: u64) {
+    POOL.set_capacity((memory / 32).clamp(16 << 20, 256 << 20) as usize);
+    if memory < SMALL_MEMORY {
+        return set_tight(true);
+    }
+    let (Some(_), Ok(mut limit)) = (resident_bytes(), LIMIT.lock()) else { return };
+    *limit = Some(memory);
+    mi_option_set_default(PURGE_DELAY, WATCHED_DELAY_MS);
+    let watch = || {
+        loop {
+            thread::sleep(CHECK_EVERY);
+            check(0);
+            // mimalloc purges only when it is called, which an idle process does not do.
+            mi_collect(false);
+        }
+    };
+    // Without the thread the executor works as well, only with more memory.
+    let _ = thread::Builder::new().name("ancho-allocator".into()).spawn(watch);
+}
+
+/// Whether a buffer that the pool does not keep must return to the system at once.
+#[inline]
+pub(super) fn is_tight() -> bool {
+    IS_TIGHT.load(Relaxed)
+}
+
+/// Precedes a request to mimalloc.
+#[inline]
+pub(super) fn make_room(bytes: usize) {
+    if bytes >= SMALLEST && UNCHECKED_BYTES.fetch_add(bytes, Relaxed).saturating_add(bytes) >= CHECK_BYTES {
+        UNCHECKED_BYTES.store(0, Relaxed);
+        check(bytes as u64);
+    }
+}
+
+#[cold]
+fn check(wanted: u64) {
+    // The lock also keeps the allocations of a check from starting another.
+    let Ok(guard) = LIMIT.try_lock() else { return };
+    let Some(limit) = *guard else { return };
+    let (was_tight, resident) = (is_tight(), || resident_bytes().unwrap_or(0));
+    if !was_tight {
+        if resident().saturating_add(wanted) <= limit.saturating_add(SLACK) {
+            return;
+        }
+        // This must come first: with no delay, mimalloc forgets the pages that wait for a purge.
+        POOL.clear();
+        mi_collect(true);
+    }
+    if must_be_tight(was_tight, resident(), limit) != was_tight {
+        set_tight(!was_tight);
+    }
+}
+
+/// By what is resident after a purge. The two thresholds keep it from switching back and forth.
+fn must_be_tight(was_tight: bool, resident: u64, limit: u64) -> bool {
+    resident > limit / 8 * if was_tight { 6 } else { 7 }
+}
+
+fn set_tight(tight: bool) {
+    mi_option_set_default(PURGE_DELAY, if tight { 0 } else { WATCHED_DELAY_MS });
+    IS_TIGHT.store(tight, Relaxed);
+    // One used byte keeps a huge page resident. A kernel that refuses has none.
+    #[cfg(target_os = "linux")]
+    let _ = nix::sys::prctl::set_thp_disable(tight);
+}
+
+#[cfg(test)]
+pub(super) fn purge_delay() -> c_long {
+    mi_option_get(PURGE_DELAY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_tight_from_seven_eighths_down_to_three_quarters() {
+        let states = [(false, 690), (false, 710), (true, 610), (true, 590)];
+        assert_eq!(states.map(|(was, resident)| must_be_tight(was, resident, 800)), [false, true, true, false]);
+        assert_eq!(resident_bytes().is_some_and(|bytes| bytes > 1 << 20), cfg!(target_os = "linux"));
+    }
+}
