@@ -397,6 +397,12 @@ impl State {
             .ok_or_else(|| self.versions.first_key_value().map_or(0, |(_, entry)| entry.published_ms))
     }
 
+    /// When the last version with a file was superseded. `None` if that is the current one, or no version has it.
+    pub(crate) fn superseded_ms(&self, file: Uuid) -> Option<u64> {
+        let lifetime = self.files.iter().rfind(|entry| entry.file.id == file)?.lifetime;
+        self.versions.values().rfind(|entry| lifetime.covers(entry.generation))?.superseded_ms
+    }
+
     /// Whether [`expire`](Self::expire) would drop a version or a file.
     pub(crate) fn has_garbage(&self, keep: impl Fn(u64, u64) -> bool) -> bool {
         let is_pinned = |version: u64| self.pins.keys().any(|(pinned, _)| *pinned == version);

@@ -101,6 +101,26 @@ fn execute(dir: &Path, sql: &str) {
 }
 
 #[tokio::test]
+async fn only_unpinned_superseded_versions_expire_with_a_file() {
+    let dir = TempDir::new().unwrap();
+    let partition = Partition::create(dir.path(), identity(), numbers_schema(), PartitionOptions::default()).unwrap();
+    put(&partition, WriteMode::Append, &[numbers(0, 10)]).await;
+    let [id] = partition.files_to_scrub()[..] else { panic!("not one file") };
+    assert!(!partition.expire_versions_with(id).await.unwrap(), "the current version has it");
+
+    let pin = partition.pin(None).unwrap();
+    put(&partition, WriteMode::Overwrite, &[numbers(10, 12)]).await;
+    // Versions expire by the millisecond.
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    put(&partition, WriteMode::Overwrite, &[numbers(12, 14)]).await;
+    assert!(!partition.expire_versions_with(id).await.unwrap(), "a reader has it");
+    drop(pin);
+    assert!(partition.expire_versions_with(id).await.unwrap());
+    assert!(matches!(partition.pin(Some(1)), Err(Error::VersionExpired { .. })));
+    assert_eq!(ids(&partition, Some(2)).await, [10, 11]);
+}
+
+#[tokio::test]
 async fn an_older_replica_repairs_a_file_and_newer_commits_stay() {
     let (dir, other) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let (partition, id) = filled(dir.path()).await;

@@ -1,7 +1,8 @@
 //! Repairs findings one at a time, and retries those that fail.
 //!
 //! A data file is replaced with a copy from a replica or an object store. If none has it, the partition is reported corrupt, but
-//! only where that gets all of it replaced. Otherwise it is served as before, and nothing is deleted.
+//! only where that gets all of it replaced; if only superseded versions have the file, they expire instead. Otherwise the
+//! partition is served as before, and nothing is deleted.
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use ancho_common::{
@@ -277,8 +278,14 @@ impl Scrubber {
         }
         // A read error alone never costs a replica.
         let is_corrupt = failed == FindingState::Unrepaired;
-        if is_corrupt && is_replaceable(&failures, restores(slot), known.reloads) && self.give_up(slot, repair.file()) {
-            reasons.push("the whole partition is being replaced".to_owned());
+        if is_corrupt && is_replaceable(&failures, restores(slot), known.reloads) {
+            if self.give_up(slot, repair.file()) {
+                reasons.push("the whole partition is being replaced".to_owned());
+            } else if let Ok(partition) = slot.partition()
+                && partition.expire_versions_with(repair.file()).await.unwrap_or(false)
+            {
+                return (FindingState::Resolved, "removed with the superseded versions that had it".to_owned());
+            }
         }
         (failed, reasons.join("; "))
     }
