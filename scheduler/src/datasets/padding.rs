@@ -3,23 +3,27 @@
 use std::{
     collections::BTreeSet,
     sync::{Arc, LazyLock},
+    time::{Duration, Instant},
 };
 
 use ancho_common::{
     error::{Condition, Error},
     expressions::{compares, try_changed},
     ids::TableId,
-    source::remote::{RemoteKind, postgres::trims_char},
+    source::remote::{Remote, RemoteKind, postgres::trims_char},
 };
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, options::PlanOptions, refusal::PlanResult};
 use ancho_sources::comparison::Difference;
 use datafusion::{
-    common::tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+    common::{
+        Column,
+        tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+    },
     error::Result as DfResult,
     functions::string::expr_fn::{ends_with, rtrim},
     logical_expr::{
-        Expr, LogicalPlan, LogicalPlanBuilder, Operator, Subquery,
+        Expr, JoinConstraint, LogicalPlan, LogicalPlanBuilder, Operator, Subquery,
         expr::{InSubquery, SetComparison},
         ident, lit,
     },
@@ -29,8 +33,11 @@ use moka::sync::Cache;
 use super::{comparisons::differences, decision::declared, streams::stage::stored_rows};
 use crate::context::StatementContext;
 
-/// The padded columns by definition, table and its width, so that statements need not ask the source.
-static PADDED: LazyLock<Cache<(String, TableId, usize), BTreeSet<String>>> = LazyLock::new(|| Cache::new(1024));
+/// The padded columns by definition, table and its width, so that few statements ask the source.
+static PADDED: LazyLock<Cache<(String, TableId, usize), (Instant, BTreeSet<String>)>> =
+    LazyLock::new(|| Cache::new(1024));
+/// The source may change the type of a column.
+const ASK_EVERY: Duration = Duration::from_secs(60);
 
 /// PostgreSQL passes the padding to these. For other functions it casts to `text`, which trims.
 const SEE_PADDING: [&str; 3] = ["concat", "concat_ws", "octet_length"];
@@ -41,17 +48,18 @@ pub(crate) async fn ignored(
     table: &Arc<Table>,
     changes: LogicalPlan,
 ) -> PlanResult<LogicalPlan> {
-    let spec = declared(table)?.spec()?;
+    let dataset = declared(table)?;
+    let spec = dataset.spec()?;
     let remote =
         spec.source.remote().filter(|from| from.kind == RemoteKind::Postgres && trims_char(from) != Some(true));
     let Some(remote) = remote else { return Ok(changes) };
-    let key = (spec.definition(), table.id, table.schema.0.fields().len());
+    let key = (dataset.definition.clone(), table.id, table.schema.0.fields().len());
     let columns = match PADDED.get(&key) {
-        Some(columns) => columns,
-        None => match differences(remote).await {
-            Ok(found) => {
-                let padded = found.into_iter().filter(|(_, difference)| *difference == Difference::Padding);
-                PADDED.get_with(key, || padded.map(|(column, _)| column).collect())
+        Some((asked, columns)) if asked.elapsed() < ASK_EVERY => columns,
+        known => match padded_columns(remote).await.or_else(|error| known.map(|(_, columns)| columns).ok_or(error)) {
+            Ok(columns) => {
+                PADDED.insert(key, (Instant::now(), columns.clone()));
+                columns
             }
             // Write-back goes on without its source, unless the answer could matter.
             Err(error) => {
@@ -67,7 +75,16 @@ pub(crate) async fn ignored(
             }
         },
     };
-    Ok(if columns.is_empty() { changes } else { rewritten(changes, &table.name.table, columns)? })
+    if columns.is_empty() {
+        return Ok(changes);
+    }
+    Ok(rewritten(changes, &Padded { table: &table.name.table, columns: &columns, inputs: Vec::new(), outer: None })?
+        .data)
+}
+
+async fn padded_columns(remote: &Remote) -> Result<BTreeSet<String>, Error> {
+    let found = differences(remote).await?.into_iter();
+    Ok(found.filter(|(_, difference)| *difference == Difference::Padding).map(|(column, _)| column).collect())
 }
 
 async fn has_trailing_spaces(attempt: &Attempt, table: &Arc<Table>) -> PlanResult<bool> {
@@ -77,19 +94,50 @@ async fn has_trailing_spaces(attempt: &Attempt, table: &Arc<Table>) -> PlanResul
     Ok(attempt.collect(first).await?.iter().any(|batch| batch.num_rows() > 0))
 }
 
-/// The names under which a plan has padded values.
-struct Padded {
-    relations: BTreeSet<String>,
-    columns: BTreeSet<String>,
+/// Tells which expressions of one plan node have padded values.
+struct Padded<'a> {
+    table: &'a str,
+    columns: &'a BTreeSet<String>,
+    inputs: Vec<&'a LogicalPlan>,
+    /// The node that a subquery is correlated with.
+    outer: Option<&'a Padded<'a>>,
 }
 
-impl Padded {
+impl Padded<'_> {
+    fn at<'a>(&'a self, node: &'a LogicalPlan) -> Padded<'a> {
+        Padded { table: self.table, columns: self.columns, inputs: node.inputs(), outer: Some(self) }
+    }
+
+    fn is_column(&self, column: &Column) -> bool {
+        match self.inputs.iter().find_map(|input| Some((input, input.schema().maybe_index_of_column(column)?))) {
+            Some((input, index)) => self.outer.is_some_and(|outer| outer.is_output(input, index)),
+            None => self.outer.is_some_and(|outer| outer.is_column(column)),
+        }
+    }
+
+    fn is_output(&self, node: &LogicalPlan, index: usize) -> bool {
+        let column = Column::from(node.schema().qualified_field(index));
+        match node {
+            LogicalPlan::TableScan(scan) => {
+                scan.table_name.table() == self.table && self.columns.contains(&column.name)
+            }
+            LogicalPlan::Projection(projection) => self.at(node).is(&projection.expr[index]),
+            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) | LogicalPlan::RecursiveQuery(_) => {
+                node.inputs().into_iter().any(|input| self.is_output(input, index))
+            }
+            LogicalPlan::Values(_) => false,
+            _ => {
+                let name = (column.relation.clone(), column.name.clone());
+                let computed = node.expressions().into_iter().find(|expr| expr.qualified_name() == name);
+                self.at(node).is(&computed.unwrap_or(Expr::Column(column)))
+            }
+        }
+    }
+
     fn is(&self, expr: &Expr) -> bool {
         match expr {
-            Expr::Column(column) | Expr::OuterReferenceColumn(_, column) => {
-                self.columns.contains(&column.name)
-                    && column.relation.as_ref().is_none_or(|relation| self.relations.contains(relation.table()))
-            }
+            Expr::Column(column) => self.is_column(column),
+            Expr::OuterReferenceColumn(_, column) => self.outer.is_some_and(|outer| outer.is_column(column)),
             Expr::Alias(alias) => self.is(&alias.expr),
             Expr::Cast(cast) => cast.field.data_type().is_string() && self.is(&cast.expr),
             Expr::Case(case) => {
@@ -104,29 +152,22 @@ impl Padded {
     }
 
     fn is_result(&self, subquery: &Subquery) -> bool {
-        subquery.subquery.schema().columns().into_iter().any(|column| self.is(&Expr::Column(column)))
+        (0..subquery.subquery.schema().fields().len()).any(|index| self.is_output(&subquery.subquery, index))
     }
 }
 
-fn rewritten(plan: LogicalPlan, table: &str, columns: BTreeSet<String>) -> DfResult<LogicalPlan> {
-    let is_scan =
-        |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::TableScan(scan) if scan.table_name.table() == table));
-    let mut padded = Padded { relations: BTreeSet::from([table.to_owned()]), columns };
-    // Names come first: a subquery is visited before the relation that it is correlated with.
-    let plan = plan.transform_up_with_subqueries(|node| {
-        if let LogicalPlan::SubqueryAlias(aliased) = &node
-            && node.exists(is_scan)?
-        {
-            padded.relations.insert(aliased.alias.table().to_owned());
+fn rewritten(node: LogicalPlan, outer: &Padded) -> DfResult<Transformed<LogicalPlan>> {
+    let original = node.clone();
+    let padded = outer.at(&original);
+    let node = node.map_children(|input| rewritten(input, outer))?.data;
+    let mut node = node.map_subqueries(|subquery| rewritten(subquery, &padded))?.data;
+    if let LogicalPlan::Join(join) = &mut node {
+        for (left, right) in join.on.iter_mut().filter(|(left, right)| padded.is(left) || padded.is(right)) {
+            join.join_constraint = JoinConstraint::On;
+            (*left, *right) = (rtrim(vec![left.clone()]), rtrim(vec![right.clone()]));
         }
-        for expr in node.expressions() {
-            if padded.is(&expr) {
-                padded.columns.insert(expr.qualified_name().1);
-            }
-        }
-        Ok(Transformed::no(node))
-    })?;
-    Ok(plan.data.transform_up_with_subqueries(|node| try_changed(node, |expr| trim_operands(expr, &padded)))?.data)
+    }
+    Ok(Transformed::yes(try_changed(node, |expr| trim_operands(expr, &padded))?.data))
 }
 
 fn trim_operands(mut expr: Expr, padded: &Padded) -> DfResult<Transformed<Expr>> {

@@ -59,7 +59,7 @@ fn char_loses_its_padding_and_other_types_get_a_warning() {
 fn dml_on_padded_rows_changes_what_postgres_would() {
     const FILL: &str = "(id char(4) PRIMARY KEY, state char(6), note text, n int); \
         INSERT INTO {t} VALUES ('a', 'open', 'x ', 0), ('b', 'closed', 'x', 0), ('c', NULL, NULL, 0)";
-    const CONDITIONS: [&str; 17] = [
+    const CONDITIONS: [&str; 21] = [
         "state <> 'open'",
         "state <> 'open  '",
         "state::text = 'open'",
@@ -77,6 +77,10 @@ fn dml_on_padded_rows_changes_what_postgres_would() {
         "CASE WHEN n >= 0 THEN state END <> 'open'",
         "state LIKE '%n'",
         "note <> 'x'",
+        "id IN (SELECT id FROM (SELECT id, note AS state FROM {t}) x WHERE state = 'x')",
+        "id IN (SELECT id FROM {t} JOIN (SELECT 'open' AS state) s USING (state))",
+        "'open' IN (SELECT state FROM {t} UNION SELECT id FROM {t})",
+        "id IN (SELECT min(id) FROM {t} GROUP BY state HAVING state <> 'open')",
     ];
     run(async {
         let _turn = turns::shared().await?;
