@@ -40,8 +40,8 @@ ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 # Of postgres, mysql, kafka, delta and iceberg, `make build` has `all`, `none` or a list. Tests and releases have all.
 CONNECTORS ?= $(if $(filter quick,$(PROFILE)),none,all)
 BENCH ?= $(if $(filter quick,$(PROFILE)),no,yes)
-CHOSEN = $(filter-out none,$(CONNECTORS)) $(if $(filter yes,$(BENCH)),bench)
-# `CONNECTORS=all` is the default build, which has `bench` too.
+CHOSEN = $(filter-out none,$(CONNECTORS)) $(if $(filter yes,$(BENCH)),,no-bench)
+# `CONNECTORS=all` is the default build, which has `ancho bench` too.
 FEATURES = $(if $(filter all,$(CONNECTORS)),,--no-default-features $(addprefix --features=,$(CHOSEN)))
 
 # The tests are compiled by clippy, where it is installed, so that the lints need no build of their own (.ci/clippy).
@@ -92,7 +92,7 @@ test: build-tests
 
 # With `ancho-features` and all features, the dependencies are those that `make test` builds.
 test-crate: setup-tests
-	cargo nextest run --locked --package $(CRATE) --package ancho-features --all-features --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
+	cargo nextest run --locked --package $(CRATE) --package ancho-features $(if $(filter ancho-sources,$(CRATE)),--all-features) --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
 # The last release, from which the full run upgrades. It is built once, and before today's binary, whose path it shares.
 RELEASED = 5bc81ce6

@@ -131,7 +131,7 @@ impl Connection {
     }
 
     /// Its channel and its token, for another client.
-    #[cfg(feature = "bench")]
+    #[cfg(not(feature = "no-bench"))]
     pub(crate) fn channel_and_token(&self) -> (Channel, Option<&str>) {
         let token = self.link.authorization.as_ref().and_then(|header| header.expose().strip_prefix("Bearer "));
         (self.link.channel.clone(), token)

@@ -13,7 +13,7 @@ use arrow::{
 };
 
 use super::orders::Orders;
-use crate::{resident::status_bytes, postgres::output_of, runner::SqlEngine};
+use crate::{postgres::output_of, resident::status_bytes, runner::SqlEngine};
 
 /// What one call of `change_orders` changes, apart from a marker.
 const ROWS_PER_TRANSACTION: f64 = 10.0;

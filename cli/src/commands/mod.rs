@@ -2,7 +2,7 @@
 mod admission;
 pub mod apply;
 mod auth_args;
-#[cfg(feature = "bench")]
+#[cfg(not(feature = "no-bench"))]
 pub mod bench;
 pub mod cluster;
 pub mod completions;
@@ -68,11 +68,11 @@ pub enum Command {
     #[command(subcommand)]
     Tls(tls::TlsCommand),
     /// Measure a cluster
-    #[cfg(feature = "bench")]
+    #[cfg(not(feature = "no-bench"))]
     #[command(subcommand)]
     Bench(bench::BenchCommand),
     /// Measure a cluster (not in this build)
-    #[cfg(not(feature = "bench"))]
+    #[cfg(feature = "no-bench")]
     #[command(disable_help_flag = true)]
     Bench {
         #[arg(allow_hyphen_values = true, trailing_var_arg = true, hide = true)]
@@ -116,11 +116,11 @@ impl Command {
             Self::Snapshot(command) => snapshot::run(command).await,
             Self::Tls(command) => tls::run(command),
             Self::Completions(args) => completions::run(&args),
-            #[cfg(feature = "bench")]
+            #[cfg(not(feature = "no-bench"))]
             Self::Bench(command) => bench::run(command).await,
-            #[cfg(not(feature = "bench"))]
+            #[cfg(feature = "no-bench")]
             Self::Bench { .. } => anyhow::bail!(
-                "this binary was built without the Cargo feature `bench`; use that of `make release`, or \
+                "this binary was built with the Cargo feature `no-bench`; use that of `make release`, or \
                  `make build BENCH=yes` for a debug build"
             ),
         }

@@ -33,7 +33,6 @@ pub mod loads;
 pub mod moving;
 mod recovery;
 mod relevance;
-#[cfg(feature = "bench")]
 pub mod scale;
 mod session;
 #[doc(hidden)]
