@@ -3,6 +3,7 @@
 //! Bounds are exact or absent, never approximate: a bound that would be wrong (floats with NaN)
 //! or large (long strings) is left out. So whatever is here may answer a query.
 
+use ancho_types::string_views::views;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Float16Type, Float32Type, Float64Type, Schema};
 use datafusion::common::stats::Precision;
@@ -205,9 +206,12 @@ impl SummaryBuilder {
         for (column, array) in self.columns.iter_mut().zip(batch.columns()) {
             column.null_count += array.logical_null_count() as u64;
             if let Some((min, max)) = &mut column.bounds {
-                let values = std::slice::from_ref(array);
+                let [low, high] = match array.as_string_view_opt().and_then(|strings| views(strings).extremes()) {
+                    Some(rows) => rows.map(|row| array.slice(row, 1)),
+                    None => [array.clone(), array.clone()],
+                };
                 // A column whose bounds cannot be computed simply has none.
-                let ok = !holds_nan(array) && min.update_batch(values).is_ok() && max.update_batch(values).is_ok();
+                let ok = !holds_nan(array) && min.update_batch(&[low]).is_ok() && max.update_batch(&[high]).is_ok();
                 if !ok {
                     column.bounds = None;
                 }

@@ -1,6 +1,7 @@
 //! Writes one Vortex file and checks it.
 
 use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +22,7 @@ use vortex::expr::stats::Stat;
 use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
 use vortex::layout::layouts::struct_::StructLayoutEncoding;
 
-use super::checked::{BlockSums, block_sums};
+use super::checked::{BLOCK, BlockSums};
 use super::encoder_memory;
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
@@ -36,7 +37,7 @@ use crate::format::layout;
 use crate::format::session::{
     BeginColumn, bounded_write_session, plain_strategy, read_session, write_session, write_strategy,
 };
-use crate::format::sink::{FileDigest, HashingSink, Medium};
+use crate::format::sink::{DiskFile, FileDigest, HashingSink, Medium};
 use crate::options::WriteOptions;
 use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
@@ -65,7 +66,7 @@ pub(crate) struct DataFileWriter {
     /// In the place of that path.
     resident: Option<ResidentWriter>,
     batches: Option<mpsc::Sender<Rows>>,
-    encoder: JoinHandle<VortexResult<(u64, FileDigest)>>,
+    encoder: JoinHandle<VortexResult<(u64, FileDigest, u32)>>,
     written: Arc<AtomicU64>,
     raw_bytes: u64,
     target_bytes: u64,
@@ -102,7 +103,9 @@ impl DataFileWriter {
         let resident = context.in_memory().then(|| ResidentWriter::new(context, reclaim, rewrites));
         let file: Box<dyn Medium> = match &resident {
             Some(resident) => Box::new(resident.clone()),
-            None => Box::new(File::create_new(&path).map_err(|source| Error::io("create", &path, source))?),
+            None => {
+                Box::new(DiskFile::new(File::create_new(&path).map_err(|source| Error::io("create", &path, source))?))
+            }
         };
         context.step(Step::FileCreated)?;
         let written = Arc::new(AtomicU64::new(0));
@@ -117,7 +120,7 @@ impl DataFileWriter {
             (rewrites || options.tail_bytes > 0) && !context.in_memory() && encoding == DeltaEncoding::Auto;
         let begin = context.options.failpoints.is_some().then(|| {
             let hook = Arc::clone(context);
-            Box::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
+            Arc::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
         });
         let hook = Arc::clone(context);
         // Compaction has threads of its own.
@@ -139,14 +142,16 @@ impl DataFileWriter {
             let summary = session
                 .write_options()
                 .with_strategy(strategy)
+                // The record has the bounds of the file.
+                .with_file_statistics(vec![Stat::NullCount])
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
                 .await?;
             let synced = tokio::task::spawn_blocking(move || {
                 hook.step(Step::SyncFile).map_err(std::io::Error::other)?;
                 sink.sync()
             });
-            let digest = synced.await.map_err(std::io::Error::other)??;
-            Ok((summary.row_count(), digest))
+            let (digest, crc) = synced.await.map_err(std::io::Error::other)??;
+            Ok((summary.row_count(), digest, crc))
         });
         Ok(Self {
             context: Arc::clone(context),
@@ -217,7 +222,7 @@ impl DataFileWriter {
         }
     }
 
-    async fn join(&mut self) -> Result<(u64, FileDigest)> {
+    async fn join(&mut self) -> Result<(u64, FileDigest, u32)> {
         match (&mut self.encoder).await {
             Ok(Ok(done)) => Ok(done),
             Ok(Err(source)) => {
@@ -235,7 +240,7 @@ impl DataFileWriter {
     /// Encodes what is buffered, syncs the file and checks that it holds what was written.
     pub(crate) async fn finish(mut self, write_id: Uuid) -> Result<FileRecord> {
         drop(self.batches.take());
-        let (rows, digest) = self.join().await?;
+        let (rows, digest, crc) = self.join().await?;
         if rows != self.summary.rows() {
             return Err(self.damaged(format!("it holds {rows} rows and {} were written", self.summary.rows())));
         }
@@ -257,18 +262,18 @@ impl DataFileWriter {
             statistics: self.statistics.take().map(|builder| builder.finish(digest.bytes)).unwrap_or_default(),
         };
         self.context.step(Step::VerifyFile)?;
-        Ok(FileRecord { sums: self.verify(&record).await?, ..record })
+        Ok(FileRecord { sums: self.verify(&record, crc).await?, ..record })
     }
 
-    /// Reads the file back: its hash, its footer, the row count of each column and the statistics that Vortex kept.
-    async fn verify(&self, record: &FileRecord) -> Result<Option<BlockSums>> {
+    /// Reads the file back: its checksum, its footer, the row count of each column and the statistics that Vortex kept.
+    async fn verify(&self, record: &FileRecord, crc: u32) -> Result<Option<BlockSums>> {
         if let Storage::Memory(resident) = &record.storage {
             let file = read_session().open_options().open_buffer(ByteBuffer::from(resident.bytes.clone()));
             let file = file.map_err(|source| vortex_error(&self.context, "read back", &self.name, source))?;
             return check_content(&file, record).map(|()| None).map_err(|detail| self.damaged(detail));
         }
-        let (path, bytes, sha256) = (self.path.clone(), record.summary.bytes, record.sha256);
-        let sums = tokio::task::spawn_blocking(move || block_sums(&File::open(path)?, bytes, &sha256))
+        let (path, bytes) = (self.path.clone(), record.summary.bytes);
+        let sums = tokio::task::spawn_blocking(move || read_back(File::open(path)?, bytes, crc))
             .await
             .map_err(|error| self.context.died("reading a data file back", error))?
             .map_err(|source| Error::io("read back", &self.path, source))?;
@@ -286,6 +291,22 @@ impl Drop for DataFileWriter {
     fn drop(&mut self) {
         self.encoder.abort();
     }
+}
+
+/// The checksums of a file's blocks; `None` unless the whole has this length and CRC-32. Blocks.
+fn read_back(mut file: File, bytes: u64, crc: u32) -> io::Result<Option<BlockSums>> {
+    const STRIDE: usize = 16 * BLOCK;
+    if file.metadata()?.len() != bytes {
+        return Ok(None);
+    }
+    let (mut whole, mut sums, mut buffer) = (crc32fast::Hasher::new(), Vec::new(), Vec::new());
+    for start in (0..bytes).step_by(STRIDE) {
+        buffer.resize((bytes - start).min(STRIDE as u64) as usize, 0);
+        file.read_exact(&mut buffer)?;
+        whole.update(&buffer);
+        sums.extend(buffer.chunks(BLOCK).map(crc32fast::hash));
+    }
+    Ok((whole.finalize() == crc).then(|| sums.into()))
 }
 
 pub(crate) async fn open_vortex_file(path: &Path, bytes: u64) -> VortexResult<VortexFile> {
@@ -327,4 +348,28 @@ pub(crate) fn check_content(file: &VortexFile, record: &FileRecord) -> std::resu
 
 pub(crate) fn vortex_error(context: &FileContext, action: &'static str, file: &str, source: VortexError) -> Error {
     Error::Vortex { place: Arc::clone(&context.place), action, file: file.to_owned(), source: Box::new(source) }
+}
+
+#[cfg(test)]
+mod tests {
+    use vortex::io::VortexWrite;
+
+    use super::*;
+    use crate::file::checked::FileHasher;
+
+    #[tokio::test]
+    async fn reading_back_gives_the_checksums_of_what_was_written_or_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let file = DiskFile::new(File::create_new(&path).unwrap());
+        let (mut sink, mut hasher) =
+            (HashingSink::new(Box::new(file), Arc::default(), || Ok(())), FileHasher::default());
+        for (byte, length) in [(1_u8, 5), (2, 9 << 20), (3, 7)] {
+            hasher.update(&sink.write_all(vec![byte; length]).await.unwrap());
+        }
+        let (digest, crc) = sink.sync().unwrap();
+        let read = |bytes, crc| read_back(File::open(&path).unwrap(), bytes, crc).unwrap();
+        assert!((digest.sha256, read(digest.bytes, crc).unwrap()) == hasher.finish());
+        assert!(read(digest.bytes - 1, crc).is_none() && read(digest.bytes, crc ^ 1).is_none());
+    }
 }

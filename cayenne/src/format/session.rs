@@ -19,9 +19,10 @@ use vortex::layout::LayoutStrategy;
 use vortex::layout::layouts::compressed::CompressorPlugin;
 use vortex::session::VortexSession;
 use vortex_btrblocks::SchemeExt;
+use vortex_btrblocks::schemes::integer::IntDictScheme;
 use vortex_btrblocks::schemes::string::{FSSTScheme, OnPairScheme};
 
-use super::columns;
+use super::columns::ColumnStrategy;
 
 /// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
 /// silently write files that earlier releases cannot read. Changing this changes the stored format.
@@ -92,7 +93,7 @@ pub(crate) fn cores() -> usize {
 }
 
 /// Called when a column is begun, by whoever encodes it.
-pub(crate) type BeginColumn = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
+pub(crate) type BeginColumn = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// What turns rows into a file. A `light` one trains no symbol tables for text.
 pub(crate) fn write_strategy(
@@ -110,23 +111,25 @@ pub(crate) fn write_strategy(
         Compression::Btrblocks => default,
         Compression::Zstd => default.with_compact(),
     };
-    // The first block of each column goes through this, to see whether a dictionary is worth while.
-    let probe = compressor.clone().build();
+    let mut builder = WriteStrategyBuilder::from_session(session).with_btrblocks_builder(compressor.clone());
+    if let Some(fields) = rows.as_struct_fields_opt().filter(|_| !light && compression == Compression::Btrblocks) {
+        // The strategy makes the dictionaries of integers itself.
+        let schemes = Arc::new(compressor.clone().exclude_schemes([IntDictScheme.id()]).build());
+        let own: Arc<dyn LayoutStrategy> = Arc::new(ColumnStrategy { schemes, begin: begin.clone() });
+        for (name, column) in fields.names().iter().zip(fields.fields()) {
+            if ColumnStrategy::takes(&column) {
+                builder = builder.with_field_writer(FieldPath::from_name(name.clone()), Arc::clone(&own));
+            }
+        }
+    }
+    // The first block of each other column goes through this, to see whether a dictionary is worth while.
+    let probe = compressor.build();
     let probe: Arc<dyn CompressorPlugin> = Arc::new(move |chunk: &ArrayRef, context: &mut ExecutionCtx| {
         if let Some(begin) = &begin {
             begin()?;
         }
         probe.compress(chunk, context)
     });
-    let mut builder = WriteStrategyBuilder::from_session(session).with_btrblocks_builder(compressor.clone());
-    if let Some(fields) = rows.as_struct_fields_opt().filter(|_| !light && compression == Compression::Btrblocks) {
-        for (name, column) in fields.names().iter().zip(fields.fields()) {
-            if let Some(own) = columns::strategy(session, &compressor, &column) {
-                let own = own.with_probe_compressor(Arc::clone(&probe)).build();
-                builder = builder.with_field_writer(FieldPath::from_name(name.clone()), own);
-            }
-        }
-    }
     builder.with_probe_compressor(probe).build()
 }
 

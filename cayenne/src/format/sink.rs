@@ -1,14 +1,20 @@
 //! The file a Vortex writer appends to: counts and hashes what passes through.
 
+use std::cell::Cell;
 use std::fs::File;
-use std::future::Future;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
 
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use vortex::io::{IoBuf, VortexWrite};
+
+/// Small buffers wait for the next write up to this size, since a change of threads costs more than a copy.
+const HELD_BYTES: usize = 128 << 10;
+/// A sync begins in the background after so many bytes, which leaves little for the last one.
+const SYNC_AHEAD_BYTES: usize = 8 << 20;
 
 /// A closed file's length and hash, as they were handed to the operating system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,19 +29,49 @@ pub(crate) trait Medium: Send {
     fn sync(&self) -> io::Result<()>;
 }
 
-impl Medium for File {
+/// A file that goes to the disk while it is written.
+pub(crate) struct DiskFile {
+    file: Arc<File>,
+    unsynced: usize,
+    syncing: Cell<Option<JoinHandle<io::Result<()>>>>,
+}
+
+impl DiskFile {
+    pub(crate) fn new(file: File) -> Self {
+        Self { file: Arc::new(file), unsynced: 0, syncing: Cell::new(None) }
+    }
+
+    /// The kernel reports lost pages only once, so every sync's result counts.
+    fn join_sync(&self) -> io::Result<()> {
+        let Some(syncing) = self.syncing.take() else { return Ok(()) };
+        syncing.join().map_err(|_| io::Error::other("syncing a file panicked"))?
+    }
+}
+
+impl Medium for DiskFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.write_all(bytes)
+        self.file.write_all(bytes)?;
+        self.unsynced += bytes.len();
+        if self.unsynced >= SYNC_AHEAD_BYTES && self.syncing.get_mut().as_ref().is_none_or(JoinHandle::is_finished) {
+            self.join_sync()?;
+            self.unsynced = 0;
+            let file = Arc::clone(&self.file);
+            // Without a thread, the last sync does all the work.
+            self.syncing.set(thread::Builder::new().name("sync-ahead".into()).spawn(move || file.sync_data()).ok());
+        }
+        Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.sync_all()
+        self.join_sync()?;
+        self.file.sync_all()
     }
 }
 
 struct Inner {
     file: Box<dyn Medium>,
     hasher: Sha256,
+    crc: crc32fast::Hasher,
     bytes: u64,
 }
 
@@ -46,6 +82,8 @@ pub(crate) struct HashingSink {
     inner: Arc<Mutex<Inner>>,
     written: Arc<AtomicU64>,
     before_write: Arc<BeforeWrite>,
+    held: Vec<Vec<u8>>,
+    held_bytes: usize,
 }
 
 impl HashingSink {
@@ -56,17 +94,39 @@ impl HashingSink {
         before_write: impl Fn() -> io::Result<()> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            inner: Arc::new(Mutex::new(Inner { file, hasher: Sha256::new(), bytes: 0 })),
+            inner: Arc::new(Mutex::new(Inner { file, hasher: Sha256::new(), crc: crc32fast::Hasher::new(), bytes: 0 })),
             written,
             before_write: Arc::new(before_write),
+            held: Vec::new(),
+            held_bytes: 0,
         }
     }
 
-    /// Makes the content durable. Blocks.
-    pub(crate) fn sync(&self) -> io::Result<FileDigest> {
+    /// Makes the content durable, and gives its digest and CRC-32. Blocks.
+    pub(crate) fn sync(mut self) -> io::Result<(FileDigest, u32)> {
+        self.after_held()(&[])?;
         let inner = self.inner.lock();
         inner.file.sync()?;
-        Ok(FileDigest { bytes: inner.bytes, sha256: inner.hasher.clone().finalize().into() })
+        let digest = FileDigest { bytes: inner.bytes, sha256: inner.hasher.clone().finalize().into() };
+        Ok((digest, inner.crc.clone().finalize()))
+    }
+
+    /// A function that writes the held buffers and then its argument, and blocks.
+    fn after_held(&mut self) -> impl FnOnce(&[u8]) -> io::Result<()> + Send + use<> {
+        let (inner, before_write) = (Arc::clone(&self.inner), Arc::clone(&self.before_write));
+        let held = std::mem::take(&mut self.held);
+        self.held_bytes = 0;
+        move |last: &[u8]| {
+            for bytes in held.iter().map(Vec::as_slice).chain([last]).filter(|bytes| !bytes.is_empty()) {
+                before_write()?;
+                let mut inner = inner.lock();
+                inner.file.append(bytes)?;
+                inner.hasher.update(bytes);
+                inner.crc.update(bytes);
+                inner.bytes += bytes.len() as u64;
+            }
+            Ok(())
+        }
     }
 }
 
@@ -75,30 +135,25 @@ async fn on_blocking_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result
 }
 
 impl VortexWrite for HashingSink {
-    fn write_all<B: IoBuf>(&mut self, buffer: B) -> impl Future<Output = io::Result<B>> + Send {
-        let inner = Arc::clone(&self.inner);
-        let written = Arc::clone(&self.written);
-        let before_write = Arc::clone(&self.before_write);
-        on_blocking_thread(move || {
-            before_write()?;
-            let mut inner = inner.lock();
-            let bytes = buffer.as_slice();
-            inner.file.append(bytes)?;
-            inner.hasher.update(bytes);
-            inner.bytes += bytes.len() as u64;
-            written.store(inner.bytes, Ordering::Relaxed);
-            drop(inner);
-            Ok(buffer)
-        })
+    async fn write_all<B: IoBuf>(&mut self, buffer: B) -> io::Result<B> {
+        let length = buffer.as_slice().len();
+        self.written.fetch_add(length as u64, Ordering::Relaxed);
+        self.held_bytes += length;
+        if self.held_bytes <= HELD_BYTES {
+            self.held.push(buffer.as_slice().to_vec());
+            return Ok(buffer);
+        }
+        let write = self.after_held();
+        on_blocking_thread(move || write(buffer.as_slice()).map(|()| buffer)).await
     }
 
-    fn flush(&mut self) -> impl Future<Output = io::Result<()>> + Send {
-        // Nothing is buffered.
-        std::future::ready(Ok(()))
+    async fn flush(&mut self) -> io::Result<()> {
+        let write = self.after_held();
+        on_blocking_thread(move || write(&[])).await
     }
 
-    fn shutdown(&mut self) -> impl Future<Output = io::Result<()>> + Send {
-        self.flush()
+    async fn shutdown(&mut self) -> io::Result<()> {
+        self.flush().await
     }
 }
 

@@ -8,6 +8,8 @@ pub mod measure;
 mod roles;
 pub mod sketch;
 mod storable;
+#[doc(hidden)]
+pub mod string_views;
 mod widen;
 
 pub use roles::{

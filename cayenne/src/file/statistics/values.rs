@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ancho_types::{
     is_text,
     sketch::{Sketch, mix},
+    string_views,
 };
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt64Array};
 use arrow::buffer::NullBuffer;
@@ -22,12 +23,12 @@ pub(crate) fn is_supported(data_type: &DataType) -> bool {
 
 /// Adds the values other than NULL to a sketch.
 pub(crate) fn count(sketch: &mut Sketch, array: &ArrayRef) -> Result<(), ArrowError> {
-    let mut add_text = |text: &str| sketch.insert(xxh64(text.as_bytes(), 0));
+    let mut add_text = |text: &[u8]| sketch.insert(xxh64(text, 0));
     match array.data_type() {
-        DataType::Utf8 => array.as_string::<i32>().iter().flatten().for_each(&mut add_text),
+        DataType::Utf8 => array.as_string::<i32>().iter().flatten().map(str::as_bytes).for_each(&mut add_text),
         text if is_text(text) => {
             let views = cast(array, &DataType::Utf8View)?;
-            views.as_string_view().iter().flatten().for_each(&mut add_text);
+            string_views::views(views.as_string_view()).for_each_distinct(&mut add_text);
         }
         DataType::Boolean => array.as_boolean().iter().flatten().for_each(|value| sketch.insert(mix(value.into()))),
         other => {

@@ -1,0 +1,139 @@
+//! Columns of string views on their way to a file, without needless copies and checks.
+
+use std::sync::Arc;
+
+use ancho_kernels::encode::strings::{Views, inlined_are_ascii};
+use arrow::array::{Array, ArrayRef, AsArray, GenericByteViewArray, RecordBatch, StringViewArray};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
+use arrow::datatypes::{ByteViewType, DataType, FieldRef, Schema, SchemaRef};
+use arrow::error::ArrowError;
+
+/// Fewer rows may be stored as they are, so they get buffers with nothing but their own strings.
+const MIN_SHARING_ROWS: usize = 256;
+/// More text is not shared, so that the size of a batch stays a guide to the sizes of its slices.
+const MAX_SHARED_BYTES: usize = 2 << 20;
+
+/// The column as the kernels take it.
+pub fn views(strings: &StringViewArray) -> Views<'_> {
+    let nulls = strings.nulls().filter(|nulls| nulls.null_count() > 0);
+    Views {
+        views: strings.views().inner().as_slice().as_chunks().0,
+        buffers: strings.data_buffers().iter().map(Buffer::as_slice).collect(),
+        valid: nulls.map(|nulls| nulls.iter().collect()).unwrap_or_default(),
+    }
+}
+
+/// A column of views whose buffers are no longer than its strings; `None` for other types.
+/// Buffers that are short enough stay, as those of a dictionary do, unless they are to be copied.
+pub fn compact(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Option<ArrayRef> {
+    match column.data_type() {
+        DataType::Utf8View => Some(Arc::new(compact_views(column.as_string_view(), must_copy))),
+        DataType::BinaryView => Some(Arc::new(compact_views(column.as_binary_view(), must_copy))),
+        _ => None,
+    }
+}
+
+fn compact_views<T: ByteViewType>(
+    array: &GenericByteViewArray<T>,
+    must_copy: &dyn Fn(&Buffer) -> bool,
+) -> GenericByteViewArray<T> {
+    let held: usize = array.data_buffers().iter().map(Buffer::len).sum();
+    let stays = held > 0
+        && array.len() >= MIN_SHARING_ROWS
+        && (held..=MAX_SHARED_BYTES).contains(&array.total_buffer_bytes_used());
+    let array = if stays { array.clone() } else { array.gc() };
+    let own = |buffer: &Buffer| if must_copy(buffer) { Buffer::from(buffer.as_slice()) } else { buffer.clone() };
+    let nulls = array.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(own(n.buffer()), n.offset(), n.len())));
+    let buffers: Vec<Buffer> = array.data_buffers().iter().map(own).collect();
+    #[expect(unsafe_code, reason = "validating strings again costs more than copying them")]
+    // SAFETY: each part has the same bytes as that of a valid array.
+    unsafe {
+        GenericByteViewArray::new_unchecked(own(array.views().inner()).into(), buffers, nulls)
+    }
+}
+
+/// The schema with binary in place of string views, if it has those and only flat columns.
+///
+/// Arrow checks the UTF-8 of views one by one. Rows that are decoded with this schema and passed to [`checked`] get
+/// the same checks, but ASCII is recognized a buffer at a time.
+pub fn as_binary(schema: &Schema) -> Option<Schema> {
+    let types = || schema.fields().iter().map(|field| field.data_type());
+    // Encoding a schema numbers its dictionaries anew.
+    let is_flat = |data_type: &DataType| {
+        !data_type.is_nested() && !matches!(data_type, DataType::Dictionary(..) | DataType::RunEndEncoded(..))
+    };
+    let binary = |field: &FieldRef| match field.data_type() {
+        DataType::Utf8View => Arc::new(field.as_ref().clone().with_data_type(DataType::BinaryView)),
+        _ => Arc::clone(field),
+    };
+    (types().all(is_flat) && types().any(|data_type| *data_type == DataType::Utf8View))
+        .then(|| Schema::new(schema.fields().iter().map(binary).collect::<Vec<_>>()))
+}
+
+/// Rows that were decoded [`as_binary`], in their real schema.
+///
+/// # Errors
+/// A string is not UTF-8, or the rows have other columns.
+pub fn checked(rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
+    let mut columns = rows.columns().to_vec();
+    for (column, field) in columns.iter_mut().zip(schema.fields()) {
+        let is_text = *field.data_type() == DataType::Utf8View;
+        let Some(bytes) = column.as_binary_view_opt().filter(|_| is_text).cloned() else { continue };
+        let is_ascii = inlined_are_ascii(bytes.views()) && bytes.data_buffers().iter().all(|buffer| buffer.is_ascii());
+        #[expect(unsafe_code, reason = "the safe conversion checks each string")]
+        // SAFETY: every range of ASCII is UTF-8.
+        let strings = if is_ascii { unsafe { bytes.to_string_view_unchecked() } } else { bytes.to_string_view()? };
+        *column = Arc::new(strings);
+    }
+    RecordBatch::try_new(Arc::clone(schema), columns)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{BinaryViewArray, UInt32Array};
+    use arrow::compute::{max_string_view, min_string_view, take};
+    use arrow::datatypes::Field;
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_byte_is_found_wherever_it_is() {
+        let schema = Arc::new(Schema::new(vec![Field::new("s", DataType::Utf8View, true)]));
+        let check = |bytes: &[u8]| {
+            let column: ArrayRef = Arc::new(BinaryViewArray::from_iter_values([&b"a"[..], bytes]));
+            checked(&RecordBatch::try_new(Arc::new(as_binary(&schema).unwrap()), vec![column]).unwrap(), &schema)
+        };
+        for length in 0..20 {
+            for text in ["a".repeat(length), "ä".repeat(length)] {
+                assert_eq!(check(text.as_bytes()).unwrap().column(0).as_string_view().value(1), text);
+            }
+            for at in 0..length {
+                let mut bytes = vec![b'a'; length];
+                bytes[at] = 0x80;
+                assert!(check(&bytes).is_err(), "{at} of {length}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_dictionary_stays_shared() {
+        let values = StringViewArray::from(vec!["the first long value", "the other long value"]);
+        let column = take(&values, &UInt32Array::from_iter_values((0..1000).map(|row| row % 2)), None).unwrap();
+        for (rows, bytes) in [(1000, 40), (1, 20)] {
+            let compacted = compact(&column.slice(0, rows), &|_| true).unwrap();
+            assert_eq!(&compacted, &column.slice(0, rows));
+            assert_eq!(compacted.as_string_view().data_buffers()[0].len(), bytes);
+        }
+    }
+
+    #[test]
+    fn extremes_are_those_of_arrow() {
+        let texts = ["b", "a\0", "a", "abcd and a long end", "abcd", "abcd and a longer end", "ü", "", "z"];
+        let all: StringViewArray = [None].into_iter().chain(texts.map(Some)).collect();
+        for (start, end) in (0..all.len()).flat_map(|start| (start..=10).map(move |end| (start, end))) {
+            let part = all.slice(start, end - start);
+            let found = views(&part).extremes().map(|[min, max]| (part.value(min), part.value(max)));
+            assert_eq!(found, min_string_view(&part).zip(max_string_view(&part)));
+        }
+    }
+}
