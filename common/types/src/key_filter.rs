@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use ancho_kernels::filter::{Filter, bloom_place};
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::{cast, max, min};
 use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
@@ -91,6 +92,13 @@ impl KeySet {
         self.is_bitmap.then_some((self.min, &self.words))
     }
 
+    /// The same test, for many values at a time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn filter(&self) -> Filter<'_> {
+        if self.is_bitmap { Filter::Bitmap(self.min, &self.words) } else { Filter::Bloom(&self.words) }
+    }
+
     /// False only for a value that is no key.
     #[inline]
     #[must_use]
@@ -106,10 +114,7 @@ impl KeySet {
             let offset = value.wrapping_sub(self.min).cast_unsigned();
             return (usize::try_from(offset / 64).unwrap_or(usize::MAX), 1 << (offset % 64));
         }
-        let mixed = value.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        let hash = (mixed ^ (mixed >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
-        let bit = |shift: u32| 1_u64 << ((hash >> shift) % 64);
-        ((hash >> 44) as usize & (self.words.len() - 1), bit(26) | bit(32) | bit(38))
+        bloom_place(value, self.words.len())
     }
 }
 

@@ -5,12 +5,13 @@ use super::{imports::graph, members, product_sources, root};
 
 /// The workspace crates that each of these may depend on, tests included.
 const CRATES: &[(&str, &[&str])] = &[
-    ("common/types", &[]),
-    ("cayenne", &["ancho-types"]),
+    ("common/kernels", &[]),
+    ("common/types", &["ancho-kernels"]),
+    ("cayenne", &["ancho-types", "ancho-kernels"]),
     ("common/core", &["ancho-types", "ancho-proto"]),
-    ("common/semantics", &["ancho-core"]),
+    ("common/semantics", &["ancho-core", "ancho-kernels"]),
     ("common/files", &["ancho-core"]),
-    ("common/exec", &["ancho-core", "ancho-proto", "ancho-semantics", "ancho-files"]),
+    ("common/exec", &["ancho-core", "ancho-proto", "ancho-semantics", "ancho-files", "ancho-kernels"]),
     ("common/sources", &["ancho-common"]),
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
     ("scheduler/frontend", &["ancho-core"]),

@@ -1,0 +1,253 @@
+//! Integers as unsigned little-endian offsets from a base: in whole bytes, or bit-packed in the FastLanes layout.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use crate::dispatch::vectorized;
+
+/// Shared bytes of any owner and alignment.
+pub type Bytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
+
+/// FastLanes packs 1,024 values at a time, in lines of this many bytes. An unpacked line holds consecutive values.
+const LINE: usize = 128;
+/// Unpacking this many bytes costs as much as extracting one value.
+const BYTES_PER_PICK: usize = 80;
+
+thread_local! {
+    /// At most [`BYTES_PER_PICK`] for each row of a tile.
+    static UNPACKED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// Calls a function with a width of 1, 2, 4 or 8 bytes as its constant.
+macro_rules! by_width {
+    ($width:expr, $function:ident($($argument:expr),*)) => {
+        match $width {
+            1 => $function::<1>($($argument),*),
+            2 => $function::<2>($($argument),*),
+            4 => $function::<4>($($argument),*),
+            _ => $function::<8>($($argument),*),
+        }
+    };
+}
+pub(crate) use by_width;
+
+#[inline(always)]
+pub(crate) fn lane<const W: usize>(bytes: &[u8; W]) -> u64 {
+    match W {
+        1 => bytes[0].into(),
+        2 => u16::from_le_bytes(bytes.as_chunks().0[0]).into(),
+        4 => u32::from_le_bytes(bytes.as_chunks().0[0]).into(),
+        _ => u64::from_le_bytes(bytes.as_chunks().0[0]),
+    }
+}
+
+/// Offsets of `width` bytes each, none above `max`.
+#[derive(Clone, Copy)]
+pub(crate) struct Lanes<'a> {
+    pub(crate) bytes: &'a [u8],
+    pub(crate) width: usize,
+    pub(crate) base: i64,
+    pub(crate) max: u64,
+}
+
+impl<'a> Lanes<'a> {
+    #[expect(unsafe_code, reason = "one set of filters serves stored and decoded values, without a copy")]
+    pub(crate) fn of(values: &'a [i64]) -> Self {
+        const { assert!(cfg!(target_endian = "little")) };
+        // SAFETY: integers have no padding, and bytes need no alignment.
+        let bytes = unsafe { std::slice::from_raw_parts(values.as_ptr().cast::<u8>(), size_of_val(values)) };
+        Self { bytes, width: 8, base: 0, max: u64::MAX }
+    }
+
+    pub(crate) fn widen(self, out: &mut [i64]) {
+        vectorized!(by_width!(self.width, widen(self.bytes, self.base, out)));
+    }
+
+    fn pick(self, rows: &[u32], first: u32, out: &mut [i64]) {
+        by_width!(self.width, pick(self.bytes, self.base, rows, first, out));
+    }
+}
+
+#[inline(always)]
+fn widen<const W: usize>(bytes: &[u8], base: i64, out: &mut [i64]) {
+    for (out, bytes) in out.iter_mut().zip(bytes.as_chunks::<W>().0) {
+        *out = base.wrapping_add_unsigned(lane(bytes));
+    }
+}
+
+fn pick<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [i64]) {
+    let lanes = bytes.as_chunks::<W>().0;
+    for (out, row) in out.iter_mut().zip(rows) {
+        *out = base.wrapping_add_unsigned(lane(&lanes[row.wrapping_sub(first) as usize]));
+    }
+}
+
+/// How to make one unpacked line from two packed ones. The masks repeat for each lane of a word, so one loop serves all
+/// widths.
+#[derive(Clone, Copy)]
+struct Step {
+    low_mask: u64,
+    high_mask: u64,
+    low_line: u8,
+    high_line: u8,
+    right: u8,
+    left: u8,
+}
+
+impl Step {
+    fn new(line: usize, width: usize, bits: usize) -> Self {
+        let (first, lane_bits) = (line * LINE / width, 8 * width);
+        // The layout orders the eighths of 128 values by their reversed bits.
+        let row = usize::from(((first % 128 / 16) as u8).reverse_bits() >> 5) * 8 + first / 128;
+        let (low_line, right) = (row * bits / lane_bits, row * bits % lane_bits);
+        let low_bits = bits.min(lane_bits - right);
+        let repeated = |bits: usize| ones(bits) * (u64::MAX / ones(lane_bits));
+        Self {
+            low_mask: repeated(low_bits),
+            high_mask: repeated(bits) ^ repeated(low_bits),
+            low_line: low_line as u8,
+            high_line: low_line as u8 + u8::from(low_bits < bits),
+            right: right as u8,
+            left: low_bits as u8,
+        }
+    }
+
+    #[inline(always)]
+    fn word(self, low: &[u8; LINE], high: &[u8; LINE], at: usize) -> u64 {
+        let (low, high) = (u64::from_le_bytes(low.as_chunks().0[at]), u64::from_le_bytes(high.as_chunks().0[at]));
+        (low.wrapping_shr(self.right.into()) & self.low_mask) | (high.wrapping_shl(self.left.into()) & self.high_mask)
+    }
+}
+
+/// From 1 to 64 set bits.
+pub(crate) fn ones(bits: usize) -> u64 {
+    u64::MAX >> (64 - bits)
+}
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Stored {
+    bytes: Bytes,
+    pub(crate) width: usize,
+    pub(crate) bits: usize,
+    pub(crate) base: i64,
+    /// One for each line of 1,024 values. None if they are not packed.
+    steps: Vec<Step>,
+}
+
+impl Stored {
+    pub(crate) fn plain(bytes: Bytes, width: usize, bits: usize, base: i64) -> Self {
+        Self { bytes, width, bits, base, steps: Vec::new() }
+    }
+
+    pub(crate) fn packed(bytes: Bytes, width: usize, bits: usize) -> Self {
+        Self { bytes, width, bits, base: 0, steps: (0..8 * width).map(|line| Step::new(line, width, bits)).collect() }
+    }
+
+    pub(crate) fn table_bytes(&self) -> usize {
+        size_of_val(self.steps.as_slice())
+    }
+
+    fn bytes(&self) -> &[u8] {
+        (*self.bytes).as_ref()
+    }
+
+    fn lanes<'a>(&self, bytes: &'a [u8]) -> Lanes<'a> {
+        Lanes { bytes, width: self.width, base: self.base, max: ones(self.bits) }
+    }
+
+    /// Lends `len` values from `start` on in whole bytes.
+    pub(crate) fn with_lanes(&self, start: usize, len: usize, read: &mut dyn FnMut(Lanes<'_>)) {
+        let (from, to) = (start * self.width, (start + len) * self.width);
+        if self.steps.is_empty() {
+            return read(self.lanes(&self.bytes()[from..to]));
+        }
+        let needed = (to.div_ceil(LINE) - from / LINE) * LINE;
+        let mut buffer = UNPACKED.take();
+        buffer.resize(buffer.len().max(needed + 64), 0);
+        let aligned = buffer.as_ptr().addr().wrapping_neg() % 64;
+        let lines = &mut buffer[aligned..aligned + needed];
+        unpack(self, from / LINE, lines.as_chunks_mut().0);
+        read(self.lanes(&lines[from % LINE..][..to - from]));
+        UNPACKED.set(buffer);
+    }
+
+    /// The values of at least one row, in any order.
+    pub(crate) fn pick(&self, rows: &[u32], out: &mut [i64]) {
+        if self.steps.is_empty() {
+            return self.lanes(self.bytes()).pick(rows, 0, out);
+        }
+        let (first, last) = vectorized!({
+            let (mut first, mut last) = (u32::MAX, 0_u32);
+            for row in rows {
+                (first, last) = (first.min(*row), last.max(*row));
+            }
+            (first, last)
+        });
+        let span = (last - first) as usize + 1;
+        if span * self.width <= rows.len() * BYTES_PER_PICK {
+            return self.with_lanes(first as usize, span, &mut |lanes| lanes.pick(rows, first, out));
+        }
+        vectorized!(by_width!(self.width, extract(self, rows, out)));
+    }
+}
+
+fn unpack(stored: &Stored, first: usize, out: &mut [[u8; LINE]]) {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(avx2) = crate::dispatch::avx2() {
+        return unpack_avx2(avx2, stored, first, out);
+    }
+    let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps.as_slice(), stored.bits);
+    for (line, out) in out.iter_mut().enumerate() {
+        let (step, low, high) = sources(packed, steps, bits, first + line);
+        for (at, out) in out.as_chunks_mut::<8>().0.iter_mut().enumerate() {
+            *out = step.word(low, high, at).to_le_bytes();
+        }
+    }
+}
+
+#[cfg(target_arch = "x86_64")]
+fearless_simd::kernel!(
+    fn unpack_avx2(avx2: Avx2, stored: &Stored, first: usize, out: &mut [[u8; LINE]]) {
+        use std::arch::x86_64::*;
+
+        use fearless_simd::{Avx2, SimdFrom, u8x32};
+
+        let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps.as_slice(), stored.bits);
+        for (line, out) in out.iter_mut().enumerate() {
+            let (step, low, high) = sources(packed, steps, bits, first + line);
+            let (right, left) = (_mm_cvtsi32_si128(step.right.into()), _mm_cvtsi32_si128(step.left.into()));
+            let low_mask = _mm256_set1_epi64x(step.low_mask.cast_signed());
+            let high_mask = _mm256_set1_epi64x(step.high_mask.cast_signed());
+            for (at, out) in out.as_chunks_mut::<32>().0.iter_mut().enumerate() {
+                let low = _mm256_srl_epi64(u8x32::<Avx2>::simd_from(avx2, low.as_chunks::<32>().0[at]).into(), right);
+                let high = _mm256_sll_epi64(u8x32::<Avx2>::simd_from(avx2, high.as_chunks::<32>().0[at]).into(), left);
+                let both = _mm256_or_si256(_mm256_and_si256(low, low_mask), _mm256_and_si256(high, high_mask));
+                *out = u8x32::<Avx2>::simd_from(avx2, both).into();
+            }
+        }
+    }
+);
+
+/// What an unpacked line is made of.
+#[inline(always)]
+fn sources<'a>(
+    packed: &'a [[u8; LINE]],
+    steps: &[Step],
+    bits: usize,
+    line: usize,
+) -> (Step, &'a [u8; LINE], &'a [u8; LINE]) {
+    let (group, step) = ((line >> steps.len().trailing_zeros()) * bits, steps[line & (steps.len() - 1)]);
+    (step, &packed[group + usize::from(step.low_line)], &packed[group + usize::from(step.high_line)])
+}
+
+#[inline(always)]
+fn extract<const W: usize>(stored: &Stored, rows: &[u32], out: &mut [i64]) {
+    let (packed, steps) = (stored.bytes().as_chunks::<LINE>().0, &stored.steps[..8 * W]);
+    let (bits, base) = (stored.bits, stored.base);
+    for (out, row) in out.iter_mut().zip(rows) {
+        let byte = *row as usize * W;
+        let (step, low, high) = sources(packed, steps, bits, byte / LINE);
+        *out = base.wrapping_add_unsigned((step.word(low, high, byte % LINE / 8) >> (byte % 8 * 8)) & ones(8 * W));
+    }
+}

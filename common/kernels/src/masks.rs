@@ -1,0 +1,200 @@
+//! Bit masks of rows, lowest bit first. Bits past the last row are clear.
+
+use crate::dispatch::vectorized;
+
+/// The positions of the set bits of each byte.
+static POSITIONS: [[u16; 8]; 256] = {
+    let mut table = [[0; 8]; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        let (mut rest, mut at): (usize, usize) = (byte, 0);
+        while rest != 0 {
+            table[byte][at] = rest.trailing_zeros() as u16;
+            rest &= rest - 1;
+            at += 1;
+        }
+        byte += 1;
+    }
+    table
+};
+
+/// A set bit for each of so many rows.
+pub fn full_words(rows: usize) -> Vec<u64> {
+    let mut words = vec![u64::MAX; rows / 64 + 1];
+    words[rows / 64] = (1 << (rows % 64)) - 1;
+    words
+}
+
+pub fn count_bits(words: &[u64]) -> usize {
+    vectorized!({
+        let mut count = 0;
+        for word in words {
+            count += word.count_ones() as usize;
+        }
+        count
+    })
+}
+
+/// The positions of the set bits, counted from `first`.
+pub fn positions(words: &[u64], first: u16) -> Vec<u16> {
+    let count = count_bits(words);
+    let mut rows = vec![0; count + 8];
+    vectorized!(write_positions(words, first, &mut rows));
+    rows.truncate(count);
+    rows
+}
+
+#[inline(always)]
+fn write_positions(words: &[u64], first: u16, rows: &mut [u16]) {
+    let mut done = 0;
+    for (at, word) in words.iter().enumerate() {
+        if *word == 0 {
+            continue;
+        }
+        let mut first = first.wrapping_add((64 * at) as u16);
+        for byte in word.to_le_bytes() {
+            let mut eight = POSITIONS[usize::from(byte)];
+            for row in &mut eight {
+                *row = row.wrapping_add(first);
+            }
+            rows[done..done + 8].copy_from_slice(&eight);
+            done += byte.count_ones() as usize;
+            first = first.wrapping_add(8);
+        }
+    }
+}
+
+/// The 64 bits from a position on.
+#[inline(always)]
+pub fn bits_at(words: &[u64], position: usize) -> u64 {
+    let word = |at: usize| u128::from(words.get(at).copied().unwrap_or(0));
+    ((word(position / 64) | (word(position / 64 + 1) << 64)) >> (position % 64)) as u64
+}
+
+/// The bit of each row, after a wrapping addition of `shift` to the row.
+pub fn pick_bits(words: &[u64], rows: &[u16], shift: usize) -> Vec<u64> {
+    let mut picked = vec![0_u64; rows.len().div_ceil(64)];
+    vectorized!(for (word, rows) in picked.iter_mut().zip(rows.chunks(64)) {
+        let mut bits = 0;
+        for row in rows.iter().rev() {
+            let row = usize::from(*row).wrapping_add(shift);
+            bits = (bits << 1) | ((words[row / 64] >> (row % 64)) & 1);
+        }
+        *word = bits;
+    });
+    picked
+}
+
+/// Keeps the n-th set bit of `words` if the n-th bit of `passing` is set.
+pub(crate) fn keep_nth(words: &mut [u64], passing: &[u64]) {
+    vectorized!({
+        let mut done = 0;
+        for word in words.iter_mut() {
+            let bits = bits_at(passing, done);
+            done += word.count_ones() as usize;
+            *word = deposit(bits, *word);
+        }
+    });
+}
+
+#[cfg(target_arch = "x86_64")]
+fearless_simd::kernel!(
+    #[inline(always)]
+    fn deposit_bmi2(avx2: Avx2, bits: u64, places: u64) -> u64 {
+        std::arch::x86_64::_pdep_u64(bits, places)
+    }
+);
+
+/// Moves the lowest bits to the set bits of `places`.
+#[inline(always)]
+fn deposit(mut bits: u64, mut places: u64) -> u64 {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(avx2) = crate::dispatch::avx2() {
+        return deposit_bmi2(avx2, bits, places);
+    }
+    let mut word = 0;
+    while places != 0 {
+        word |= (bits & 1) << places.trailing_zeros();
+        bits >>= 1;
+        places &= places - 1;
+    }
+    word
+}
+
+/// A set of rows that counts its members up to any row in constant time.
+pub(crate) struct Marks {
+    pub(crate) words: Vec<u64>,
+    /// The marks before each word.
+    before: Vec<u32>,
+}
+
+impl Marks {
+    /// `None` unless the rows ascend strictly and are below `len`.
+    pub(crate) fn new(rows: &[i64], len: usize) -> Option<Self> {
+        u32::try_from(len).ok()?;
+        let (mut words, mut before) = (vec![0_u64; len / 64 + 1], vec![0; len / 64 + 1]);
+        let is_valid = vectorized!(mark(rows, &mut words, &mut before));
+        (is_valid && rows.last().is_none_or(|last| (*last as usize) < len)).then_some(Self { words, before })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        12 * self.words.len()
+    }
+
+    #[inline(always)]
+    pub(crate) fn contains(&self, row: usize) -> bool {
+        (self.words[row / 64] >> (row % 64)) & 1 == 1
+    }
+
+    /// The marks up to and including a row.
+    #[inline(always)]
+    pub(crate) fn rank(&self, row: usize) -> usize {
+        (self.before[row / 64] + (self.words[row / 64] << (63 - row % 64)).count_ones()) as usize
+    }
+
+    /// Calls `visit` with each marked row of `start..start + len`, counted from `start`, and the number of its mark.
+    #[inline(always)]
+    pub(crate) fn each(&self, start: usize, len: usize, mut visit: impl FnMut(usize, usize)) {
+        let mut number = self.rank(start) - usize::from(self.contains(start));
+        for first in (0..len).step_by(64) {
+            let mut rest = bits_at(&self.words, start + first) & (u64::MAX >> 64_usize.saturating_sub(len - first));
+            while rest != 0 {
+                visit(first + rest.trailing_zeros() as usize, number);
+                number += 1;
+                rest &= rest - 1;
+            }
+        }
+    }
+
+    /// With a mark where each run begins, keeps the rows whose run passes. Both masks begin at the row `start`.
+    pub(crate) fn keep_runs(&self, start: usize, passing: &[u64], words: &mut [u64]) {
+        let first = self.rank(start);
+        vectorized!(for (at, word) in words.iter_mut().enumerate() {
+            let row = start + 64 * at;
+            let runs = bits_at(passing, self.rank(row) - first);
+            // The rows at which the outcome changes, and then their running parity.
+            let mut kept = deposit(runs ^ (runs << 1), bits_at(&self.words, row) | 1);
+            for shift in [1, 2, 4, 8, 16, 32] {
+                kept ^= kept << shift;
+            }
+            *word &= kept;
+        });
+    }
+}
+
+#[inline(always)]
+fn mark(rows: &[i64], words: &mut [u64], before: &mut [u32]) -> bool {
+    let (mut last, mut word) = (-1_i64, 0_u64);
+    for &row in rows {
+        let Some(slot) = words.get_mut(row as usize / 64).filter(|_| row > last) else { return false };
+        // Reading the word back would wait for the last store.
+        word = std::hint::select_unpredictable((row ^ last) >> 6 == 0, word, 0) | (1 << (row & 63));
+        (*slot, last) = (word, row);
+    }
+    let mut count = 0;
+    for (before, word) in before.iter_mut().zip(words) {
+        *before = count;
+        count += word.count_ones();
+    }
+    true
+}
