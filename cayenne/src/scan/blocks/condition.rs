@@ -2,18 +2,20 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use ancho_kernels::filter::Comparison;
+use ancho_types::key_filter::KeySet;
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchOptions};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{ScalarValue, internal_datafusion_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, LikeExpr, Literal, NotExpr,
+    BinaryExpr, CaseExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, LikeExpr, Literal, NotExpr,
 };
 use datafusion::physical_expr::utils::collect_columns;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use super::like::Like;
 use crate::cache::column_block::{Bounds, is_packable};
@@ -23,6 +25,20 @@ use crate::scan::convert::{is_exact, widens};
 const SHORT_LIST: usize = 8;
 /// A longer list in a dynamic filter is left to its join.
 const MAX_HINT_LIST: usize = 1024;
+/// Deterministic functions whose time is linear in their arguments.
+const QUICK_FUNCTIONS: &[&str] = &[
+    "character_length",
+    "date_part",
+    "date_trunc",
+    "ends_with",
+    "left",
+    "lower",
+    "octet_length",
+    "right",
+    "starts_with",
+    "substr",
+    "upper",
+];
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -34,6 +50,29 @@ pub(super) struct Bound {
     schema: SchemaRef,
     expr: Expr,
     like: Option<Like>,
+    pub(super) lengths: Option<Lengths>,
+    /// The value that passes, if it is just a column or its negation.
+    pub(super) flag: Option<bool>,
+}
+
+/// The lengths in bytes that a string must have to pass.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lengths {
+    pub(super) low: i64,
+    pub(super) high: i64,
+    /// Every string of such a length passes.
+    pub(super) suffices: bool,
+}
+
+impl Lengths {
+    fn of(expr: &Expr) -> Option<Self> {
+        let (_, operator, value) = comparison(expr).filter(|(operand, ..)| operand.is::<Column>())?;
+        match (operator, value.try_as_str()??.len() as i64) {
+            (Operator::Eq, length) => Some(Self { low: length, high: length, suffices: length == 0 }),
+            (Operator::NotEq | Operator::Gt, 0) => Some(Self { low: 1, high: i64::MAX, suffices: true }),
+            _ => None,
+        }
+    }
 }
 
 impl Bound {
@@ -45,13 +84,24 @@ impl Bound {
             Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as Expr))
         };
         let expr = Arc::clone(expr).transform(renumber).data()?;
-        Ok(Self { schema: Arc::new(table.project(&columns)?), columns, like: like_of(&expr), expr })
+        let negation = expr.downcast_ref::<NotExpr>();
+        let flag = negation.map_or(&expr, NotExpr::arg).is::<Column>().then_some(negation.is_none());
+        Ok(Self {
+            schema: Arc::new(table.project(&columns)?),
+            columns,
+            like: like_of(&expr),
+            lengths: Lengths::of(&expr),
+            flag,
+            expr,
+        })
     }
 
     /// The rows for which it is true.
     pub(super) fn evaluate(&self, columns: Vec<ArrayRef>, rows: usize) -> Result<BooleanBuffer> {
-        if let Some((like, strings)) = self.like.as_ref().zip(columns.first().and_then(AsArray::as_string_view_opt)) {
-            return Ok(like.evaluate(strings));
+        if let Some((like, strings)) = self.like.as_ref().zip(columns.first().and_then(AsArray::as_string_view_opt))
+            && let Some(passing) = like.evaluate(strings)
+        {
+            return Ok(passing);
         }
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
@@ -65,8 +115,16 @@ impl Bound {
 }
 
 fn like_of(expr: &Expr) -> Option<Like> {
-    let like = expr.downcast_ref::<LikeExpr>().filter(|like| !like.case_insensitive() && like.expr().is::<Column>())?;
-    Like::parse(like.pattern().downcast_ref::<Literal>()?.value().try_as_str()??, like.negated())
+    fn text(expr: &Expr) -> Option<&str> {
+        expr.downcast_ref::<Literal>()?.value().try_as_str()?
+    }
+    if let Some(call) = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == "contains") {
+        let [operand, part] = call.args() else { return None };
+        let part = text(part).filter(|part| operand.is::<Column>() && !part.contains('%'))?;
+        return Like::parse(&format!("%{part}%"), false, false);
+    }
+    let like = expr.downcast_ref::<LikeExpr>().filter(|like| like.expr().is::<Column>())?;
+    Like::parse(text(like.pattern())?, like.negated(), like.case_insensitive())
 }
 
 /// Passes at least the rows for which a predicate is true.
@@ -89,6 +147,19 @@ pub(super) enum Test {
         predicate: Bound,
         low: Option<String>,
         high: Option<String>,
+    },
+    /// Any other predicate over one column, which a dictionary can decide.
+    Values(Bound),
+    /// The stored integer is one of a long list.
+    Keys {
+        column: usize,
+        keys: KeySet,
+    },
+    /// Compares the stored integers of two columns.
+    Pair {
+        left: usize,
+        right: usize,
+        comparison: Comparison,
     },
     And(Vec<Test>),
     Or(Vec<Test>),
@@ -126,7 +197,11 @@ impl Test {
             _ => Verdict::Some,
         };
         match self {
-            Self::Unknown => Verdict::Some,
+            Self::Unknown | Self::Values(_) | Self::Pair { .. } => Verdict::Some,
+            Self::Keys { column, keys } => {
+                let (low, high) = keys.bounds();
+                Self::Range { column: *column, low, high }.verdict(summary).min(Verdict::Some)
+            }
             Self::Range { column, low, high } => summary.bounds(*column).map_or(Verdict::Some, |bounds| {
                 let covers = *low <= bounds.min && bounds.max <= *high;
                 of(bounds.min.max(*low) > bounds.max.min(*high), covers && !bounds.has_nulls)
@@ -147,11 +222,23 @@ impl Test {
         }
     }
 
+    /// A dynamic filter compares floats without normalizing -0 and NaN, so it must not decide on their values.
+    fn without_values(self) -> Self {
+        let each = |tests: Vec<Self>| tests.into_iter().map(Self::without_values).collect::<Vec<_>>();
+        match self {
+            Self::Values(_) => Self::Unknown,
+            Self::And(tests) => Self::And(each(tests)),
+            Self::Or(tests) => Self::Or(each(tests)),
+            other => other,
+        }
+    }
+
     fn add_columns(&self, columns: &mut Vec<usize>) {
         match self {
             Self::Unknown => {}
-            Self::Range { column, .. } | Self::Null { column, .. } => columns.push(*column),
-            Self::Text { predicate, .. } => columns.push(predicate.columns[0]),
+            Self::Range { column, .. } | Self::Null { column, .. } | Self::Keys { column, .. } => columns.push(*column),
+            Self::Pair { left, right, .. } => columns.extend([*left, *right]),
+            Self::Text { predicate, .. } | Self::Values(predicate) => columns.push(predicate.columns[0]),
             Self::And(tests) | Self::Or(tests) => tests.iter().for_each(|test| test.add_columns(columns)),
         }
     }
@@ -179,15 +266,32 @@ impl Condition {
     pub(super) fn exact(conjuncts: &[Expr], table: &Schema) -> Result<Vec<Self>> {
         let (safe, others): (Vec<_>, Vec<_>) = conjuncts.iter().partition(|expr| is_exact(expr, table));
         let condition = |expr: &Expr| Ok(Self::new(compile(expr, table)?, Some(Bound::new(expr, table)?)));
-        safe.into_iter().chain(others).map(condition).collect()
+        with_ranges_joined(&safe, table).iter().chain(others).map(condition).collect()
     }
 
     /// A conjunct of a dynamic filter, as far as it is cheap and cannot fail.
     pub(super) fn hint(expr: &Expr, table: &Schema) -> Result<Self> {
         let too_long = expr.downcast_ref::<InListExpr>().is_some_and(|list| list.list().len() > MAX_HINT_LIST);
         let predicate = (!too_long && is_exact(expr, table)).then(|| Bound::new(expr, table)).transpose()?;
-        Ok(Self::new(compile(expr, table)?, predicate))
+        Ok(Self::new(compile(expr, table)?.without_values(), predicate))
     }
+}
+
+/// Joins the lower and upper limit of a column, so that it is unpacked once.
+fn with_ranges_joined(conjuncts: &[&Expr], table: &Schema) -> Vec<Expr> {
+    let mut joined: Vec<(Option<usize>, Expr)> = Vec::new();
+    for &conjunct in conjuncts {
+        let limit = comparison(conjunct).filter(|(_, operator, _)| *operator != Operator::NotEq);
+        let column = limit.and_then(|(operand, ..)| packed_column(operand, table));
+        match joined.iter_mut().find(|(other, _)| column.is_some() && *other == column) {
+            Some(first) => {
+                let both: Expr = Arc::new(BinaryExpr::new(Arc::clone(&first.1), Operator::And, Arc::clone(conjunct)));
+                *first = (None, both);
+            }
+            None => joined.push((column, Arc::clone(conjunct))),
+        }
+    }
+    joined.into_iter().map(|(_, expr)| expr).collect()
 }
 
 /// The column by which a top-k's filter ranks rows first, and whether larger values are better.
@@ -246,6 +350,9 @@ fn is_quick(node: &Expr) -> bool {
         || node.is::<IsNullExpr>()
         || node.is::<IsNotNullExpr>()
         || node.is::<NotExpr>()
+        || node.is::<CaseExpr>()
+        || node.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| QUICK_FUNCTIONS.contains(&call.name()))
+        || like_of(node).is_some()
 }
 
 /// Whether it is the literal that a dynamic filter begins as.
@@ -261,18 +368,60 @@ fn columns_of(expr: &Expr) -> Vec<usize> {
 }
 
 fn compile(expr: &Expr, table: &Schema) -> Result<Test> {
-    if let [column] = columns_of(expr)[..]
-        && table.field(column).data_type().is_string()
-        && (is_exact(expr, table) || !expr.exists(|node| Ok(!is_quick(node)))?)
-    {
+    // The type of its only column, if it may be evaluated on a dictionary.
+    let only = match columns_of(expr)[..] {
+        [column] if is_exact(expr, table) || !expr.exists(|node| Ok(!is_quick(node)))? => {
+            Some(table.field(column).data_type())
+        }
+        _ => None,
+    };
+    if let Some(test) = null_test(expr, table) {
+        return Ok(test);
+    }
+    if only.is_some_and(DataType::is_string) {
         let (low, high) = text_range(expr).unwrap_or_default();
         return Ok(Test::Text { predicate: Bound::new(expr, table)?, low, high });
     }
     let Some(binary) = expr.downcast_ref::<BinaryExpr>().filter(|binary| binary.op().is_logic_operator()) else {
-        return Ok(integer_test(expr, table).unwrap_or(Test::Unknown));
+        return Ok(match integer_test(expr, table).or_else(|| pair_test(expr, table)) {
+            Some(test) => test,
+            None if only.is_some() => Test::Values(Bound::new(expr, table)?),
+            None => Test::Unknown,
+        });
     };
     let sides = vec![compile(binary.left(), table)?, compile(binary.right(), table)?];
-    Ok(if *binary.op() == Operator::And { Test::And(sides) } else { Test::Or(sides) })
+    Ok(match sides[..] {
+        _ if *binary.op() != Operator::And => Test::Or(sides),
+        [Test::Range { column, low, high }, Test::Range { column: other, low: from, high: to }] if column == other => {
+            Test::Range { column, low: low.max(from), high: high.min(to) }
+        }
+        _ => Test::And(sides),
+    })
+}
+
+fn null_test(expr: &Expr, table: &Schema) -> Option<Test> {
+    let (operand, is_null) = match expr.downcast_ref::<IsNullExpr>() {
+        Some(test) => (test.arg(), true),
+        None => (expr.downcast_ref::<IsNotNullExpr>()?.arg(), false),
+    };
+    let column = operand.downcast_ref::<Column>().map(Column::index).or_else(|| packed_column(operand, table))?;
+    Some(Test::Null { column, is_null })
+}
+
+fn pair_test(expr: &Expr, table: &Schema) -> Option<Test> {
+    let binary = expr.downcast_ref::<BinaryExpr>()?;
+    let (left, right) = (packed_column(binary.left(), table)?, packed_column(binary.right(), table)?);
+    (binary.left().data_type(table).ok()? == binary.right().data_type(table).ok()?).then_some(())?;
+    let (left, right, equal, negated) = match binary.op() {
+        Operator::Eq => (left, right, true, false),
+        Operator::NotEq => (left, right, true, true),
+        Operator::Lt => (left, right, false, false),
+        Operator::GtEq => (left, right, false, true),
+        Operator::Gt => (right, left, false, false),
+        Operator::LtEq => (right, left, false, true),
+        _ => return None,
+    };
+    Some(Test::Pair { left, right, comparison: Comparison { equal, negated } })
 }
 
 /// A comparison with a literal, turned so that the literal is on the right.
@@ -298,12 +447,6 @@ fn text_range(expr: &Expr) -> Option<(Option<String>, Option<String>)> {
 }
 
 fn integer_test(expr: &Expr, table: &Schema) -> Option<Test> {
-    if let Some(test) = expr.downcast_ref::<IsNullExpr>() {
-        return Some(Test::Null { column: packed_column(test.arg(), table)?, is_null: true });
-    }
-    if let Some(test) = expr.downcast_ref::<IsNotNullExpr>() {
-        return Some(Test::Null { column: packed_column(test.arg(), table)?, is_null: false });
-    }
     if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         let (column, data_type) = (packed_column(list.expr(), table)?, list.expr().data_type(table).ok()?);
         let value = |item: &Expr| integer_as(item.downcast_ref::<Literal>()?.value(), &data_type);
@@ -311,7 +454,8 @@ fn integer_test(expr: &Expr, table: &Schema) -> Option<Test> {
         if values.len() <= SHORT_LIST {
             return Some(Test::Or(values.into_iter().map(|value| Test::range(column, value, value)).collect()));
         }
-        return Some(Test::And(vec![Test::range(column, *values.iter().min()?, *values.iter().max()?), Test::Unknown]));
+        let keys = values.into_iter().map(|value| i64::try_from(value).ok()).collect::<Option<Vec<i64>>>()?;
+        return Some(Test::Keys { column, keys: KeySet::of(&[Arc::new(Int64Array::from(keys)) as ArrayRef])? });
     }
     let (operand, operator, value) = comparison(expr)?;
     let (column, value) = (packed_column(operand, table)?, integer_as(value, &operand.data_type(table).ok()?)?);

@@ -1,263 +1,218 @@
-//! Finds the rows of a zone that pass tests: as bytes, which vector instructions fill, then as bits, then as a list.
+//! Finds the rows of a zone that pass tests, on the encoded columns: first as a bit mask, then as a list.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use ancho_kernels::filter::Filter;
+use ancho_kernels::masks::positions;
+pub(super) use ancho_kernels::masks::{count_bits, full_words};
 use ancho_types::key_filter::KeySet;
-use arrow::array::{Array, ArrayRef};
-use arrow::buffer::{BooleanBuffer, NullBuffer};
-use arrow::datatypes::{ArrowNativeType, ArrowNativeTypeOp};
+use arrow::array::{Array, ArrayRef, new_null_array};
+use arrow::buffer::BooleanBuffer;
 use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
 
-use super::condition::{Bound, Summary, Test};
-use crate::cache::column_block::{Bounds, ColumnBlock, Lanes, Rows, unpack, with_lanes};
+use super::condition::{Bound, Test};
+use crate::cache::column_block::{Chunk, ColumnBlock, Dictionary, Rows, words_of};
 
-/// Up to so many codes are compared with, rather than looked up.
-const FEW_CODES: usize = 4;
-/// With more of 64 rows selected, testing all is faster than finding those.
-const SPARSE_BITS: u32 = 32;
+/// A predicate is evaluated on a dictionary of at most so many values for each row that it has been asked about.
+const VALUES_PER_ROW: usize = 8;
 
 /// The columns of one block that have been fetched so far.
 pub(super) struct Block {
-    pub(super) number: u64,
     /// By their index in the table.
     pub(super) columns: Vec<Option<Arc<ColumnBlock>>>,
-    /// Which values of a dictionary pass, by the predicate's address. `None` if one of them raises an error.
-    passing: Vec<(usize, Option<Vec<u8>>)>,
+    outcomes: Vec<Outcomes>,
 }
 
-/// One zone of a block.
-pub(super) struct ZoneSummary<'a>(pub(super) &'a Block, pub(super) usize);
+/// What one predicate says of the dictionary that it saw last. An inner `None` is an error, which may belong only to rows that
+/// the predicate is never asked about.
+#[derive(Default)]
+struct Outcomes {
+    /// Its address.
+    predicate: usize,
+    dictionary: Weak<Dictionary>,
+    asked_rows: usize,
+    values: Option<Option<Vec<u64>>>,
+    null: Option<Option<bool>>,
+}
 
-impl Summary for ZoneSummary<'_> {
-    fn bounds(&self, column: usize) -> Option<Bounds> {
-        self.0.columns[column].as_ref()?.bounds(self.1)
-    }
-
-    fn text_bounds(&self, column: usize) -> Option<&(String, String)> {
-        self.0.columns[column].as_ref()?.text_bounds(self.1)
+impl Outcomes {
+    /// `None` if the rows are left as they are.
+    fn keep(&mut self, predicate: &Bound, chunk: &Chunk, rows: Range<usize>, words: &mut [u64]) -> Option<()> {
+        let (codes, dictionary) = chunk.codes()?;
+        if self.dictionary.as_ptr() != Arc::as_ptr(dictionary) {
+            (self.dictionary, self.asked_rows, self.values) = (Arc::downgrade(dictionary), 0, None);
+        }
+        let values = &dictionary.values;
+        self.asked_rows += count_bits(words);
+        (values.len() <= VALUES_PER_ROW * self.asked_rows).then_some(())?;
+        let of_values = || Some(words_of(&predicate.evaluate(vec![Arc::clone(values)], values.len()).ok()?));
+        let of_null = || Some(predicate.evaluate(vec![new_null_array(values.data_type(), 1)], 1).ok()?.value(0));
+        let passing = self.values.get_or_insert_with(of_values).as_ref()?;
+        let null_passes = chunk.has_nulls() && (*self.null.get_or_insert_with(of_null))?;
+        let mut nulls = if null_passes { words.to_vec() } else { Vec::new() };
+        chunk.keep_nulls(rows.start, true, &mut nulls);
+        chunk.keep_nulls(rows.start, false, words);
+        codes.keep(rows, Filter::of_codes(passing), words);
+        words.iter_mut().zip(nulls).for_each(|(word, nulls)| *word |= nulls);
+        Some(())
     }
 }
 
 impl Block {
-    pub(super) fn new(number: u64, columns: usize) -> Self {
-        Self { number, columns: vec![None; columns], passing: Vec::new() }
+    pub(super) fn new(columns: usize) -> Self {
+        Self { columns: vec![None; columns], outcomes: Vec::new() }
+    }
+
+    /// Drops the columns. The next block usually has the same dictionaries.
+    pub(super) fn clear(&mut self) {
+        self.columns.fill(None);
     }
 
     /// Call it when predicates are replaced: new ones may have the same addresses.
     pub(super) fn forget_predicates(&mut self) {
-        self.passing.clear();
+        self.outcomes.clear();
     }
 
     pub(super) fn gather(&self, columns: &[usize], rows: &Rows) -> Result<Vec<ArrayRef>> {
         let gather = |column: &usize| match &self.columns[*column] {
-            Some(values) => Ok(values.gather(rows)?),
+            Some(values) => values.gather(rows),
             None => Err(internal_datafusion_err!("column {column} of a block was not fetched")),
         };
         columns.iter().map(gather).collect()
     }
 
-    /// Clears the mask of rows that fail. True if the others are known to pass the test's predicate.
-    pub(super) fn apply(&mut self, test: &Test, rows: &Range<usize>, mask: &mut [u8]) -> bool {
-        match test {
+    /// Clears the bits of rows that fail. True if the others are known to pass the test's predicate.
+    pub(super) fn apply(&mut self, test: &Test, rows: &Range<usize>, words: &mut [u64]) -> bool {
+        words.iter().all(|word| *word == 0) || self.apply_to_fetched(test, rows, words) == Some(true)
+    }
+
+    fn apply_to_fetched(&mut self, test: &Test, rows: &Range<usize>, words: &mut [u64]) -> Option<bool> {
+        Some(match test {
             Test::Unknown => false,
             Test::Range { column, low, high } => {
-                let Some(ColumnBlock::Packed { base, offsets, nulls, .. }) = self.columns[*column].as_deref() else {
-                    return false;
-                };
-                let from_base = |value: i64| i128::from(value) - i128::from(*base);
-                with_lanes!(offsets, offsets => keep_range(&offsets[rows.clone()], from_base(*low), from_base(*high), mask));
-                keep_nulls(nulls.as_ref(), rows, false, mask);
-                true
+                self.columns[*column].as_ref()?.keep(rows, Filter::Range(*low, *high), words)
             }
+            Test::Keys { column, keys } => self.keep_keys(*column, keys, rows, words) && keys.bitmap().is_some(),
             Test::Null { column, is_null } => {
-                let Some(ColumnBlock::Packed { nulls, .. }) = self.columns[*column].as_deref() else { return false };
-                keep_nulls(nulls.as_ref(), rows, *is_null, mask);
-                true
+                self.columns[*column].as_ref()?.test_chunks(rows, words, &mut |chunk, rows, _, words| {
+                    chunk.keep_nulls(rows.start, *is_null, words);
+                    true
+                })
             }
-            Test::Text { predicate, .. } => self.apply_to_dictionary(predicate, rows, mask),
-            Test::And(tests) => tests.iter().filter(|test| !self.apply(test, rows, mask)).count() == 0,
+            Test::Pair { left, right, comparison } => {
+                let (left, right) = (self.columns[*left].as_ref()?, self.columns[*right].as_ref()?);
+                left.test_chunks(rows, words, &mut |left, in_left, outer, words| {
+                    right.test_chunks(outer, words, &mut |right, in_right, inner, words| {
+                        let Some((lefts, rights)) = left.integers().zip(right.integers()) else { return false };
+                        let start = in_left.start + inner.start - outer.start;
+                        left.keep_nulls(start, false, words);
+                        right.keep_nulls(in_right.start, false, words);
+                        lefts.keep_pairs(start..start + inner.len(), *comparison, rights, in_right.start, words);
+                        true
+                    })
+                })
+            }
+            Test::Text { predicate, .. } | Test::Values(predicate) => self.apply_to_values(predicate, rows, words)?,
+            Test::And(tests) => tests.iter().filter(|test| !self.apply(test, rows, words)).count() == 0,
             Test::Or(tests) => {
-                let (mut any, mut one, mut decided) = (vec![0; mask.len()], mask.to_vec(), true);
+                let (mut failed, mut one, mut decided) = (words.to_vec(), words.to_vec(), true);
                 for test in tests {
-                    one.copy_from_slice(mask);
+                    one.copy_from_slice(&failed);
                     decided &= self.apply(test, rows, &mut one);
-                    any.iter_mut().zip(&one).for_each(|(any, one)| *any |= one);
+                    failed.iter_mut().zip(&one).for_each(|(failed, one)| *failed &= !one);
                 }
-                mask.copy_from_slice(&any);
+                words.iter_mut().zip(failed).for_each(|(word, failed)| *word &= !failed);
                 decided
             }
-        }
+        })
     }
 
-    fn apply_to_dictionary(&mut self, predicate: &Bound, rows: &Range<usize>, mask: &mut [u8]) -> bool {
-        let Some(ColumnBlock::Dictionary { codes, values }) = self.columns[predicate.columns[0]].as_deref() else {
-            return false;
-        };
+    fn apply_to_values(&mut self, predicate: &Bound, rows: &Range<usize>, words: &mut [u64]) -> Option<bool> {
         let address = std::ptr::from_ref(predicate).addr();
-        let at = self.passing.iter().position(|(known, _)| *known == address).unwrap_or_else(|| {
-            // The value that fails may belong only to rows that the predicate is never asked about.
-            let passing = predicate.evaluate(vec![Arc::clone(values)], values.len()).ok();
-            self.passing.push((address, passing.map(|passing| passing.iter().map(u8::from).collect())));
-            self.passing.len() - 1
+        let at = self.outcomes.iter().position(|known| known.predicate == address).unwrap_or_else(|| {
+            self.outcomes.push(Outcomes { predicate: address, ..Outcomes::default() });
+            self.outcomes.len() - 1
         });
-        let Some(passing) = &self.passing[at].1 else { return false };
-        with_lanes!(codes, codes => keep_codes(&codes[rows.clone()], passing, mask));
-        true
+        let outcomes = &mut self.outcomes[at];
+        Some(self.columns[predicate.columns[0]].as_ref()?.test_chunks(rows, words, &mut |chunk, rows, _, words| {
+            if let Some((flags, wanted)) = chunk.booleans().zip(predicate.flag) {
+                chunk.keep_nulls(rows.start, false, words);
+                let flags = words_of(&flags.slice(rows.start, rows.len()));
+                words.iter_mut().zip(flags).for_each(|(word, flags)| *word &= if wanted { flags } else { !flags });
+                return true;
+            }
+            let Some((lengths, wanted)) = chunk.text_lengths().zip(predicate.lengths) else {
+                return outcomes.keep(predicate, chunk, rows, words).is_some();
+            };
+            chunk.keep_nulls(rows.start, false, words);
+            lengths.keep(rows, Filter::Range(wanted.low, wanted.high), words);
+            wanted.suffices
+        }))
     }
 
-    /// Clears the bits of rows whose value is not among the keys. False if the column is not packed.
+    /// Clears the bits of rows whose value is not among the keys. False if the column is not stored as integers.
     pub(super) fn keep_keys(&self, column: usize, keys: &KeySet, rows: &Range<usize>, words: &mut [u64]) -> bool {
-        let Some(ColumnBlock::Packed { base, offsets, nulls, .. }) = self.columns[column].as_deref() else {
-            return false;
-        };
-        if let Some(nulls) = nulls {
-            let valid = nulls.inner().slice(rows.start, rows.len());
-            words.iter_mut().zip(valid.bit_chunks().iter_padded()).for_each(|(word, valid)| *word &= valid);
-        }
-        with_lanes!(offsets, offsets => keep_members(&offsets[rows.clone()], *base, keys, words));
-        true
+        self.columns[column].as_ref().is_some_and(|values| values.keep(rows, keys.filter(), words))
     }
 
-    /// The stored integer of a row, if the column is packed.
-    pub(super) fn integer(&self, column: usize, row: u16) -> Option<i64> {
-        let ColumnBlock::Packed { base, offsets, .. } = self.columns[column].as_deref()? else { return None };
-        Some(with_lanes!(offsets, offsets => unpack(*base, offsets[usize::from(row)])))
+    /// The stored integers of some rows, if the column has such.
+    pub(super) fn integers(&self, column: usize, rows: &Rows) -> Option<Vec<i64>> {
+        self.columns[column].as_ref()?.integers(rows)
     }
-}
-
-fn keep_range<T: ArrowNativeTypeOp + Into<u64> + TryFrom<i128>>(offsets: &[T], low: i128, high: i128, mask: &mut [u8]) {
-    let high = high.min(i128::from(T::MAX_TOTAL_ORDER.into()));
-    match (T::try_from(low.max(0)), T::try_from(high)) {
-        (Ok(low), Ok(high)) if low <= high => {
-            let width = high.sub_wrapping(low);
-            mask.iter_mut()
-                .zip(offsets)
-                .for_each(|(keep, offset)| *keep &= u8::from(offset.sub_wrapping(low) <= width));
-        }
-        _ => mask.fill(0),
-    }
-}
-
-fn keep_nulls(nulls: Option<&NullBuffer>, rows: &Range<usize>, is_null: bool, mask: &mut [u8]) {
-    let Some(nulls) = nulls else {
-        return if is_null {
-            mask.fill(0)
-        };
-    };
-    let valid = nulls.inner().slice(rows.start, rows.len());
-    for (chunk, word) in mask.chunks_mut(64).zip(valid.bit_chunks().iter_padded()) {
-        let word = if is_null { !word } else { word };
-        let (whole, rest) = chunk.as_chunks_mut::<8>();
-        for (bytes, bits) in whole.iter_mut().zip(word.to_le_bytes()) {
-            *bytes = (u64::from_le_bytes(*bytes) & bytes_of(bits)).to_le_bytes();
-        }
-        let done = 8 * whole.len();
-        rest.iter_mut().enumerate().for_each(|(bit, keep)| *keep &= (word >> (done + bit)) as u8 & 1);
-    }
-}
-
-/// A byte of 0 or 1 for each bit.
-fn bytes_of(bits: u8) -> u64 {
-    let isolated = u64::from(bits).wrapping_mul(0x0101_0101_0101_0101) & 0x8040_2010_0804_0201;
-    ((isolated + 0x7F7F_7F7F_7F7F_7F7F) >> 7) & 0x0101_0101_0101_0101
-}
-
-fn keep_codes<T: ArrowNativeType>(codes: &[T], passing: &[u8], mask: &mut [u8]) {
-    let wanted = passing.iter().enumerate().filter(|(_, passes)| **passes == 1).map(|(code, _)| T::usize_as(code));
-    match wanted.take(FEW_CODES + 1).collect::<Vec<T>>().as_slice() {
-        [] => mask.fill(0),
-        few if few.len() <= FEW_CODES => {
-            let [a, b, c, d]: [T; FEW_CODES] = std::array::from_fn(|at| few[at % few.len()]);
-            for (keep, code) in mask.iter_mut().zip(codes) {
-                *keep &= u8::from((*code == a) | (*code == b) | (*code == c) | (*code == d));
-            }
-        }
-        _ => mask.iter_mut().zip(codes).for_each(|(keep, code)| *keep &= passing[code.as_usize()]),
-    }
-}
-
-fn keep_members<T: Copy + Into<u64>>(offsets: &[T], base: i64, keys: &KeySet, words: &mut [u64]) {
-    match keys.bitmap() {
-        Some((min, bitmap)) => retain(offsets, words, move |offset| {
-            let bit = unpack(base.wrapping_sub(min), offset).cast_unsigned();
-            bitmap.get((bit / 64) as usize).copied().unwrap_or(0) >> (bit % 64) & 1
-        }),
-        None => retain(offsets, words, |offset| u64::from(keys.may_contain(unpack(base, offset)))),
-    }
-}
-
-/// Clears the bit of each value for which `keeps` gives 0. There is no branch on the outcome, which could not be predicted.
-fn retain<T: Copy>(values: &[T], words: &mut [u64], keeps: impl Fn(T) -> u64) {
-    for (word, values) in words.iter_mut().zip(values.chunks(64)).filter(|(word, _)| **word != 0) {
-        match values.first_chunk::<64>().filter(|_| word.count_ones() > SPARSE_BITS) {
-            Some(values) => {
-                let byte = |values: &[T; 8]| values.iter().rev().fold(0, |bits, value| bits * 2 + keeps(*value));
-                *word &= values.as_chunks().0.iter().rev().fold(0, |bits, values| bits << 8 | byte(values));
-            }
-            None => {
-                let (mut rest, mut kept) = (*word, 0);
-                while rest != 0 {
-                    let bit = rest.trailing_zeros();
-                    kept |= keeps(values[bit as usize]) << bit;
-                    rest &= rest - 1;
-                }
-                *word = kept;
-            }
-        }
-    }
-}
-
-/// A set bit for each of so many rows.
-pub(super) fn full_words(rows: usize) -> Vec<u64> {
-    let mut words = vec![u64::MAX; rows / 64];
-    words.push((1 << (rows % 64)) - 1);
-    words
-}
-
-pub(super) fn count_bits(words: &[u64]) -> usize {
-    words.iter().map(|word| word.count_ones() as usize).sum()
-}
-
-/// A bit for each byte.
-pub(super) fn words_of_mask(mask: &[u8]) -> Vec<u64> {
-    // The product has the lowest bit of each byte in its highest byte.
-    let bits = |bytes: [u8; 8]| u64::from_le_bytes(bytes).wrapping_mul(0x0102_0408_1020_4080) >> 56;
-    let word = |chunk: &[u8; 64]| {
-        chunk.as_chunks().0.iter().enumerate().fold(0, |word, (at, bytes)| word | bits(*bytes) << (8 * at))
-    };
-    let (whole, rest) = mask.as_chunks::<64>();
-    let mut last = [0; 64];
-    last[..rest.len()].copy_from_slice(rest);
-    let mut words = Vec::with_capacity(whole.len() + 1);
-    words.extend(whole.iter().map(word));
-    words.push(word(&last));
-    words
 }
 
 /// The rows of `range` whose bit is set.
 pub(super) fn rows_of_words(words: &[u64], range: Range<usize>) -> Rows {
-    let count = count_bits(words);
-    if count == range.len() {
+    if count_bits(words) == range.len() {
         return Rows::Range(range);
     }
-    let mut rows = Vec::with_capacity(count);
-    for (at, word) in words.iter().enumerate().filter(|(_, word)| **word != 0) {
-        let (first, mut word) = (range.start + 64 * at, *word);
-        rows.extend((0..word.count_ones()).map(|_| {
-            let bit = word.trailing_zeros() as usize;
-            word &= word - 1;
-            (first + bit) as u16
-        }));
-    }
-    Rows::Listed(rows.into())
+    Rows::Listed(positions(words, range.start as u16).into())
 }
 
 /// Those of `rows` whose bit is set.
 pub(super) fn rows_that_pass(rows: &Rows, passing: &BooleanBuffer) -> Rows {
+    let words = words_of(passing);
     match rows {
-        Rows::Range(range) => rows_of_words(&passing.bit_chunks().iter_padded().collect::<Vec<_>>(), range.clone()),
-        Rows::Listed(rows) => Rows::Listed(passing.set_indices().map(|at| rows[at]).collect()),
+        Rows::Range(range) => rows_of_words(&words, range.clone()),
+        Rows::Listed(rows) => Rows::Listed(positions(&words, 0).into_iter().map(|at| rows[usize::from(at)]).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{BooleanArray, Float64Array};
+    use arrow::datatypes::{DataType, Field, Schema};
+    use datafusion::logical_expr::Operator;
+    use datafusion::physical_expr::expressions::{binary, col, lit, not};
+
+    use super::super::condition::Condition;
+    use super::*;
+
+    #[test]
+    fn a_hint_leaves_floats_to_its_join() {
+        let table = Schema::new(vec![Field::new("a", DataType::Float64, true)]);
+        let chunk = Chunk::constant(Arc::new(Float64Array::from(vec![-0.0])), 9).unwrap();
+        let (mut block, mut words) = (Block::new(1), full_words(9));
+        block.columns[0] = Some(Arc::new(ColumnBlock::new(vec![(Arc::new(chunk), 0..9)])));
+        let bound = binary(col("a", &table).unwrap(), Operator::GtEq, lit(0.0_f64), &table).unwrap();
+        assert!(!block.apply(&Condition::hint(&bound, &table).unwrap().test, &(0..9), &mut words));
+        assert_eq!(count_bits(&words), 9);
+    }
+
+    #[test]
+    fn a_boolean_column_is_decided_by_its_bits() {
+        let table = Schema::new(vec![Field::new("a", DataType::Boolean, true)]);
+        let flags: BooleanArray = (0..300).map(|row| [Some(true), Some(false), None][row % 3]).collect();
+        let (chunk, mut block) = (Arc::new(Chunk::plain(Arc::new(flags))), Block::new(1));
+        block.columns[0] = Some(Arc::new(ColumnBlock::new(vec![(Arc::clone(&chunk), 3..100), (chunk, 100..300)])));
+        let column = col("a", &table).unwrap();
+        let conditions = Condition::exact(&[Arc::clone(&column), not(column).unwrap()], &table).unwrap();
+        for (condition, first) in conditions.iter().zip([0_u16, 1]) {
+            let mut words = full_words(297);
+            assert!(block.apply(&condition.test, &(0..297), &mut words));
+            assert!(positions(&words, 0).into_iter().eq((first..297).step_by(3)));
+        }
     }
 }

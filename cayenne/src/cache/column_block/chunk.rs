@@ -1,0 +1,341 @@
+//! One stored segment of a column, in a form that can be filtered and gathered from.
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use ancho_kernels::compressed_text::CompressedText;
+use ancho_kernels::filter::Filter;
+use ancho_kernels::integers::{Integers, Selection};
+use ancho_kernels::masks::{bits_at, full_words, pick_bits};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, UInt32Array, make_array, new_null_array};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
+use arrow::compute::{cast, take};
+use arrow::datatypes::{ArrowNativeType, DataType, Decimal128Type};
+use datafusion::common::{exec_datafusion_err, internal_err};
+use datafusion::error::Result;
+
+use super::{ZONE_ROWS, is_packable, words_of};
+
+const VIEW_BYTES: usize = 16;
+/// A batch shares its dictionary's text if that is at most so many bytes for each of its rows.
+const SHARED_BYTES_PER_ROW: usize = 256;
+
+/// The decoded values that the codes of one or more chunks stand for.
+#[derive(Debug)]
+pub(crate) struct Dictionary {
+    pub(crate) values: ArrayRef,
+    integers: Option<Arc<[i64]>>,
+    /// A bit for each value, if one is NULL.
+    valid: Option<Vec<u64>>,
+}
+
+impl Dictionary {
+    pub(super) fn of(values: ArrayRef) -> Self {
+        let integers = integers_of(&values).map(|(all, _)| all.values(&Selection::Range(0..values.len())).into());
+        Self { integers, valid: valid_of(&values), values }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.values.get_array_memory_size() + self.integers.as_ref().map_or(0, |integers| 8 * integers.len())
+    }
+
+    #[expect(unsafe_code, reason = "validating would read every string again")]
+    fn gather(&self, codes: &Integers, rows: &Selection<'_>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+        let Some(last) = self.values.len().checked_sub(1) else {
+            return Ok(new_null_array(self.values.data_type(), rows.count()));
+        };
+        let values: ArrayRef = if let Some(strings) = self.values.as_string_view_opt() {
+            let (known, buffers, _) = strings.clone().into_parts();
+            let mut views = Vec::with_capacity(rows.count());
+            codes.append_views(rows, &known, &mut views);
+            // SAFETY: each view is empty or a copy from a valid array with these buffers, and `nulls` has the same rows.
+            Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })
+        } else {
+            let codes = codes.values(rows).into_iter().map(|code| (code as usize).min(last) as u32);
+            take(&self.values, &UInt32Array::new(codes.collect(), nulls), None)?
+        };
+        let is_shared = self.values.get_buffer_memory_size() <= SHARED_BYTES_PER_ROW * rows.count();
+        Ok(if is_shared { values } else { compacted(values) })
+    }
+}
+
+pub(super) enum Form {
+    /// Any type of at most 64 bits, by its bits, and decimals whose values fit.
+    Integers(Integers),
+    Coded {
+        codes: Integers,
+        dictionary: Arc<Dictionary>,
+        integers: Option<Integers>,
+    },
+    Text(CompressedText),
+    Plain(ArrayRef),
+    /// Decoded zone by zone, so that a batch holds only its own buffers. Blocks refer to the zones themselves.
+    Zones(Vec<Arc<Chunk>>),
+}
+
+/// See the module.
+pub(crate) struct Chunk {
+    pub(super) form: Form,
+    pub(super) bytes: usize,
+    data_type: DataType,
+    len: usize,
+    /// A bit for each row, if one may be NULL.
+    valid: Option<Vec<u64>>,
+    row_bytes: OnceLock<usize>,
+}
+
+impl std::fmt::Debug for Chunk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} rows of {} in {} bytes", self.len, self.data_type, self.bytes)
+    }
+}
+
+impl Chunk {
+    pub(super) fn of(form: Form, data_type: &DataType, len: usize, valid: Option<Vec<u64>>, bytes: usize) -> Self {
+        let bytes = bytes + valid.as_ref().map_or(0, |valid| 8 * valid.len()) + size_of::<Self>();
+        Self { form, bytes, data_type: data_type.clone(), len, valid, row_bytes: OnceLock::new() }
+    }
+
+    pub(crate) fn plain(values: ArrayRef) -> Self {
+        let values = compacted(values);
+        let (form, bytes) = match integers_of(&values) {
+            Some((integers, bytes)) => (Form::Integers(integers), bytes),
+            None => (Form::Plain(Arc::clone(&values)), values.get_array_memory_size()),
+        };
+        Self::of(form, values.data_type(), values.len(), valid_of(&values), bytes)
+    }
+
+    /// Repeats the only row of `value`.
+    pub(crate) fn constant(value: ArrayRef, rows: usize) -> Result<Self> {
+        if value.len() != 1 {
+            return internal_err!("a constant has {} rows", value.len());
+        }
+        let dictionary = Arc::new(Dictionary::of(value));
+        let bytes = dictionary.bytes();
+        Ok(Self::of_codes(Integers::sequence(0, 0), dictionary, rows, None, bytes))
+    }
+
+    pub(super) fn of_codes(
+        codes: Integers,
+        dictionary: Arc<Dictionary>,
+        len: usize,
+        mut valid: Option<Vec<u64>>,
+        bytes: usize,
+    ) -> Self {
+        if let Some(values) = &dictionary.valid {
+            codes.keep(0..len, Filter::of_codes(values), valid.get_or_insert_with(|| full_words(len)));
+        }
+        let integers = dictionary.integers.as_ref().map(|values| match values[..] {
+            [only] => Integers::sequence(only, 0),
+            _ => codes.clone().looked_up(Arc::clone(values)),
+        });
+        let data_type = dictionary.values.data_type().clone();
+        Self::of(Form::Coded { codes, dictionary, integers }, &data_type, len, valid, bytes)
+    }
+
+    pub(super) fn of_zones(
+        data_type: &DataType,
+        len: usize,
+        decode: &mut dyn FnMut(Range<usize>) -> Result<ArrayRef>,
+    ) -> Result<Self> {
+        let mut zones = Vec::new();
+        for start in (0..len).step_by(ZONE_ROWS) {
+            zones.push(Arc::new(Self::plain(decode(start..len.min(start + ZONE_ROWS))?)));
+        }
+        let bytes = zones.iter().map(|zone| zone.bytes).sum();
+        Ok(Self::of(Form::Zones(zones), data_type, len, None, bytes))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The memory that it holds, without a shared dictionary.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// About the mean size of a decoded row.
+    pub(super) fn row_bytes(&self) -> usize {
+        *self.row_bytes.get_or_init(|| match (self.data_type.primitive_width(), &self.form) {
+            (Some(width), _) => width,
+            (_, Form::Text(text)) => VIEW_BYTES + text.decoded_bytes(self.len).div_ceil(self.len.max(1)),
+            (_, Form::Coded { dictionary, .. }) => {
+                dictionary.values.get_buffer_memory_size() / dictionary.values.len().max(1)
+            }
+            _ => self.bytes / self.len.max(1),
+        })
+    }
+
+    /// About the largest size of [`Self::expanded`].
+    pub(crate) fn expanded_bytes(&self) -> Option<usize> {
+        let row_bytes = match (&self.form, self.bits()) {
+            (_, Some(integers)) => (!integers.is_fast()).then(|| self.row_bytes().min(8)),
+            (Form::Coded { codes, .. }, _) => (!codes.is_fast()).then_some(2),
+            (Form::Text(_), _) => Some(self.row_bytes()),
+            _ => None,
+        };
+        Some(row_bytes? * self.len)
+    }
+
+    /// A larger form that is faster to read, if there is one.
+    pub(crate) fn expanded(&self) -> Result<Option<Self>> {
+        let narrowed = |integers: &Integers| Integers::narrowed(&integers.values(&Selection::Range(0..self.len)));
+        let (form, bytes) = match (&self.form, self.bits()) {
+            _ if self.expanded_bytes().is_none() => return Ok(None),
+            (_, Some(integers)) => {
+                let (integers, bytes) = narrowed(integers);
+                (Form::Integers(integers), bytes)
+            }
+            (Form::Coded { codes, dictionary, .. }, _) => {
+                let (codes, bytes) = narrowed(codes);
+                let own = if Arc::strong_count(dictionary) == 1 { dictionary.bytes() } else { 0 };
+                (Form::Coded { codes, dictionary: Arc::clone(dictionary), integers: None }, bytes + own)
+            }
+            _ => {
+                let mut decode = |rows: Range<usize>| self.gather(&Selection::Range(rows));
+                return Self::of_zones(&self.data_type, self.len, &mut decode).map(Some);
+            }
+        };
+        Ok(Some(Self::of(form, &self.data_type, self.len, self.valid.clone(), bytes)))
+    }
+
+    fn bits(&self) -> Option<&Integers> {
+        match &self.form {
+            Form::Integers(integers) => Some(integers),
+            Form::Coded { integers, .. } => integers.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// The stored integers, if they order as the values do.
+    pub(crate) fn integers(&self) -> Option<&Integers> {
+        self.bits().filter(|_| is_packable(&self.data_type))
+    }
+
+    pub(crate) fn codes(&self) -> Option<(&Integers, &Arc<Dictionary>)> {
+        let Form::Coded { codes, dictionary, .. } = &self.form else { return None };
+        Some((codes, dictionary))
+    }
+
+    /// The lengths of compressed strings, in bytes.
+    pub(crate) fn text_lengths(&self) -> Option<&Integers> {
+        let Form::Text(text) = &self.form else { return None };
+        Some(text.lengths())
+    }
+
+    pub(crate) fn booleans(&self) -> Option<&BooleanBuffer> {
+        let Form::Plain(values) = &self.form else { return None };
+        Some(values.as_boolean_opt()?.values())
+    }
+
+    pub(crate) fn has_nulls(&self) -> bool {
+        self.valid.is_some()
+    }
+
+    /// Keeps the rows that are NULL, or those that are not, in a mask that begins at the row `start`.
+    pub(crate) fn keep_nulls(&self, start: usize, is_null: bool, words: &mut [u64]) {
+        match &self.valid {
+            None if is_null => words.fill(0),
+            None => {}
+            Some(valid) => {
+                let flip = if is_null { u64::MAX } else { 0 };
+                words.iter_mut().enumerate().for_each(|(at, word)| *word &= bits_at(valid, start + 64 * at) ^ flip);
+            }
+        }
+    }
+
+    fn nulls(&self, rows: &Selection<'_>) -> Option<NullBuffer> {
+        let valid = self.valid.as_ref()?;
+        let words: Vec<u64> = match rows {
+            Selection::Range(range) => range.clone().step_by(64).map(|row| bits_at(valid, row)).collect(),
+            Selection::Listed(rows, shift) => pick_bits(valid, rows, *shift),
+        };
+        let nulls = NullBuffer::new(BooleanBuffer::new(Buffer::from_vec(words), 0, rows.count()));
+        (nulls.null_count() > 0).then_some(nulls)
+    }
+
+    pub(super) fn gather(&self, rows: &Selection<'_>) -> Result<ArrayRef> {
+        match &self.form {
+            Form::Integers(integers) | Form::Coded { integers: Some(integers), .. } => {
+                let values = match self.data_type.primitive_width() {
+                    Some(1) => decoded(integers, rows, Integers::append_i8),
+                    Some(2) => decoded(integers, rows, Integers::append_i16),
+                    Some(4) => decoded(integers, rows, Integers::append_i32),
+                    Some(8) => decoded(integers, rows, Integers::append_i64),
+                    _ => decoded(integers, rows, Integers::append_i128),
+                };
+                let data = ArrayData::builder(self.data_type.clone()).len(rows.count()).add_buffer(values);
+                Ok(make_array(data.nulls(self.nulls(rows)).build()?))
+            }
+            Form::Coded { codes, dictionary, .. } => dictionary.gather(codes, rows, self.nulls(rows)),
+            Form::Text(text) => self.gather_text(text, rows),
+            Form::Plain(values) => Ok(match rows {
+                Selection::Range(range) if range.len() == self.len => Arc::clone(values),
+                Selection::Range(range) => compacted(values.slice(range.start, range.len())),
+                Selection::Listed(rows, shift) => {
+                    let rows = rows.iter().map(|row| usize::from(*row).wrapping_add(*shift) as u32);
+                    compacted(take(values, &UInt32Array::from(rows.collect::<Vec<_>>()), None)?)
+                }
+            }),
+            Form::Zones(_) => internal_err!("a block refers to a chunk instead of its zones"),
+        }
+    }
+
+    #[expect(unsafe_code, reason = "validating UTF-8 takes longer than decoding")]
+    fn gather_text(&self, text: &CompressedText, rows: &Selection<'_>) -> Result<ArrayRef> {
+        let mut views = Vec::with_capacity(rows.count());
+        let bytes = text.decode(rows, &mut views);
+        let bytes = bytes.ok_or_else(|| exec_datafusion_err!("compressed strings in a data file are corrupt"))?;
+        let buffers = if bytes.is_empty() { Vec::new() } else { vec![Buffer::from_vec(bytes)] };
+        // SAFETY: `decode` makes one view for each row, within its buffer. The strings were valid when they were written, and
+        // reads are checksummed; Vortex's decoder relies on the same.
+        let strings = unsafe { StringViewArray::new_unchecked(views.into(), buffers, self.nulls(rows)) };
+        if self.data_type == DataType::Utf8View { Ok(Arc::new(strings)) } else { Ok(cast(&strings, &self.data_type)?) }
+    }
+}
+
+fn decoded<T: ArrowNativeType>(
+    integers: &Integers,
+    rows: &Selection<'_>,
+    append: fn(&Integers, &Selection<'_>, &mut Vec<T>),
+) -> Buffer {
+    let mut values = Vec::with_capacity(rows.count());
+    append(integers, rows, &mut values);
+    Buffer::from_vec(values)
+}
+
+fn valid_of(values: &ArrayRef) -> Option<Vec<u64>> {
+    values.logical_nulls().filter(|nulls| nulls.null_count() > 0).map(|nulls| words_of(nulls.inner()))
+}
+
+/// The values as [`Form::Integers`] holds them, and their size.
+fn integers_of(values: &ArrayRef) -> Option<(Integers, usize)> {
+    if let Some(decimals) = values.as_primitive_opt::<Decimal128Type>() {
+        let wide = decimals.values();
+        let fit = wide.iter().all(|value| i64::try_from(*value).is_ok());
+        return fit.then(|| Integers::narrowed(&wide.iter().map(|value| *value as i64).collect::<Vec<_>>()));
+    }
+    let data_type = values.data_type();
+    let width = data_type.primitive_width().filter(|width| *width <= 8)?;
+    let data = values.to_data();
+    let bytes = ScalarBuffer::<u8>::new(data.buffers().first()?.clone(), data.offset() * width, data.len() * width);
+    let signed = is_packable(data_type) && !data_type.is_unsigned_integer();
+    Some((Integers::plain(Arc::new(bytes), width, signed), values.get_buffer_memory_size()))
+}
+
+/// Copies strings out of buffers that they use little of. Operators are charged for whole buffers.
+fn compacted(values: ArrayRef) -> ArrayRef {
+    let held = |buffers: &[Buffer]| buffers.iter().map(Buffer::capacity).sum::<usize>();
+    if let Some(views) = values.as_string_view_opt()
+        && views.total_buffer_bytes_used() * 4 < held(views.data_buffers())
+    {
+        return Arc::new(views.gc());
+    }
+    if let Some(views) = values.as_binary_view_opt()
+        && views.total_buffer_bytes_used() * 4 < held(views.data_buffers())
+    {
+        return Arc::new(views.gc());
+    }
+    values
+}
