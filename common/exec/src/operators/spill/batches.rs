@@ -1,8 +1,9 @@
 //! Measures, compacts and gathers the batches that an operator holds.
 use std::sync::Arc;
 
+use ancho_semantics::functions::vectorized::views::{buffer_bytes, compacted};
 use arrow::{
-    array::{Array, ArrayData, ArrayRef, AsArray, GenericByteViewArray, RecordBatch, RecordBatchOptions, make_array},
+    array::{Array, ArrayData, AsArray, GenericByteViewArray, RecordBatch, RecordBatchOptions},
     compute::interleave,
     datatypes::{ByteViewType, DataType, SchemaRef},
 };
@@ -36,10 +37,6 @@ fn view_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
     array.len() * size_of::<u128>() + text
 }
 
-fn buffer_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
-    array.data_buffers().iter().map(|buffer| buffer.len()).sum()
-}
-
 /// The data buffers of view arrays inside a nested array, which Arrow's slice size leaves out.
 fn nested_text(data: &ArrayData) -> usize {
     match data.data_type() {
@@ -53,33 +50,6 @@ pub(in crate::operators) fn compact(batch: &RecordBatch) -> Result<RecordBatch> 
     let columns = batch.columns().iter().map(|column| Ok(compacted(column)?.unwrap_or_else(|| Arc::clone(column))));
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     Ok(RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_>>()?, &options)?)
-}
-
-/// `None` if the array is compact already.
-fn compacted(array: &ArrayRef) -> Result<Option<ArrayRef>> {
-    match array.data_type() {
-        DataType::Utf8View => Ok(compacted_views(array.as_string_view())),
-        DataType::BinaryView => Ok(compacted_views(array.as_binary_view())),
-        data_type if data_type.is_primitive() => Ok(None),
-        _ => {
-            let data = array.to_data();
-            let mut children = data.child_data().to_vec();
-            let mut changed = false;
-            for child in &mut children {
-                if let Some(smaller) = compacted(&make_array(child.clone()))? {
-                    *child = smaller.to_data();
-                    changed = true;
-                }
-            }
-            Ok(if changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
-        }
-    }
-}
-
-fn compacted_views<T: ByteViewType>(array: &GenericByteViewArray<T>) -> Option<ArrayRef> {
-    let held = buffer_bytes(array);
-    let wasteful = held > 0 && held - held / 8 > array.total_buffer_bytes_used();
-    wasteful.then(|| Arc::new(array.gc()) as ArrayRef)
 }
 
 /// One batch of the rows at `rows`, each a batch's index and a row in it. `batches` must not be empty.
@@ -99,7 +69,7 @@ pub(in crate::operators) fn gather(
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, StringViewArray};
+    use arrow::array::{ArrayRef, Int64Array, StringViewArray};
 
     use super::*;
 

@@ -18,7 +18,7 @@ pub(crate) mod comparisons;
 mod keys;
 mod matching;
 mod min_max;
-mod moments;
+pub(crate) mod moments;
 mod pushdown;
 mod sliding;
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::sliding::Frame;
 const PREFIX: &str = "ancho_sliding_";
 
 /// Computes a statistic from the moments of at least one row.
-type Formula = fn(&Moments) -> Option<f64>;
+pub(crate) type Formula = fn(&Moments) -> Option<f64>;
 
 /// The built-in functions that are replaced.
 const STATISTICS: [(&str, Formula); 15] = [
@@ -40,6 +40,12 @@ const STATISTICS: [(&str, Formula); 15] = [
     ("regr_intercept", |m| m.slope().map(|slope| m.y - slope * m.x)),
     ("regr_r2", |m| m.slope().map(|slope| if m.yy == 0.0 { 1.0 } else { slope * m.xy / m.yy })),
 ];
+
+/// The formula of a built-in function or of its replacement.
+pub(crate) fn formula(function: &str) -> Option<Formula> {
+    let function = function.strip_prefix(PREFIX).unwrap_or(function);
+    STATISTICS.iter().find(|(name, _)| *name == function).map(|(_, formula)| *formula)
+}
 
 /// All replacements.
 pub(super) fn functions() -> impl Iterator<Item = Arc<AggregateUDF>> {
@@ -61,8 +67,8 @@ pub(super) fn replace(call: &mut WindowFunction) -> bool {
 
 /// Of some pairs `(y, x)`: their number, their means, and the sums of products of their deviations from the means.
 #[derive(Debug, Clone, Copy, Default)]
-struct Moments {
-    count: f64,
+pub(crate) struct Moments {
+    pub(crate) count: f64,
     x: f64,
     y: f64,
     xx: f64,
@@ -71,9 +77,38 @@ struct Moments {
 }
 
 impl Moments {
-    fn of(y: f64, x: f64) -> Self {
+    #[inline]
+    pub(crate) fn of(y: f64, x: f64) -> Self {
         let deviation = |value: f64| if value.is_finite() { 0.0 } else { f64::NAN };
         Self { count: 1.0, x, y, xx: deviation(x), yy: deviation(y), xy: deviation(x) * deviation(y) }
+    }
+
+    /// Adds one pair.
+    #[inline]
+    pub(crate) fn push(&mut self, y: f64, x: f64) {
+        let (dx, dy) = (x - self.x, y - self.y);
+        if !(dx + dy).is_finite() {
+            *self = *self + Self::of(y, x);
+            return;
+        }
+        self.count += 1.0;
+        self.x += dx / self.count;
+        self.y += dy / self.count;
+        self.xx += dx * (x - self.x);
+        self.yy += dy * (y - self.y);
+        self.xy += dx * (y - self.y);
+    }
+
+    pub(crate) fn parts(&self) -> [f64; 6] {
+        [self.count, self.x, self.y, self.xx, self.yy, self.xy]
+    }
+
+    pub(crate) fn from_parts([count, x, y, xx, yy, xy]: [f64; 6]) -> Self {
+        Self { count, x, y, xx, yy, xy }
+    }
+
+    pub(crate) fn statistic(&self, formula: Formula) -> Option<f64> {
+        if self.count == 0.0 { None } else { formula(self) }
     }
 
     fn of_sample(&self, products: f64) -> Option<f64> {
@@ -88,6 +123,7 @@ impl Moments {
 impl Add for Moments {
     type Output = Self;
 
+    #[inline]
     fn add(self, other: Self) -> Self {
         if self.count == 0.0 || other.count == 0.0 {
             return if self.count == 0.0 { other } else { self };
@@ -162,8 +198,7 @@ impl Accumulator for SlidingMoments {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let moments = self.frame.total();
-        Ok(ScalarValue::Float64(if moments.count == 0.0 { None } else { (self.formula)(&moments) }))
+        Ok(ScalarValue::Float64(self.frame.total().statistic(self.formula)))
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {

@@ -10,7 +10,7 @@ use datafusion::{
     logical_expr::Accumulator,
 };
 
-use super::{Choice, decode, encode_keys};
+use super::{Choice, decode, encode_keys, quantile_rank};
 use crate::functions::scalar::bad_argument;
 
 /// What an entry takes besides its value: its share of a half-full node, and the allocator's rounding.
@@ -65,12 +65,11 @@ impl Frequencies {
         if self.choice == Choice::Mode {
             return entries.reduce(|best, next| if next.1 > best.1 { next } else { best }).map(|(value, _)| value);
         }
-        // 0.07 of 100 rows are 7, though the product of the doubles is a little more.
-        let wanted = self.fraction? * self.counts.values().sum::<u64>() as f64 * (1.0 - 2.0 * f64::EPSILON);
+        let rank = quantile_rank(self.fraction?, self.counts.values().sum());
         let mut seen = 0;
         let found = entries.find(|(_, count)| {
             seen += *count;
-            seen as f64 >= wanted
+            seen > rank
         });
         found.map(|(value, _)| value)
     }

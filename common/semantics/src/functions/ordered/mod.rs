@@ -126,9 +126,19 @@ fn encode(values: ArrayRef) -> Result<Rows> {
     Ok(RowConverter::new(vec![SortField::new(values.data_type().clone())])?.convert_columns(&[values])?)
 }
 
-/// As [`encode`], with one zero and one NaN, which is the largest value.
 fn encode_keys(values: &ArrayRef) -> Result<Rows> {
-    let keys: ArrayRef = match values.data_type() {
+    encode(canonical(values))
+}
+
+/// How many of `count` values come before the one that `quantile_disc` returns.
+pub(super) fn quantile_rank(fraction: f64, count: u64) -> u64 {
+    // 0.07 of 100 rows are 7, though the product of the doubles is a little more.
+    ((fraction * count as f64 * (1.0 - 2.0 * f64::EPSILON)).ceil() as u64).saturating_sub(1)
+}
+
+/// The values with one zero and one NaN, which is the largest value.
+pub(super) fn canonical(values: &ArrayRef) -> ArrayRef {
+    match values.data_type() {
         DataType::Float32 => {
             let floats = values.as_primitive::<Float32Type>();
             Arc::new(floats.unary::<_, Float32Type>(|v| if v.is_nan() { f32::NAN } else { v + 0.0 }))
@@ -138,8 +148,7 @@ fn encode_keys(values: &ArrayRef) -> Result<Rows> {
             Arc::new(floats.unary::<_, Float64Type>(|v| if v.is_nan() { f64::NAN } else { v + 0.0 }))
         }
         _ => Arc::clone(values),
-    };
-    encode(keys)
+    }
 }
 
 fn decode(bytes: Option<&[u8]>, data_type: &DataType) -> Result<ScalarValue> {

@@ -1,0 +1,32 @@
+//! Aggregates that work on arrays where DataFusion's need an accumulator for each group, a scalar for each row, or sorted
+//! input.
+//!
+//! `rule` replaces calls by those of `function`, whose sort keys are plain arguments. `accumulator` filters the rows, and
+//! hands them to one of these states:
+//!
+//! * `best` keeps one row for each group.
+//! * `collected` keeps all rows or the distinct ones, and `finish` computes results from them.
+//! * `moments` serves correlations and regressions, and `digests` approximate percentiles.
+//! * `measured` is DataFusion's state of exact percentiles.
+//!
+//! [`frames`] computes aggregates over window frames. `order` compares rows for all of them.
+mod accumulator;
+mod best;
+mod collected;
+mod digests;
+mod finish;
+#[doc(hidden)]
+pub mod frames;
+mod function;
+mod measured;
+mod moments;
+mod order;
+mod rule;
+#[cfg(test)]
+mod tests;
+#[doc(hidden)]
+pub mod views;
+
+pub(super) use self::function::registered;
+#[doc(hidden)]
+pub use self::{order::Comparator, rule::vectorize};

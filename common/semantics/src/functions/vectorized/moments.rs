@@ -1,0 +1,71 @@
+//! The state of covariances, correlations and regressions.
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, AsArray, Float64Array, Int64Array},
+    datatypes::Float64Type,
+};
+use datafusion::error::Result;
+
+use super::{accumulator::State, function::Call};
+use crate::dialect::floats::moments::{Formula, Moments, formula};
+
+pub(super) struct GroupMoments {
+    /// `None` for `regr_count`.
+    formula: Option<Formula>,
+    groups: Vec<Moments>,
+}
+
+impl GroupMoments {
+    pub(super) fn new(call: &Call) -> Self {
+        Self { formula: formula(call.original.name()), groups: Vec::new() }
+    }
+}
+
+pub(super) fn floats(array: &ArrayRef) -> &[f64] {
+    array.as_primitive::<Float64Type>().values()
+}
+
+impl State for GroupMoments {
+    fn update(&mut self, columns: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
+        self.groups.resize(total, Moments::default());
+        let pairs = floats(&columns[0]).iter().zip(floats(&columns[1]));
+        if let [only] = self.groups.as_mut_slice() {
+            // Each step waits for the one before, so several sequences run side by side.
+            let mut lanes = [Moments::default(); 4];
+            pairs.enumerate().for_each(|(row, (y, x))| lanes[row % 4].push(*y, *x));
+            *only = lanes.into_iter().fold(*only, |sum, lane| sum + lane);
+        } else {
+            pairs.zip(groups).for_each(|((y, x), group)| self.groups[*group].push(*y, *x));
+        }
+        Ok(())
+    }
+
+    fn merge(&mut self, states: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
+        self.groups.resize(total, Moments::default());
+        let parts: [&[f64]; 6] = std::array::from_fn(|part| floats(&states[part]));
+        for (row, group) in groups.iter().enumerate() {
+            self.groups[*group] = self.groups[*group] + Moments::from_parts(parts.map(|part| part[row]));
+        }
+        Ok(())
+    }
+
+    fn partial(&mut self, total: usize) -> Result<Vec<ArrayRef>> {
+        self.groups.resize(total, Moments::default());
+        let column = |part: usize| Float64Array::from_iter_values(self.groups.iter().map(|group| group.parts()[part]));
+        Ok((0..6).map(|part| Arc::new(column(part)) as ArrayRef).collect())
+    }
+
+    fn finish(&mut self, total: usize) -> Result<ArrayRef> {
+        self.groups.resize(total, Moments::default());
+        let groups = self.groups.iter();
+        Ok(match self.formula {
+            Some(formula) => Arc::new(groups.map(|group| group.statistic(formula)).collect::<Float64Array>()),
+            None => Arc::new(Int64Array::from_iter_values(groups.map(|group| group.count as i64))),
+        })
+    }
+
+    fn size(&self) -> usize {
+        self.groups.capacity() * size_of::<Moments>()
+    }
+}
