@@ -64,6 +64,6 @@ fn spans_partition(window: &dyn WindowExpr) -> bool {
 
 /// DataFusion does not export the accessor for `FILTER`. If this text changes, aggregates only stop spilling, and a test
 /// fails.
-pub(super) fn is_unfiltered(aggregate: &PlainAggregateWindowExpr) -> bool {
+pub(super) fn is_unfiltered(aggregate: &dyn WindowExpr) -> bool {
     format!("{aggregate:?}").ends_with(" filter: None }")
 }

@@ -4,13 +4,19 @@
 //! pool. A partition that does not fit is spilled if all `functions` can be computed in `two_passes`; otherwise the query
 //! fails as out of memory. A `BoundedWindowAggExec` that only numbers rows is computed a batch at a time (`ranking`), and
 //! so is one that also has simple running aggregates (`running`).
+//!
+//! Most other functions are `framed`: a kernel computes them from the `frames` of many rows, either `in_memory` or while
+//! `sliding` over the input.
 mod boundaries;
 mod cumulative;
+mod framed;
+mod frames;
 mod functions;
 mod in_memory;
 mod partitions;
 mod ranking;
 mod running;
+mod sliding;
 #[cfg(test)]
 mod tests;
 mod two_passes;
@@ -34,19 +40,21 @@ use datafusion::{
     },
 };
 use futures::{TryStreamExt, stream::BoxStream};
+use parking_lot::Mutex;
 
-use self::functions::Function;
+use self::{framed::Framed, functions::Function, in_memory::Vectorized};
 use super::{Operator, Switches};
 
 const PARTITIONS: &str = "ancho_window_partitions";
 const RANKING: &str = "ancho_window_ranking";
 const RUNNING: &str = "ancho_window_running";
-pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING, RUNNING];
+const FRAMES: &str = "ancho_window_frames";
+pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING, RUNNING, FRAMES];
 
 type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
-    let window = Window::of(node)?;
+    let window = Window { uses_frames: switches.is_on(FRAMES), ..Window::of(node)? };
     let (name, _) = window.implementation()?;
     switches.is_on(name).then(|| Arc::new(window) as Arc<dyn Operator>)
 }
@@ -56,6 +64,7 @@ enum Method {
     Partitions,
     Ranking,
     Running,
+    Sliding,
 }
 
 #[derive(Debug)]
@@ -64,6 +73,7 @@ struct Window {
     schema: SchemaRef,
     exprs: Vec<Arc<dyn WindowExpr>>,
     method: Method,
+    uses_frames: bool,
     metrics: ExecutionPlanMetricsSet,
 }
 
@@ -79,9 +89,11 @@ impl Window {
             }
             let method = if window.window_expr().iter().all(ranks) {
                 Method::Ranking
-            } else {
-                running::Functions::of(window.window_expr(), &window.input().schema())?;
+            } else if running::Functions::of(window.window_expr(), &window.input().schema()).is_some() {
                 Method::Running
+            } else {
+                sliding::Functions::of(window.window_expr(), &window.input().schema())?;
+                Method::Sliding
             };
             (window.input(), window.window_expr(), window.partition_by_sort_keys(), method)
         };
@@ -91,6 +103,7 @@ impl Window {
             schema: node.schema(),
             exprs: exprs.to_vec(),
             method,
+            uses_frames: true,
             metrics: ExecutionPlanMetricsSet::new(),
         })
     }
@@ -100,12 +113,18 @@ impl Operator for Window {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let input = self.input.execute(partition, Arc::clone(&context))?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
+        let is_vectorized = self.uses_frames && matches!(self.method, Method::Partitions);
+        let vectorized = self.exprs.iter().filter(|_| is_vectorized).map(|expr| {
+            let framed = Framed::of(expr, &self.input.schema());
+            Mutex::new(Vectorized { function: Function::of(expr.as_ref()), framed })
+        });
         let execution = Arc::new(Execution {
             context,
             input_schema: self.input.schema(),
             schema: Arc::clone(&self.schema),
             exprs: self.exprs.clone(),
             functions: self.exprs.iter().map(|expr| Function::of(expr.as_ref())).collect(),
+            vectorized: vectorized.collect(),
             compute: metrics.elapsed_compute().clone(),
             spills: SpillMetrics::new(&self.metrics, partition),
         });
@@ -117,6 +136,11 @@ impl Operator for Window {
                     .ok_or_else(|| DataFusionError::Internal("a window has no running functions".into()))?;
                 running::stream(execution, functions, input)
             }
+            Method::Sliding => {
+                let functions = sliding::Functions::of(&self.exprs, &execution.input_schema)
+                    .ok_or_else(|| DataFusionError::Internal("a window has no sliding functions".into()))?;
+                sliding::stream(execution, functions, input)
+            }
         };
         let batches = batches.map_ok(move |batch| batch.record_output(&metrics));
         Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), batches))))
@@ -127,6 +151,7 @@ impl Operator for Window {
             Method::Partitions => (PARTITIONS, self.exprs.iter().all(|expr| Function::of(expr.as_ref()).is_some())),
             Method::Ranking => (RANKING, false),
             Method::Running => (RUNNING, false),
+            Method::Sliding => (FRAMES, false),
         })
     }
 
@@ -136,7 +161,6 @@ impl Operator for Window {
 }
 
 /// What the parts of one stream share.
-#[derive(Debug)]
 struct Execution {
     context: Arc<TaskContext>,
     input_schema: SchemaRef,
@@ -145,6 +169,8 @@ struct Execution {
     exprs: Vec<Arc<dyn WindowExpr>>,
     /// One for each of `exprs`, unless one of them needs its whole partition in memory.
     functions: Option<Vec<Function>>,
+    /// One for each of `exprs`, or none if DataFusion evaluates the partitions.
+    vectorized: Vec<Mutex<Vectorized>>,
     compute: Time,
     spills: SpillMetrics,
 }

@@ -159,7 +159,7 @@ impl Partition {
     }
 }
 
-fn slices(batch: RecordBatch, size: usize) -> Batches {
+pub(super) fn slices(batch: RecordBatch, size: usize) -> Batches {
     let rows = batch.num_rows();
     stream::iter((0..rows).step_by(size).map(move |start| Ok(batch.slice(start, size.min(rows - start))))).boxed()
 }

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 
 use ancho_core::error::{Error, ErrorKind};
-use ancho_semantics::exact::sum::checked_sum;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -12,7 +11,7 @@ use datafusion::{
     prelude::{SessionConfig, SessionContext, col},
 };
 
-use super::Window;
+use super::{Window, framed::Framed};
 use crate::operators::{
     Operator,
     spill::testing::{concatenated, context, sliced},
@@ -37,7 +36,9 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
     let table = table.with_sort_order(vec![vec![col("p").sort(true, false), col("o").sort(true, false)]]);
     let session = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
     session.register_table("t", Arc::new(table)).unwrap();
-    session.register_udaf(checked_sum().as_ref().clone());
+    for function in ancho_semantics::functions::aggregates() {
+        session.register_udaf(function.as_ref().clone());
+    }
     for function in ancho_semantics::workarounds::functions::window_functions() {
         session.register_udwf(function.as_ref().clone());
     }
@@ -91,7 +92,7 @@ async fn what_cannot_spill_is_out_of_memory() {
 async fn ranks_need_no_memory() {
     let functions = "row_number() OVER ORDERED, rank() OVER ORDERED, dense_rank() OVER ORDERED";
     assert_eq!(check(functions, 0).await.unwrap(), 0);
-    assert!(Window::of(&window_node("rank() OVER ORDERED, avg(v) OVER ORDERED").await).is_none());
+    assert!(Window::of(&window_node("rank() OVER ORDERED, array_agg(v) OVER ORDERED").await).is_none());
 }
 
 #[tokio::test]
@@ -103,6 +104,44 @@ async fn running_aggregates_cross_batches_and_need_no_memory() {
         assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
         assert_eq!(check(functions, 0).await.unwrap(), 0);
     }
+}
+
+/// As [`check`], for functions that must all have a kernel.
+async fn check_kernels(calls: &str, window: &str) {
+    let functions: Vec<_> =
+        calls.split(';').enumerate().map(|(n, call)| format!("{call} OVER ({window}) c{n}")).collect();
+    let functions = functions.join(", ");
+    let node = Window::of(&window_node(&functions).await).unwrap();
+    assert!(node.exprs.iter().all(|expr| Framed::of(expr, &node.input.schema()).is_some()), "{functions}");
+    check(&functions, AMPLE).await.unwrap();
+}
+
+#[tokio::test]
+async fn every_kernel_slides_and_carries_over() {
+    let calls = "count(v); sum(v); avg(v); avg(o::DECIMAL(30, 2)); sum(o::DOUBLE); min(v); max(v::TEXT); arg_max(o, v); \
+        bool_or(v > 14); bit_xor(v); count(DISTINCT v); median(v); quantile_cont(v, 0.3); quantile_disc(v, 0.3); mode(v); \
+        first_value(v); last_value(v) IGNORE NULLS; nth_value(v, 20); lag(v, 20, -1); lead(v, 2); lag(v, 2) IGNORE NULLS";
+    for frame in ["", "ROWS BETWEEN 20 PRECEDING AND 1 FOLLOWING"] {
+        check_kernels(calls, &format!("PARTITION BY p ORDER BY o {frame}")).await;
+    }
+}
+
+#[tokio::test]
+async fn every_kind_of_bound_is_found() {
+    for window in [
+        "PARTITION BY p",
+        "PARTITION BY p ORDER BY o ROWS BETWEEN UNBOUNDED PRECEDING AND 3 PRECEDING",
+        "PARTITION BY p ORDER BY o ROWS BETWEEN 2 FOLLOWING AND UNBOUNDED FOLLOWING",
+        "PARTITION BY p ORDER BY o GROUPS BETWEEN 3 PRECEDING AND 1 PRECEDING",
+        "PARTITION BY p ORDER BY o GROUPS BETWEEN CURRENT ROW AND 2 FOLLOWING",
+        "ORDER BY p RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING",
+        "ORDER BY v DESC RANGE BETWEEN 2 PRECEDING AND CURRENT ROW",
+        "ORDER BY v::DOUBLE DESC NULLS LAST RANGE BETWEEN 1.5 PRECEDING AND 2 FOLLOWING",
+        "ORDER BY o::INT::DATE RANGE BETWEEN INTERVAL '1 month' PRECEDING AND INTERVAL '2 days' FOLLOWING",
+    ] {
+        check_kernels("count(*); sum(v)", window).await;
+    }
+    check("rank() OVER ORDERED, lead(v) OVER ORDERED, row_number() OVER ORDERED", 0).await.unwrap();
 }
 
 #[tokio::test]

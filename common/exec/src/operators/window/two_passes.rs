@@ -135,7 +135,7 @@ impl Column {
 }
 
 /// The bucket of a row, counted from 1. The first buckets have one row more than the others.
-fn bucket(row: u64, rows: u64, buckets: u64) -> u64 {
+pub(super) fn bucket(row: u64, rows: u64, buckets: u64) -> u64 {
     let (size, larger) = (rows / buckets, rows % buckets);
     match row.checked_sub(larger * (size + 1)) {
         Some(beyond) => larger + beyond / size + 1,
