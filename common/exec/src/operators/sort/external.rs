@@ -18,7 +18,10 @@ use datafusion::{
 };
 use futures::{StreamExt, stream};
 
-use super::run::{Keyed, Run, Sorted};
+use super::{
+    limit::Limit,
+    run::{Keyed, Run, Sorted},
+};
 use crate::operators::spill::{Share, Spilled, Timer, Writer, compact};
 
 /// The most runs on disk. Each holds a file descriptor.
@@ -33,12 +36,15 @@ const MAX_BATCH_BYTES: usize = 16 << 20;
 const MERGE_BATCHES: usize = 3;
 /// The read buffers of a spill file.
 const READER_BYTES: usize = 256 << 10;
+/// A run is cut to the limit when it has this many times its rows.
+const LIMIT_FACTOR: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Sorter {
     context: Arc<TaskContext>,
     schema: SchemaRef,
     order: LexOrdering,
+    limit: Limit,
     metrics: BaselineMetrics,
     spills: SpillMetrics,
     memory: Share,
@@ -53,12 +59,13 @@ impl Sorter {
         context: Arc<TaskContext>,
         schema: SchemaRef,
         order: LexOrdering,
+        limit: Limit,
         metrics: BaselineMetrics,
         spills: SpillMetrics,
     ) -> Self {
         let memory = Share::new("Sort", &context);
         let (run, spilled) = (Run::default(), Vec::new());
-        Self { context, schema, order, metrics, spills, memory, run, spilled, spilled_batch_rows: 1 }
+        Self { context, schema, order, limit, metrics, spills, memory, run, spilled, spilled_batch_rows: 1 }
     }
 
     pub(super) async fn sort(mut self, mut input: SendableRecordBatchStream) -> Result<SendableRecordBatchStream> {
@@ -81,10 +88,11 @@ impl Sorter {
     }
 
     async fn push(&mut self, batch: RecordBatch) -> Result<()> {
+        let timer = self.timer();
+        let batch = self.limit.candidates(batch, &self.order)?;
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let timer = self.timer();
         let keyed = Keyed::new(&batch, &self.order)?;
         drop((batch, timer));
         if !(self.run.has_room_for(&keyed) && self.memory.try_grow(keyed.bytes)) {
@@ -97,6 +105,28 @@ impl Sorter {
             self.memory.grow(keyed.bytes);
         }
         self.run.push(keyed);
+        if self.run.rows() / LIMIT_FACTOR >= self.limit.rows {
+            self.cut_run().await?;
+        }
+        Ok(())
+    }
+
+    /// Keeps only the rows within the limit.
+    async fn cut_run(&mut self) -> Result<()> {
+        let mut sorted = self.sort_run().await?;
+        let (batch_rows, mut timer) = (sorted.rows_within(MAX_BATCH_BYTES).min(self.batch_size()), self.timer());
+        let mut bytes = 0;
+        while let Some(batch) = sorted.next_batch(batch_rows)? {
+            let keyed = Keyed::new(&batch, &self.order)?;
+            bytes += keyed.bytes;
+            self.run.push(keyed);
+            if sorted.returned() == self.limit.rows {
+                self.limit.tighten(&batch, &self.order)?;
+            }
+            timer.yield_if_due().await;
+        }
+        self.memory.free();
+        self.memory.grow(bytes);
         Ok(())
     }
 
@@ -114,7 +144,7 @@ impl Sorter {
 
     async fn sort_run(&mut self) -> Result<Sorted> {
         let mut timer = self.timer();
-        std::mem::take(&mut self.run).sort(Arc::clone(&self.schema), &self.order, &mut timer).await
+        std::mem::take(&mut self.run).sort(Arc::clone(&self.schema), &self.order, self.limit.rows, &mut timer).await
     }
 
     async fn spill_run(&mut self) -> Result<()> {
@@ -127,6 +157,9 @@ impl Sorter {
         let (mut writer, mut timer) = (self.writer()?, self.timer());
         while let Some(batch) = sorted.next_batch(self.spilled_batch_rows)? {
             writer.push(&batch)?;
+            if sorted.returned() == self.limit.rows {
+                self.limit.tighten(&batch, &self.order)?;
+            }
             timer.yield_if_due().await;
         }
         self.spilled.push(writer.finish()?);
@@ -161,6 +194,7 @@ impl Sorter {
             .with_expressions(&self.order)
             .with_metrics(self.metrics.intermediate())
             .with_batch_size(batch_rows)
+            .with_fetch((self.limit.rows < usize::MAX).then_some(self.limit.rows))
             .with_round_robin_tie_breaker(false)
             .with_reservation(MemoryConsumer::new("SortMerge").register(&uncounted))
             .build()

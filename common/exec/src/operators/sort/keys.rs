@@ -29,9 +29,9 @@ pub(super) struct Key {
     pub(super) options: SortOptions,
 }
 
-/// The numbers of the rows in sorted order. `rows` is the length of each key.
-pub(super) async fn sorted_rows(keys: Vec<Key>, rows: u32, timer: &mut Timer) -> Result<Vec<u32>> {
-    let mut permutation = Permutation::new(rows);
+/// The numbers of the first `limit` rows in sorted order. `rows` is the length of each key.
+pub(super) async fn sorted_rows(keys: Vec<Key>, rows: u32, limit: u32, timer: &mut Timer) -> Result<Vec<u32>> {
+    let mut permutation = Permutation::new(rows, limit);
     for key in keys {
         if permutation.tied_rows() == 0 {
             break;

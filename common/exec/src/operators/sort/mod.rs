@@ -1,13 +1,15 @@
-//! `SortExec` without a limit: sorts normalized keys once, gathers the rows once, and spills sorted runs.
+//! `SortExec` without a small limit: sorts normalized keys once, gathers the rows once, and spills sorted runs.
 //!
 //! DataFusion's external sort needs unspillable memory to merge the batches that it is about to spill. It asks for that
 //! when the pool is full, so it fails in a small pool. This one reserves all that a run needs as the rows arrive.
 //!
 //! * `keys` turns key columns into integers of the same order, and `permutation` sorts row numbers by them.
 //! * `run` holds the rows that are in memory, and `external` spills and merges runs.
+//! * `limit` drops the rows that cannot be within a limit.
 //! * `merge` keeps the merge of several tasks' sorted streams from a deadlock.
 mod external;
 mod keys;
+mod limit;
 mod merge;
 mod permutation;
 mod run;
@@ -21,6 +23,7 @@ use datafusion::{
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::LexOrdering,
+    physical_expr_common::physical_expr::is_volatile,
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
         metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet, RecordOutput, SpillMetrics},
@@ -31,17 +34,26 @@ use datafusion::{
 use futures::{TryStreamExt, stream};
 
 pub(crate) use self::merge::SeparateStreams;
-use self::{external::Sorter, merge::Merge};
+use self::{external::Sorter, limit::Limit, merge::Merge};
 use super::{Operator, Switches};
 
 const NAME: &str = "ancho_sort";
-pub(super) const RULES: &[&str] = &[NAME];
+const LIMIT: &str = "ancho_sort_limit";
+pub(super) const RULES: &[&str] = &[NAME, LIMIT];
+
+/// Up to this limit DataFusion's heap is faster, since it filters the scan sooner.
+const MAX_HEAP_ROWS: usize = 1000;
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     if let Some(merge) = Merge::of(node) {
         return Some(Arc::new(merge));
     }
     let sort = node.downcast_ref::<SortExec>().filter(|_| switches.is_on(NAME))?;
+    // With a limit, keys are evaluated more than once.
+    let takes_limit = switches.is_on(LIMIT) && !sort.expr().iter().any(|key| is_volatile(&key.expr));
+    if sort.fetch().is_some_and(|rows| rows <= MAX_HEAP_ROWS || !takes_limit) {
+        return None;
+    }
     Some(Arc::new(Sort::of(sort)?))
 }
 
@@ -49,6 +61,7 @@ pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Op
 struct Sort {
     input: Arc<dyn ExecutionPlan>,
     order: LexOrdering,
+    limit: Limit,
     metrics: ExecutionPlanMetricsSet,
 }
 
@@ -56,7 +69,7 @@ impl Sort {
     fn of(sort: &SortExec) -> Option<Self> {
         let (input, order) = (sort.input(), sort.expr());
         // DataFusion streams an input that is in order already.
-        if sort.fetch().is_some() || input.equivalence_properties().ordering_satisfy(order.clone()).ok()? {
+        if input.equivalence_properties().ordering_satisfy(order.clone()).ok()? {
             return None;
         }
         let schema = input.schema();
@@ -65,6 +78,7 @@ impl Sort {
         supported.then(|| Self {
             input: Arc::clone(input),
             order: order.clone(),
+            limit: Limit::new(sort.fetch(), sort.dynamic_expressions_produced().pop()),
             metrics: ExecutionPlanMetricsSet::new(),
         })
     }
@@ -76,7 +90,8 @@ impl Operator for Sort {
         let schema = self.input.schema();
         let metrics = BaselineMetrics::new(&self.metrics, partition);
         let spills = SpillMetrics::new(&self.metrics, partition);
-        let sorter = Sorter::new(context, Arc::clone(&schema), self.order.clone(), metrics.intermediate(), spills);
+        let (order, limit) = (self.order.clone(), self.limit.clone());
+        let sorter = Sorter::new(context, Arc::clone(&schema), order, limit, metrics.intermediate(), spills);
         let sorted = stream::once(sorter.sort(input)).try_flatten().map_ok(move |batch| batch.record_output(&metrics));
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, sorted)))
     }

@@ -4,6 +4,8 @@
 //! rows are sorted, and later keys are only needed for the rows that are still tied. Equal rows keep their order.
 use std::ops::Range;
 
+use ancho_kernels::radix_sort;
+
 use crate::operators::spill::Timer;
 
 /// The widest code that [`Permutation::append`] takes.
@@ -11,14 +13,14 @@ pub(super) const CODE_BITS: u32 = 96;
 /// The most rows whose numbers leave room for such a code.
 pub(super) const MAX_ROWS: usize = u32::MAX as usize;
 
-/// Larger ranges are split at their median first, so that the task can yield in between.
+/// Larger ranges are partitioned first, so that the task can yield in between.
 const STEP_ROWS: usize = if cfg!(test) { 500 } else { 1 << 18 };
-/// From this length on it pays to sort entries that fit 64 bits as such.
-const NARROW_ROWS: usize = 128;
 
 #[derive(Debug)]
 pub(super) struct Permutation {
     entries: Vec<u128>,
+    /// Only so many of the first rows are wanted.
+    limit: u32,
     row_bits: u32,
     /// Bits of keys that are appended, but not sorted by yet.
     key_bits: u32,
@@ -27,10 +29,11 @@ pub(super) struct Permutation {
 }
 
 impl Permutation {
-    pub(super) fn new(rows: u32) -> Self {
+    pub(super) fn new(rows: u32, limit: u32) -> Self {
         Self {
             entries: (0..rows).map(u128::from).collect(),
             row_bits: u32::BITS - rows.leading_zeros(),
+            limit,
             key_bits: 0,
             ties: std::iter::once(0..rows).filter(|all| all.len() > 1).collect(),
         }
@@ -73,8 +76,8 @@ impl Permutation {
     /// Sorts by the appended keys.
     pub(super) async fn refine(&mut self, timer: &mut Timer) {
         if self.key_bits > 0 {
-            let (row_bits, narrow) = (self.row_bits, self.row_bits + self.key_bits <= u64::BITS);
-            self.sort_ties(&ByCode { row_bits, narrow }, timer).await;
+            let row_bits = self.row_bits;
+            self.sort_ties(&ByCode { row_bits }, timer).await;
         }
     }
 
@@ -88,7 +91,7 @@ impl Permutation {
     /// The row numbers in order.
     pub(super) async fn finish(mut self, timer: &mut Timer) -> Vec<u32> {
         self.refine(timer).await;
-        self.entries.iter().map(|entry| (entry & self.row_mask()) as u32).collect()
+        self.entries[..self.limit as usize].iter().map(|entry| (entry & self.row_mask()) as u32).collect()
     }
 
     fn row_mask(&self) -> u128 {
@@ -99,13 +102,16 @@ impl Permutation {
         let mut steps = Vec::new();
         let mut rows_since_check = 0;
         for tie in std::mem::take(&mut self.ties) {
+            let tie = self.within_limit(tie, order);
             steps.push(indices(&tie));
             while let Some(step) = steps.pop() {
                 rows_since_check += step.len();
                 if step.len() > STEP_ROWS {
-                    let middle = step.start + step.len() / 2;
-                    order.split(&mut self.entries[step.clone()], middle - step.start);
-                    steps.extend([middle..step.end, step.start..middle]);
+                    let mut start = step.start;
+                    for end in order.partition(&mut self.entries[step.clone()]) {
+                        steps.push(start..step.start + end);
+                        start = step.start + end;
+                    }
                 } else {
                     order.sort(&mut self.entries[step]);
                 }
@@ -117,6 +123,22 @@ impl Permutation {
             self.keep_ties(tie, order);
         }
         self.key_bits = 0;
+    }
+
+    /// Moves the rows of a range that may be within the limit to its front, and returns their range.
+    fn within_limit(&mut self, tie: Range<u32>, order: &impl Order) -> Range<u32> {
+        if tie.end <= self.limit || tie.start >= self.limit {
+            return tie;
+        }
+        order.split(&mut self.entries[indices(&tie)], (self.limit - 1 - tie.start) as usize);
+        let (last, mut end) = (self.entries[self.limit as usize - 1], self.limit);
+        for at in indices(&(self.limit..tie.end)) {
+            if order.is_tie(last, self.entries[at]) {
+                self.entries.swap(at, end as usize);
+                end += 1;
+            }
+        }
+        tie.start..end
     }
 
     /// Notes the ties within a sorted range, and clears their keys to make room for the next.
@@ -142,28 +164,29 @@ fn indices(range: &Range<u32>) -> Range<usize> {
 /// An order of entries, in which row numbers break ties.
 trait Order: Sync {
     fn sort(&self, entries: &mut [u128]);
-    /// Moves the `middle` smallest entries to the front.
+    /// Moves the `middle` smallest entries to the front, and the next one behind them.
     fn split(&self, entries: &mut [u128], middle: usize);
     fn is_tie(&self, a: u128, b: u128) -> bool;
+
+    /// Returns the ends of parts that are left to sort, each by itself.
+    fn partition(&self, entries: &mut [u128]) -> Vec<usize> {
+        let middle = entries.len() / 2;
+        self.split(entries, middle);
+        vec![middle, entries.len()]
+    }
 }
 
 struct ByCode {
     row_bits: u32,
-    /// Entries fit 64 bits.
-    narrow: bool,
 }
 
 impl Order for ByCode {
     fn sort(&self, entries: &mut [u128]) {
-        if self.narrow && entries.len() >= NARROW_ROWS {
-            let mut narrow: Vec<u64> = entries.iter().map(|entry| *entry as u64).collect();
-            narrow.sort_unstable();
-            for (entry, sorted) in entries.iter_mut().zip(narrow) {
-                *entry = u128::from(sorted);
-            }
-        } else {
-            entries.sort_unstable();
-        }
+        radix_sort::sort(entries);
+    }
+
+    fn partition(&self, entries: &mut [u128]) -> Vec<usize> {
+        radix_sort::partition(entries)
     }
 
     fn split(&self, entries: &mut [u128], middle: usize) {

@@ -20,6 +20,8 @@ use crate::operators::spill::{Timer, compact, gather, used_bytes};
 const SCRATCH_BYTES_PER_ROW: usize = 40;
 /// What an array takes beside its values, which matters for tiny batches.
 const ARRAY_BYTES: usize = 192;
+/// One row in this many has its batch noted, so that the table stays in the processor's cache.
+const STRIDE: usize = 256;
 
 /// A batch with its evaluated sort keys.
 #[derive(Debug)]
@@ -61,6 +63,10 @@ impl Run {
         self.batches.is_empty()
     }
 
+    pub(super) fn rows(&self) -> usize {
+        self.rows
+    }
+
     /// Whether the rows of `next` can still be numbered.
     pub(super) fn has_room_for(&self, next: &Keyed) -> bool {
         self.rows + next.batch.num_rows() <= MAX_ROWS
@@ -72,18 +78,24 @@ impl Run {
         self.batches.push(next);
     }
 
-    pub(super) async fn sort(self, schema: SchemaRef, order: &LexOrdering, timer: &mut Timer) -> Result<Sorted> {
+    pub(super) async fn sort(
+        self,
+        schema: SchemaRef,
+        order: &LexOrdering,
+        limit: usize,
+        timer: &mut Timer,
+    ) -> Result<Sorted> {
         let keys = self.keys(order);
-        let rows = sorted_rows(keys, self.rows as u32, timer).await?;
-        let (mut batches, mut locations) = (Vec::new(), Vec::with_capacity(self.rows));
+        let rows = sorted_rows(keys, self.rows as u32, limit.min(self.rows) as u32, timer).await?;
+        let (mut batches, mut starts, mut strides) = (Vec::new(), vec![0_usize], Vec::new());
         for keyed in self.batches {
-            for row in 0..keyed.batch.num_rows() {
-                locations.push((batches.len() as u32, row as u32));
-            }
+            let end = starts[batches.len()] + keyed.batch.num_rows();
+            starts.push(end);
+            strides.resize(end.div_ceil(STRIDE), batches.len() as u32);
             batches.push(keyed.batch);
         }
         let bytes = self.bytes - self.rows * SCRATCH_BYTES_PER_ROW;
-        Ok(Sorted { schema, batches, locations, rows, returned: 0, bytes })
+        Ok(Sorted { schema, batches, starts, strides, rows, returned: 0, bytes })
     }
 
     fn keys(&self, order: &LexOrdering) -> Vec<Key> {
@@ -97,9 +109,11 @@ impl Run {
 pub(super) struct Sorted {
     schema: SchemaRef,
     batches: Vec<RecordBatch>,
-    /// For each row number, the batch and the row in it.
-    locations: Vec<(u32, u32)>,
-    /// The row numbers in order.
+    /// The number of each batch's first row, and of all rows.
+    starts: Vec<usize>,
+    /// The batch of every [`STRIDE`]th row.
+    strides: Vec<u32>,
+    /// The row numbers in order, up to the limit.
     rows: Vec<u32>,
     returned: usize,
     bytes: usize,
@@ -111,21 +125,33 @@ impl Sorted {
         self.bytes
     }
 
+    pub(super) fn returned(&self) -> usize {
+        self.returned
+    }
+
+    fn held_rows(&self) -> usize {
+        self.starts[self.batches.len()]
+    }
+
     /// The part of the run's reservation that is not needed after sorting.
     pub(super) fn released_bytes(&self) -> usize {
-        self.rows.len() * (SCRATCH_BYTES_PER_ROW - 3 * size_of::<u32>())
+        self.held_rows() * (SCRATCH_BYTES_PER_ROW - size_of::<u32>())
     }
 
     /// How many average rows make a batch of this size.
     pub(super) fn rows_within(&self, bytes: usize) -> usize {
-        (bytes / (self.bytes / self.rows.len().max(1)).max(1)).max(1)
+        (bytes / (self.bytes / self.held_rows().max(1)).max(1)).max(1)
     }
 
     /// The next rows. Their view arrays do not keep the whole run alive.
     pub(super) fn next_batch(&mut self, most: usize) -> Result<Option<RecordBatch>> {
         let locate = |row: &u32| {
-            let (batch, row) = self.locations[*row as usize];
-            (batch as usize, row as usize)
+            let row = *row as usize;
+            let mut batch = self.strides[row / STRIDE] as usize;
+            while self.starts[batch + 1] <= row {
+                batch += 1;
+            }
+            (batch, row - self.starts[batch])
         };
         let rows: Vec<(usize, usize)> = self.rows[self.returned..].iter().take(most).map(locate).collect();
         if rows.is_empty() {

@@ -52,16 +52,26 @@ fn table() -> RecordBatch {
 
 /// Sorts by the keys and then by `id`, compares with Arrow, and returns the number of spill files.
 async fn check(table: &RecordBatch, keys: &[&str], options: SortOptions, pool_bytes: usize) -> usize {
+    check_limit(table, keys, options, pool_bytes, None).await
+}
+
+async fn check_limit(
+    table: &RecordBatch,
+    keys: &[&str],
+    options: SortOptions,
+    pool_bytes: usize,
+    limit: Option<usize>,
+) -> usize {
     let schema = table.schema();
     let keys = keys.iter().chain(&["id"]).map(|key| PhysicalSortExpr::new(col(key, &schema).unwrap(), options));
     let order = LexOrdering::new(keys).unwrap();
     let input = MemorySourceConfig::try_new_exec(&[sliced(table, 25)], Arc::clone(&schema), None).unwrap();
-    let sort = Sort::of(&SortExec::new(order.clone(), input)).unwrap();
+    let sort = Sort::of(&SortExec::new(order.clone(), input).with_fetch(limit)).unwrap();
     let context = context(pool_bytes, 100);
     let sorted = concatenated(sort.execute(0, Arc::clone(&context)).unwrap()).await.unwrap();
-    assert_eq!(sorted, sort_batch(table, &order, None).unwrap(), "{order}");
+    assert_eq!(sorted, sort_batch(table, &order, limit).unwrap(), "{order}");
     assert_eq!(context.memory_pool().reserved(), 0);
-    assert_eq!(sort.metrics().output_rows(), Some(table.num_rows()));
+    assert_eq!(sort.metrics().output_rows(), Some(sorted.num_rows()));
     sort.metrics().spill_count().unwrap()
 }
 
@@ -87,6 +97,18 @@ async fn every_kind_of_key_sorts_as_in_arrow() {
 async fn runs_are_spilled_and_merged_in_passes() {
     // Each of the 60 batches is a run, and two runs are merged at a time.
     assert_eq!(check(&table(), &["word", "text"], SortOptions::default(), 1000).await, 60 + 58);
+}
+
+#[tokio::test]
+async fn a_limit_keeps_the_first_rows_among_ties_and_on_disk() {
+    let (table, options) = (table(), SortOptions::default());
+    for (keys, limit) in
+        [(["small", "text"], 1), (["text", "float"], 170), (["wide", "name"], 900), (["flag", "big"], 9999)]
+    {
+        assert_eq!(check_limit(&table, &keys, options, 1 << 30, Some(limit)).await, 0);
+        assert_eq!(check_limit(&table, &keys, !options, 1 << 30, Some(limit)).await, 0);
+    }
+    assert!(check_limit(&table, &["text"], !options, 100_000, Some(150)).await > 0);
 }
 
 #[tokio::test]
