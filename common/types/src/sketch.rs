@@ -23,7 +23,10 @@ impl Sketch {
     pub fn insert(&mut self, hash: u64) {
         let rank = ((hash >> INDEX_BITS) | (1 << (64 - INDEX_BITS))).trailing_zeros() as u8 + 1;
         let register = &mut self.0[hash as usize % REGISTERS];
-        *register = rank.max(*register);
+        // Rarely true. A store for every value would hold up the loads of those that repeat it.
+        if rank > *register {
+            *register = rank;
+        }
     }
 
     /// Adds the values of another sketch.

@@ -8,8 +8,6 @@ const LEVELS: usize = 12;
 const MAX_TOKENS: usize = 1 << LEVELS;
 /// The longest token, and the bytes that must follow the last string.
 pub const WINDOW: usize = 16;
-/// Levels that one search descends before the next has its turn.
-const STRIDE: usize = 3;
 /// Strings whose codes are collected at a time.
 const GROUP: usize = 256;
 
@@ -96,11 +94,19 @@ impl Tokenizer {
                 *window = bytes[cursor.at as usize..].first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes));
             }
             self.search(&windows[..open], &mut found[..open]);
+            // Short loops without branches let the loads of many strings overlap.
+            for ((found, window), cursor) in found.iter_mut().zip(&windows).zip(&cursors[..open]) {
+                let (token, rest) = (*found % MAX_TOKENS, cursor.end - cursor.at);
+                // Counting leading zeros is slow in the baseline instruction set.
+                let shared = (self.sorted[token] ^ window).swap_bytes().trailing_zeros() / 8;
+                *found = token * WINDOW + std::hint::select_unpredictable(rest < shared, rest, shared) as usize - 1;
+            }
+            for found in &mut found[..open] {
+                *found = self.prefixes.as_flattened()[*found % (MAX_TOKENS * WINDOW)].into();
+            }
             let mut kept = 0;
-            for (index, (window, node)) in windows[..open].iter().zip(&found).enumerate() {
-                let (mut cursor, token) = (cursors[index], node % MAX_TOKENS);
-                let shared = ((self.sorted[token] ^ window).leading_zeros() / 8).min(cursor.end - cursor.at);
-                let longest = self.prefixes[token][(shared as usize - 1) % WINDOW];
+            for (index, longest) in found[..open].iter().enumerate() {
+                let (mut cursor, longest) = (cursors[index], *longest as u16);
                 out[cursor.out as usize] = longest % MAX_TOKENS as u16;
                 cursor.at += u32::from(longest >> LEVELS) + 1;
                 cursor.out += 1;
@@ -116,10 +122,9 @@ impl Tokenizer {
     /// Leaves the node below the tree that each window leads to.
     fn search(&self, windows: &[u128], nodes: &mut [usize]) {
         nodes.fill(1);
-        for _ in 0..LEVELS / STRIDE {
+        for _ in 0..LEVELS {
             for (node, window) in nodes.iter_mut().zip(windows) {
-                let descend = |node: usize, _| 2 * node + usize::from(self.tree[node % MAX_TOKENS] <= *window);
-                *node = (0..STRIDE).fold(*node, descend);
+                *node = 2 * *node + 1 - usize::from(*window < self.tree[*node % MAX_TOKENS]);
             }
         }
     }

@@ -40,13 +40,12 @@ type Found = Option<Range<usize>>;
 /// Like the functions below, it returns where the token at `at` ends. `path` is the rest of it, if it leads here.
 #[inline(always)]
 fn value(text: &[u8], at: usize, path: Option<&[Step]>, depth: usize, found: &mut Found) -> Option<usize> {
-    let word = |word: &[u8]| text[at..].starts_with(word).then_some(at + word.len());
     let end = match *text.get(at)? {
         b'"' => string(text, at)?.0,
         b'{' | b'[' => container(text, at, path.and_then(<[Step]>::split_first), depth.checked_sub(1)?, found)?,
-        b't' => word(b"true")?,
-        b'f' => word(b"false")?,
-        b'n' => word(b"null")?,
+        b't' if text[at..].starts_with(b"true") => at + 4,
+        b'f' if text[at..].starts_with(b"false") => at + 5,
+        b'n' if text[at..].starts_with(b"null") => at + 4,
         _ => number(text, at)?,
     };
     if path.is_some_and(<[Step]>::is_empty) {

@@ -6,7 +6,7 @@ use std::{
 
 use arrow::array::{Array, ArrayRef, StringViewArray, StringViewBuilder};
 use parking_lot::Mutex;
-use regex::Regex;
+use regex::{CaptureLocations, Regex};
 
 /// Few, since a compiled expression may take 10 MiB.
 const CACHED: usize = 8;
@@ -30,9 +30,9 @@ pub(crate) fn replace(texts: &StringViewArray, pattern: &str, replacement: &str,
     static GROUP: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"\\{1,2}(\d+)").ok());
     let replacement = GROUP.as_ref()?.replace_all(replacement, "$${$1}");
     let (regex, limit) = (compiled(pattern, &flags.replace('g', ""))?, usize::from(!flags.contains('g')));
-    let head =
-        head_of(pattern).filter(|_| flags.is_empty() && replacement == "${1}").and_then(|head| compiled(head, ""));
-    let mut head = head.map(|head| (head.capture_locations(), head));
+    let head = head_of(pattern).filter(|_| flags.is_empty() && replacement == "${1}");
+    let mut last = head.and_then(after_any_text).and_then(|(literal, rest)| Some((literal, FirstGroup::new(&rest)?)));
+    let mut head = head.and_then(FirstGroup::new);
     let mut results = StringViewBuilder::with_capacity(texts.len());
     for text in texts {
         let Some(text) = text else {
@@ -40,14 +40,42 @@ pub(crate) fn replace(texts: &StringViewArray, pattern: &str, replacement: &str,
             continue;
         };
         match head.as_mut().filter(|_| !text.contains('\n')) {
-            Some((groups, head)) => results.append_value(match head.captures_read(groups, text) {
-                Some(_) => groups.get(1).map_or("", |(start, end)| &text[start..end]),
-                None => text,
-            }),
+            Some(head) => {
+                let found = match &mut last {
+                    Some((literal, rest)) => {
+                        text.rfind(*literal).and_then(|at| rest.find(&text[at..]).or_else(|| head.find(text)))
+                    }
+                    None => head.find(text),
+                };
+                results.append_value(found.unwrap_or(text));
+            }
             None => results.append_value(regex.replacen(text, limit, &*replacement)),
         }
     }
     Some(Arc::new(results.finish()))
+}
+
+struct FirstGroup(CaptureLocations, Arc<Regex>);
+
+impl FirstGroup {
+    fn new(pattern: &str) -> Option<Self> {
+        compiled(pattern, "").map(|regex| Self(regex.capture_locations(), regex))
+    }
+
+    /// `None` if the pattern does not match.
+    fn find<'a>(&mut self, text: &'a str) -> Option<&'a str> {
+        self.1.captures_read(&mut self.0, text)?;
+        Some(self.0.get(1).map_or("", |(start, end)| &text[start..end]))
+    }
+}
+
+/// Of a head that has literal text after `^.*`: that text, and the pattern from there on. A match at the last place of the
+/// text is the one that `.*` prefers, and needs no backtracking.
+fn after_any_text(head: &str) -> Option<(&str, String)> {
+    let rest = head.strip_prefix("^.*")?;
+    let length = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"/=:_-,;@%&# ".contains(byte)).count();
+    let length = length.checked_sub(usize::from(rest[length..].starts_with(['*', '?', '+', '{'])))?;
+    (length > 0).then(|| (&rest[..length], format!("^{rest}")))
 }
 
 /// Of a pattern that covers a whole line and ends with `.*`, the part before that. Finding groups is slow for each byte.
@@ -66,8 +94,19 @@ mod tests {
 
     #[test]
     fn a_shortened_pattern_replaces_as_the_whole_one() {
-        let texts = ["ab/c", "ab/c\nd", "", "xab..", "ab..x", "ä/b"];
-        for pattern in ["^([^/]+)/.*$", "^(a)?b.*", "^x|(b).*$", r"^(ab)\.*$", "^?(b).*$", "^(?U)(a).*", "^a.*$"] {
+        let texts = ["ab/c", "ab/c\nd", "", "xab..", "ab..x", "ä/b", "a/b/c/", "x/y/z"];
+        for pattern in [
+            "^([^/]+)/.*$",
+            "^(a)?b.*",
+            "^x|(b).*$",
+            r"^(ab)\.*$",
+            "^?(b).*$",
+            "^(?U)(a).*",
+            "^a.*$",
+            "^.*/([^/]+).*$",
+            "^.*/b?(.).*",
+            "^.*?/(.).*",
+        ] {
             let found = replace(&StringViewArray::from_iter_values(texts), pattern, r"\1", "").unwrap();
             let expected = texts.map(|text| Regex::new(pattern).unwrap().replace(text, "${1}"));
             assert_eq!(found.as_string_view(), &StringViewArray::from_iter_values(expected), "{pattern}");

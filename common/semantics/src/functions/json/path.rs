@@ -58,6 +58,7 @@ fn first_step(path: &str) -> Option<(Step, &str)> {
 }
 
 /// The text of the value at a path, without space around it. Of equal keys the first counts.
+#[inline]
 pub(super) fn find<'a>(json: &'a str, steps: &[Step]) -> Result<Option<&'a str>> {
     ancho_kernels::functions::json::find(json, steps).map_or_else(|| parse_and_find(json, steps), Ok)
 }

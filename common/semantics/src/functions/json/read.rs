@@ -1,9 +1,9 @@
 //! Functions that look into JSON.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_core::text_types::TextType;
+use ancho_core::{limits::memory, text_types::TextType};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array},
+    array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, StringViewBuilder},
     datatypes::{DataType, Int64Type},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
@@ -21,9 +21,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [
         Scalar::new("json", JSON, Utf8View, |a, _| map(at_path(a)?, as_json)),
         Scalar::new("json_extract", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_json)),
-        Scalar::new("json_extract_string", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_text)),
+        Scalar::new("json_extract_string", AT_PATH, Utf8View, |a, _| as_texts(at_path(a)?)),
         Scalar::new("json_extract_path", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_json)).variadic(),
-        Scalar::new("json_extract_path_text", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_text)).variadic(),
+        Scalar::new("json_extract_path_text", AT_PATH, Utf8View, |a, _| as_texts(at_keys(a)?)).variadic(),
         Scalar::new("json_type", AT_PATH, Utf8View, |a, _| map(at_path(a)?, sql_type)).optional(1),
         Scalar::new("json_typeof", JSON, Utf8View, |a, _| map(at_path(a)?, json_type)),
         Scalar::new("json_array_length", AT_PATH, Int64, |a, _| array_length(a)).optional(1),
@@ -103,6 +103,25 @@ fn as_text(value: &str) -> Result<Option<Cow<'_, str>>> {
         _ if value.starts_with('"') => Ok(Some(path::unquoted(value)?)),
         _ => as_json(value),
     }
+}
+
+/// [`as_text`] of all values. Most are numbers or strings without escapes, which need no call.
+fn as_texts(values: Vec<Option<&str>>) -> Result<ArrayRef> {
+    let most = values.iter().flatten().map(|value| value.len() as u64).sum::<u64>();
+    if most > memory::value_limit() {
+        return map(values, as_text);
+    }
+    memory::check_slice("a function", most, values.len())?;
+    let mut column = StringViewBuilder::with_capacity(values.len());
+    for value in values.into_iter().map(Option::unwrap_or_default) {
+        match value.as_bytes() {
+            [] => column.append_null(),
+            [b'-' | b'0'..=b'9', ..] => column.append_value(value),
+            [b'"', inner @ .., _] if !inner.contains(&b'\\') => column.append_value(&value[1..value.len() - 1]),
+            _ => column.append_option(as_text(value)?),
+        }
+    }
+    Ok(Arc::new(column.finish()))
 }
 
 /// PostgreSQL's name for the type of a value.
