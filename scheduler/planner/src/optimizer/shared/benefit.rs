@@ -15,8 +15,11 @@ const OVERESTIMATE: f64 = 10.0;
 /// Whether the result is expected to be much smaller than the largest table, and within half of `max_bytes`.
 pub(crate) fn is_small(plan: &LogicalPlan, size: &Size, max_bytes: usize) -> bool {
     // A wrong guess costs one run of the subplan, and the plan cache remembers it.
-    let likely_rows = if group_keys(plan) >= MANY_KEYS { size.rows / OVERESTIMATE } else { size.rows };
-    size.rows * MIN_REDUCTION <= size.unfiltered && likely_rows * size.width <= (max_bytes / 2) as f64
+    let (likely_rows, reduction) = match group_keys(plan) >= MANY_KEYS {
+        true => (size.rows / OVERESTIMATE, MIN_REDUCTION / 2.0),
+        false => (size.rows, MIN_REDUCTION),
+    };
+    size.rows * reduction <= size.unfiltered && likely_rows * size.width <= (max_bytes / 2) as f64
 }
 
 /// The number of keys of the aggregate whose groups are the plan's rows.
