@@ -112,6 +112,63 @@ impl Totals {
     }
 }
 
+/// The arguments of one [`Totals::add`].
+pub struct Addend<'a> {
+    pub totals: &'a mut Totals,
+    pub values: &'a [i64],
+    pub magnitude: u64,
+}
+
+impl Addend<'_> {
+    /// Of any total of its values, with the sign.
+    fn bits(&self) -> u32 {
+        u64::BITS + 1 - self.magnitude.saturating_mul(self.values.len() as u64).leading_zeros()
+    }
+}
+
+/// Adds several columns. With few groups, columns of small values are added at once, as bit fields of `packed`.
+pub fn add_all(mut addends: &mut [Addend<'_>], groups: Groups<'_>, packed: &mut Vec<i64>) {
+    let packs = groups.count > 1 && groups.are_few();
+    addends.sort_unstable_by_key(|addend| addend.magnitude);
+    while !addends.is_empty() {
+        let (mut count, mut bits) = (1_usize, addends[0].bits());
+        while packs && count < addends.len() && bits + addends[count].bits() < u64::BITS {
+            bits += addends[count].bits();
+            count += 1;
+        }
+        let (fields, rest) = std::mem::take(&mut addends).split_at_mut(count);
+        match fields {
+            [only] => only.totals.add(only.values, only.magnitude, groups),
+            several => add_packed(several, groups, packed),
+        }
+        addends = rest;
+    }
+}
+
+fn add_packed(fields: &mut [Addend<'_>], groups: Groups<'_>, packed: &mut Vec<i64>) {
+    packed.clear();
+    packed.extend_from_slice(fields[0].values);
+    for field in &fields[1..] {
+        vectorized!(push_field(packed, field.values, field.bits()));
+    }
+    let mut sums = subtotals(packed, groups.of_rows).map(|lanes| lanes.iter().sum::<i64>());
+    for field in fields.iter_mut().rev() {
+        let bits = field.bits();
+        for (total, sum) in grown(&mut field.totals.wide, groups.count).iter_mut().zip(&mut sums) {
+            let own = (*sum << (u64::BITS - bits)) >> (u64::BITS - bits);
+            *total += i128::from(own);
+            *sum = (*sum - own) >> bits;
+        }
+    }
+}
+
+#[inline(always)]
+fn push_field(packed: &mut [i64], values: &[i64], bits: u32) {
+    for (packed, &value) in packed.iter_mut().zip(values) {
+        *packed = (*packed << bits).wrapping_add(value);
+    }
+}
+
 fn part<'a, T>(totals: &'a [T], groups: &Range<usize>) -> &'a [T] {
     &totals[groups.start.min(totals.len())..groups.end.min(totals.len())]
 }
@@ -156,6 +213,25 @@ fn subtotals(values: &[i64], groups: &[usize]) -> [[i64; LANES]; FEW_GROUPS] {
 mod tests {
     use super::*;
     use crate::dispatch::at_each_level;
+
+    #[test]
+    fn columns_that_are_added_at_once_keep_their_own_totals() {
+        at_each_level(|| {
+            let extremes = [1_i64, -1, 0, -2, 1 << 20, -(1 << 20), 7, -4096, i64::MIN];
+            let columns = extremes.map(|extreme| vec![extreme; 1023]);
+            for first in [0_i128, 500, 1023] {
+                let of_rows: Vec<usize> = (0..1023_i128).map(|row| usize::from(row >= first)).collect();
+                let (mut all, mut addends) = (extremes.map(|_| Totals::default()), Vec::new());
+                for (totals, values) in all.iter_mut().zip(&columns) {
+                    addends.push(Addend { totals, values, magnitude: values[0].unsigned_abs() });
+                }
+                add_all(&mut addends, Groups { of_rows: &of_rows, count: 2 }, &mut Vec::new());
+                for (totals, extreme) in all.iter().zip(extremes.map(i128::from)) {
+                    assert_eq!(totals.read(0..2), [extreme * first, extreme * (1023 - first)]);
+                }
+            }
+        });
+    }
 
     #[test]
     fn totals_and_counts_equal_those_of_a_loop_over_rows() {

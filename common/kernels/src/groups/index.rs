@@ -133,9 +133,10 @@ impl Index {
         self.size() <= CACHED_BYTES
     }
 
-    /// For each tag, the number that its key most likely has, or 0.
+    /// For each tag, the number that its key most likely has, or 0. `fetch` starts loading that key, so that the misses
+    /// on keys overlap with those on buckets.
     #[inline(always)]
-    pub(super) fn guess(&self, tags: &[u32], numbers: &mut [usize]) {
+    pub(super) fn guess(&self, tags: &[u32], numbers: &mut [usize], fetch: impl Fn(usize)) {
         let buckets = self.buckets.as_slice();
         let ahead: &[u32] = if self.is_cached() { &[] } else { tags };
         for &tag in ahead.iter().take(AHEAD) {
@@ -149,6 +150,9 @@ impl Index {
             let found = matching(&bucket.tags, tag);
             let first = bucket.numbers[found.trailing_zeros() as usize % SLOTS];
             *number = std::hint::select_unpredictable(found == 0, 0, first) as usize;
+            if !ahead.is_empty() {
+                fetch(*number);
+            }
         }
     }
 

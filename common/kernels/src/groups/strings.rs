@@ -317,8 +317,7 @@ impl StringTable {
     fn prefetch_matches(&self, tags: &[u32]) {
         let mut guesses = [0_usize; CHUNK];
         let guesses = &mut guesses[..tags.len()];
-        self.index.guess(tags, guesses);
-        guesses.iter().for_each(|code| prefetch(&self.entries, *code));
+        self.index.guess(tags, guesses, |code| prefetch(&self.entries, code));
         if !self.blocks.is_empty() {
             guesses.iter().for_each(|code| prefetch_text(self.entries[*code], &self.blocks));
         }

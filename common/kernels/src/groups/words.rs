@@ -3,7 +3,7 @@ use std::ops::Range;
 
 use super::{
     ascending::Ascending,
-    index::{CHUNK, Index, SEED, mix, tag_of},
+    index::{CHUNK, Index, SEED, mix, prefetch, tag_of},
 };
 use crate::dispatch::vectorized;
 
@@ -329,7 +329,7 @@ fn index_of(stored: &[Vec<i64>]) -> Index {
     for start in (0..groups).step_by(CHUNK) {
         let tags = hash(stored, start..groups.min(start + CHUNK), &mut tags);
         // Only to prefetch the buckets.
-        index.guess(tags, &mut guesses);
+        index.guess(tags, &mut guesses, |_| {});
         for (row, &tag) in tags.iter().enumerate() {
             index.find_or_insert(tag, start + row, |_| false);
         }
@@ -347,7 +347,7 @@ fn intern_hashed(index: &mut Index, stored: &mut [Vec<i64>], columns: &[Vec<i64>
         index.reserve(known + groups.len());
         let mut differences = [i64::from(known == 0); CHUNK];
         if known > 0 {
-            index.guess(tags, groups);
+            index.guess(tags, groups, |group| stored.iter().for_each(|column| prefetch(column.as_slice(), group)));
             for (stored, column) in stored.iter().zip(columns) {
                 let stored = stored.as_slice();
                 for ((difference, &group), &word) in differences.iter_mut().zip(&*groups).zip(&column[start..]) {

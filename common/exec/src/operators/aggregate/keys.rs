@@ -4,7 +4,7 @@ use std::{ops::Range, sync::Arc};
 use ancho_kernels::groups::WordTable;
 use arrow::{
     array::{Array, ArrayRef, AsArray, UInt32Array},
-    compute::take,
+    compute::{concat, take},
     datatypes::{DataType, Schema, SchemaRef},
 };
 use datafusion::{
@@ -232,6 +232,10 @@ impl KeyList {
 pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef> {
     if rows.len() == column.len() {
         return Ok(Arc::clone(column));
+    }
+    if column.data_type().is_primitive() {
+        // `concat` would not copy a single array.
+        return Ok(concat(&[column.slice(rows.start, rows.len()).as_ref(), column.slice(0, 0).as_ref()])?);
     }
     gather(column, &UInt32Array::from_iter_values(rows.start as u32..rows.end as u32))
 }

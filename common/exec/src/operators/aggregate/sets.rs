@@ -26,8 +26,21 @@ pub(super) const SETS_IN_MEMORY: usize = 3;
 const MAX_KEYS: usize = 32;
 
 /// Functions with small states. Merging reorders the rows, which `array_agg` or `first_value` would show.
-const ORDER_INSENSITIVE: &[&str] =
-    &["sum", "count", "avg", "min", "max", "ancho_float_min", "ancho_float_max", "bool_and", "bool_or", "stddev", "stddev_pop", "var", "var_pop"];
+const ORDER_INSENSITIVE: &[&str] = &[
+    "sum",
+    "count",
+    "avg",
+    "min",
+    "max",
+    "ancho_float_min",
+    "ancho_float_max",
+    "bool_and",
+    "bool_or",
+    "stddev",
+    "stddev_pop",
+    "var",
+    "var_pop",
+];
 
 #[derive(Debug)]
 pub(super) struct GroupingSet {

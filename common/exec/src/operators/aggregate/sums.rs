@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc};
 
 use ancho_kernels::{
     arithmetic::{self, Combination, Integers, Operand},
-    totals::{Groups, Totals},
+    totals::{Addend, Groups, Totals, add_all},
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Decimal128Array, Float64Array, Int64Array, RecordBatch, UInt64Array},
@@ -41,7 +41,7 @@ pub(super) struct Sums {
     /// If the program needs no counts, they only tell which groups have a value, and begin with the first NULL.
     rows: Option<Totals>,
     groups: usize,
-    flags: Vec<i64>,
+    scratch: Vec<i64>,
 }
 
 impl Sums {
@@ -52,7 +52,7 @@ impl Sums {
             totals: program.nodes.iter().map(|_| NodeTotals::default()).collect(),
             rows: program.counts_rows.then(Totals::default),
             groups: 0,
-            flags: Vec::new(),
+            scratch: Vec::new(),
         }
     }
 
@@ -78,18 +78,24 @@ impl Sums {
                 return false;
             }
         }
+        let mut addends = Vec::new();
         for ((node, column), totals) in self.program.nodes.iter().zip(&mut self.columns).zip(&mut self.totals) {
             if let Some(nulls) = column.nulls.as_ref().filter(|_| node.is_measured) {
                 self.rows.get_or_insert_with(|| Totals::ones(self.groups));
-                self.flags.resize(rows.num_rows(), 0);
-                flag_nulls(nulls, &mut self.flags);
-                arithmetic::clear_flagged(&self.flags, &mut column.values);
-                totals.nulls.add(&self.flags, 1, groups);
+                self.scratch.resize(rows.num_rows(), 0);
+                flag_nulls(nulls, &mut self.scratch);
+                arithmetic::clear_flagged(&self.scratch, &mut column.values);
+                totals.nulls.add(&self.scratch, 1, groups);
             }
             if node.is_summed {
-                totals.values.add(&column.values, column.magnitude, groups);
+                addends.push(Addend {
+                    totals: &mut totals.values,
+                    values: &column.values,
+                    magnitude: column.magnitude,
+                });
             }
         }
+        add_all(&mut addends, groups, &mut self.scratch);
         if let Some(counts) = &mut self.rows {
             counts.count(rows.num_rows(), groups);
         }

@@ -37,6 +37,9 @@ pub(super) struct Table {
 }
 
 pub(super) fn accumulator(call: &Call) -> Result<Box<dyn GroupsAccumulator>> {
+    if let Some(extremes) = ancho_semantics::functions::vectorized::string_extremes(&call.function) {
+        return Ok(extremes);
+    }
     if call.function.groups_accumulator_supported() {
         return call.function.create_groups_accumulator();
     }
