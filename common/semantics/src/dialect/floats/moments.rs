@@ -84,7 +84,7 @@ impl Moments {
     }
 
     /// Adds one pair.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, y: f64, x: f64) {
         let (dx, dy) = (x - self.x, y - self.y);
         if !(dx + dy).is_finite() {
@@ -99,11 +99,13 @@ impl Moments {
         self.xy += dx * (y - self.y);
     }
 
+    /// A variance needs only the first three.
+    #[inline]
     pub(crate) fn parts(&self) -> [f64; 6] {
-        [self.count, self.x, self.y, self.xx, self.yy, self.xy]
+        [self.count, self.x, self.xx, self.y, self.yy, self.xy]
     }
 
-    pub(crate) fn from_parts([count, x, y, xx, yy, xy]: [f64; 6]) -> Self {
+    pub(crate) fn from_parts([count, x, xx, y, yy, xy]: [f64; 6]) -> Self {
         Self { count, x, y, xx, yy, xy }
     }
 

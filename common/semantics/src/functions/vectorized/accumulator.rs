@@ -57,6 +57,17 @@ fn empty_state(call: &Arc<Call>) -> Result<Box<dyn State>> {
     })
 }
 
+/// The states of so many rows stay in the processor's first cache.
+pub(super) const PRELOAD_ROWS: usize = 256;
+
+/// Reads the state of each group, unless there are few. In so short a loop many cache misses overlap.
+#[inline]
+pub(super) fn preload(groups: &[usize], total: usize, read: impl Fn(usize) -> u64) {
+    if total > 16 * PRELOAD_ROWS {
+        std::hint::black_box(groups.iter().fold(0, |bits, group| bits ^ read(*group)));
+    }
+}
+
 pub(super) fn as_type(array: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
     Ok(if array.data_type() == data_type { Arc::clone(array) } else { cast(array, data_type)? })
 }
@@ -67,7 +78,7 @@ pub(super) fn lists(offsets: OffsetBuffer<i32>, values: ArrayRef) -> Result<Arra
     Ok(Arc::new(ListArray::try_new(item, offsets, values, None)?))
 }
 
-/// The rows that are set in `kept`, with their groups.
+/// The rows that are set in `kept`, which has no NULLs, with their groups.
 pub(super) fn select<'a>(
     columns: &[ArrayRef],
     groups: &'a [usize],
@@ -77,8 +88,9 @@ pub(super) fn select<'a>(
         return Ok((columns.to_vec(), Cow::Borrowed(groups)));
     }
     let columns = columns.iter().map(|column| filter(column, kept)).collect::<Result<Vec<_>, _>>()?;
-    let rows = kept.values().set_indices().filter(|row| kept.is_valid(*row));
-    Ok((columns, Cow::Owned(rows.map(|row| groups[row]).collect())))
+    let mut selected = Vec::with_capacity(groups.len());
+    selected.extend(kept.values().set_indices().map(|row| groups[row]));
+    Ok((columns, Cow::Owned(selected)))
 }
 
 pub(super) struct Grouped {
@@ -105,7 +117,7 @@ impl Grouped {
         let required = match call.method {
             Method::First | Method::Last | Method::List => usize::from(call.options.ignores_nulls),
             Method::FirstRow | Method::Nth => 0,
-            Method::ByKey | Method::Moments | Method::WeightedDigest => 2,
+            Method::ByKey | Method::Moments | Method::WeightedDigest => columns.len(),
             _ => 1,
         };
         let mut kept = wanted.map_or_else(|| BooleanBuffer::new_set(columns[0].len()), |rows| rows.values().clone());

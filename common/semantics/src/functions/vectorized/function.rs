@@ -71,7 +71,8 @@ impl Method {
             "mode" | MODE_DESCENDING => &[Self::Mode],
             "quantile_disc" | QUANTILE_DESCENDING => &[Self::Quantile],
             "count" | "approx_distinct" => &[Self::CountDistinct],
-            "sum" | "avg" | "bit_xor" | "var" | "var_pop" | "stddev" | "stddev_pop" => &[Self::Distinct],
+            "sum" | "avg" | "bit_xor" => &[Self::Distinct],
+            "var" | "var_pop" | "stddev" | "stddev_pop" => &[Self::Moments, Self::Distinct],
             "median" | "percentile_cont" => &[Self::Percentile, Self::Distinct],
             "approx_median" => &[Self::Digest],
             "approx_percentile_cont" => &[Self::Digest, Self::Distinct],
@@ -289,7 +290,7 @@ impl AggregateUDFImpl for Vectorized {
         let list = |item: DataType| DataType::new_list(item, true);
         let types: Vec<DataType> = match self.method {
             Method::Percentile => return self.original.state_fields(args),
-            Method::Moments => vec![DataType::Float64; 6],
+            Method::Moments => vec![DataType::Float64; 3 * columns.len()],
             Method::Digest | Method::WeightedDigest => vec![list(DataType::Float64); 2],
             method if method.collects() => {
                 columns.chain(method.counts().then_some(DataType::UInt64)).map(list).collect()

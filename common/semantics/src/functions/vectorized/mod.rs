@@ -6,10 +6,11 @@
 //!
 //! * `best` keeps one row for each group.
 //! * `collected` keeps all rows or the distinct ones, and `finish` computes results from them.
-//! * `moments` serves correlations and regressions, and `digests` approximate percentiles.
+//! * `moments` serves variances, correlations and regressions, and `digests` approximate percentiles.
 //! * `measured` is DataFusion's state of exact percentiles.
 //!
-//! [`frames`] computes aggregates over window frames. `order` compares rows for all of them.
+//! [`frames`] computes aggregates over window frames. `order` compares rows for all of them. `strings` needs no rule: the
+//! hash aggregate asks for it.
 mod accumulator;
 mod best;
 mod collected;
@@ -22,6 +23,7 @@ mod measured;
 mod moments;
 mod order;
 mod rule;
+mod strings;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
@@ -29,4 +31,4 @@ pub mod views;
 
 pub(super) use self::function::registered;
 #[doc(hidden)]
-pub use self::{order::Comparator, rule::vectorize};
+pub use self::{order::Comparator, rule::vectorize, strings::string_extremes};

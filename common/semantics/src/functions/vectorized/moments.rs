@@ -1,4 +1,4 @@
-//! The state of covariances, correlations and regressions.
+//! The state of variances, covariances, correlations and regressions.
 use std::sync::Arc;
 
 use arrow::{
@@ -7,18 +7,34 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::{accumulator::State, function::Call};
+use super::{
+    accumulator::{PRELOAD_ROWS, State, preload},
+    function::Call,
+};
 use crate::dialect::floats::moments::{Formula, Moments, formula};
 
 pub(super) struct GroupMoments {
     /// `None` for `regr_count`.
     formula: Option<Formula>,
+    /// The columns of the partial state.
+    parts: usize,
     groups: Vec<Moments>,
 }
 
 impl GroupMoments {
     pub(super) fn new(call: &Call) -> Self {
-        Self { formula: formula(call.original.name()), groups: Vec::new() }
+        Self { formula: formula(call.original.name()), parts: 3 * call.columns.len(), groups: Vec::new() }
+    }
+
+    fn each_row(&mut self, groups: &[usize], add: impl Fn(&mut Moments, usize)) {
+        let all = self.groups.as_mut_slice();
+        for (step, groups) in groups.chunks(PRELOAD_ROWS).enumerate() {
+            // A state may lie in two cache lines.
+            preload(groups, all.len(), |group| all[group].count.to_bits() ^ all[group].parts()[5].to_bits());
+            for (group, row) in groups.iter().zip(step * PRELOAD_ROWS..) {
+                add(&mut all[*group], row);
+            }
+        }
     }
 }
 
@@ -29,31 +45,29 @@ pub(super) fn floats(array: &ArrayRef) -> &[f64] {
 impl State for GroupMoments {
     fn update(&mut self, columns: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.groups.resize(total, Moments::default());
-        let pairs = floats(&columns[0]).iter().zip(floats(&columns[1]));
+        let (y, x) = (floats(&columns[0]), floats(&columns[columns.len() - 1]));
         if let [only] = self.groups.as_mut_slice() {
             // Each step waits for the one before, so several sequences run side by side.
             let mut lanes = [Moments::default(); 4];
-            pairs.enumerate().for_each(|(row, (y, x))| lanes[row % 4].push(*y, *x));
+            y.iter().zip(x).enumerate().for_each(|(row, (y, x))| lanes[row % 4].push(*y, *x));
             *only = lanes.into_iter().fold(*only, |sum, lane| sum + lane);
         } else {
-            pairs.zip(groups).for_each(|((y, x), group)| self.groups[*group].push(*y, *x));
+            self.each_row(groups, |moments, row| moments.push(y[row], x[row]));
         }
         Ok(())
     }
 
     fn merge(&mut self, states: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.groups.resize(total, Moments::default());
-        let parts: [&[f64]; 6] = std::array::from_fn(|part| floats(&states[part]));
-        for (row, group) in groups.iter().enumerate() {
-            self.groups[*group] = self.groups[*group] + Moments::from_parts(parts.map(|part| part[row]));
-        }
+        let parts: [&[f64]; 6] = std::array::from_fn(|part| floats(&states[part % self.parts]));
+        self.each_row(groups, |moments, row| *moments = *moments + Moments::from_parts(parts.map(|part| part[row])));
         Ok(())
     }
 
     fn partial(&mut self, total: usize) -> Result<Vec<ArrayRef>> {
         self.groups.resize(total, Moments::default());
         let column = |part: usize| Float64Array::from_iter_values(self.groups.iter().map(|group| group.parts()[part]));
-        Ok((0..6).map(|part| Arc::new(column(part)) as ArrayRef).collect())
+        Ok((0..self.parts).map(|part| Arc::new(column(part)) as ArrayRef).collect())
     }
 
     fn finish(&mut self, total: usize) -> Result<ArrayRef> {

@@ -77,13 +77,16 @@ fn sort_keys(order: &[SortExpr], groups: &[Expr]) -> (Vec<Expr>, Vec<SortOptions
 }
 
 /// Whether the method is better for this call than the function's own accumulator.
-fn gains(method: Method, call: &AggregateFunction, value: &DataType, is_grouped: bool) -> bool {
+fn gains(method: Method, call: &AggregateFunction, value: &DataType, groups: &[Expr]) -> bool {
     use DataType::{Boolean, FixedSizeBinary, FixedSizeList, Int8, Int16, Interval, List, UInt8, UInt16};
     let (is_distinct, is_ordered) = (call.params.distinct, !call.params.order_by.is_empty());
+    let (is_grouped, has_sets) = (!groups.is_empty(), matches!(groups, [Expr::GroupingSet(_)]));
     match method {
         Method::First | Method::Last | Method::Nth => is_grouped || is_ordered,
         Method::List | Method::Text => is_distinct || is_ordered,
         Method::FirstRow | Method::ByKey | Method::Mode | Method::Quantile => true,
+        // The hash aggregate derives coarser sets from the original variance.
+        Method::Moments if call.params.args.len() == 1 => is_grouped && !has_sets,
         Method::Moments => !is_distinct,
         // Its own accumulator ignores `DISTINCT`.
         Method::Distinct if call.func.name() == "approx_percentile_cont" => true,
@@ -132,7 +135,7 @@ fn replacement(call: &AggregateFunction, groups: &[Expr], schema: &DFSchema) -> 
     }
     let is_percentile = name.contains("percentile_cont");
     let mut args = if is_percentile { ascending(method, call) } else { params.args.clone() };
-    if !gains(method, call, &args.first()?.get_type(schema).ok()?, !groups.is_empty()) {
+    if !gains(method, call, &args.first()?.get_type(schema).ok()?, groups) {
         return (is_percentile && !params.order_by.is_empty()).then(|| {
             let filter = params.filter.clone();
             AggregateFunction::new_udf(Arc::clone(&call.func), args, params.distinct, filter, Vec::new(), None)

@@ -145,7 +145,7 @@ async fn states_are_merged_passed_through_and_emitted_early() {
     let calls = "first_value(id ORDER BY s DESC, id), last_value(s ORDER BY id) IGNORE NULLS, arg_max(s, id), min(v > -8), \
         string_agg(s, ', ' ORDER BY id) FILTER (WHERE v > 0), array_agg(s ORDER BY id), array_agg(DISTINCT v ORDER BY v DESC), \
         nth_value(v, 3 ORDER BY id), mode(s), quantile_disc(v, 0.3), count(DISTINCT s), sum(DISTINCT v), median(v), \
-        median(DISTINCT v), corr(v, id), regr_count(v, id), regr_intercept(v, id)";
+        median(DISTINCT v), stddev(v), corr(v, id), regr_count(v, id), regr_intercept(v, id)";
     let (by_g, by_run) = ("GROUP BY g ORDER BY g", "GROUP BY run ORDER BY run");
     for (rest, skips) in [(by_g, false), (by_g, true), (by_run, false), ("", false), ("WHERE id < 0", false)] {
         check(&format!("SELECT {calls} FROM t {rest}"), skips, 1e-9).await;
