@@ -5,9 +5,8 @@ use std::sync::{
 };
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, new_empty_array},
+    array::{Array, ArrayRef, AsArray, NullArray, RecordBatch, new_empty_array},
     buffer::{BooleanBuffer, NullBuffer},
-    compute::concat,
     datatypes::DataType,
 };
 use datafusion::{
@@ -17,12 +16,16 @@ use datafusion::{
         TaskContext,
         memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
     },
+    physical_expr::expressions::Column,
 };
 
 use super::{
-    gather::{batch_of, buffer_bytes, compact},
+    codes::{bounds, union},
+    gather::{batch_of, buffer_bytes, compact, concatenated, with_columns},
+    output::Turn,
+    search::Search,
     spec::{Spec, evaluate},
-    table::{MAX_ROWS, ROW_BYTES, Table},
+    table::{MAX_ROWS, Table},
 };
 
 /// Rows of a build side that are not indexed yet.
@@ -35,6 +38,8 @@ pub(super) struct Collected {
     batches: Vec<RecordBatch>,
     rows: usize,
     bytes: usize,
+    /// The bounds of the only key, if that is a column of integers. A narrow range needs a smaller table.
+    key_bounds: Option<(i64, i64)>,
     /// Counts the buffers of nested columns, which slices share.
     nested: RecordBatchMemoryCounter,
     pool: Arc<dyn MemoryPool>,
@@ -50,6 +55,7 @@ impl Collected {
             batches: Vec::new(),
             rows: 0,
             bytes: 0,
+            key_bounds: None,
             nested: RecordBatchMemoryCounter::new(),
             reservation: MemoryConsumer::new("HashJoinInput").register(&pool),
             pool,
@@ -70,15 +76,30 @@ impl Collected {
                 None => self.nested.count_batch(&batch.project(&[index])?),
             };
         }
+        if let [key] = self.spec.build_keys.as_slice()
+            && let Some(added) = key.downcast_ref::<Column>().and_then(|key| bounds(batch.column(key.index())))
+        {
+            self.key_bounds = Some(union(self.key_bounds.unwrap_or(added), added));
+        }
         self.rows += batch.num_rows();
         self.batches.push(batch);
         if self.spills {
-            return Ok(self.rows < MAX_ROWS && self.reserve(self.bytes + self.rows * ROW_BYTES));
+            return Ok(self.make_room(0, 0));
         }
         if self.rows >= MAX_ROWS {
             return Err(DataFusionError::ResourcesExhausted("a join's build side has too many rows".into()));
         }
         self.reservation.try_resize(self.bytes).map(|()| true)
+    }
+
+    /// Reserves memory for the rows so far, these further ones, and their indexes.
+    pub(super) fn make_room(&self, rows: usize, bytes: usize) -> bool {
+        let rows = self.rows + rows;
+        let unknown = if self.spec.build_keys.is_empty() { 1 } else { u64::MAX };
+        let table = Table::estimate(rows, self.key_bounds.map_or(unknown, |(min, max)| max.abs_diff(min)));
+        let conditions = self.spec.conditions.as_ref().filter(|conditions| !conditions.is_optional);
+        let search = conditions.map_or(0, |conditions| conditions.estimate(rows));
+        rows < MAX_ROWS && self.reserve(self.bytes + bytes + table + search)
     }
 
     fn limit(&self) -> usize {
@@ -109,9 +130,9 @@ impl Collected {
         (self.batches, self.reservation)
     }
 
-    pub(super) fn index(self) -> Result<Build> {
-        let spare = self.minimum();
-        let Self { spec, spills, batches, rows, bytes, reservation, .. } = self;
+    pub(super) async fn index(self) -> Result<Build> {
+        let (spare, mut turn) = (self.minimum(), Turn::start());
+        let Self { spec, spills, batches, rows, mut bytes, reservation, .. } = self;
         let fields = spec.build_schema.fields();
         let mut pieces: Vec<Vec<ArrayRef>> = vec![Vec::new(); fields.len()];
         for batch in batches {
@@ -120,22 +141,54 @@ impl Collected {
         // Column by column, so that only one is in memory twice.
         let mut columns = Vec::with_capacity(fields.len());
         for (pieces, field) in pieces.into_iter().zip(fields) {
-            let pieces: Vec<&dyn Array> = pieces.iter().map(|piece| piece.as_ref()).collect();
-            columns.push(if pieces.is_empty() { new_empty_array(field.data_type()) } else { concat(&pieces)? });
+            columns.push(if pieces.is_empty() { new_empty_array(field.data_type()) } else { concatenated(&pieces)? });
+            turn.yield_if_due().await;
         }
-        let batch = batch_of(&spec.build_schema, columns, rows)?;
+        let mut batch = batch_of(&spec.build_schema, columns, rows)?;
         let keys = evaluate(&spec.build_keys, &batch)?;
         let key_nulls = keys.first().filter(|_| spec.null_aware).and_then(|key| key.logical_nulls());
-        let table = Table::new(keys, spec.nulls_match, spare)?;
+        let table = Table::new(keys, rows, spec.nulls_match, spare, &mut turn).await?;
+        let search = search(&spec, &batch, &table, &reservation, &mut turn).await?;
+        // A table of integers needs its key columns no more.
+        if table.key_bytes() == 0 {
+            let mut columns = batch.columns().to_vec();
+            for (index, column) in columns.iter_mut().enumerate() {
+                if let Some(width) = column.data_type().primitive_width().filter(|_| !spec.reads_build(index)) {
+                    bytes = bytes.saturating_sub(width * rows);
+                    *column = Arc::new(NullArray::new(rows));
+                }
+            }
+            batch = with_columns(&spec.build_schema, columns, rows)?;
+        }
         let tracked = if spec.tracks_build() { rows } else { 0 };
-        let bytes = bytes + table.bytes() + tracked;
+        let bytes = bytes + table.bytes() + search.as_ref().map_or(0, Search::bytes) + tracked;
         if spills {
             reservation.resize(bytes);
         } else {
             reservation.try_resize(bytes)?;
         }
         let matched = std::iter::repeat_with(AtomicBool::default).take(tracked).collect();
-        Ok(Build { batch, table, matched, key_nulls, reservation })
+        Ok(Build { batch, table, search, matched, key_nulls, reservation })
+    }
+}
+
+/// The indexes for the filter, where they pay.
+async fn search(
+    spec: &Spec,
+    batch: &RecordBatch,
+    table: &Table,
+    reservation: &MemoryReservation,
+    turn: &mut Turn,
+) -> Result<Option<Search>> {
+    let Some(conditions) = spec.conditions.as_ref().filter(|_| !table.is_empty()) else { return Ok(None) };
+    let pays = conditions.is_asof || spec.build_keys.is_empty() || table.has_long_chains();
+    if !pays || (conditions.is_optional && reservation.try_grow(conditions.estimate(batch.num_rows())).is_err()) {
+        return Ok(None);
+    }
+    match Search::new(spec, conditions, batch, table, turn).await {
+        // The filter may never reach the row that fails. If it does, it raises the error itself.
+        Err(_) if !conditions.is_asof => Ok(None),
+        search => search.map(Some),
     }
 }
 
@@ -152,8 +205,9 @@ fn flat_bytes(column: &ArrayRef) -> Option<usize> {
 pub(super) struct Build {
     pub(super) batch: RecordBatch,
     pub(super) table: Table,
+    pub(super) search: Option<Search>,
     /// Empty unless the join [tracks](Spec::tracks_build) it.
-    matched: Vec<AtomicBool>,
+    pub(super) matched: Vec<AtomicBool>,
     /// For `NOT IN`.
     pub(super) key_nulls: Option<NullBuffer>,
     reservation: MemoryReservation,

@@ -1,11 +1,14 @@
 //! Packs integer keys into one number per row: the key's position within the ranges of the build side's columns.
+use ancho_kernels::code_index;
 use arrow::{
     array::{Array, ArrayData, ArrayRef},
     datatypes::DataType,
 };
 
+use super::table::CHUNK_ROWS;
+
 /// The code of a key that can match nothing. Any other code outside of [`Packing::range`] means the same.
-const NO_CODE: u64 = u64::MAX;
+pub(super) const NO_CODE: u64 = u64::MAX;
 
 pub(super) struct Packing {
     columns: Vec<Column>,
@@ -25,18 +28,9 @@ struct Column {
 impl Packing {
     /// `None` if a key is no integer, or the ranges together need more than 64 bits.
     pub(super) fn of(keys: &[ArrayRef], nulls_match: bool) -> Option<Self> {
-        if !keys.iter().all(|key| is_integer(key.data_type())) {
-            return None;
-        }
-        let (mut columns, mut range, mut scratch) = (Vec::new(), 1_u64, Vec::new());
+        let (mut columns, mut range) = (Vec::new(), 1_u64);
         for key in keys {
-            let data = key.to_data();
-            let values = widened(&data, &mut scratch);
-            let widen = |(min, max): (i64, i64), value: i64| (min.min(value), max.max(value));
-            let (min, max) = match key.nulls() {
-                Some(nulls) => nulls.valid_indices().map(|row| values[row]).fold((i64::MAX, i64::MIN), widen),
-                None => values.iter().copied().fold((i64::MAX, i64::MIN), widen),
-            };
+            let (min, max) = bounds(key)?;
             let span = if min <= max { max.abs_diff(min) } else { 0 };
             let has_null = nulls_match && key.null_count() > 0;
             let stride = range;
@@ -47,7 +41,7 @@ impl Packing {
     }
 
     /// Replaces `codes` by those of `keys`.
-    pub(super) fn encode(&self, keys: &[ArrayRef], codes: &mut Vec<u64>, scratch: &mut Vec<i64>) {
+    pub(super) fn encode(&self, keys: &[ArrayRef], rows: usize, codes: &mut Vec<u64>, scratch: &mut Vec<i64>) {
         codes.clear();
         if let ([column], [key]) = (self.columns.as_slice(), keys)
             && column.null == NO_CODE
@@ -57,7 +51,7 @@ impl Packing {
             exclude_nulls(key, codes);
             return;
         }
-        codes.resize(keys.first().map_or(0, |key| key.len()), 0);
+        codes.resize(rows, 0);
         for (column, key) in self.columns.iter().zip(keys) {
             let data = key.to_data();
             let rows = codes.iter_mut().zip(widened(&data, scratch));
@@ -75,9 +69,27 @@ impl Packing {
     }
 }
 
+/// The least and the greatest value of an integer key. Without values the first exceeds the second.
+pub(super) fn bounds(key: &ArrayRef) -> Option<(i64, i64)> {
+    let (empty, mut scratch) = ((i64::MAX, i64::MIN), Vec::new());
+    let of_chunk = |start: usize| {
+        let data = key.slice(start, CHUNK_ROWS.min(key.len() - start)).to_data();
+        let values = widened(&data, &mut scratch);
+        match data.nulls() {
+            Some(nulls) => nulls.valid_indices().map(|row| (values[row], values[row])).fold(empty, union),
+            None => code_index::bounds(values),
+        }
+    };
+    is_integer(key.data_type()).then(|| (0..key.len()).step_by(CHUNK_ROWS).map(of_chunk).fold(empty, union))
+}
+
+pub(super) fn union(one: (i64, i64), other: (i64, i64)) -> (i64, i64) {
+    (one.0.min(other.0), one.1.max(other.1))
+}
+
 /// For a key whose NULLs match nothing.
-fn exclude_nulls(key: &ArrayRef, codes: &mut [u64]) {
-    if let Some(nulls) = key.nulls().filter(|nulls| nulls.null_count() > 0) {
+pub(super) fn exclude_nulls(key: &ArrayRef, codes: &mut [u64]) {
+    if let Some(nulls) = key.logical_nulls().filter(|nulls| nulls.null_count() > 0) {
         (!nulls.inner()).set_indices().for_each(|row| codes[row] = NO_CODE);
     }
 }

@@ -7,11 +7,11 @@ use arrow::{
         new_null_array,
     },
     buffer::BooleanBuffer,
-    compute::take,
-    datatypes::{ByteViewType, DataType, SchemaRef},
+    compute::{concat, take},
+    datatypes::{ByteViewType, DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
-    common::{JoinSide, JoinType},
+    common::{JoinSide, JoinType, cast::as_boolean_array},
     error::Result,
     physical_plan::joins::utils::ColumnIndex,
 };
@@ -112,6 +112,25 @@ pub(super) fn unpaired(
 pub(super) fn batch_of(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+/// The same, where unused columns may have been replaced by ones of the type NULL.
+pub(super) fn with_columns(schema: &Schema, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
+    let fields = schema.fields().iter().zip(&columns);
+    let fields =
+        fields.map(|(field, own)| Field::clone(field).with_data_type(own.data_type().clone()).with_nullable(true));
+    batch_of(&Arc::new(Schema::new(fields.collect::<Vec<_>>())), columns, rows)
+}
+
+/// One array of at least one piece.
+pub(super) fn concatenated(pieces: &[ArrayRef]) -> Result<ArrayRef> {
+    Ok(concat(&pieces.iter().map(|piece| piece.as_ref()).collect::<Vec<&dyn Array>>())?)
+}
+
+/// Where a condition is true.
+pub(super) fn holds(condition: &ArrayRef) -> Result<BooleanBuffer> {
+    let condition = as_boolean_array(condition.as_ref())?;
+    Ok(condition.nulls().map_or_else(|| condition.values().clone(), |nulls| condition.values() & nulls.inner()))
 }
 
 /// The same values, in new buffers if they are views that use less than half of theirs.

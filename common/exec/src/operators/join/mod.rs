@@ -1,15 +1,24 @@
-//! A hash join that spills, in place of `HashJoinExec`'s own execution.
+//! A hash join that spills, in place of `HashJoinExec`'s own execution, and of nested loops that an index can replace.
 //!
 //! The build side is collected ([`build`]) and indexed ([`table`]), and each batch of the probe side is matched against it
 //! ([`probe`]). If the build side does not fit in memory, both sides are partitioned on disk and joined part by part
 //! ([`spilled`]). The probe side is polled only after the build side has ended and the [`dynamic_filter`] is published.
+//!
+//! Ranges and alternatives in the filter ([`conditions`]) get further indexes ([`search`]), if there are no keys or many
+//! rows share one. An ASOF join takes the first row that such an index finds.
+mod bands;
 mod build;
 mod codes;
+mod conditions;
 mod dynamic_filter;
 mod gather;
+mod ordinals;
 mod output;
 mod probe;
 mod run;
+mod search;
+#[cfg(test)]
+mod search_tests;
 mod spec;
 mod spilled;
 mod table;
@@ -26,7 +35,7 @@ use datafusion::{
     execution::{SendableRecordBatchStream, TaskContext},
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
-        joins::{HashJoinExec, PartitionMode},
+        joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode},
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
         stream::RecordBatchStreamAdapter,
     },
@@ -48,12 +57,17 @@ use super::{Operator, Switches};
 /// Without it DataFusion's join runs, which does not spill.
 const HASH_JOIN: &str = "ancho_hash_join";
 const SPILLING_JOIN: &str = "ancho_spilling_join";
+const RANGE_JOIN: &str = "ancho_range_join";
+const OR_JOIN: &str = "ancho_or_join";
+const ASOF_JOIN: &str = "ancho_asof_join";
 
-pub(super) const RULES: &[&str] = &[HASH_JOIN, SPILLING_JOIN];
+pub(super) const RULES: &[&str] = &[HASH_JOIN, SPILLING_JOIN, RANGE_JOIN, OR_JOIN];
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
-    let join = node.downcast_ref::<HashJoinExec>().filter(|_| switches.is_on(HASH_JOIN))?;
-    Some(Arc::new(HashJoin::of(join, switches.is_on(SPILLING_JOIN))?))
+    Some(Arc::new(match node.downcast_ref::<HashJoinExec>() {
+        Some(join) => HashJoin::of(join, switches)?,
+        None => HashJoin::of_loops(node.downcast_ref::<NestedLoopJoinExec>()?, switches)?,
+    }))
 }
 
 type PendingBuild = Shared<BoxFuture<'static, Result<Arc<BuildSide>, Arc<DataFusionError>>>>;
@@ -81,7 +95,7 @@ impl Debug for HashJoin {
 }
 
 impl HashJoin {
-    fn of(join: &HashJoinExec, spills: bool) -> Option<Self> {
+    fn of(join: &HashJoinExec, switches: &Switches) -> Option<Self> {
         let (build, probe) = (Arc::clone(join.left()), Arc::clone(join.right()));
         let builds = build.output_partitioning().partition_count();
         let broadcast = match join.partition_mode() {
@@ -89,18 +103,29 @@ impl HashJoin {
             PartitionMode::Partitioned if builds == probe.output_partitioning().partition_count() => false,
             _ => return None,
         };
-        let spec = Arc::new(Spec::of(join, spills)?);
-        Some(Self {
-            publisher: Publisher::of(join, &spec).map(Arc::new),
+        let spec = Arc::new(Spec::of(join, switches)?);
+        let publisher = Publisher::of(join, &spec).map(Arc::new);
+        Some(Self { publisher, fetch: join.fetch(), broadcast, ..Self::new(spec, build, probe) })
+    }
+
+    fn of_loops(join: &NestedLoopJoinExec, switches: &Switches) -> Option<Self> {
+        let spec =
+            Spec::of_loops(join, switches).filter(|_| join.left().output_partitioning().partition_count() == 1)?;
+        Some(Self::new(Arc::new(spec), Arc::clone(join.left()), Arc::clone(join.right())))
+    }
+
+    fn new(spec: Arc<Spec>, build: Arc<dyn ExecutionPlan>, probe: Arc<dyn ExecutionPlan>) -> Self {
+        Self {
             spec,
             build,
             probe,
-            fetch: join.fetch(),
-            broadcast,
+            fetch: None,
+            broadcast: true,
             shared: Mutex::new(None),
+            publisher: None,
             has_consumer: OnceLock::new(),
             metrics: ExecutionPlanMetricsSet::new(),
-        })
+        }
     }
 
     /// Executes one stream of the build side, for `streams` streams of the probe side.
@@ -136,7 +161,7 @@ impl Operator for HashJoin {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let metrics = Arc::new(Metrics::new(&self.metrics, stream));
+        let metrics = Arc::new(Metrics::new(&self.metrics, stream, &self.spec));
         let join = Join { spec: Arc::clone(&self.spec), context: Arc::clone(&context), metrics: Arc::clone(&metrics) };
         let build = if self.broadcast { self.shared_build(&join)? } else { self.start_build(&join, stream, 1)? };
         let probe = self.probe.execute(stream, context)?;
@@ -151,7 +176,13 @@ impl Operator for HashJoin {
     }
 
     fn implementation(&self) -> Option<(&'static str, bool)> {
-        Some((HASH_JOIN, self.spec.spills))
+        let name = match &self.spec.conditions {
+            Some(conditions) if conditions.is_asof => ASOF_JOIN,
+            _ if !self.spec.build_keys.is_empty() => HASH_JOIN,
+            Some(conditions) if conditions.branches.len() > 1 => OR_JOIN,
+            _ => RANGE_JOIN,
+        };
+        Some((name, self.spec.spills))
     }
 
     fn metrics(&self) -> MetricsSet {

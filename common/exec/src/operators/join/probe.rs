@@ -1,21 +1,18 @@
 //! Matches batches of the probe side against a build side, in steps of bounded work and in the probe side's order.
 use std::{convert::identity, ops::Range, sync::Arc};
 
+use ancho_kernels::points::{self, Scan};
 use arrow::{
-    array::{Array, RecordBatch, UInt32Array},
+    array::{RecordBatch, UInt32Array},
     buffer::{BooleanBuffer, NullBuffer},
 };
-use datafusion::{
-    common::{JoinSide, cast::as_boolean_array},
-    error::Result,
-    physical_plan::joins::utils::JoinFilter,
-};
+use datafusion::{common::JoinSide, error::Result, physical_plan::joins::utils::JoinFilter};
 
 use super::{
     build::Build,
-    gather::{Rows, Sources, unpaired},
+    gather::{Rows, Sources, holds, unpaired},
     spec::{Spec, evaluate},
-    table::{NONE, Scratch},
+    table::{NONE, Scratch, positions},
 };
 
 pub(super) struct Probe<'a> {
@@ -31,6 +28,12 @@ pub(super) struct Probe<'a> {
     /// Empty unless the join [tracks](Spec::tracks_probe) it.
     matched: Vec<bool>,
     scratch: Scratch,
+    /// Finds the pairs in place of the table's chains.
+    scan: Option<Scan<'a>>,
+    /// The rows for which the scan still seeks a first match.
+    open: Vec<u32>,
+    /// Pairs that the filter has tested since the batch began.
+    tested: usize,
 }
 
 /// Row numbers of both sides, ordered by those of the probe side.
@@ -50,18 +53,48 @@ impl<'a> Probe<'a> {
             row: 0,
             matched: Vec::new(),
             scratch: Scratch::default(),
+            scan: None,
+            open: Vec::new(),
+            tested: 0,
         }
     }
 
     pub(super) fn start(&mut self, batch: RecordBatch) -> Result<()> {
         let keys = evaluate(&self.spec.probe_keys, &batch)?;
-        self.build.table.look_up(&keys, &mut self.candidates, &mut self.scratch)?;
+        self.build.table.look_up(&keys, batch.num_rows(), &mut self.candidates, &mut self.scratch)?;
+        let search = self.build.search.as_ref();
+        self.scan = match search.map(|search| search.scan(&batch, &keys, &self.candidates, &mut self.scratch)) {
+            // The filter may never reach the row that fails. If it does, it raises the error itself.
+            Some(Err(_)) if self.spec.asof().is_none() => None,
+            scan => scan.transpose()?,
+        };
+        if self.scan.is_some() && self.needs_one_match() {
+            self.open = positions(&self.candidates, |_, first| first != NONE);
+        }
         if self.spec.tracks_probe() {
             self.matched.clear();
             self.matched.resize(batch.num_rows(), false);
         }
-        (self.batch, self.row) = (batch, 0);
+        (self.batch, self.row, self.tested) = (batch, 0, 0);
         Ok(())
+    }
+
+    fn needs_one_match(&self) -> bool {
+        self.spec.asof().is_some() || (!self.spec.returns_pairs() && self.spec.tracks_probe())
+    }
+
+    /// Seeks no first match for the rows that have one in another part of the build side.
+    pub(super) fn skip(&mut self, has_match: impl Fn(usize) -> bool) {
+        self.open.retain(|row| !has_match(*row as usize));
+    }
+
+    /// Right after the start: whether each row's key is in the table.
+    pub(super) fn found_keys(&self) -> BooleanBuffer {
+        BooleanBuffer::collect_bool(self.candidates.len(), |row| self.candidates[row] != NONE)
+    }
+
+    pub(super) fn tested(&self) -> usize {
+        self.tested
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -77,10 +110,14 @@ impl<'a> Probe<'a> {
         let (spec, from) = (self.spec, self.row);
         let decides = self.complete && spec.tracks_probe();
         if spec.returns_pairs() || spec.filter.is_some() {
-            let mut pairs = if self.build.table.is_unique() { self.unique_pairs() } else { self.chained_pairs(limit) };
-            if let Some(filter) = spec.filter.as_ref().filter(|_| !pairs.probe.is_empty()) {
-                pairs = self.filtered(pairs, filter)?;
-            }
+            let mut pairs = if let Some(mut scan) = self.scan.take() {
+                let pairs = self.searched_pairs(&mut scan, limit)?;
+                self.scan = Some(scan);
+                pairs
+            } else {
+                let pairs = if self.build.table.is_unique() { self.unique_pairs() } else { self.chained_pairs(limit) };
+                self.filtered(pairs, spec.filter.as_ref())?
+            };
             self.mark(&pairs);
             if spec.returns_pairs() {
                 if decides {
@@ -96,6 +133,38 @@ impl<'a> Probe<'a> {
         }
         let matched = BooleanBuffer::collect_bool(self.matched.len(), |row| self.matched[row]);
         unpaired(spec, JoinSide::Right, &self.batch, 0, &matched)
+    }
+
+    /// Pairs that pass the filter. Those of an ASOF join come all at once, in the last step.
+    fn searched_pairs(&mut self, scan: &mut Scan<'_>, limit: usize) -> Result<Pairs> {
+        let spec = self.spec;
+        let is_exact = spec.conditions.as_ref().is_some_and(|conditions| conditions.is_exact());
+        let filter = spec.filter.as_ref().filter(|_| !is_exact);
+        if !self.needs_one_match() {
+            let points::Pairs { build, probe } = match spec.returns_pairs() {
+                true => scan.pairs(limit, spec.matches_ordered),
+                false => scan.unmatched_pairs(limit, &self.build.matched, is_exact),
+            };
+            self.row = scan.rows_done();
+            return self.filtered(Pairs::new(build, probe), filter);
+        }
+        let each = if is_exact { 1 } else { (limit / self.open.len().max(1)).max(1) };
+        let points::Pairs { build, probe } = scan.next_pairs(&mut self.open, each);
+        let pairs = self.filtered(Pairs::new(build, probe), filter)?;
+        // Backwards, so that the first match of a row stays.
+        for (partner, row) in pairs.build.values().iter().zip(pairs.probe.values().iter()).rev() {
+            (self.candidates[*row as usize], self.matched[*row as usize]) = (*partner, true);
+        }
+        self.open.retain(|row| !self.matched[*row as usize]);
+        if self.open.is_empty() {
+            self.row = self.candidates.len();
+            if spec.returns_pairs() {
+                let rows = self.candidates.iter_mut().zip(&self.matched);
+                rows.for_each(|(partner, matched)| *partner = if *matched { *partner } else { NONE });
+                return Ok(self.unique_pairs());
+            }
+        }
+        Ok(Pairs::new(Vec::new(), Vec::new()))
     }
 
     /// All pairs of the batch, when no row has more than one.
@@ -154,11 +223,11 @@ impl<'a> Probe<'a> {
         }
     }
 
-    fn filtered(&self, pairs: Pairs, filter: &JoinFilter) -> Result<Pairs> {
+    fn filtered(&mut self, pairs: Pairs, filter: Option<&JoinFilter>) -> Result<Pairs> {
+        let Some(filter) = filter.filter(|_| !pairs.probe.is_empty()) else { return Ok(pairs) };
+        self.tested += pairs.probe.len();
         let operands = self.sources(&pairs).batch(filter.schema(), filter.column_indices(), identity)?;
-        let holds = filter.expression().evaluate(&operands)?.into_array(operands.num_rows())?;
-        let holds = as_boolean_array(holds.as_ref())?;
-        let holds = holds.nulls().map_or_else(|| holds.values().clone(), |nulls| holds.values() & nulls.inner());
+        let holds = holds(&filter.expression().evaluate(&operands)?.into_array(operands.num_rows())?)?;
         let kept = holds.count_set_bits();
         if kept == holds.len() {
             return Ok(pairs);
@@ -208,7 +277,8 @@ impl Pairs {
         if unmatched.peek().is_none() {
             return self;
         }
-        let (mut build, mut probe) = (Vec::new(), Vec::new());
+        let most = self.probe.len() + unmatched.size_hint().1.unwrap_or(0);
+        let (mut build, mut probe) = (Vec::with_capacity(most), Vec::with_capacity(most));
         for (partner, row) in self.build.values().iter().zip(self.probe.values().iter()) {
             while let Some(earlier) = unmatched.next_if(|other| other < row) {
                 build.push(NONE);

@@ -29,16 +29,18 @@ pub(super) struct Metrics {
     build_rows: Count,
     build_bytes: Gauge,
     probe_rows: Count,
+    tested_pairs: Option<Count>,
 }
 
 impl Metrics {
-    pub(super) fn new(all: &ExecutionPlanMetricsSet, stream: usize) -> Self {
+    pub(super) fn new(all: &ExecutionPlanMetricsSet, stream: usize, spec: &Spec) -> Self {
         Self {
             baseline: BaselineMetrics::new(all, stream),
             spill: SpillMetrics::new(all, stream),
             build_rows: MetricBuilder::new(all).counter("build_input_rows", stream),
             build_bytes: MetricBuilder::new(all).peak_memory_usage("build_mem_used", stream),
             probe_rows: MetricBuilder::new(all).counter("input_rows", stream),
+            tested_pairs: spec.filter.as_ref().map(|_| MetricBuilder::new(all).counter("tested_pairs", stream)),
         }
     }
 }
@@ -46,6 +48,7 @@ impl Metrics {
 /// A complete build side, with what the streams that probe it have in common.
 pub(super) struct BuildSide {
     rows: Stored,
+    is_shared: bool,
     progress: Mutex<Progress>,
 }
 
@@ -122,7 +125,7 @@ impl Join {
         }
         let rows = if fits {
             drop(input);
-            Stored::Memory(Box::new(self.index(collected)?))
+            Stored::Memory(Box::new(self.index(collected).await?))
         } else {
             let mut parts = self.partitioner(JoinSide::Left, 0)?;
             let (batches, reservation) = collected.into_batches();
@@ -139,7 +142,11 @@ impl Join {
         if let Some(report) = report {
             report.deliver().await;
         }
-        Ok(BuildSide { rows, progress: Mutex::new(Progress { probing: streams, ..Progress::default() }) })
+        Ok(BuildSide {
+            rows,
+            is_shared: streams > 1,
+            progress: Mutex::new(Progress { probing: streams, ..Progress::default() }),
+        })
     }
 
     async fn next_build(
@@ -155,8 +162,9 @@ impl Join {
         Ok(Some(batch))
     }
 
-    pub(super) fn index(&self, collected: Collected) -> Result<Build> {
-        let build = self.timed(|| collected.index())?;
+    pub(super) async fn index(&self, collected: Collected) -> Result<Build> {
+        let _timer = self.time().timer();
+        let build = collected.index().await?;
         self.metrics.build_bytes.set_max(build.bytes());
         Ok(build)
     }
@@ -188,6 +196,9 @@ impl Join {
                 }
             }
             Stored::Disk(builds) if spec.ordered => self.join_in_order(builds, input, output).await,
+            Stored::Disk(builds) if builds.len() > 1 && !side.is_shared && !spec.null_aware => {
+                self.join_hybrid(builds, input, output).await
+            }
             Stored::Disk(builds) => {
                 let mut parts = self.partitioner(JoinSide::Right, 0)?;
                 while let Some(batch) = self.next_probe(&mut input, &mut seen).await? {
@@ -241,9 +252,17 @@ impl Join {
         output: &mut Output,
     ) -> Result<()> {
         self.timed(|| probe.start(batch))?;
+        self.finish_slice(probe, output).await
+    }
+
+    /// Takes all steps for the batch that `probe` has started.
+    pub(super) async fn finish_slice(&self, probe: &mut Probe<'_>, output: &mut Output) -> Result<()> {
         while !probe.is_done() {
             let rows = self.timed(|| probe.step(self.batch_size()))?;
             output.push(rows).await?;
+        }
+        if let Some(tested) = &self.metrics.tested_pairs {
+            tested.add(probe.tested());
         }
         Ok(())
     }

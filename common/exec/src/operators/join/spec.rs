@@ -1,22 +1,28 @@
 //! What a join computes, as read from its plan node.
 use std::sync::Arc;
 
+use ancho_semantics::asof;
 use arrow::{
     array::{ArrayRef, RecordBatch, make_comparator, new_empty_array},
     compute::SortOptions,
     datatypes::SchemaRef,
 };
 use datafusion::{
-    common::{JoinType, NullEquality, utils::normalize_float_zero},
+    common::{JoinSide, JoinType, NullEquality, utils::normalize_float_zero},
     error::Result,
     physical_expr::{PhysicalExpr, expressions::Column},
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
         joins::{
-            HashJoinExec,
+            HashJoinExec, NestedLoopJoinExec,
             utils::{ColumnIndex, JoinFilter, build_join_schema},
         },
     },
+};
+
+use super::{
+    HASH_JOIN, OR_JOIN, RANGE_JOIN, SPILLING_JOIN, Switches,
+    conditions::{Conditions, Reader, always},
 };
 
 /// The parts of all streams together. Each holds up to three file descriptors, of which a process may have only 1,024.
@@ -29,6 +35,8 @@ pub(super) struct Spec {
     pub(super) build_keys: Vec<Arc<dyn PhysicalExpr>>,
     pub(super) probe_keys: Vec<Arc<dyn PhysicalExpr>>,
     pub(super) filter: Option<JoinFilter>,
+    /// What an index can search of the filter.
+    pub(super) conditions: Option<Arc<Conditions>>,
     pub(super) nulls_match: bool,
     /// A left anti join with the semantics of `NOT IN`.
     pub(super) null_aware: bool,
@@ -39,6 +47,8 @@ pub(super) struct Spec {
     pub(super) columns: Vec<ColumnIndex>,
     /// Whether the plan may rely on the output having the order of the probe side.
     pub(super) ordered: bool,
+    /// Whether it may also rely on the matches of a probe row having the order of the build side.
+    pub(super) matches_ordered: bool,
     pub(super) spills: bool,
     /// Into how many parts spilled rows are split at a time.
     pub(super) parts: usize,
@@ -46,7 +56,7 @@ pub(super) struct Spec {
 
 impl Spec {
     /// `None` unless each pair of keys has one type, whose values can be compared.
-    pub(super) fn of(join: &HashJoinExec, spills: bool) -> Option<Self> {
+    pub(super) fn of(join: &HashJoinExec, switches: &Switches) -> Option<Self> {
         let (build_schema, probe_schema) = (join.left().schema(), join.right().schema());
         for (build, probe) in join.on() {
             let data_type = build.data_type(&build_schema).ok()?;
@@ -57,26 +67,88 @@ impl Spec {
                 return None;
             }
         }
-        let (_, mut columns) = build_join_schema(&build_schema, &probe_schema, join.join_type());
-        if let Some(projection) = &join.projection {
-            columns = projection.iter().map(|index| columns[*index].clone()).collect();
-        }
         let (build_keys, probe_keys) = join.on().iter().cloned().unzip();
-        Some(Self {
-            kind: *join.join_type(),
+        let (ordered, build) = (passes_order_on(join), join.left());
+        let spec = Self {
             build_keys,
             probe_keys,
             filter: join.filter().cloned(),
             nulls_match: join.null_equality() == NullEquality::NullEqualsNull,
             null_aware: join.null_aware,
+            ordered,
+            matches_ordered: ordered && (build.output_ordering().is_some() || passes_order_on(build.as_ref())),
+            parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
+            ..Self::without_keys(join, *join.join_type(), join.projection.as_deref(), switches)
+        };
+        spec.with_conditions(switches)
+    }
+
+    /// `None` unless an index can replace the loops.
+    pub(super) fn of_loops(join: &NestedLoopJoinExec, switches: &Switches) -> Option<Self> {
+        let mut spec = Self::without_keys(join, *join.join_type(), join.projection().as_deref(), switches);
+        spec.filter = Some(join.filter().cloned().unwrap_or_else(always));
+        spec.with_conditions(switches).filter(|spec| spec.conditions.is_some())
+    }
+
+    fn without_keys(
+        join: &dyn ExecutionPlan,
+        kind: JoinType,
+        projection: Option<&[usize]>,
+        switches: &Switches,
+    ) -> Self {
+        let inputs = join.children();
+        let (build_schema, probe_schema) = (inputs[0].schema(), inputs[1].schema());
+        let (_, mut columns) = build_join_schema(&build_schema, &probe_schema, &kind);
+        if let Some(projection) = projection {
+            columns = projection.iter().map(|index| columns[*index].clone()).collect();
+        }
+        Self {
+            kind,
+            build_keys: Vec::new(),
+            probe_keys: Vec::new(),
+            filter: None,
+            conditions: None,
+            nulls_match: false,
+            null_aware: false,
             build_schema,
             probe_schema,
             schema: join.schema(),
             columns,
-            ordered: passes_order_on(join),
-            spills,
-            parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
-        })
+            ordered: false,
+            matches_ordered: false,
+            spills: switches.is_on(SPILLING_JOIN),
+            parts: 1,
+        }
+    }
+
+    /// No switch applies to an ASOF join, which DataFusion lacks: it would fail on the marker.
+    fn with_conditions(mut self, switches: &Switches) -> Option<Self> {
+        let conditions = match &self.filter {
+            Some(filter) if asof::is_marked(filter) => {
+                let conditions = Conditions::of_asof(filter).filter(|_| self.kind == JoinType::Right)?;
+                self.filter = Some(conditions.filter.clone());
+                Some(conditions)
+            }
+            _ if !switches.is_on(HASH_JOIN) => return None,
+            Some(filter) if !self.null_aware => {
+                let reader = Reader::new(filter, switches.is_on(RANGE_JOIN), switches.is_on(OR_JOIN));
+                Conditions::of(reader, !self.build_keys.is_empty(), !self.returns_pairs())
+            }
+            _ => None,
+        };
+        self.conditions = conditions.map(Arc::new);
+        Some(self)
+    }
+
+    /// The conditions, if this is an ASOF join.
+    pub(super) fn asof(&self) -> Option<&Arc<Conditions>> {
+        self.conditions.as_ref().filter(|conditions| conditions.is_asof)
+    }
+
+    /// Whether the output or the filter has this column of the build side.
+    pub(super) fn reads_build(&self, index: usize) -> bool {
+        let mut read = self.columns.iter().chain(self.filter.iter().flat_map(JoinFilter::column_indices));
+        read.any(|column| column.side == JoinSide::Left && column.index == index)
     }
 
     /// Whether a step is short whatever the values are: it computes nothing, hashes no strings and copies no lists.

@@ -2,7 +2,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{BooleanBufferBuilder, RecordBatch, UInt64Array},
+    array::{Array, BooleanArray, BooleanBufferBuilder, RecordBatch, UInt64Array},
+    compute::{SortOptions, filter_record_batch},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -18,13 +19,18 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     build::{Build, Collected},
+    conditions::Conditions,
     gather::{batch_of, unpaired},
     output::{Output, Turn},
     probe::Probe,
     run::{Join, Seen},
+    search::asof_values,
     spec::{Spec, evaluate},
 };
-use crate::operators::spill::{self, Partitioner, Spilled};
+use crate::operators::{
+    Switches, operator_for,
+    spill::{self, Partitioner, Spilled, Writer},
+};
 
 /// So many passes over a part's probe rows cost no more than splitting it again.
 const CHEAP_PASSES: usize = 3;
@@ -100,6 +106,81 @@ impl Join {
         stream::iter(files).map(|file| file.read()).try_flatten().map_ok(slices).try_flatten().boxed()
     }
 
+    fn build_writer(&self) -> Result<Writer> {
+        Writer::new(&self.context, Arc::clone(&self.spec.build_schema), self.metrics.spill.clone())
+    }
+
+    /// Holds as many parts of the build side as fit, so that the probe rows with their keys need not be spilled.
+    pub(super) async fn join_hybrid(
+        &self,
+        builds: &[Spilled],
+        mut input: SendableRecordBatchStream,
+        output: &mut Output,
+    ) -> Result<()> {
+        // With its first batch, the joins on the probe side have taken their memory.
+        let (mut builds, mut seen) = (builds.to_vec(), Seen::default());
+        let mut next = self.next_probe(&mut input, &mut seen).await?;
+        let mut held = Collected::new(&self.spec, &self.context);
+        for part in &mut builds {
+            if next.is_some() && held.make_room(part.rows(), part.bytes()) {
+                let mut rows = self.read(&[std::mem::replace(part, self.build_writer()?.finish()?)]);
+                while let Some(batch) = rows.try_next().await? {
+                    self.timed(|| held.push(&batch))?;
+                }
+            }
+        }
+        let (build, mut parts) = (self.index(held).await?, self.partitioner(JoinSide::Right, 0)?);
+        let mut probe = Probe::new(&self.spec, &build, true);
+        while let Some(batch) = next {
+            for start in (0..batch.num_rows()).step_by(self.batch_size()) {
+                let slice = batch.slice(start, self.batch_size().min(batch.num_rows() - start));
+                let others = self.timed(|| self.start_with_found(&mut probe, &slice))?;
+                self.finish_slice(&mut probe, output).await?;
+                self.scatter(&mut parts, &others).await?;
+            }
+            next = self.next_probe(&mut input, &mut seen).await?;
+        }
+        drop((input, probe));
+        self.emit_build(&build, seen, output).await?;
+        drop(build);
+        self.join_parts(&builds, vec![parts.finish()?], seen, output).await
+    }
+
+    /// Starts `probe` with the rows whose key it has, and returns the others.
+    fn start_with_found(&self, probe: &mut Probe<'_>, batch: &RecordBatch) -> Result<RecordBatch> {
+        probe.start(batch.clone())?;
+        let found = probe.found_keys();
+        // Otherwise the others would come out as unmatched.
+        if self.spec.tracks_probe() {
+            probe.start(filter_record_batch(batch, &BooleanArray::new(found.clone(), None))?)?;
+        }
+        Ok(filter_record_batch(batch, &BooleanArray::new(!&found, None))?)
+    }
+
+    /// Sorts the build rows of an ASOF join, so that the first pass to match a probe row finds its nearest one.
+    async fn nearest_first(&self, conditions: &Arc<Conditions>, build: &Spilled) -> Result<Spilled> {
+        const NAME: &str = "__ancho_nearest";
+        let (plain, conditions) = (&self.spec.build_schema, Arc::clone(conditions));
+        let (width, values) = (plain.fields().len(), asof_values(&conditions, &RecordBatch::new_empty(plain.clone()))?);
+        let schema = with_field(plain, Field::new(NAME, values.data_type().clone(), true));
+        let descending = conditions.branches[0].dimensions[0].bounds[0].is_upper;
+        let key = PhysicalSortExpr::new(Arc::new(Column::new(NAME, width)), SortOptions::new(descending, false));
+        let target = Arc::clone(&schema);
+        let rows = build.read()?.map(move |batch| {
+            let batch = batch?;
+            let mut columns = batch.columns().to_vec();
+            columns.push(asof_values(&conditions, &batch)?);
+            batch_of(&target, columns, batch.num_rows())
+        });
+        let mut sorted = self.sort(Box::pin(RecordBatchStreamAdapter::new(schema, rows)), LexOrdering::from([key]))?;
+        let (mut writer, mut turn) = (self.build_writer()?, Turn::start());
+        while let Some(batch) = sorted.try_next().await? {
+            writer.push(&batch_of(plain, batch.columns()[..width].to_vec(), batch.num_rows())?)?;
+            turn.yield_if_due().await;
+        }
+        writer.finish()
+    }
+
     pub(super) async fn join_parts(
         &self,
         builds: &[Spilled],
@@ -118,7 +199,7 @@ impl Join {
             let mut rest = self.read(std::slice::from_ref(&part.build));
             let chunk = self.load(&mut rest).await?;
             if chunk.rows() == part.build.rows() {
-                let build = self.index(chunk)?;
+                let build = self.index(chunk).await?;
                 let mut probe = Probe::new(&self.spec, &build, true);
                 let mut rows = self.read(&part.probes);
                 while let Some(batch) = rows.try_next().await? {
@@ -130,6 +211,12 @@ impl Join {
                 let builds = self.split(std::slice::from_ref(&part.build), JoinSide::Left, part.level).await?;
                 let probes = self.split(&part.probes, JoinSide::Right, part.level).await?;
                 open.extend(paired(&builds, &[probes], part.level + 1));
+            } else if let Some(conditions) = self.spec.asof() {
+                drop((chunk, rest));
+                let sorted = self.nearest_first(conditions, &part.build).await?;
+                let mut rest = self.read(&[sorted]);
+                let chunk = self.load(&mut rest).await?;
+                self.join_in_passes(chunk, rest, &part.probes, seen, output).await?;
             } else {
                 self.join_in_passes(chunk, rest, &part.probes, seen, output).await?;
             }
@@ -161,7 +248,7 @@ impl Join {
         let mut matched = BooleanBufferBuilder::new(tracked);
         matched.append_n(tracked, false);
         while chunk.rows() > 0 {
-            let build = self.index(chunk)?;
+            let build = self.index(chunk).await?;
             self.pass(&build, probes, &mut matched, output).await?;
             self.emit_build(&build, seen, output).await?;
             drop(build);
@@ -188,7 +275,9 @@ impl Join {
     ) -> Result<()> {
         let (mut probe, mut rows, mut at) = (Probe::new(&self.spec, build, false), self.read(probes), 0);
         while let Some(batch) = rows.try_next().await? {
-            self.probe_slice(&mut probe, batch, output).await?;
+            self.timed(|| probe.start(batch))?;
+            probe.skip(|row| matched.get_bit(at + row));
+            self.finish_slice(&mut probe, output).await?;
             for is_matched in probe.matched() {
                 if *is_matched {
                     matched.set_bit(at, true);
@@ -242,14 +331,24 @@ impl Join {
         let order = LexOrdering::from([key(last - 1), key(last)]);
         let (target, mut count) = (Arc::clone(&schema), 0);
         let rows = rows.map(move |batch| numbered(&batch?, &target, &mut count));
-        let input = spill::once(Box::pin(RecordBatchStreamAdapter::new(schema, rows)));
-        SortExec::new(order, input).execute(0, Arc::clone(&self.context))
+        self.sort(Box::pin(RecordBatchStreamAdapter::new(schema, rows)), order)
+    }
+
+    fn sort(&self, rows: SendableRecordBatchStream, order: LexOrdering) -> Result<SendableRecordBatchStream> {
+        let node: Arc<dyn ExecutionPlan> = Arc::new(SortExec::new(order, spill::once(rows)));
+        match operator_for(&node, &Switches::default()) {
+            Some(operator) => operator.execute(0, Arc::clone(&self.context)),
+            None => node.execute(0, Arc::clone(&self.context)),
+        }
     }
 }
 
 fn with_number(schema: &Schema) -> SchemaRef {
-    let number = Field::new(format!("__ancho_row_{}", schema.fields().len()), DataType::UInt64, false);
-    let fields: Vec<_> = schema.fields().iter().cloned().chain([Arc::new(number)]).collect();
+    with_field(schema, Field::new(format!("__ancho_row_{}", schema.fields().len()), DataType::UInt64, false))
+}
+
+fn with_field(schema: &Schema, field: Field) -> SchemaRef {
+    let fields: Vec<_> = schema.fields().iter().cloned().chain([Arc::new(field)]).collect();
     Arc::new(Schema::new(fields))
 }
 

@@ -1,46 +1,50 @@
 //! The index over a build side's keys. It finds the first row with a key; rows with equal keys are chained in their order.
+use ancho_kernels::code_index::CodeIndex;
+pub(super) use ancho_kernels::code_index::NONE;
 use arrow::{
-    array::{Array, ArrayRef, DynComparator, make_comparator},
-    buffer::NullBuffer,
-    compute::SortOptions,
+    array::{Array, ArrayRef, UInt32Array, make_comparator},
+    buffer::BooleanBuffer,
+    compute::{SortOptions, kernels::cmp::distinct, take},
+    datatypes::DataType,
 };
 use datafusion::{
     common::hash_utils::{RandomState, create_hashes},
     error::Result,
 };
 
-use super::codes::Packing;
-
-/// No row.
-pub(super) const NONE: u32 = u32::MAX;
+use super::{
+    codes::{NO_CODE, Packing, exclude_nulls},
+    output::Turn,
+};
 
 /// Most rows of one table.
 pub(super) const MAX_ROWS: usize = 1 << 30;
 
-/// Most bytes per row while a table is built, apart from what a small one may spend on speed.
-pub(super) const ROW_BYTES: usize = 36;
+/// Rows that are indexed at a time.
+pub(super) const CHUNK_ROWS: usize = 8192;
 
 /// Differs from the seeds by which rows are dealt out to streams and to spilled parts.
 const SEED: u64 = 0x6a6f_696e_5f6b_6579;
 
+/// Chains are long if the average row's has so many rows, or any has `LONGEST_CHAIN`.
+const LONG_CHAIN: u64 = 32;
+const LONGEST_CHAIN: u16 = 1024;
+
+/// Without keys, all rows form one chain.
 pub(super) struct Table {
-    index: Index,
-    chains: Chains,
+    keys: Keys,
+    nulls_match: bool,
+    index: CodeIndex,
+    rows: usize,
+    /// Empty while all keys differ.
+    next: Vec<u32>,
+    is_empty: bool,
 }
 
-enum Index {
-    Integers(Packing, CodeIndex),
-    /// Any other keys, by hash and comparison.
-    Values(Vec<ArrayRef>, Slots),
-}
-
-enum CodeIndex {
-    /// The first row for each code.
-    Direct(Vec<u32>),
-    /// A bit for each code, and the first row for each bit that is set.
-    Ranked(Ranks, Vec<u32>),
-    /// With the code of each row.
-    Hashed(Slots, Vec<u64>),
+enum Keys {
+    Integers(Packing),
+    /// Any other keys. A key's code is its hash, or the next number that no other key has taken.
+    Values(Vec<ArrayRef>),
 }
 
 /// Buffers that look-ups reuse.
@@ -51,42 +55,109 @@ pub(super) struct Scratch {
 }
 
 impl Table {
-    /// A table of few rows may take up to `spare` bytes more for a bitmap.
-    pub(super) fn new(keys: Vec<ArrayRef>, nulls_match: bool, spare: usize) -> Result<Self> {
-        let rows = keys.first().map_or(0, |key| key.len());
-        let mut chains = Chains { rows, next: Vec::new(), is_empty: true };
-        let mut codes = Vec::new();
-        if let Some(packing) = Packing::of(&keys, nulls_match) {
-            packing.encode(&keys, &mut codes, &mut Vec::new());
-            let index = CodeIndex::new(codes, packing.range, spare, &mut chains);
-            return Ok(Self { index: Index::Integers(packing, index), chains });
-        }
-        hash(&keys, &mut codes)?;
-        let (mut slots, comparators) = (Slots::new(rows), comparators(&keys, &keys)?);
-        let mut valid: Option<NullBuffer> = None;
-        for key in keys.iter().filter(|_| !nulls_match) {
-            valid = NullBuffer::union(valid.as_ref(), key.logical_nulls().as_ref());
-        }
-        for row in (0..rows).rev().filter(|row| valid.as_ref().is_none_or(|valid| valid.is_valid(*row))) {
-            chains.prepend(slots.entry(codes[row], |other| are_equal(&comparators, other, row)), row);
-        }
-        Ok(Self { index: Index::Values(keys, slots), chains })
+    /// Most bytes for keys with so many possible codes, apart from what a small table may spend on speed.
+    pub(super) fn estimate(rows: usize, range: u64) -> usize {
+        CodeIndex::estimate(rows, range) + rows * 4
     }
 
-    /// Replaces `first` by the first build row that matches each row of `keys`, or [`NONE`].
-    pub(super) fn look_up(&self, keys: &[ArrayRef], first: &mut Vec<u32>, scratch: &mut Scratch) -> Result<()> {
-        first.clear();
-        match &self.index {
-            Index::Integers(packing, index) => {
-                packing.encode(keys, &mut scratch.codes, &mut scratch.values);
-                index.look_up(&scratch.codes, packing.range, first);
+    /// A table of few rows may take up to `spare` bytes more.
+    pub(super) async fn new(
+        columns: Vec<ArrayRef>,
+        rows: usize,
+        nulls_match: bool,
+        spare: usize,
+        turn: &mut Turn,
+    ) -> Result<Self> {
+        let packing = Packing::of(&columns, nulls_match);
+        let index = CodeIndex::new(rows, packing.as_ref().map_or(NO_CODE, |packing| packing.range), spare);
+        let keys = packing.map_or_else(|| Keys::Values(columns.clone()), Keys::Integers);
+        let mut table = Self { keys, nulls_match, index, rows, next: Vec::new(), is_empty: true };
+        let mut scratch = Scratch::default();
+        for pass in usize::from(!table.index.needs_two_passes())..2 {
+            for start in (0..rows).step_by(CHUNK_ROWS) {
+                let count = CHUNK_ROWS.min(rows - start);
+                let chunk: Vec<ArrayRef> = columns.iter().map(|column| column.slice(start, count)).collect();
+                table.encode(&chunk, count, &mut scratch)?;
+                if pass == 0 {
+                    table.index.announce(&scratch.codes);
+                } else {
+                    table.insert(&chunk, start as u32, &mut scratch.codes)?;
+                }
+                turn.yield_if_due().await;
             }
-            // A NULL that must not match finds nothing, since such rows were left out.
-            Index::Values(built, slots) => {
-                hash(keys, &mut scratch.codes)?;
-                let comparators = comparators(built, keys)?;
-                let hashes = scratch.codes.iter().enumerate();
-                first.extend(hashes.map(|(row, hash)| slots.find(*hash, |other| are_equal(&comparators, other, row))));
+        }
+        table.index.finish();
+        // So far a repeated key points to its first row. Backwards, so that each chain ends up in the order of its rows.
+        for row in (0..table.next.len()).rev() {
+            let first = table.next[row] as usize;
+            if first < row {
+                table.next[row] = std::mem::replace(&mut table.next[first], row as u32);
+            }
+        }
+        Ok(table)
+    }
+
+    fn encode(&self, keys: &[ArrayRef], rows: usize, scratch: &mut Scratch) -> Result<()> {
+        let Scratch { codes, values } = scratch;
+        if let Keys::Integers(packing) = &self.keys {
+            packing.encode(keys, rows, codes, values);
+            return Ok(());
+        }
+        codes.clear();
+        codes.resize(rows, 0);
+        create_hashes(keys, &RandomState::with_seed(SEED), codes)?;
+        codes.iter_mut().for_each(|hash| *hash >>= 1);
+        keys.iter().filter(|_| !self.nulls_match).for_each(|key| exclude_nulls(key, codes));
+        Ok(())
+    }
+
+    fn insert(&mut self, keys: &[ArrayRef], start: u32, codes: &mut [u64]) -> Result<()> {
+        let mut first: Vec<u32> = (start..start + codes.len() as u32).collect();
+        self.index.insert(codes, &mut first);
+        self.is_empty &= first.iter().all(|row| *row == NONE);
+        let is_repeat = |at: u32, first: u32| first != NONE && first != start + at;
+        if let Keys::Values(built) = &self.keys {
+            let mut open = positions(&first, is_repeat);
+            while !open.is_empty() {
+                open = unequal(built, keys, &first, open)?;
+                open.retain(|row| {
+                    let at = *row as usize;
+                    (codes[at], first[at]) = (codes[at] + 1, start + row);
+                    self.index.insert(&codes[at..=at], &mut first[at..=at]);
+                    is_repeat(*row, first[at])
+                });
+            }
+        }
+        if first.iter().zip(0..).any(|(first, at)| is_repeat(at, *first)) {
+            self.next.resize(self.rows, NONE);
+            for ((next, first), at) in self.next[start as usize..].iter_mut().zip(first).zip(0..) {
+                *next = if is_repeat(at, first) { first } else { NONE };
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces `first` by the first build row that matches each of the `rows` of `keys`, or [`NONE`].
+    pub(super) fn look_up(
+        &self,
+        keys: &[ArrayRef],
+        rows: usize,
+        first: &mut Vec<u32>,
+        scratch: &mut Scratch,
+    ) -> Result<()> {
+        self.encode(keys, rows, scratch)?;
+        self.index.look_up(&scratch.codes, first);
+        if let Keys::Values(built) = &self.keys {
+            let (mut open, mut found) = (positions(first, |_, first| first != NONE), Vec::new());
+            while !open.is_empty() {
+                open = unequal(built, keys, first, open)?;
+                open.retain(|row| {
+                    let at = *row as usize;
+                    scratch.codes[at] += 1;
+                    self.index.look_up(&scratch.codes[at..=at], &mut found);
+                    first[at] = found[0];
+                    found[0] != NONE
+                });
             }
         }
         Ok(())
@@ -94,210 +165,135 @@ impl Table {
 
     /// The next row with the same key, or [`NONE`].
     pub(super) fn next(&self, row: u32) -> u32 {
-        self.chains.next.get(row as usize).copied().unwrap_or(NONE)
+        self.next.get(row as usize).copied().unwrap_or(NONE)
+    }
+
+    /// For each row, the first one of its chain.
+    pub(super) fn first_rows(&self) -> Vec<u32> {
+        let mut first: Vec<u32> = (0..self.rows as u32).collect();
+        for (row, next) in self.next.iter().enumerate().filter(|(_, next)| **next != NONE) {
+            first[*next as usize] = first[row];
+        }
+        first
+    }
+
+    /// Whether searching the rows of a key pays, compared with testing them all.
+    pub(super) fn has_long_chains(&self) -> bool {
+        // The rows from each to the end of its chain, which on average are half of the chain.
+        let (mut rest, mut total) = (vec![0_u16; self.next.len()], 0);
+        for (row, next) in self.next.iter().enumerate().rev() {
+            rest[row] = 1 + rest.get(*next as usize).copied().unwrap_or(0);
+            if rest[row] == LONGEST_CHAIN {
+                return true;
+            }
+            total += u64::from(rest[row]);
+        }
+        2 * total > LONG_CHAIN * self.rows as u64
     }
 
     pub(super) fn is_unique(&self) -> bool {
-        self.chains.next.is_empty()
+        self.next.is_empty()
     }
 
     /// Whether no row can match.
     pub(super) fn is_empty(&self) -> bool {
-        self.chains.is_empty
+        self.is_empty
     }
 
     /// Its memory, without that of the key columns.
     pub(super) fn bytes(&self) -> usize {
-        let index = match &self.index {
-            Index::Integers(_, CodeIndex::Direct(first)) => first.len() * 4,
-            Index::Integers(_, CodeIndex::Ranked(ranks, first)) => ranks.bits.len() * 12 + first.len() * 4,
-            Index::Integers(_, CodeIndex::Hashed(slots, codes)) => (slots.0.len() + codes.len()) * 8,
-            Index::Values(_, slots) => slots.0.len() * 8,
+        self.index.bytes() + self.next.len() * 4
+    }
+
+    /// The memory of the key columns that it keeps.
+    pub(super) fn key_bytes(&self) -> usize {
+        match &self.keys {
+            Keys::Integers(_) => 0,
+            Keys::Values(columns) => columns.iter().map(|column| column.get_array_memory_size()).sum(),
+        }
+    }
+}
+
+/// The positions that `keep` accepts along with their entry. It takes no branch: a rejected one is overwritten.
+pub(super) fn positions(first: &[u32], keep: impl Fn(u32, u32) -> bool) -> Vec<u32> {
+    let (mut kept, mut count) = (vec![0; first.len()], 0);
+    for (first, at) in first.iter().zip(0..) {
+        kept[count] = at;
+        count += usize::from(keep(at, *first));
+    }
+    kept.truncate(count);
+    kept
+}
+
+/// Those of the ascending `rows` of `keys` that differ from their `first` row in `built`.
+fn unequal(built: &[ArrayRef], keys: &[ArrayRef], first: &[u32], rows: Vec<u32>) -> Result<Vec<u32>> {
+    let partners = UInt32Array::from(rows.iter().map(|row| first[*row as usize]).collect::<Vec<_>>());
+    let (mut differs, rows) = (BooleanBuffer::new_unset(rows.len()), UInt32Array::from(rows));
+    for (built, key) in built.iter().zip(keys) {
+        let data_type = key.data_type();
+        let column = if data_type.is_primitive() || *data_type == DataType::Utf8View {
+            let own = if rows.len() == key.len() { key.clone() } else { take(key, &rows, None)? };
+            distinct(&take(built, &partners, None)?, &own)?.into_parts().0
+        } else {
+            let compare = make_comparator(built.as_ref(), key.as_ref(), SortOptions::default())?;
+            let differ = |at: usize| compare(partners.value(at) as usize, rows.value(at) as usize).is_ne();
+            BooleanBuffer::collect_bool(rows.len(), differ)
         };
-        index + self.chains.next.len() * 4
+        differs = &differs | &column;
     }
-}
-
-impl CodeIndex {
-    fn new(codes: Vec<u64>, range: u64, spare: usize, chains: &mut Chains) -> Self {
-        let rows = codes.len();
-        // Backwards, so that each chain ends up in the order of its rows.
-        let present = || codes.iter().copied().enumerate().rev().filter(|(_, code)| *code < range);
-        if range <= rows as u64 * 6 + 1024 {
-            let mut first = vec![NONE; range as usize];
-            present().for_each(|(row, code)| chains.prepend(&mut first[code as usize], row));
-            return Self::Direct(first);
-        }
-        let words = range.div_ceil(64);
-        if words * 12 <= (rows * 16).max(spare.min(rows * 1024)) as u64 {
-            let mut bits = vec![0_u64; words as usize];
-            present().for_each(|(_, code)| bits[(code / 64) as usize] |= 1 << (code % 64));
-            let (ranks, distinct) = Ranks::new(bits);
-            let mut first = vec![NONE; distinct];
-            for (row, code) in present() {
-                if let Some(rank) = ranks.of(code) {
-                    chains.prepend(&mut first[rank], row);
-                }
-            }
-            return Self::Ranked(ranks, first);
-        }
-        let mut slots = Slots::new(rows);
-        present().for_each(|(row, code)| chains.prepend(slots.entry(code, |other| codes[other] == code), row));
-        Self::Hashed(slots, codes)
-    }
-
-    fn look_up(&self, codes: &[u64], range: u64, found: &mut Vec<u32>) {
-        let codes = codes.iter().copied();
-        match self {
-            Self::Direct(first) => {
-                found.extend(codes.map(|code| if code < range { first[code as usize] } else { NONE }));
-            }
-            Self::Ranked(ranks, first) => found.extend(codes.map(|code| ranks.of(code).map_or(NONE, |at| first[at]))),
-            Self::Hashed(slots, built) => found.extend(
-                codes.map(|code| if code < range { slots.find(code, |other| built[other] == code) } else { NONE }),
-            ),
-        }
-    }
-}
-
-struct Chains {
-    rows: usize,
-    /// Empty while all keys differ.
-    next: Vec<u32>,
-    is_empty: bool,
-}
-
-impl Chains {
-    fn prepend(&mut self, first: &mut u32, row: usize) {
-        if *first != NONE {
-            if self.next.is_empty() {
-                self.next = vec![NONE; self.rows];
-            }
-            self.next[row] = *first;
-        }
-        *first = row as u32;
-        self.is_empty = false;
-    }
-}
-
-/// A bitmap that numbers its set bits.
-struct Ranks {
-    bits: Vec<u64>,
-    /// The set bits before each word.
-    before: Vec<u32>,
-}
-
-impl Ranks {
-    /// With the number of set bits.
-    fn new(bits: Vec<u64>) -> (Self, usize) {
-        let (mut before, mut total) = (vec![0_u32; bits.len()], 0_u32);
-        for (before, word) in before.iter_mut().zip(&bits) {
-            *before = total;
-            total += word.count_ones();
-        }
-        (Self { bits, before }, total as usize)
-    }
-
-    fn of(&self, code: u64) -> Option<usize> {
-        let (at, bit) = (usize::try_from(code / 64).ok()?, 1_u64 << (code % 64));
-        let word = *self.bits.get(at)?;
-        (word & bit != 0).then(|| (self.before[at] + (word & (bit - 1)).count_ones()) as usize)
-    }
-}
-
-/// Open addressing with linear probing, at most half full. A slot holds a tag from the hash, and a row.
-struct Slots(Vec<(u32, u32)>);
-
-impl Slots {
-    fn new(rows: usize) -> Self {
-        // While the table stays in cache, more empty slots make misses cheaper.
-        Self(vec![(0, NONE); (rows * 2).max((rows * 8).min(1 << 15)) + 1])
-    }
-
-    /// The slot of a key, or the free one where it belongs, and the key's tag.
-    fn position(&self, key: u64, is_same: impl Fn(usize) -> bool) -> (usize, u32) {
-        let product = u128::from(key) * 0x9e37_79b9_7f4a_7c15;
-        let hash = (product as u64 ^ (product >> 64) as u64).wrapping_mul(0xd6e8_feb8_6659_fd93);
-        let mut at = (((hash >> 32) * self.0.len() as u64) >> 32) as usize;
-        loop {
-            let (tag, row) = self.0[at];
-            if row == NONE || (tag == hash as u32 && is_same(row as usize)) {
-                return (at, hash as u32);
-            }
-            at = if at + 1 == self.0.len() { 0 } else { at + 1 };
-        }
-    }
-
-    fn find(&self, key: u64, is_same: impl Fn(usize) -> bool) -> u32 {
-        self.0[self.position(key, is_same).0].1
-    }
-
-    fn entry(&mut self, key: u64, is_same: impl Fn(usize) -> bool) -> &mut u32 {
-        let (at, tag) = self.position(key, is_same);
-        self.0[at].0 = tag;
-        &mut self.0[at].1
-    }
-}
-
-fn hash(keys: &[ArrayRef], hashes: &mut Vec<u64>) -> Result<()> {
-    hashes.clear();
-    hashes.resize(keys.first().map_or(0, |key| key.len()), 0);
-    create_hashes(keys, &RandomState::with_seed(SEED), hashes)?;
-    Ok(())
-}
-
-fn comparators(left: &[ArrayRef], right: &[ArrayRef]) -> Result<Vec<DynComparator>> {
-    let pairs = left.iter().zip(right);
-    pairs.map(|(left, right)| Ok(make_comparator(left.as_ref(), right.as_ref(), SortOptions::default())?)).collect()
-}
-
-fn are_equal(comparators: &[DynComparator], left: usize, right: usize) -> bool {
-    comparators.iter().all(|compare| compare(left, right).is_eq())
+    Ok(differs.set_indices().map(|at| rows.value(at)).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::Int64Array;
+    use arrow::{
+        array::{Int64Array, ListArray},
+        datatypes::Int64Type,
+    };
 
     use super::*;
 
-    fn column(values: &[Option<i64>]) -> Vec<ArrayRef> {
-        vec![Arc::new(Int64Array::from(values.to_vec()))]
+    fn column(values: &[Option<i64>]) -> ArrayRef {
+        Arc::new(Int64Array::from(values.to_vec()))
     }
 
-    #[test]
-    fn the_layout_follows_the_range_of_the_keys() {
-        for (low, high, layout) in
-            [(-5, 9, "direct"), (-5, 9000, "ranked"), (-5, 1 << 40, "hashed"), (i64::MIN, i64::MAX, "values")]
-        {
+    async fn probed(built: ArrayRef, nulls_match: bool, probe: ArrayRef) -> (Table, Vec<u32>) {
+        let (rows, probes, mut first) = (built.len(), probe.len(), Vec::new());
+        let table = Table::new(vec![built], rows, nulls_match, 1 << 20, &mut Turn::start()).await.unwrap();
+        table.look_up(&[probe], probes, &mut first, &mut Scratch::default()).unwrap();
+        (table, first)
+    }
+
+    #[tokio::test]
+    async fn keys_of_any_range_are_chained_in_order() {
+        for (low, high) in [(-5, 9), (-5, 9000), (-5, 1 << 40), (i64::MIN, i64::MAX)] {
             for (nulls_match, null) in [(false, NONE), (true, 2)] {
-                let built = column(&[Some(high), Some(low), None, Some(high)]);
-                let table = Table::new(built, nulls_match, 1 << 20).unwrap();
-                let chosen = match table.index {
-                    Index::Integers(_, CodeIndex::Direct(_)) => "direct",
-                    Index::Integers(_, CodeIndex::Ranked(..)) => "ranked",
-                    Index::Integers(_, CodeIndex::Hashed(..)) => "hashed",
-                    Index::Values(..) => "values",
-                };
-                assert_eq!(chosen, layout);
-                let mut first = Vec::new();
-                let probed = column(&[Some(low), Some(high), Some(0), None]);
-                table.look_up(&probed, &mut first, &mut Scratch::default()).unwrap();
-                assert_eq!(first, [1, 0, NONE, null], "{layout}");
-                assert_eq!([table.next(0), table.next(3), table.next(1)], [3, NONE, NONE]);
+                let built = column(&[Some(high), Some(low), None, Some(high), Some(high)]);
+                let (table, first) = probed(built, nulls_match, column(&[Some(low), Some(high), Some(0), None])).await;
+                assert_eq!(first, [1, 0, NONE, null], "{high}");
+                assert_eq!(table.next, [3, NONE, NONE, 4, NONE]);
+                assert_eq!(table.first_rows(), [0, 1, 2, 0, 0]);
             }
         }
     }
 
-    #[test]
-    fn keys_beside_the_range_match_nothing() {
+    #[tokio::test]
+    async fn keys_beside_the_range_match_nothing() {
         for nulls_match in [false, true] {
-            let table = Table::new(column(&[Some(1), None, Some(2)]), nulls_match, 0).unwrap();
-            let (probed, mut first) = (column(&[Some(0), Some(3), Some(i64::MIN), Some(i64::MAX)]), Vec::new());
-            table.look_up(&probed, &mut first, &mut Scratch::default()).unwrap();
-            assert_eq!(first, [NONE; 4]);
+            let probe = column(&[Some(0), Some(3), Some(i64::MIN), Some(i64::MAX)]);
+            assert_eq!(probed(column(&[Some(1), None, Some(2)]), nulls_match, probe).await.1, [NONE; 4]);
         }
+    }
+
+    /// An empty list has the hash of NULL.
+    #[tokio::test]
+    async fn keys_with_one_hash_stay_apart() {
+        let lists = [None, Some(Vec::<Option<i64>>::new()), Some(Vec::new()), None];
+        let lists: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Int64Type, _, _>(lists));
+        let (table, first) = probed(lists.clone(), true, lists.clone()).await;
+        assert_eq!((first, table.next), (vec![0, 1, 1, 0], vec![3, 2, NONE, NONE]));
+        assert_eq!(probed(lists.slice(0, 1), true, lists).await.1, [0, NONE, NONE, 0]);
     }
 }

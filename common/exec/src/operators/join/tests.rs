@@ -28,9 +28,9 @@ use datafusion::{
 };
 use futures::{TryStreamExt, future::try_join_all};
 
-use super::{HashJoin, Operator};
+use super::{HashJoin, Operator, SPILLING_JOIN, Switches};
 
-const KINDS: [JoinType; 10] = [
+pub(super) const KINDS: [JoinType; 10] = [
     JoinType::Inner,
     JoinType::Left,
     JoinType::Right,
@@ -43,13 +43,13 @@ const KINDS: [JoinType; 10] = [
     JoinType::RightMark,
 ];
 
-const AMPLE: usize = 1 << 30;
+pub(super) const AMPLE: usize = 1 << 30;
 
 /// A key and the row's number.
 type Row = (Option<i64>, i64);
 
 /// The row numbers of a result row, and its mark.
-type Outcome = Vec<Option<i64>>;
+pub(super) type Outcome = Vec<Option<i64>>;
 
 /// Columns 1 to 3 hold the key in different forms; 4 and 5 do so together.
 const KEYS: [&[usize]; 6] = [&[1], &[2], &[3], &[4, 5], &[1, 3], &[2, 2]];
@@ -137,27 +137,7 @@ impl Case {
     fn model(self, build: &[Row], probe: &[Row]) -> Vec<Outcome> {
         let meet =
             |b: &Row, p: &Row| b.0 == p.0 && (b.0.is_some() || self.nulls_match) && (!self.filtered || b.1 < p.1);
-        let pairs = matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full);
-        let mut all = Vec::new();
-        for p in probe {
-            let partners = || build.iter().filter(|b| meet(b, p));
-            all.extend(partners().filter(|_| pairs).map(|b| vec![Some(b.1), Some(p.1)]));
-            match (self.kind, partners().count() > 0) {
-                (JoinType::Right | JoinType::Full, false) => all.push(vec![None, Some(p.1)]),
-                (JoinType::RightSemi, true) | (JoinType::RightAnti, false) => all.push(vec![Some(p.1)]),
-                (JoinType::RightMark, found) => all.push(vec![Some(p.1), Some(i64::from(found))]),
-                _ => {}
-            }
-        }
-        for b in build {
-            match (self.kind, probe.iter().any(|p| meet(b, p))) {
-                (JoinType::Left | JoinType::Full, false) => all.push(vec![Some(b.1), None]),
-                (JoinType::LeftSemi, true) | (JoinType::LeftAnti, false) => all.push(vec![Some(b.1)]),
-                (JoinType::LeftMark, found) => all.push(vec![Some(b.1), Some(i64::from(found))]),
-                _ => {}
-            }
-        }
-        all
+        nested_loops(self.kind, build, probe, &meet)
     }
 
     /// Whether it spilled.
@@ -171,15 +151,44 @@ impl Case {
     }
 }
 
-fn ours(node: &HashJoinExec) -> HashJoin {
-    HashJoin::of(node, true).unwrap()
+pub(super) fn nested_loops(
+    kind: JoinType,
+    build: &[Row],
+    probe: &[Row],
+    meet: &dyn Fn(&Row, &Row) -> bool,
+) -> Vec<Outcome> {
+    let pairs = matches!(kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full);
+    let mut all = Vec::new();
+    for p in probe {
+        let partners = || build.iter().filter(|b| meet(b, p));
+        all.extend(partners().filter(|_| pairs).map(|b| vec![Some(b.1), Some(p.1)]));
+        match (kind, partners().count() > 0) {
+            (JoinType::Right | JoinType::Full, false) => all.push(vec![None, Some(p.1)]),
+            (JoinType::RightSemi, true) | (JoinType::RightAnti, false) => all.push(vec![Some(p.1)]),
+            (JoinType::RightMark, found) => all.push(vec![Some(p.1), Some(i64::from(found))]),
+            _ => {}
+        }
+    }
+    for b in build {
+        match (kind, probe.iter().any(|p| meet(b, p))) {
+            (JoinType::Left | JoinType::Full, false) => all.push(vec![Some(b.1), None]),
+            (JoinType::LeftSemi, true) | (JoinType::LeftAnti, false) => all.push(vec![Some(b.1)]),
+            (JoinType::LeftMark, found) => all.push(vec![Some(b.1), Some(i64::from(found))]),
+            _ => {}
+        }
+    }
+    all
 }
 
-fn spilled(join: &HashJoin) -> bool {
+fn ours(node: &HashJoinExec) -> HashJoin {
+    HashJoin::of(node, &Switches::default()).unwrap()
+}
+
+pub(super) fn spilled(join: &HashJoin) -> bool {
     join.metrics().spilled_rows().unwrap_or(0) > 0
 }
 
-async fn run(join: &HashJoin, memory: usize) -> Result<Vec<Outcome>> {
+pub(super) async fn run(join: &HashJoin, memory: usize) -> Result<Vec<Outcome>> {
     let runtime = RuntimeEnvBuilder::new().with_memory_limit(memory, 1.0).build_arc()?;
     let config = SessionConfig::new().with_batch_size(32).with_sort_spill_reservation_bytes(0);
     let context = Arc::new(TaskContext::default().with_session_config(config).with_runtime(runtime));
@@ -228,6 +237,21 @@ async fn every_kind_agrees_with_nested_loops_on_disk() {
 }
 
 #[tokio::test]
+async fn probe_rows_of_the_parts_that_fit_are_not_spilled() {
+    let build: Vec<Row> = (0..300).map(|id| (Some(id / 2), id)).collect();
+    let probe = random(2, 100, 200);
+    for kind in KINDS {
+        let case = Case { filtered: true, ..Case::plain(kind) };
+        let join = ours(&case.node(&build, leaf(&probe, 1)).build().unwrap());
+        let (mut found, mut expected) = (run(&join, 60_000).await.unwrap(), case.model(&build, &probe));
+        found.sort();
+        expected.sort();
+        assert_eq!(found, expected, "{kind}");
+        assert!((300..400).contains(&join.metrics().spilled_rows().unwrap()));
+    }
+}
+
+#[tokio::test]
 async fn not_in_minds_the_nulls_of_all_streams() {
     let build: Vec<Row> = (0..100).map(|id| ((id > 0).then_some(id), id)).collect();
     let listed: Vec<Row> = (3..100).map(|id| (Some(id), id)).collect();
@@ -268,7 +292,8 @@ async fn fetch_ends_a_stream_and_no_columns_are_needed() {
 async fn without_spilling_a_large_build_side_is_an_error() {
     let rows = random(1, 900, 60);
     let node = Case::plain(JoinType::Inner).node(&rows, leaf(&rows, 1)).build().unwrap();
-    let error = run(&HashJoin::of(&node, false).unwrap(), 2000).await.unwrap_err();
+    let error =
+        run(&HashJoin::of(&node, &Switches::without(|name| name == SPILLING_JOIN)).unwrap(), 2000).await.unwrap_err();
     assert!(error.to_string().contains("HashJoinInput"), "{error}");
 }
 
