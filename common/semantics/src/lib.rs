@@ -4,6 +4,8 @@
 // Its public paths are those in `ancho-common`.
 #![doc(hidden)]
 
+#[doc(hidden)]
+pub mod asof;
 pub mod assertion;
 mod compat;
 #[doc(hidden)]

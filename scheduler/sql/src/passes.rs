@@ -34,7 +34,7 @@ use crate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
     },
     limits,
-    logical::{equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
+    logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
     parse::{positions, precedence},
 };
 
@@ -87,6 +87,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     // After the others, which would work on each copy of a key.
     ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
     ("limit_plan", Pass::Plan(limits::admit_plan)),
+    ("asof_joins", Pass::Plan(|plan| Ok(asof_join::resolve(plan)?))),
     ("text_types", Pass::Plan(|plan| Ok(text_types::resolve(plan)?))),
     ("equal_sets", Pass::Plan(|plan| Ok(equal_sets::normalize(plan)?))),
     ("misplaced_aggregates", Pass::Plan(|plan| misplaced::check(&plan).map(|()| plan))),

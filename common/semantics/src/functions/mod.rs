@@ -25,6 +25,7 @@ pub mod marker;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;
+pub(crate) mod regexes;
 mod regexp_extract;
 pub mod row_filter;
 mod scalar;
@@ -32,6 +33,8 @@ mod session;
 #[cfg(test)]
 mod tests;
 pub mod uuids;
+#[doc(hidden)]
+pub mod vectorized;
 pub(crate) mod version;
 pub mod weight;
 
@@ -45,7 +48,7 @@ use datafusion::{
 };
 
 use crate::{
-    assertion, dialect,
+    asof, assertion, dialect,
     exact::{
         average, decimal_functions::Kernel, decimals, interval_length, named_cast, only_value, operators, sign, sum,
         year_bounds,
@@ -81,12 +84,17 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
+    all.extend([asof::INNER, asof::LEFT, asof::NEAREST].map(asof::function));
     all
 }
 
 /// Aggregates that stand in for the engine's, or add to them.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    [callable_aggregates().as_slice(), vectorized::registered()].concat()
+}
+
+fn callable_aggregates() -> Vec<Arc<AggregateUDF>> {
     let all = [sum::checked_sum(), average::exact_average()].into_iter().chain(dialect::aggregates());
     let added = ordered::aggregates().map(|aggregate| dialect::sliding::able_to_slide(&aggregate));
     collected::with_checks(dialect::sliding::with_fallback(all).chain(added).collect())
@@ -95,7 +103,7 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 /// Window functions that plans of any session refer to.
 #[must_use]
 pub fn window_functions() -> Vec<Arc<WindowUDF>> {
-    [excluding::functions(aggregates()), workarounds::functions::window_functions()].concat()
+    [excluding::functions(callable_aggregates()), workarounds::functions::window_functions()].concat()
 }
 
 /// The rules of a session that plans: the engine's own between ours.

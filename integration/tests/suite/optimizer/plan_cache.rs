@@ -140,7 +140,7 @@ async fn transactions_use_plans_on_their_own_rows(cluster: &Processes, client: &
     Ok(())
 }
 
-async fn bound(client: &Client, sql: &str, value: Option<i64>) -> anyhow::Result<i64> {
+pub(super) async fn bound(client: &Client, sql: &str, value: Option<i64>) -> anyhow::Result<i64> {
     let channel = Endpoint::from_shared(client.url().replace("grpc:", "http:"))?.connect().await?;
     let mut client = FlightSqlServiceClient::new(channel);
     let mut statement = client.prepare(sql.to_owned(), None).await?;

@@ -1,4 +1,5 @@
 //! Rewrites and checks of logical plans.
+pub(crate) mod asof_join;
 pub(crate) mod equal_sets;
 pub mod intervals;
 pub mod misplaced;

@@ -1,5 +1,6 @@
 //! Text to syntax trees.
 pub mod as_of;
+mod asof_join;
 mod column_names;
 mod definitions;
 pub(crate) mod frame_exclusion;
@@ -62,7 +63,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 }
 
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
-    let tokens = frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens)));
+    let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
     Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
 }
 

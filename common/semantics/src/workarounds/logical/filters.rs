@@ -70,6 +70,10 @@ fn must_stay_above(condition: &Expr, input: &LogicalPlan) -> bool {
                 || condition.is_volatile()
         }
         LogicalPlan::Window(window) => condition.is_volatile() || window.window_expr.iter().any(partitions_by_cast),
+        // From `a.k = b.k` and `a.k > b.v` the rule would infer a filter of `b`, which changes the nearest row.
+        LogicalPlan::Join(join) if crate::asof::is_asof(join) => {
+            condition.is_volatile() || condition.column_refs().iter().any(|own| join.right.schema().has_column(own))
+        }
         LogicalPlan::Join(_) | LogicalPlan::Distinct(_) | LogicalPlan::Unnest(_) => condition.is_volatile(),
         _ => false,
     }

@@ -34,7 +34,7 @@ type Apply<'a> = &'a dyn Fn(LogicalPlan) -> Rewritten;
 type Fence = fn(LogicalPlan, Apply<'_>) -> Rewritten;
 
 /// The fences, by the names of their rules.
-const FENCES: [(&str, Fence); 11] = [
+const FENCES: [(&str, Fence); 12] = [
     ("optimize_unions", unions::optimize_unions),
     ("simplify_expressions", simplify::simplify_expressions),
     ("replace_distinct_aggregate", dependencies::replace_distinct),
@@ -43,6 +43,7 @@ const FENCES: [(&str, Fence); 11] = [
     ("eliminate_duplicated_expr", dependencies::eliminate_duplicated_expr),
     ("eliminate_cross_join", join_nulls::eliminate_cross_join),
     ("propagate_empty_relation", unions::propagate_empty_relation),
+    ("eliminate_outer_join", crate::asof::eliminate_outer_join),
     ("push_down_filter", filters::push_down_filter),
     ("single_distinct_aggregation_to_group_by", single_distinct::single_distinct),
     ("optimize_projections", projections::optimize_projections),

@@ -1,4 +1,5 @@
 //! The build side and the exchange of one join of a finished logical plan.
+use ancho_semantics::asof::is_asof;
 use datafusion::logical_expr::{Join, JoinType};
 
 use super::size::{Cluster, Exchange, Size};
@@ -27,6 +28,7 @@ impl JoinPlan {
         use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightMark, RightSemi};
         let (left, right) = (Size::of(&join.left, estimator)?, Size::of(&join.right, estimator)?);
         let swap = match join.join_type {
+            Left if is_asof(join) => true,
             Inner if is_clearly_smaller(&left, &right) => false,
             Inner if is_clearly_smaller(&right, &left) => true,
             // A null-aware hash join exists for one side only.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ancho_common::workarounds::logical::unaliased;
+use ancho_semantics::asof::is_asof;
 use datafusion::{
     common::{JoinType, NullEquality},
     error::Result,
@@ -87,7 +88,7 @@ fn join_without_padding(join: &Join, column: usize) -> Option<Join> {
         JoinType::Right => in_right.is_none(),
         _ => return None,
     };
-    if pads && !rejects_null_keys(join) {
+    if pads && (!rejects_null_keys(join) || is_asof(join)) {
         return None;
     }
     let mut join = join.clone();

@@ -20,6 +20,7 @@ use ancho_core::{
     error::{Error, Result},
     walk::Walk,
 };
+use ancho_semantics::asof;
 use datafusion::{
     execution::SessionState,
     logical_expr::sqlparser::ast::{
@@ -35,7 +36,7 @@ use self::{
     walk::{InExpressions, expressions},
 };
 use super::duplicate_columns::MARK;
-use crate::parse::parse_query;
+use crate::{parse::parse_query, syntax::function};
 
 /// The statement without merged columns, as far as there are any.
 ///
@@ -228,7 +229,7 @@ impl Separate<'_> {
         let (true, Some(columns)) = (can_rename(&right.relation), self.columns(&right)) else {
             return not_told(keeps).map(|()| number + 1);
         };
-        let keys: Vec<String> = match by {
+        let mut keys: Vec<String> = match by {
             JoinConstraint::Using(names) => {
                 names.iter().filter_map(|name| name.0.first()?.as_ident()).map(folded).collect()
             }
@@ -238,7 +239,9 @@ impl Separate<'_> {
                 others.into_iter().filter(is_key).collect()
             }
         };
-        if !keys.iter().all(|key| columns.contains(key)) {
+        let is_asof = keys.first().is_some_and(|key| [asof::INNER, asof::LEFT].contains(&key.as_str()));
+        let asof_marker = is_asof.then(|| keys.remove(0));
+        if !is_asof && !keys.iter().all(|key| columns.contains(key)) {
             // The engine says what is not there.
             return Ok(number + 1);
         }
@@ -255,7 +258,11 @@ impl Separate<'_> {
         let on = keys.iter().map(|key| {
             let now = side.now(&quoted(key)).unwrap_or(key);
             let theirs = Expr::CompoundIdentifier(vec![quoted(&side.table), quoted(now)]);
-            binary(Expr::Identifier(quoted(key)), BinaryOperator::Eq, theirs)
+            let ours = Expr::Identifier(quoted(key));
+            match asof_marker.as_ref().filter(|_| keys.last() == Some(key)) {
+                Some(marker) => function(marker, vec![binary(ours, BinaryOperator::GtEq, theirs)]),
+                None => binary(ours, BinaryOperator::Eq, theirs),
+            }
         });
         set_on(&mut from.joins[number].join_operator, on);
         for key in &keys {
