@@ -197,6 +197,21 @@ async fn chunks_are_read_once_and_only_where_rows_pass() {
     assert_eq!(counted("day IS NOT NULL AND id < 9500").await[0], 9);
 }
 
+#[tokio::test]
+async fn only_chunks_that_are_read_often_are_expanded() {
+    let (dir, rows, cache) = (TempDir::new().unwrap(), rows(), ReadCache::new(1 << 20));
+    let options = PartitionOptions { cache: cache.clone(), ..PartitionOptions::default() };
+    let partition = Partition::create(dir.path(), identity(), rows.schema(), options).unwrap();
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let (first, mut sizes) = (predicate(&rows, "id < 1000"), Vec::new());
+    for _ in 0..18 {
+        let found = by_id(plan(&partition, vec![Arc::clone(&first)], 1)).await;
+        assert!(found.columns() == rows.slice(0, 1000).columns());
+        sizes.push(cache.segment_stats().await.bytes);
+    }
+    assert!(sizes[0] == sizes[3] && sizes[3] < sizes[17], "{sizes:?}");
+}
+
 /// IDs, values that do not compress, and structs whose fields have chunks and dictionaries of their own.
 fn large_rows() -> RecordBatch {
     let ids = || 0..140_000_i64;

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use arrow::array::{ArrayRef, new_null_array};
@@ -28,6 +29,10 @@ use crate::partition::verify::verify_file;
 use crate::scan::reader::PinnedFile;
 use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
+
+/// A chunk is expanded once decoding it has cost about as much as the page faults of its expanded form will.
+const TEXT_HITS_TO_EXPAND: u64 = 4;
+const HITS_TO_EXPAND: u64 = 16;
 
 /// Where the values of a column are.
 #[derive(Clone, Default)]
@@ -295,7 +300,7 @@ impl BlockFile {
 
     async fn hold(&mut self, column: usize, number: usize, leaf: &Leaf, is_dense: bool) -> Result<Arc<Chunk>> {
         let id = self.chunk_id(column, number);
-        let (chunk, own_bytes) = match self.cached(id, is_dense)? {
+        let (chunk, own_bytes) = match self.cached(id, leaf, is_dense)? {
             Some(chunk) => (chunk, 0),
             None => Box::pin(self.read_chunk(column, id, leaf)).await?,
         };
@@ -304,16 +309,18 @@ impl BlockFile {
         Ok(chunk)
     }
 
-    /// The fastest cached form of a chunk. Only a hit expands it, so that a first scan does no extra work.
-    fn cached(&self, id: ChunkId, is_dense: bool) -> Result<Option<Arc<Chunk>>> {
+    /// The fastest cached form of a chunk. Only repeated hits expand it, so that the first scans do no extra work.
+    fn cached(&self, id: ChunkId, leaf: &Leaf, is_dense: bool) -> Result<Option<Arc<Chunk>>> {
         let cache = self.cache().segments();
         let Some(Piece::Chunk(chunk, _, dictionary)) = cache.get(Key::Chunk(id)) else { return Ok(None) };
         self.scan.counts.chunks_cached.add(1);
         if let Some(Piece::Chunk(expanded, ..)) = cache.get(Key::Expanded(id)) {
             return Ok(Some(expanded));
         }
+        let hits = if chunk.text_lengths().is_some() { TEXT_HITS_TO_EXPAND } else { HITS_TO_EXPAND };
         if self.scan.mode == Mode::Expanding
             && is_dense
+            && (leaf.dense_hits.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(hits)
             && chunk
                 .expanded_bytes()
                 .is_some_and(|bytes| bytes <= self.scan.buffer_bytes * 4 && cache.make_spare_room(bytes))

@@ -124,6 +124,8 @@ pub(super) struct Leaf {
     pub(super) values: Option<Arc<Values>>,
     /// For the cache's admission.
     pub(super) missed_at: AtomicU64,
+    /// Cache hits that an expanded form would have served.
+    pub(super) dense_hits: AtomicU64,
 }
 
 /// One column of a file, for reading it as one type.
@@ -213,7 +215,8 @@ impl FileLayout {
         for start in (0..all).step_by(usize::try_from(step)?) {
             let end = all.min(start + step);
             let (rows, source) = (first + start..first + end, self.source(layout, start..end)?);
-            leaves.push(Leaf { rows, source, values: values.cloned(), missed_at: AtomicU64::new(0) });
+            let (missed_at, dense_hits) = (AtomicU64::new(0), AtomicU64::new(0));
+            leaves.push(Leaf { rows, source, values: values.cloned(), missed_at, dense_hits });
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ pub(super) enum Mode {
     /// Decoded by Vortex and not cached, without zone maps or hints.
     Plain,
     Encoded,
-    /// Encoded, or expanded into spare memory when they are read again.
+    /// Encoded, or expanded into spare memory when they are read often.
     Expanding,
 }
 
