@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
-use crate::lanes::{Bytes, Lanes, Stored, by_width, ones};
-use crate::masks::{Marks, bits_at, count_bits, full_words, keep_nth, positions};
+use crate::lanes::{Bytes, Lanes, Stored, append_wide, by_width, ones};
+use crate::masks::{ListedMarks, Marks, bits_at, count_bits, full_words, keep_nth, positions};
 
 pub(crate) const TILE: usize = 1024;
 
@@ -82,7 +82,7 @@ impl Addition {
 enum Node {
     Sequence { first: i64, step: i64 },
     Stored(Stored),
-    Patched { inner: Integers, rows: Arc<Marks>, values: Vec<i64> },
+    Patched { inner: Integers, rows: Arc<ListedMarks>, values: Vec<i64> },
     Runs { starts: Marks, values: Integers },
     Lookup { codes: Integers, values: Arc<[i64]> },
     Added(Integers, Addition),
@@ -171,7 +171,7 @@ impl Integers {
 
     /// Replaces the values of some of `len` rows. `None` unless those ascend.
     pub fn patched(self, rows: &[i64], values: Vec<i64>, len: usize) -> Option<Self> {
-        let rows = Arc::new(Marks::new(rows, len).filter(|_| rows.len() == values.len())?);
+        let rows = Arc::new(ListedMarks::new(rows, len).filter(|_| rows.len() == values.len())?);
         Some(Self::of(Node::Patched { inner: self, rows, values }))
     }
 
@@ -217,14 +217,9 @@ impl Integers {
         own + size_of::<Node>()
     }
 
-    /// Whether [`Self::narrowed`] values would be no faster, given that they take more memory bandwidth.
+    /// Whether decoding is cheaper than filling and reading the memory for [`Self::narrowed`] values.
     pub fn is_fast(&self) -> bool {
-        match &*self.0 {
-            Node::Sequence { .. } | Node::Stored(_) => true,
-            Node::Patched { inner, rows, values } => inner.is_fast() && values.len() < rows.words.len() / 4,
-            Node::Runs { values, .. } => values.is_fast(),
-            _ => false,
-        }
+        !matches!(*self.0, Node::Parts { .. })
     }
 
     /// Decodes from 1 to [`TILE`] rows.
@@ -244,8 +239,8 @@ impl Integers {
             }
             (Node::Patched { inner, rows, values }, At::Rows(_)) => {
                 inner.read(at, out);
-                vectorized!(at.update(out, |row, value| if rows.contains(row) {
-                    values[rows.rank(row) - 1]
+                vectorized!(at.update(out, |row, value| if rows.marks.contains(row) {
+                    values[rows.marks.rank(row) - 1]
                 } else {
                     value
                 }));
@@ -328,7 +323,11 @@ impl Integers {
         }
     }
 
-    append_as!(append_i8: i8, append_i16: i16, append_i32: i32, append_i128: i128);
+    append_as!(append_i8: i8, append_i16: i16, append_i32: i32);
+
+    pub fn append_i128(&self, rows: &Selection<'_>, out: &mut Vec<i128>) {
+        self.tiles(rows, &mut |tile| append_wide(tile, out));
+    }
 
     pub fn append_i64(&self, rows: &Selection<'_>, out: &mut Vec<i64>) {
         self.tiles(rows, &mut |tile| out.extend_from_slice(tile));
@@ -340,11 +339,18 @@ impl Integers {
         values
     }
 
-    /// Appends the dictionary's view for each code, or an empty one if it has none.
+    /// Appends the view of each code, from a dictionary that is not empty. A code beyond it gets any of its views.
     pub fn append_views(&self, rows: &Selection<'_>, views: &[u128], out: &mut Vec<u128>) {
-        self.tiles(rows, &mut |codes| {
-            out.extend(codes.iter().map(move |code| *views.get(*code as usize).unwrap_or(&0)))
-        });
+        // A byte needs no bounds check in a full table.
+        if views.len() <= 256 && rows.count() >= TILE {
+            let mut table = [views[0]; 256];
+            table[..views.len()].copy_from_slice(views);
+            let table = &table;
+            return self
+                .tiles(rows, &mut |codes| out.extend(codes.iter().map(move |code| table[*code as usize % 256])));
+        }
+        let last = views.len() - 1;
+        self.tiles(rows, &mut |codes| out.extend(codes.iter().map(move |code| views[last.min(*code as usize)])));
     }
 
     /// Clears the bits of the rows that fail. The mask begins at the first of `rows`.

@@ -64,6 +64,10 @@ impl<'a> Lanes<'a> {
     }
 
     fn pick(self, rows: &[u32], first: u32, out: &mut [i64]) {
+        let span = rows[rows.len() - 1].wrapping_sub(rows[0]) as usize;
+        if (rows.len() - 1..rows.len() + rows.len() / 16).contains(&span) {
+            return vectorized!(by_width!(self.width, pick_most(self.bytes, self.base, rows, first, out)));
+        }
         by_width!(self.width, pick(self.bytes, self.base, rows, first, out));
     }
 }
@@ -75,6 +79,25 @@ fn widen<const W: usize>(bytes: &[u8], base: i64, out: &mut [i64]) {
     }
 }
 
+/// As [`pick`], where most rows follow each other.
+#[inline(always)]
+fn pick_most<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [i64]) {
+    let mut ascends = true;
+    for (row, next) in rows.iter().zip(&rows[1..]) {
+        ascends &= row < next;
+    }
+    let whole = if ascends { rows.len() / 8 * 8 } else { 0 };
+    for (out, rows) in out[..whole].as_chunks_mut::<8>().0.iter_mut().zip(rows.as_chunks::<8>().0) {
+        if rows[7] - rows[0] == 7 {
+            widen::<W>(&bytes[(rows[0] - first) as usize * W..][..8 * W], base, out);
+        } else {
+            pick::<W>(bytes, base, rows, first, out);
+        }
+    }
+    pick::<W>(bytes, base, &rows[whole..], first, &mut out[whole..]);
+}
+
+#[inline(always)]
 fn pick<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [i64]) {
     let lanes = bytes.as_chunks::<W>().0;
     for (out, row) in out.iter_mut().zip(rows) {
@@ -213,9 +236,15 @@ fearless_simd::kernel!(
 
         use fearless_simd::{Avx2, SimdFrom, u8x32};
 
+        const AHEAD_BYTES: usize = 1024;
+
         let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps.as_slice(), stored.bits);
         for (line, out) in out.iter_mut().enumerate() {
             let (step, low, high) = sources(packed, steps, bits, first + line);
+            // The lines of a group are read out of order, which the processor's own prefetching does not follow.
+            let ahead = (((first + line) * LINE * bits) >> steps.len().trailing_zeros()) + LINE * bits + AHEAD_BYTES;
+            _mm_prefetch::<_MM_HINT_T0>(packed.as_ptr().cast::<i8>().wrapping_add(ahead));
+            _mm_prefetch::<_MM_HINT_T0>(packed.as_ptr().cast::<i8>().wrapping_add(ahead + LINE / 2));
             let (right, left) = (_mm_cvtsi32_si128(step.right.into()), _mm_cvtsi32_si128(step.left.into()));
             let low_mask = _mm256_set1_epi64x(step.low_mask.cast_signed());
             let high_mask = _mm256_set1_epi64x(step.high_mask.cast_signed());
@@ -251,3 +280,35 @@ fn extract<const W: usize>(stored: &Stored, rows: &[u32], out: &mut [i64]) {
         *out = base.wrapping_add_unsigned((step.word(low, high, byte % LINE / 8) >> (byte % 8 * 8)) & ones(8 * W));
     }
 }
+
+/// Appends the values with their signs extended.
+pub(crate) fn append_wide(values: &[i64], out: &mut Vec<i128>) {
+    let before = out.len();
+    #[cfg(target_arch = "x86_64")]
+    if let Some(avx2) = crate::dispatch::avx2() {
+        append_wide_avx2(avx2, values.as_chunks::<4>().0, out);
+    }
+    let rest = &values[out.len() - before..];
+    out.extend(rest.iter().map(|value| i128::from(*value)));
+}
+
+#[cfg(target_arch = "x86_64")]
+fearless_simd::kernel!(
+    #[expect(unsafe_code, reason = "the safe loop takes four times as many stores")]
+    fn append_wide_avx2(avx2: Avx2, values: &[[i64; 4]], out: &mut Vec<i128>) {
+        use std::arch::x86_64::*;
+
+        out.reserve(4 * values.len());
+        let (len, spare) = (out.len() + 4 * values.len(), out.spare_capacity_mut().as_mut_ptr().cast::<__m256i>());
+        // SAFETY: each load covers one array. Its two stores fill four reserved values, before the length includes them.
+        unsafe {
+            for (at, four) in values.iter().enumerate() {
+                let low = _mm256_permute4x64_epi64::<0xD8>(_mm256_loadu_si256(four.as_ptr().cast()));
+                let high = _mm256_cmpgt_epi64(_mm256_setzero_si256(), low);
+                _mm256_storeu_si256(spare.add(2 * at), _mm256_unpacklo_epi64(low, high));
+                _mm256_storeu_si256(spare.add(2 * at + 1), _mm256_unpackhi_epi64(low, high));
+            }
+            out.set_len(len);
+        }
+    }
+);

@@ -1,10 +1,20 @@
 //! Loops over slices, compiled for several instruction sets and chosen at run time. Nothing here is public API.
 
-mod dispatch;
+#[doc(hidden)]
+pub mod arithmetic;
+#[doc(hidden)]
+pub mod code_index;
 #[doc(hidden)]
 pub mod compressed_text;
+mod dispatch;
+#[doc(hidden)]
+pub mod encode;
 #[doc(hidden)]
 pub mod filter;
+#[doc(hidden)]
+pub mod functions;
+#[doc(hidden)]
+pub mod groups;
 #[doc(hidden)]
 pub mod integers;
 #[doc(hidden)]
@@ -12,18 +22,8 @@ pub mod lanes;
 #[doc(hidden)]
 pub mod masks;
 #[doc(hidden)]
-pub mod encode;
-#[doc(hidden)]
-pub mod functions;
-#[doc(hidden)]
-pub mod arithmetic;
-#[doc(hidden)]
-pub mod groups;
-#[doc(hidden)]
-pub mod totals;
-#[doc(hidden)]
-pub mod code_index;
-#[doc(hidden)]
 pub mod points;
 #[doc(hidden)]
 pub mod radix_sort;
+#[doc(hidden)]
+pub mod totals;

@@ -152,20 +152,6 @@ impl Marks {
         (self.before[row / 64] + (self.words[row / 64] << (63 - row % 64)).count_ones()) as usize
     }
 
-    /// Calls `visit` with each marked row of `start..start + len`, counted from `start`, and the number of its mark.
-    #[inline(always)]
-    pub(crate) fn each(&self, start: usize, len: usize, mut visit: impl FnMut(usize, usize)) {
-        let mut number = self.rank(start) - usize::from(self.contains(start));
-        for first in (0..len).step_by(64) {
-            let mut rest = bits_at(&self.words, start + first) & (u64::MAX >> 64_usize.saturating_sub(len - first));
-            while rest != 0 {
-                visit(first + rest.trailing_zeros() as usize, number);
-                number += 1;
-                rest &= rest - 1;
-            }
-        }
-    }
-
     /// With a mark where each run begins, keeps the rows whose run passes. Both masks begin at the row `start`.
     pub(crate) fn keep_runs(&self, start: usize, passing: &[u64], words: &mut [u64]) {
         let first = self.rank(start);
@@ -179,6 +165,32 @@ impl Marks {
             }
             *word &= kept;
         });
+    }
+}
+
+/// Marks that can also be visited without a branch for each word.
+pub(crate) struct ListedMarks {
+    pub(crate) marks: Marks,
+    rows: Vec<u32>,
+}
+
+impl ListedMarks {
+    pub(crate) fn new(rows: &[i64], len: usize) -> Option<Self> {
+        Some(Self { marks: Marks::new(rows, len)?, rows: rows.iter().map(|row| *row as u32).collect() })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.marks.bytes() + 4 * self.rows.len()
+    }
+
+    /// Calls `visit` with each marked row of `start..start + len`, counted from `start`, and the number of its mark.
+    #[inline(always)]
+    pub(crate) fn each(&self, start: usize, len: usize, mut visit: impl FnMut(usize, usize)) {
+        let before = |row: usize| self.marks.rank(row) - usize::from(self.marks.contains(row));
+        let first = before(start);
+        for (at, row) in self.rows[first..before(start + len)].iter().enumerate() {
+            visit(*row as usize - start, first + at);
+        }
     }
 }
 

@@ -48,7 +48,7 @@ impl Dictionary {
             let (known, buffers, _) = strings.clone().into_parts();
             let mut views = Vec::with_capacity(rows.count());
             codes.append_views(rows, &known, &mut views);
-            // SAFETY: each view is empty or a copy from a valid array with these buffers, and `nulls` has the same rows.
+            // SAFETY: each view is a copy from a valid array with these buffers, and `nulls` has the same rows.
             Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })
         } else {
             let codes = codes.values(rows).into_iter().map(|code| (code as usize).min(last) as u32);
@@ -169,35 +169,21 @@ impl Chunk {
 
     /// About the largest size of [`Self::expanded`].
     pub(crate) fn expanded_bytes(&self) -> Option<usize> {
-        let row_bytes = match (&self.form, self.bits()) {
-            (_, Some(integers)) => (!integers.is_fast()).then(|| self.row_bytes().min(8)),
-            (Form::Coded { codes, .. }, _) => (!codes.is_fast()).then_some(2),
-            (Form::Text(_), _) => Some(self.row_bytes()),
-            _ => None,
-        };
-        Some(row_bytes? * self.len)
+        let is_slow = matches!(self.form, Form::Text(_)) || self.bits().is_some_and(|integers| !integers.is_fast());
+        is_slow.then(|| self.row_bytes() * self.len)
     }
 
-    /// A larger form that is faster to read, if there is one.
+    /// A larger form that is faster to read, for compressed strings and split timestamps.
     pub(crate) fn expanded(&self) -> Result<Option<Self>> {
-        let narrowed = |integers: &Integers| Integers::narrowed(&integers.values(&Selection::Range(0..self.len)));
-        let (form, bytes) = match (&self.form, self.bits()) {
-            _ if self.expanded_bytes().is_none() => return Ok(None),
-            (_, Some(integers)) => {
-                let (integers, bytes) = narrowed(integers);
-                (Form::Integers(integers), bytes)
-            }
-            (Form::Coded { codes, dictionary, .. }, _) => {
-                let (codes, bytes) = narrowed(codes);
-                let own = if Arc::strong_count(dictionary) == 1 { dictionary.bytes() } else { 0 };
-                (Form::Coded { codes, dictionary: Arc::clone(dictionary), integers: None }, bytes + own)
-            }
-            _ => {
-                let mut decode = |rows: Range<usize>| self.gather(&Selection::Range(rows));
-                return Self::of_zones(&self.data_type, self.len, &mut decode).map(Some);
-            }
+        if self.expanded_bytes().is_none() {
+            return Ok(None);
+        }
+        let Some(integers) = self.bits() else {
+            let mut decode = |rows: Range<usize>| self.gather(&Selection::Range(rows));
+            return Self::of_zones(&self.data_type, self.len, &mut decode).map(Some);
         };
-        Ok(Some(Self::of(form, &self.data_type, self.len, self.valid.clone(), bytes)))
+        let (integers, bytes) = Integers::narrowed(&integers.values(&Selection::Range(0..self.len)));
+        Ok(Some(Self::of(Form::Integers(integers), &self.data_type, self.len, self.valid.clone(), bytes)))
     }
 
     fn bits(&self) -> Option<&Integers> {

@@ -45,6 +45,10 @@ fn check(column: &Integers, value: &dyn Fn(usize) -> i64) {
         Filter::Bitmap(low.saturating_sub(1 << 32), &bitmap),
         Filter::Bloom(&bloom),
     ];
+    let mut most: Vec<u16> = (0..2300).filter(|row| row % 70 != 9).collect();
+    most.swap(1500, 1501);
+    let expected: Vec<i64> = most.iter().map(|row| values[usize::from(*row) + 5]).collect();
+    at_each_level(|| assert_eq!(column.values(&Selection::Listed(&most, 5)), expected));
     for (rows, one_in) in [(0..2048, 1), (37..ROWS, 3), (1001..ROWS, 200), (5..5, 1)] {
         let live: Vec<u16> =
             (0..rows.len() as u16).filter(|row| noise(usize::from(*row) + 9).is_multiple_of(one_in)).collect();
