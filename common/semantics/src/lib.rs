@@ -13,6 +13,7 @@ pub mod dialect;
 pub mod exact;
 pub mod figures;
 pub mod functions;
+mod regexes;
 #[doc(hidden)]
 pub mod sealed;
 pub mod workarounds;

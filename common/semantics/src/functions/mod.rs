@@ -25,7 +25,6 @@ pub mod marker;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;
-pub(crate) mod regexes;
 mod regexp_extract;
 pub mod row_filter;
 mod scalar;

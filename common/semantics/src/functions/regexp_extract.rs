@@ -13,10 +13,8 @@ use arrow::{
 use datafusion::{common::Result, error::DataFusionError, logical_expr::ScalarUDF};
 use regex::Regex;
 
-use super::{
-    regexes,
-    scalar::{Previous, Scalar, Takes, bad_argument, list_column, list_of_texts, text_column, texts},
-};
+use super::scalar::{Previous, Scalar, Takes, bad_argument, list_column, list_of_texts, text_column, texts};
+use crate::regexes;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const TAKES: &[Takes] = &[Takes::Text, Takes::Text, Takes::Integer, Takes::Text];

@@ -15,7 +15,7 @@ use datafusion::{
 };
 
 use super::patched::Patch;
-use crate::functions::regexes;
+use crate::regexes;
 
 /// Turns on Unicode, which is on anyway.
 const NEUTRAL_FLAG: &str = "u";
