@@ -79,9 +79,9 @@ def examine(engines: Engines, statement: Statement, checks: Sequence[Check]) -> 
         try:
             if check == Check.DUCKDB:
                 verdicts.append(_against_duckdb(engines, statement, expected, actual))
-            elif check in HINTS:
-                unoptimized = _answer(engines.ancho, statement, HINTS[check])
-                verdicts.append(_compared(check, mismatch(actual, unoptimized, statement.sorted_outputs)))
+            elif check in HINTS or check == Check.REPEATED:
+                again = _answer(engines.ancho, statement, HINTS.get(check, ""))
+                verdicts.append(_compared(check, mismatch(actual, again, statement.sorted_outputs)))
             else:
                 verdicts += _partitioned(engines.ancho, statement, actual)
         except SqlError as error:

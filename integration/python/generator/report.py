@@ -22,8 +22,8 @@ def reproduction(seed: int, number: int, case: Case, verdict: Verdict, mode: Mod
     ]
     statement = case.statement
     ancho, duck = statement.sql(Dialect.ANCHO), statement.sql(Dialect.DUCKDB)
-    if verdict.check in HINTS:
-        lines.append(f"{HINTS[verdict.check]}{ancho};")
+    if verdict.check in HINTS or verdict.check == Check.REPEATED:
+        lines.append(f"{HINTS.get(verdict.check, '')}{ancho};")
     elif verdict.check == Check.PARTITIONING and isinstance(statement, Query) and (split := partition(statement)):
         lines += [f"{part.sql(Dialect.ANCHO)};" for part in split.parts[1:]]
         lines += ["-- These three parts should add up to:", f"{split.whole.sql(Dialect.ANCHO)};"]

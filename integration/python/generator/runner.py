@@ -17,6 +17,9 @@ from .statements import Check
 
 STATEMENTS_PER_SEED = 50
 
+# Only a second run of the same text uses a cached plan.
+_REPEAT_ONE_IN = 8
+
 # A run stops shrinking after this many cases, and stops altogether after this many seeds without tables.
 _MAX_SHRUNK = 10
 _MAX_FAILED_SETUPS = 3
@@ -81,7 +84,8 @@ class Runner:
             statement = generated.statement
             if self.verbose:
                 self.output(f"-- seed {seed}, statement {number}\n{statement.sql(self.engines.ancho.dialect)};")
-            verdicts = examine(self.engines, statement, generated.checks)
+            repeated = (Check.REPEATED,) if (seed + number) % _REPEAT_ONE_IN == 0 else ()
+            verdicts = examine(self.engines, statement, generated.checks + repeated)
             self.summary.statements += 1
             for verdict in verdicts:
                 self.summary.add(verdict)

@@ -30,6 +30,7 @@ class Check(Enum):
     OPERATORS_OFF = "own operators off"
     REWRITES_OFF = "plan rewrites off"
     FAST_PATHS_OFF = "fast paths off"
+    REPEATED = "repeated"
 
 
 # How many of the queries get each check. Ternary partitioning costs three more queries, where it applies.

@@ -66,6 +66,17 @@ class Checks(unittest.TestCase):
         _, reports = run(lambda sql: f"SELECT * FROM ({sql}) OFFSET 1" if RULES_OFF_HINT in sql else sql, 50)
         self.assertEqual(checks_of(reports), {Check.RULES_OFF.value})
 
+    def test_a_fault_of_a_cached_plan_is_found(self) -> None:
+        seen: set[str] = set()
+
+        def loses_a_row_when_repeated(sql: str) -> str:
+            is_repeated = sql in seen and sql.startswith("SELECT")
+            seen.add(sql)
+            return f"SELECT * FROM ({sql}) OFFSET 1" if is_repeated else sql
+
+        _, reports = run(loses_a_row_when_repeated, 16, mode=JOINS)
+        self.assertEqual(checks_of(reports), {Check.REPEATED.value})
+
     def test_every_join_query_is_checked_without_optimizations(self):
         runner, reports = run(lambda sql: sql, 20, mode=JOINS)
         self.assertEqual(reports, [])
