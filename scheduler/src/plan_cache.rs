@@ -1,4 +1,4 @@
-//! The plan cache: look-ups, inserts and logical plans, by statement and scope.
+//! The plan cache: look-ups, inserts and the plans of queries, by statement and scope.
 //!
 //! An entry may be used on every state on which its [`Basis`] holds. It has no rows and grants no privilege.
 use std::{
@@ -14,9 +14,9 @@ use arrow::{array::RecordBatch, util::display::array_value_to_string};
 use moka::{Expiry, policy::EvictionPolicy, sync::Cache};
 
 /// Beyond this size the least recently used entries are evicted.
-const CAPACITY: u64 = 64 << 20;
+const CAPACITY: u64 = 128 << 20;
 /// The least that an entry counts, which bounds their number.
-const MIN_BYTES: usize = 64 << 10;
+const MIN_BYTES: usize = 128 << 10;
 /// What the plan of an announced query counts: it may hold a system table.
 pub(crate) const ANNOUNCED_BYTES: usize = 512 << 10;
 /// Longer statements are not cached: the plan of a long list of values takes many times the list's size.
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_entries_are_evicted_by_number_and_size() {
-        for (bytes, fitting) in [(0, 1024), (10 << 20, 6)] {
+        for (bytes, fitting) in [(0, 1024), (20 << 20, 6)] {
             let cache = PlanCache::default();
             let has = |number: usize| cache.get::<usize>(key(&number.to_string())).is_some();
             for number in 0..=fitting {

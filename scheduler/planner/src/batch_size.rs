@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use ancho_common::plan::{
-    memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec,
+    memory_settings::LARGE_BATCH_ROWS, result_strings, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec,
     write::PartitionWriteExec,
 };
 use ancho_control::state::ClusterState;
@@ -72,7 +72,9 @@ fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -
 }
 
 fn keeps_rows_narrow(node: &dyn ExecutionPlan) -> bool {
-    let is_narrow = |data_type: &DataType| has_fixed_width(data_type) || *data_type == DataType::Utf8View;
+    let is_narrow = |data_type: &DataType| {
+        has_fixed_width(data_type) || matches!(data_type, DataType::Utf8View | DataType::BinaryView)
+    };
     let schema = node.schema();
     if node.is::<PartitionWriteExec>()
         || schema.fields().len() > MAX_COLUMNS
@@ -95,7 +97,9 @@ fn has_fixed_width(data_type: &DataType) -> bool {
 /// Whether the expression is a call whose result can be larger than its arguments.
 fn may_grow(expr: &Arc<dyn PhysicalExpr>) -> bool {
     let call = expr.downcast_ref::<ScalarFunctionExpr>();
-    call.is_some_and(|call| !has_fixed_width(call.return_type()) && call.name() != "substr")
+    call.is_some_and(|call| {
+        !has_fixed_width(call.return_type()) && !matches!(call.name(), "substr" | result_strings::FUNCTION)
+    })
 }
 
 /// The rows of a scan's partitions, unless it reads strings from wide rows.

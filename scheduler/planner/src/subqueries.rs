@@ -32,7 +32,7 @@ fn collect(plan: &LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<()> {
     // `apply` visits a plan's inputs but not the plans inside its expressions; those are entered here, so that the
     // inside of a subquery that will be run on its own is left out.
     plan.apply(|node| {
-        for expr in node.expressions() {
+        node.apply_expressions(|expr| {
             expr.apply(|e| {
                 match e {
                     Expr::ScalarSubquery(s) if runs_alone(s)? => note_once(&s.subquery, found),
@@ -43,9 +43,8 @@ fn collect(plan: &LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<()> {
                     _ => {}
                 }
                 Ok(TreeNodeRecursion::Continue)
-            })?;
-        }
-        Ok(TreeNodeRecursion::Continue)
+            })
+        })
     })?;
     Ok(())
 }

@@ -126,6 +126,11 @@ impl Registry {
         }
         Profile::refresh(&profiles, &self.channels).await;
         let with_plans = matches!(ask, Ask::Profile(_));
+        for entry in &entries {
+            if let Some(profile) = entry.profile().filter(|_| with_plans && entry.state() == State::Finished) {
+                profile.await_summaries().await;
+            }
+        }
         let info = |entry: &Arc<Entry>| QueryInfo {
             plans: with_plans.then(|| entry.profile().map(|profile| profile.plans()).unwrap_or_default()),
             ..entry.info(self.scheduler)

@@ -104,12 +104,14 @@ impl StatementContext {
         } else if values.is_some() {
             plan = attempt.logical(resolved(statement, state)?, values).await?;
         }
-        let schema = match values.is_none() && !wanted.fields().is_empty() {
-            true => attempt.announced(&without_aliased(plan.clone())?)?,
-            false => attempt.announced(&plan)?,
+        let closed = if is_open { None } else { reusable(&plan, values) };
+        let schema = match (values.is_none() && !wanted.fields().is_empty(), &closed) {
+            (true, _) => attempt.announced(&without_aliased(plan.clone())?)?,
+            (false, Some(closed)) => closed.announced(attempt.session())?,
+            (false, None) => attempt.announced(&plan)?,
         };
         let open = open.map(|open| open.with_parameters(&wanted, attempt.session()));
-        let (basis, logical) = match open.or_else(|| reusable(&plan, values)) {
+        let (basis, logical) = match open.or(closed) {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
             None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),
         };
@@ -123,7 +125,7 @@ impl StatementContext {
     pub(super) async fn for_values(&self, attempt: &Attempt, call: Call<'_>, query: &Query) -> Result<Query> {
         let Some((open, row)) = query.plan.to_bind(call) else { return Ok(Arc::clone(query)) };
         let bound = Box::new(open.bound(row).await?);
-        let (schema, wanted) = (attempt.announced(bound.plan())?, Arc::clone(&query.plan.wanted));
+        let (schema, wanted) = (bound.announced(attempt.session())?, Arc::clone(&query.plan.wanted));
         let key = Key::of(self.scope(), call.sql, Some(row));
         let plan = QueryPlan { logical: Logical::Reusable(bound), schema, wanted, is_open: false, key };
         let query = Arc::new(Entry { basis: Arc::clone(&query.basis), notices: query.notices.clone(), plan });

@@ -46,6 +46,8 @@ pub mod pacing;
 mod packed_row_ids;
 pub mod profile;
 pub mod reports;
+#[doc(hidden)]
+pub mod result_strings;
 pub mod router;
 pub mod running;
 pub mod salt;
@@ -60,6 +62,10 @@ pub mod split_scan;
 pub mod stable_scan;
 mod task_root;
 mod task_span;
+#[doc(hidden)]
+pub mod teardown;
+#[doc(hidden)]
+pub mod template;
 mod undelivered;
 pub mod write;
 

@@ -43,7 +43,7 @@ use datafusion::{
     physical_expr::PhysicalExpr,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
-        execution_plan::{CardinalityEffect, SchedulingType},
+        execution_plan::CardinalityEffect,
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
         statistics::{ChildStats, StatisticsArgs},
     },
@@ -104,8 +104,8 @@ impl PacedExec {
     /// Over `input`.
     #[must_use]
     pub fn new(input: Arc<dyn ExecutionPlan>, pace: Pace) -> Self {
-        let properties =
-            Arc::new(PlanProperties::clone(input.properties()).with_scheduling_type(SchedulingType::Cooperative));
+        // Shared, so that the nodes above a new pace need not compute theirs again.
+        let properties = Arc::clone(input.properties());
         Self {
             input,
             pace,

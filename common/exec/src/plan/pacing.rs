@@ -15,8 +15,9 @@ use datafusion::{
         expressions::{BinaryExpr, LikeExpr},
     },
     physical_plan::{
-        ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions,
+        ExecutionPlan,
         aggregates::{AggregateExec, AggregateInputMode},
+        execution_plan::replace_children_if_necessary,
         filter::FilterExec,
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec},
         projection::ProjectionExec,
@@ -94,7 +95,7 @@ fn with_sliced_input(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPl
         }
         children.push(Arc::new(PacedExec::new(input, Pace::Slices)));
     }
-    node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+    replace_children_if_necessary(node, children)
 }
 
 /// A pace on each input of a join, where its copies of nested values are counted.
@@ -102,7 +103,7 @@ fn with_paced_inputs(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPl
     let paced =
         |input: &Arc<dyn ExecutionPlan>| if input.is::<PacedExec>() { Arc::clone(input) } else { with_turns(input) };
     let inputs = node.children().into_iter().map(paced).collect();
-    node.replace_children(inputs, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+    replace_children_if_necessary(node, inputs)
 }
 
 /// The stage that a boundary reads, with a pace at its head, or just below a head that deals rows out to consumers: such
@@ -113,14 +114,13 @@ fn with_paced_stage(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPla
     let paced = |head: &Arc<dyn ExecutionPlan>| {
         if deals && (head.is::<RepartitionExec>() || head.is::<BroadcastExec>()) {
             let inputs = head.children().into_iter().map(with_turns).collect();
-            let options = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
-            Arc::clone(head).replace_children(inputs, options)
+            replace_children_if_necessary(Arc::clone(head), inputs)
         } else {
             Ok(with_turns(head))
         }
     };
     let heads = node.children().into_iter().map(paced).collect::<Result<Vec<_>>>()?;
-    node.replace_children(heads, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+    replace_children_if_necessary(node, heads)
 }
 
 fn with_turns(node: &Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {

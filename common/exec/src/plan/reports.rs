@@ -25,8 +25,13 @@ use futures::{
 };
 use http::HeaderMap;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
-use super::{running::RunningQueries, task_root::is_analyzed};
+use super::{
+    running::RunningQueries,
+    task_root::is_analyzed,
+    teardown::{self, BackgroundTeardown},
+};
 
 /// A connection to a worker whose tasks all report under `EXPLAIN ANALYZE`.
 pub struct Reporting(pub Box<dyn WorkerChannel>);
@@ -51,9 +56,13 @@ impl WorkerChannel for Reporting {
             profile.task_sent(&key, request.target_worker_url.as_str(), &mut headers);
         }
         let request = SetPlanRequest { plan: ancho_semantics::sealed::encode_plan(request.plan, context)?, ..request };
+        let ended = CancellationToken::new();
+        let to_worker = teardown::signalling(to_worker, ended.clone());
         let messages = self.0.coordinator_channel(headers, request, to_worker, metrics, context).await?;
+        let call = profile.as_ref().map(|profile| profile.open_call());
         let messages = messages
             .inspect(move |message| {
+                let _open = &call;
                 if let (Some(profile), Ok(WorkerToCoordinatorMsg::TaskMetrics(sent))) = (&profile, message) {
                     profile.task_ended(&key, &sent.pre_order_plan_metrics);
                 }
@@ -61,6 +70,9 @@ impl WorkerChannel for Reporting {
             .boxed();
         Ok(match nodes {
             Some(nodes) => reported(messages, nodes),
+            None if context.session_config().get_extension::<BackgroundTeardown>().is_some() => {
+                teardown::until(messages, ended)
+            }
             None => messages,
         })
     }

@@ -124,6 +124,8 @@ pub enum Hides {
 pub struct BarrierExec {
     input: Arc<dyn ExecutionPlan>,
     hides: Hides,
+    /// What it says that its streams are partitioned by, if not what its input says.
+    keys: Option<Vec<Arc<dyn PhysicalExpr>>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -140,7 +142,17 @@ impl BarrierExec {
         };
         let nothing = EquivalenceProperties::new(input.schema());
         let properties = PlanProperties::new(nothing, partitioning, input.pipeline_behavior(), input.boundedness());
-        Self { input, hides, properties: Arc::new(properties), metrics: ExecutionPlanMetricsSet::new() }
+        Self { input, hides, keys: None, properties: Arc::new(properties), metrics: ExecutionPlanMetricsSet::new() }
+    }
+
+    /// Above an input whose rows with equal `keys` are in one stream. Only planning checks that, so the keys are not sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn partitioned_by(input: Arc<dyn ExecutionPlan>, keys: Vec<Arc<dyn PhysicalExpr>>) -> Self {
+        let partitioning = Partitioning::Hash(keys.clone(), input.output_partitioning().partition_count());
+        let plain = Self::new(input, Hides::Order);
+        let properties = Arc::new(PlanProperties::clone(&plain.properties).with_partitioning(partitioning));
+        Self { keys: Some(keys), properties, ..plain }
     }
 
     /// What it hides.
@@ -182,7 +194,15 @@ impl ExecutionPlan for BarrierExec {
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = children.pop().ok_or_else(|| internal_datafusion_err!("a barrier needs one input"))?;
-        Ok(Arc::new(Self::new(input, self.hides)))
+        let mut barrier = match &self.keys {
+            Some(keys) => Self::partitioned_by(input, keys.clone()),
+            None => Self::new(input, self.hides),
+        };
+        // The nodes above compute their properties again unless these are the very same.
+        if Arc::ptr_eq(barrier.input.properties(), self.input.properties()) {
+            barrier.properties = Arc::clone(&self.properties);
+        }
+        Ok(Arc::new(barrier))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -188,6 +188,45 @@ async fn time_and_chance_are_not_cached(client: &Client) -> anyhow::Result<()> {
     Ok(())
 }
 
+async fn runs_of_a_physical_plan_share_no_state(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    const PHYSICAL: &str = "ancho_scheduler_reused_physical_plans_total";
+    client.update("CREATE TABLE kept (k BIGINT, v BIGINT) PARTITION BY (bucket(2, k))").await?;
+    // Each with its answer after each insert, and whether its plan is kept. The scheduler runs their sorts and joins.
+    let cases = [
+        ("SELECT sum(k) AS s FROM kept GROUP BY v ORDER BY s DESC LIMIT 1", [5, 10], true),
+        ("SELECT a + b FROM (SELECT min(k) AS a FROM kept), (SELECT max(v) AS b FROM kept)", [3, 3], true),
+        ("SELECT count(*) FROM (SELECT k FROM kept ORDER BY k LIMIT 2) a LEFT JOIN kept b ON a.k = b.v", [3, 4], true),
+        ("SELECT count(*) FROM kept WHERE random() < 2", [3, 4], false),
+        ("/*+ disable_rules(ancho_reuse_physical_plans) */ SELECT sum(k) FROM kept", [6, 15], false),
+    ];
+    for (step, rows) in ["(1, 1), (2, 2), (3, 2)", "(9, 1)"].into_iter().enumerate() {
+        client.update(&format!("INSERT INTO kept VALUES {rows}")).await?;
+        for (sql, answers, is_kept) in cases {
+            let (before, answer) = (cluster.metric(PHYSICAL).await?, answers[step]);
+            assert_eq!(integer(client, sql).await?, answer, "{sql}");
+            assert_eq!(tokio::try_join!(integer(client, sql), integer(client, sql))?, (answer, answer), "{sql}");
+            assert_eq!((cluster.metric(PHYSICAL).await? - before) as i64, 2 * i64::from(is_kept), "{sql}");
+        }
+    }
+    Ok(())
+}
+
+async fn large_results_keep_their_strings(client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE texts (k BIGINT, s VARCHAR) PARTITION BY (bucket(2, k))").await?;
+    client
+        .update("INSERT INTO texts SELECT value, 'the row ' || value FROM range(20000) UNION ALL SELECT 0, 'ä'")
+        .await?;
+    let mut expected: Vec<String> = (0..20_000).map(|k| format!("the row {k}")).chain(["ä".to_owned()]).collect();
+    expected.sort();
+    let sql = "SELECT s FROM texts ORDER BY s";
+    let plan = client.query(&format!("EXPLAIN {sql}")).await?;
+    ensure!(format!("{:?}", plan.batches).contains("ancho_validate_utf8"));
+    for hint in ["", "", "/*+ disable_rules(ancho_result_strings) */"] {
+        ensure!(first_column(&client.query(&format!("{hint} {sql}")).await?)? == expected);
+    }
+    Ok(())
+}
+
 async fn moves_are_seen(cluster: &mut Processes, client: &Client) -> anyhow::Result<()> {
     let executors = "SELECT executor_id FROM system.executors";
     let drained = first_column(&client.query(executors).await?)?.pop().context("an executor")?;
@@ -220,6 +259,8 @@ fn repeated_queries_reuse_their_plans_and_are_never_stale() {
         types_and_former_versions_stay_right(&cluster, &client).await?;
         transactions_use_plans_on_their_own_rows(&cluster, &client).await?;
         parameters_are_bound_by_each_run(&cluster, &client).await?;
+        runs_of_a_physical_plan_share_no_state(&cluster, &client).await?;
+        large_results_keep_their_strings(&client).await?;
         definitions_are_seen(&client).await?;
         time_and_chance_are_not_cached(&client).await?;
         moves_are_seen(&mut cluster, &client).await?;

@@ -1,12 +1,12 @@
 //! One try at planning and running a query, on one view of the cluster.
 mod datasets;
+mod recursive;
 mod shared_rows;
 pub(crate) mod sharing;
 #[doc(hidden)]
 pub mod used_tables;
 
 use std::{
-    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -14,7 +14,7 @@ use std::{
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    plan::{running::RunningQuery, scan::PlacedPartition},
+    plan::{running::RunningQuery, scan::PlacedPartition, teardown::BackgroundTeardown},
     spec::source::S3Options,
     trace::Span,
 };
@@ -27,7 +27,7 @@ use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
     common::ScalarValue,
     execution::{SendableRecordBatchStream, SessionState, TaskContext},
-    logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
+    logical_expr::{LogicalPlan, LogicalPlanBuilder},
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
@@ -43,19 +43,11 @@ use crate::{
     catalog::{files, loads::LoadProgress},
     clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::{
-        cost_phase::CostPhase,
-        hints::is_enabled,
-        recursion::{self as iterations, MAX_INVARIANT_BYTES, map_invariants},
-        rules,
-        shared::{Results, table::numbered},
-        stages,
-    },
-    recursion,
+    optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
     session,
-    statistics::{self, Estimator},
+    statistics::{self, Estimator, Generations},
     subqueries,
 };
 use ancho_sql::ast::parameters_in_values;
@@ -215,7 +207,6 @@ impl Attempt {
 
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         let _span = Span::child("plan");
-        gather::check(&plan, &self.session)?;
         if let Some(used) = self.session.config().get_extension::<used_tables::UsedTables>() {
             used.add(&plan)?;
         }
@@ -230,12 +221,23 @@ impl Attempt {
         *self.subqueries.lock() += started.elapsed();
         // Later runs skip both closures, so these must not read rows.
         let (mut plan, costs) = memo.optimized(&self.session, &values, || {
-            let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
-            self.session.optimize(&results.detach(plan)?)
+            let known = memo.take_analyzed(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
+            let analyzed = match known {
+                Some(analyzed) => analyzed,
+                None => {
+                    let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
+                    rules::logical::analyze(results.detach(plan)?, &self.session)?
+                }
+            };
+            rules::logical::optimize(analyzed, &self.session)
         })?;
         if reads_datasets {
             plan = self.fall_back(plan).await?;
+        } else if let Some(physical) = costs.physical(&self.session)? {
+            self.note_reads(&physical);
+            return Ok(Planned { physical, costed: None });
         }
+        let optimized = plan.clone();
         let phase = CostPhase::of(&self.session, &plan)?;
         let mut costed = None;
         if let Some(phase) = &phase {
@@ -243,15 +245,21 @@ impl Attempt {
             plan = costs.costed(&self.session, &mut estimator, |known| phase.rewrite(plan, known, &self.session))?;
             costed = Some((plan.clone(), estimator));
         }
-        let costs = phase.as_ref().zip(costed.as_ref());
+        let (kept, costs) = (costs, phase.as_ref().zip(costed.as_ref()));
         let plan = Box::pin(self.gather_recursive(results.attach(plan)?, costs)).await?;
         let physical = self.distributed(plan, costs).await?;
+        let statistics = match phase.is_some() || stages::needs_statistics(&optimized, &self.session) {
+            true => Generations::of(&self.session, &optimized),
+            false => Some(Generations::default()),
+        };
+        let physical = memo.keep_physical(&kept, &self.session, (&optimized, statistics), physical)?;
         Ok(Planned { physical, costed })
     }
 
     /// The distributed plan of an optimized plan, or of a part of one.
     async fn distributed(&self, plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = rules::finish_logical(plan, &self.session)?;
+        gather::check(&plan, &self.session)?;
         let selected = match costs {
             Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
             None => None,
@@ -269,7 +277,12 @@ impl Attempt {
         };
         let origin = rules::Origin { logical, estimator, session: &self.session };
         let physical = rules::finish_distributed(physical, &origin)?;
-        let reads = guard::scans(&physical).into_iter().flat_map(|source| {
+        self.note_reads(&physical);
+        Ok(physical)
+    }
+
+    fn note_reads(&self, physical: &Arc<dyn ExecutionPlan>) {
+        let reads = guard::scans(physical).into_iter().flat_map(|source| {
             let table = source.table.clone();
             let read = move |p: &PlacedPartition| Read {
                 table: table.clone(),
@@ -279,7 +292,6 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
-        Ok(physical)
     }
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.
@@ -324,6 +336,7 @@ impl Attempt {
         cached: &ReusablePlan,
         parameters: Option<&RecordBatch>,
     ) -> PlanResult<SendableRecordBatchStream> {
+        self.session.config_mut().set_extension(Arc::new(BackgroundTeardown));
         let (plan, memo) = cached.begin(&mut self.session, parameters).await?;
         self.stream_with(plan, &memo).await
     }
@@ -383,42 +396,6 @@ impl Attempt {
             let rows: Vec<RecordBatch> = self.stream_with(limited, &memo).await?.try_collect().await?;
             Ok(subqueries::value_of(subquery, &rows)?)
         })
-    }
-
-    /// A plan that reads the result of `subplan` from memory.
-    fn run_invariant<'a>(&'a self, subplan: LogicalPlan, costs: Costs<'a>) -> BoxFuture<'a, PlanResult<LogicalPlan>> {
-        Box::pin(async move {
-            let schema = numbered(subplan.schema().as_arrow());
-            let stream = self.execute(self.distributed(subplan.clone(), costs).await?)?;
-            let batches = shared_rows::rows(self, stream, Arc::clone(&schema), MAX_INVARIANT_BYTES).await?;
-            Ok(iterations::reading(&subplan, schema, batches)?)
-        })
-    }
-
-    async fn gather_recursive(&self, mut plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<LogicalPlan> {
-        if recursion::find(&plan)?.is_empty() {
-            return Ok(plan);
-        }
-        if is_enabled(&self.session, iterations::NAME) {
-            let (mut invariants, mut results) = (Vec::new(), Vec::new());
-            plan = map_invariants(plan, &mut |subplan| {
-                invariants.push(subplan.clone());
-                subplan
-            })?;
-            for subplan in invariants {
-                // One that fails stays in its place, where no iteration may ever reach it.
-                let result = self.run_invariant(subplan, costs).await;
-                results.push(result.inspect_err(|error| tracing::debug!(%error, "a subplan runs in each iteration")));
-            }
-            let mut results = results.into_iter();
-            plan = map_invariants(plan, &mut |subplan| results.next().and_then(PlanResult::ok).unwrap_or(subplan))?;
-        }
-        let mut gathered: HashMap<TableScan, Vec<RecordBatch>> = HashMap::new();
-        for scan in recursion::find(&plan)? {
-            let rows = self.collect(LogicalPlan::TableScan(scan.clone())).await?;
-            gathered.insert(scan, rows);
-        }
-        Ok(recursion::replace(plan, &gathered)?)
     }
 }
 

@@ -210,7 +210,10 @@ impl TableProvider for AnchoTable {
     }
 
     fn statistics(&self) -> Option<Statistics> {
-        let mut statistics = self.estimates(self.table.rows(), None);
+        // Each statement asks for the bounds of times, which decide on types. A scan has those of all its columns.
+        let is_temporal = |column: &usize| self.schema.field(*column).data_type().is_temporal();
+        let times: Vec<usize> = (0..self.schema.fields().len()).filter(is_temporal).collect();
+        let mut statistics = self.estimates(self.table.rows(), Some(&times));
         statistics.column_statistics.truncate(self.shown.fields().len());
         Some(statistics)
     }

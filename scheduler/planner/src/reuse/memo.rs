@@ -2,16 +2,19 @@
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::limits::watch::checkpoint;
-use datafusion::{common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan};
+use datafusion::{
+    common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan,
+    physical_plan::ExecutionPlan,
+};
 use datafusion_distributed::DistributedConfig;
 use metrics::counter;
 use parking_lot::Mutex;
 
-use super::{bind, inspect::size};
+use super::{bind, inspect::size, physical::PhysicalPlan};
 use crate::{
     distribute::topology::Topology,
     optimizer::{hints::DisabledRules, shared::Choice},
-    statistics::{Estimator, WeakEstimator},
+    statistics::{Estimator, Generations, WeakEstimator},
 };
 
 /// Most memory for the optimized plans of one statement.
@@ -47,6 +50,8 @@ pub(crate) enum Sharing {
 
 #[derive(Debug, Default)]
 struct Shared {
+    /// The statement's plan after analysis, with its size, until the first run.
+    analyzed: Mutex<Option<(LogicalPlan, usize)>>,
     entries: Mutex<HashMap<Vec<Step>, Arc<Entry>>>,
     /// With the size of each.
     sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
@@ -58,7 +63,14 @@ struct Entry {
     optimized: LogicalPlan,
     /// That plan after the cost-based phase, and the estimator that it was made with.
     costed: Mutex<Option<(LogicalPlan, WeakEstimator)>>,
-    bytes: usize,
+    physical: Mutex<Option<Arc<PhysicalPlan>>>,
+    logical_bytes: usize,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        self.logical_bytes + self.physical.lock().as_ref().map_or(0, |plan| plan.bytes())
+    }
 }
 
 /// What an optimized plan depends on, besides its statement, tables and statistics.
@@ -126,7 +138,40 @@ impl Memo {
     pub(super) fn bytes(&self) -> usize {
         let Some(shared) = &self.shared else { return 0 };
         let sharings = shared.sharing_bytes();
-        sharings + shared.entries.lock().values().map(|entry| entry.bytes).sum::<usize>()
+        let analyzed = shared.analyzed.lock().as_ref().map_or(0, |(_, bytes)| *bytes);
+        sharings + analyzed + shared.entries.lock().values().map(|entry| entry.bytes()).sum::<usize>()
+    }
+
+    pub(super) fn keep_analyzed(&self, plan: &LogicalPlan) {
+        if let Some(shared) = &self.shared {
+            *shared.analyzed.lock() = size(plan).map(|bytes| (plan.clone(), bytes));
+        }
+    }
+
+    /// This plan after analysis, once. A subquery or shared subplan runs first and discards it: the rest is another plan.
+    pub(crate) fn take_analyzed(&self, session: &SessionState) -> Result<Option<LogicalPlan>> {
+        let analyzed = self.shared.as_ref().and_then(|shared| shared.analyzed.lock().take());
+        let fits = self.path.is_empty() && session.config().get_extension::<DisabledRules>().is_none();
+        analyzed.filter(|_| fits).map(|(plan, _)| bind::tables(plan, session)).transpose()
+    }
+
+    /// Keeps the distributed plan of `logical`, if it can be reused and there is room. Returns the plan for this run.
+    pub(crate) fn keep_physical(
+        &self,
+        costs: &CostMemo,
+        session: &SessionState,
+        (logical, statistics): (&LogicalPlan, Option<Generations>),
+        physical: Arc<dyn ExecutionPlan>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let (Some(entry), Some(statistics)) = (&costs.0, statistics) else { return Ok(physical) };
+        let Some(plan) = PhysicalPlan::of(session, logical, &physical, statistics) else { return Ok(physical) };
+        *entry.physical.lock() = None;
+        if checkpoint().is_err() || self.bytes() + plan.bytes() > MAX_BYTES {
+            return Ok(physical);
+        }
+        let own = plan.template.instantiate()?;
+        *entry.physical.lock() = Some(Arc::new(plan));
+        Ok(own)
     }
 
     /// What the latest run shared of this plan.
@@ -181,19 +226,28 @@ impl Shared {
         let sharings = self.sharing_bytes();
         let mut entries = self.entries.lock();
         entries.remove(path);
-        if entries.values().map(|entry| entry.bytes).sum::<usize>() + sharings + bytes > MAX_BYTES {
+        if entries.values().map(|entry| entry.bytes()).sum::<usize>() + sharings + bytes > MAX_BYTES {
             return None;
         }
-        let entry = Arc::new(Entry { inputs, optimized: plan.clone(), costed: Mutex::default(), bytes });
+        let (costed, physical) = (Mutex::default(), Mutex::default());
+        let entry = Arc::new(Entry { inputs, optimized: plan.clone(), costed, physical, logical_bytes: bytes });
         entries.insert(path.to_vec(), Arc::clone(&entry));
         Some(entry)
     }
 }
 
-/// Remembers what the cost-based phase made of one optimized plan.
+/// Remembers what the cost-based and physical phases made of one optimized plan.
 pub(crate) struct CostMemo(Option<Arc<Entry>>);
 
 impl CostMemo {
+    /// A copy of the latest distributed plan, if that is valid in this session.
+    pub(crate) fn physical(&self, session: &SessionState) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+        let known = self.0.as_ref().and_then(|entry| entry.physical.lock().clone());
+        let Some(plan) = known.filter(|plan| plan.holds_in(session)) else { return Ok(None) };
+        counter!("ancho_scheduler_reused_physical_plans_total").increment(1);
+        plan.template.instantiate().map(Some)
+    }
+
     /// What `rewrite` gives, which is called unless the latest run had the statistics of `estimator`. In that case
     /// `estimator` becomes that run's, which has evaluated the plan's predicates on the samples already.
     pub(crate) fn costed(

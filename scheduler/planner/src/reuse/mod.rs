@@ -1,21 +1,24 @@
-//! Logical plans that serve many runs of one query.
+//! Plans that serve many runs of one query.
 //!
-//! Each run binds its own versions of the tables, and runs scalar subqueries and shared subplans again. Physical plans
-//! are never reused: they hold the pruned partitions, their owners and all else that comes from the data.
+//! Each run binds its own versions of the tables, and runs scalar subqueries and shared subplans again. A physical plan
+//! holds the pruned partitions and their owners, so it lasts only until one of its tables changes.
 //!
 //! * `basis` – on which states a plan is valid
 //! * `bind` – the tables and parameter values of a run
 //! * `inspect` – whether a plan can be reused, and its size
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
+//! * `physical` – when their distributed plans are valid
 #[doc(hidden)]
 pub mod basis;
 mod bind;
 mod inspect;
 pub(crate) mod memo;
+pub(crate) mod physical;
 
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_sql::{ast::duplicate_columns, logical::result_types};
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::SchemaRef,
@@ -31,6 +34,7 @@ use datafusion::{
 use self::{basis::Basis, memo::Memo};
 use crate::{
     catalog::{scope::Scope, session_functions, table_name, views},
+    optimizer::rules::logical::analyze,
     reads::ReadSet,
 };
 
@@ -77,6 +81,14 @@ impl ReusablePlan {
     #[doc(hidden)]
     pub fn basis(&self) -> &Arc<Basis> {
         &self.basis
+    }
+
+    /// The columns of its rows. Its first run goes on from the analysis that this takes.
+    #[doc(hidden)]
+    pub fn announced(&self, session: &SessionState) -> Result<SchemaRef> {
+        let analyzed = analyze(self.plan.clone(), session)?;
+        self.memo.keep_analyzed(&analyzed);
+        Ok(duplicate_columns::shown(result_types::fold(analyzed, session)?.schema().as_arrow()))
     }
 
     /// The same plan, which has unbound parameters of these types.

@@ -14,6 +14,7 @@ mod common_exprs;
 mod estimator;
 mod filtered_scans;
 mod frequencies;
+mod generations;
 mod joins;
 mod needs;
 mod operators;
@@ -31,6 +32,7 @@ mod tests;
 pub(crate) use self::cache::Cache;
 pub(crate) use self::estimator::WeakEstimator;
 pub(crate) use self::frequencies::Frequencies;
+pub(crate) use self::generations::Generations;
 pub(crate) use self::scan_keys::SCAN_KEYS;
 pub(crate) use self::table::row_count;
 pub use self::{

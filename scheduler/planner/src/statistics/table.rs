@@ -28,7 +28,7 @@ pub(super) struct TableStatistics {
     /// The table version of the oldest part.
     pub(super) version: u64,
     rows: f64,
-    collected: Instant,
+    pub(super) collected: Instant,
     /// Distinct counts over all rows.
     pub(super) distinct: BTreeMap<usize, f64>,
     pub(super) sample: Option<Arc<Sample>>,

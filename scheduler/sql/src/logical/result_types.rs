@@ -46,7 +46,15 @@ pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
 /// The plan is not well typed.
 #[doc(hidden)]
 pub fn folded(plan: &LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
-    let analyzed = session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?;
+    fold(session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?, session)
+}
+
+/// The same for a plan that is analyzed already.
+///
+/// # Errors
+/// A constant cannot be computed.
+#[doc(hidden)]
+pub fn fold(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
     let folded = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
     // Nodes keep the schema they were made with until they are told to look again.
     folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()

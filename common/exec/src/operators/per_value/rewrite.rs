@@ -164,7 +164,8 @@ fn is_costly(expr: &Expr, schema: &Schema) -> bool {
         return matches!(binary.op(), RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch);
     }
     if expr.is::<CastExpr>() || expr.is::<TryCastExpr>() {
-        return is_string(expr) != is_string(expr.children()[0]);
+        let only_retypes = matches!(expr.data_type(schema), Ok(DataType::BinaryView));
+        return !only_retypes && is_string(expr) != is_string(expr.children()[0]);
     }
     let Some(call) = call(expr) else { return false };
     let zone = |time: &Expr| zone_of(&time.data_type(schema).ok()?);

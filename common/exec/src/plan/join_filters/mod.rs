@@ -19,7 +19,7 @@ use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode},
     error::Result,
     physical_plan::{
-        ChildrenPropertiesMode, ExecutionPlan, ExecutionPlanProperties, ReplaceChildrenOptions, joins::HashJoinExec,
+        ExecutionPlan, ExecutionPlanProperties, execution_plan::replace_children_if_necessary, joins::HashJoinExec,
     },
 };
 
@@ -58,8 +58,7 @@ pub fn insert(plan: Arc<dyn ExecutionPlan>, indexes: &[TableIndex]) -> Result<Ar
         let build = JoinKeysExec::new(Arc::clone(join.left())).with_indexes(used.collect());
         let build: Arc<dyn ExecutionPlan> = Arc::new(build);
         let children = vec![build, Arc::clone(join.right())];
-        node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-            .map(Transformed::yes)
+        replace_children_if_necessary(node, children).map(Transformed::yes)
     })
     .data()
 }

@@ -13,6 +13,7 @@ use datafusion_distributed::{DistributedExec, NetworkBoundaryExt, TaskKey};
 use futures::future::join_all;
 use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use uuid::Uuid;
 
 use self::{
@@ -31,6 +32,8 @@ const TASK_HEADER: &str = "x-ancho-task";
 const MAX_PLANS: usize = 16;
 /// How long an executor may take to say how far its tasks are.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long it may take to end them.
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The plans of one attempt at a statement: its subqueries that ran first, then the statement itself.
 #[derive(Debug, Default)]
@@ -40,6 +43,8 @@ pub struct Profile(Mutex<Plans>);
 struct Plans {
     all: BTreeMap<usize, Plan>,
     begun: usize,
+    /// Has a receiver for each call that may still bring a summary.
+    calls: watch::Sender<()>,
 }
 
 impl Plans {
@@ -78,6 +83,18 @@ impl Profile {
             plan.tasks.insert((key.stage_id, key.task_number), task);
             headers.insert(TASK_HEADER, name);
         }
+    }
+
+    /// To be held while a task's call is open.
+    pub(super) fn open_call(&self) -> watch::Receiver<()> {
+        self.0.lock().calls.subscribe()
+    }
+
+    /// Waits for the summaries of a finished statement, which can arrive after its last row.
+    #[doc(hidden)]
+    pub async fn await_summaries(&self) {
+        let calls = self.0.lock().calls.clone();
+        let _ = tokio::time::timeout(SUMMARY_TIMEOUT, calls.closed()).await;
     }
 
     pub(super) fn task_ended(&self, key: &TaskKey, metrics: &[MetricsSet]) {

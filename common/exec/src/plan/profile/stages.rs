@@ -15,6 +15,8 @@ use crate::plan::scan::CayenneScanExec;
 
 /// The number of the stage that returns the result. The library numbers the others from 1.
 const ROOT: usize = 0;
+/// What a summary counts that has not arrived yet.
+const SUMMARY_BYTES: usize = 1024;
 
 /// What a plan did.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -130,7 +132,7 @@ impl Plan {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.tasks.values().map(|task| 128 + task.summary.as_ref().map_or(0, String::capacity)).sum()
+        self.tasks.values().map(|task| 128 + task.summary.as_ref().map_or(SUMMARY_BYTES, String::capacity)).sum()
     }
 
     pub(super) fn profile(&self) -> PlanProfile {

@@ -48,7 +48,7 @@ fn rules_have_the_names_of_their_rows() {
 fn parts_have_the_names_that_their_steps_ask_for() {
     let mut asked = vec![shared::NAME, join_selection::NAME, hot_keys::NAME];
     asked.extend([stages::COLOCATE_BROADCASTS, stages::CACHE_SMALL_TABLES, stages::PRUNE_TASKS, stages::SIZE_STAGES]);
-    asked.push(join_filters::INDEX_JOINS);
+    asked.extend([join_filters::INDEX_JOINS, crate::reuse::physical::NAME]);
     asked.extend(operators::rule_names());
     assert_eq!(names(|step| matches!(step, Step::Part)), asked);
 }

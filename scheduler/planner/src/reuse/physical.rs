@@ -1,0 +1,102 @@
+//! The distributed plan of an earlier run, and all that it depends on besides its optimized logical plan.
+use std::sync::Arc;
+
+use ancho_common::plan::{scan::ScanSource, template::Template};
+use ancho_control::state::Table;
+use datafusion::{
+    common::tree_node::TreeNodeRecursion,
+    datasource::source_as_provider,
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan},
+    physical_plan::ExecutionPlan,
+};
+use datafusion_distributed::{DistributedGetterExt, WorkerResolver};
+use url::Url;
+
+use crate::{
+    catalog::table::AnchoTable,
+    distribute::{guard, topology::Topology},
+    optimizer::hints::is_enabled,
+    reads::ReadSet,
+    statistics::Generations,
+};
+
+pub(crate) const NAME: &str = "ancho_reuse_physical_plans";
+/// Estimated memory of a scan for each of its partitions, and for each column of its table.
+const SCAN_ITEM_BYTES: usize = 320;
+
+#[derive(Debug)]
+pub(super) struct PhysicalPlan {
+    pub(super) template: Template,
+    /// Also those whose scans were optimized away. Any change of a table, such as a commit, makes a new `Arc`.
+    tables: Vec<Arc<Table>>,
+    scans: Vec<Arc<ScanSource>>,
+    workers: Vec<Url>,
+    statistics: Generations,
+}
+
+impl PhysicalPlan {
+    /// `physical` was made from `logical`, which is optimized. `None` if it serves one run only.
+    pub(super) fn of(
+        session: &SessionState,
+        logical: &LogicalPlan,
+        physical: &Arc<dyn ExecutionPlan>,
+        statistics: Generations,
+    ) -> Option<Self> {
+        let (_, workers) = cluster(session)?;
+        let (tables, template) = (tables(logical)?, Template::of(physical)?);
+        Some(Self { template, tables, scans: guard::scans(physical), workers, statistics })
+    }
+
+    /// Whether the session would read the same versions on the same executors.
+    pub(super) fn holds_in(&self, session: &SessionState) -> bool {
+        let Some((topology, workers)) = cluster(session) else { return false };
+        let is_current =
+            |then: &Arc<Table>| topology.state.tables.get(&then.id).is_some_and(|now| Arc::ptr_eq(then, now));
+        workers == self.workers
+            && self.tables.iter().all(is_current)
+            && self.scans.iter().all(|scan| is_placed_alike(scan, &topology))
+            && self.statistics.are_current(session)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let items: usize = self.scans.iter().map(|scan| scan.partitions.len() + scan.schema.fields().len()).sum();
+        self.template.bytes() + SCAN_ITEM_BYTES * items
+    }
+}
+
+/// The session's topology and executors, unless it needs plans of its own: a transaction records its reads as it plans.
+fn cluster(session: &SessionState) -> Option<(Arc<Topology>, Vec<Url>)> {
+    let config = session.config();
+    let topology = config.get_extension::<Topology>()?;
+    let is_ordinary = is_enabled(session, NAME)
+        && config.get_extension::<ReadSet>().is_none()
+        && topology.staged.is_empty()
+        && topology.of_other_releases().is_empty();
+    let workers = WorkerResolver::get_urls(config.get_distributed_worker_resolver().ok()?.as_ref()).ok()?;
+    is_ordinary.then_some((topology, workers))
+}
+
+fn is_placed_alike(scan: &ScanSource, topology: &Topology) -> bool {
+    let Some(table) = topology.state.tables.get(&scan.table_id) else { return false };
+    let partitions: Vec<_> = scan.partitions.iter().filter_map(|p| table.partitions.get(&p.scan.partition)).collect();
+    topology.place(table, &partitions, false).is_ok_and(|placed| placed == scan.partitions)
+}
+
+/// The tables of a plan. `None` if its physical plan may hold rows, or a value of a volatile function.
+fn tables(plan: &LogicalPlan) -> Option<Vec<Arc<Table>>> {
+    let stop_if = |stops: bool| if stops { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue };
+    let mut tables = Vec::new();
+    let walk = plan.apply_with_subqueries(|node| {
+        match node {
+            LogicalPlan::TableScan(scan) => match source_as_provider(&scan.source)?.downcast_ref::<AnchoTable>() {
+                Some(read) => tables.push(Arc::clone(read.table())),
+                None => return Ok(TreeNodeRecursion::Stop),
+            },
+            LogicalPlan::RecursiveQuery(_) => return Ok(TreeNodeRecursion::Stop),
+            _ => {}
+        }
+        node.apply_expressions(|expr: &Expr| Ok(stop_if(expr.is_volatile())))
+    });
+    matches!(walk, Ok(TreeNodeRecursion::Continue)).then_some(tables)
+}
