@@ -59,6 +59,8 @@ impl CompressedText {
         offsets: Integers,
         lengths: Integers,
     ) -> Option<Self> {
+        // Codes are read as 16 bits.
+        u16::try_from(bounds.len().saturating_sub(2)).ok()?;
         let mut places = Vec::with_capacity(bounds.len());
         for pair in bounds.windows(2) {
             let token = tokens.get(pair[0] as usize..pair[1] as usize).filter(|token| token.len() <= TOKEN)?;
@@ -85,7 +87,7 @@ impl CompressedText {
     /// The bytes of the first rows when decoded.
     pub fn decoded_bytes(&self, rows: usize) -> usize {
         let mut total = 0;
-        self.lengths.tiles(&Selection::Range(0..rows), &mut |lengths| total += sum(lengths));
+        self.lengths.tiles::<i64>(&Selection::Range(0..rows), &mut |lengths| total += sum(lengths));
         total
     }
 
@@ -186,12 +188,12 @@ impl Symbols {
 impl Tokens {
     fn decode_spans(&self, codes: &Integers, spans: &[Range<usize>], text: &mut [u8]) -> Option<usize> {
         let mut done = Some(0);
-        let mut decode = |codes: &[i64]| done = done.and_then(|done| self.decode(codes, text, done));
+        let mut decode = |codes: &[i16]| done = done.and_then(|done| self.decode(codes, text, done));
         if let [span] = spans {
-            codes.tiles(&Selection::Range(span.clone()), &mut decode);
+            codes.tiles::<i16>(&Selection::Range(span.clone()), &mut decode);
             return done;
         }
-        let (mut places, mut tile, mut count) = ([0_u32; TILE], [0_i64; TILE], 0_usize);
+        let (mut places, mut tile, mut count) = ([0_u32; TILE], [0_i16; TILE], 0_usize);
         let mut flush = |places: &[u32]| {
             codes.read(At::Rows(places), &mut tile[..places.len()]);
             decode(&tile[..places.len()]);
@@ -214,10 +216,10 @@ impl Tokens {
         done
     }
 
-    fn decode(&self, codes: &[i64], text: &mut [u8], mut done: usize) -> Option<usize> {
+    fn decode(&self, codes: &[i16], text: &mut [u8], mut done: usize) -> Option<usize> {
         let (places, bytes) = (self.places.as_slice(), self.bytes.as_slice());
         for code in codes {
-            let place = *places.get(*code as usize)? as usize;
+            let place = *places.get(usize::from(code.cast_unsigned()))? as usize;
             let at = done as u32 as usize;
             text.get_mut(at..at + TOKEN)?.copy_from_slice(bytes.get(place >> 8..(place >> 8) + TOKEN)?);
             done += place & 0xFF;

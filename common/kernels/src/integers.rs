@@ -1,7 +1,8 @@
 //! A column of integers as a tree of light encodings, which is filtered and read without decoding all of it.
 //!
-//! Values are decoded to 64 bits, a tile at a time, so that they stay in the first-level cache. A NULL's place may hold anything.
+//! Values are decoded a tile at a time, so that they stay in the first-level cache. A NULL's place may hold anything.
 
+mod runs;
 #[cfg(test)]
 mod tests;
 
@@ -10,8 +11,8 @@ use std::sync::Arc;
 
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
-use crate::lanes::{Bytes, Lanes, Stored, append_wide, by_width, ones};
-use crate::masks::{ListedMarks, Marks, bits_at, count_bits, full_words, keep_nth, positions};
+use crate::lanes::{Bytes, Lanes, Output, Stored, append_wide, by_width, ones};
+use crate::masks::{ListedMarks, Marks, count_bits, full_words, keep_nth, positions};
 
 pub(crate) const TILE: usize = 1024;
 
@@ -30,6 +31,29 @@ impl Selection<'_> {
             Self::Listed(rows, _) => rows.len(),
         }
     }
+
+    /// Visits the rows of each tile, with their number.
+    fn each_tile(&self, visit: &mut dyn FnMut(At<'_>, usize)) {
+        match *self {
+            Self::Range(ref range) => {
+                range.clone().step_by(TILE).for_each(|start| visit(At::From(start), TILE.min(range.end - start)));
+            }
+            Self::Listed(rows, shift) => {
+                let mut shifted = vec![0; rows.len().min(TILE)];
+                for rows in rows.chunks(TILE) {
+                    vectorized!(shift_rows(rows, shift as u32, &mut shifted));
+                    visit(At::Rows(&shifted[..rows.len()]), rows.len());
+                }
+            }
+        }
+    }
+}
+
+#[inline(always)]
+fn shift_rows(rows: &[u16], shift: u32, out: &mut [u32]) {
+    for (out, row) in out.iter_mut().zip(rows) {
+        *out = u32::from(*row).wrapping_add(shift);
+    }
 }
 
 /// The rows of one tile.
@@ -41,7 +65,7 @@ pub(crate) enum At<'a> {
 
 impl At<'_> {
     #[inline(always)]
-    fn update(self, out: &mut [i64], change: impl Fn(usize, i64) -> i64) {
+    fn update<T: Copy>(self, out: &mut [T], change: impl Fn(usize, T) -> T) {
         match self {
             Self::From(start) => {
                 for (at, value) in out.iter_mut().enumerate() {
@@ -58,7 +82,7 @@ impl At<'_> {
 }
 
 #[inline(always)]
-fn update(values: &mut [i64], change: impl Fn(i64) -> i64) {
+fn update<T: Copy>(values: &mut [T], change: impl Fn(T) -> T) {
     for value in values {
         *value = change(*value);
     }
@@ -100,7 +124,11 @@ pub struct Integers(Arc<Node>);
 macro_rules! append_as {
     ($($name:ident: $type:ty),*) => {$(
         pub fn $name(&self, rows: &Selection<'_>, out: &mut Vec<$type>) {
-            self.tiles(rows, &mut |tile| vectorized!(out.extend(tile.iter().map(|value| *value as $type))));
+            rows.each_tile(&mut |at, len| {
+                let before = out.len();
+                out.resize(before + len, 0);
+                self.read(at, &mut out[before..]);
+            });
         }
     )*};
 }
@@ -204,8 +232,7 @@ impl Integers {
     /// The memory that it takes beside the bytes that it was given and dictionaries that others hold.
     pub fn table_bytes(&self) -> usize {
         let own = match &*self.0 {
-            Node::Sequence { .. } => 0,
-            Node::Stored(stored) => stored.table_bytes(),
+            Node::Sequence { .. } | Node::Stored(_) => 0,
             Node::Patched { inner, rows, values } => inner.table_bytes() + rows.bytes() + 8 * values.len(),
             Node::Runs { starts, values } => starts.bytes() + values.table_bytes(),
             Node::Lookup { codes, values } if Arc::strong_count(values) > 1 => codes.table_bytes(),
@@ -223,11 +250,11 @@ impl Integers {
     }
 
     /// Decodes from 1 to [`TILE`] rows.
-    pub(crate) fn read(&self, at: At<'_>, out: &mut [i64]) {
+    pub(crate) fn read<T: Output>(&self, at: At<'_>, out: &mut [T]) {
         match (&*self.0, at) {
-            (&Node::Sequence { first, step: 0 }, _) => out.fill(first),
+            (&Node::Sequence { first, step: 0 }, _) => vectorized!(out.fill(T::of(first))),
             (&Node::Sequence { first, step }, _) => {
-                vectorized!(at.update(out, move |row, _| first.wrapping_add(step.wrapping_mul(row as i64))));
+                vectorized!(at.update(out, move |row, _| T::of(first.wrapping_add(step.wrapping_mul(row as i64)))));
             }
             (Node::Stored(stored), At::From(start)) => {
                 stored.with_lanes(start, out.len(), &mut |lanes| lanes.widen(out))
@@ -235,17 +262,23 @@ impl Integers {
             (Node::Stored(stored), At::Rows(rows)) => stored.pick(rows, out),
             (Node::Patched { inner, rows, values }, At::From(start)) => {
                 inner.read(at, out);
-                vectorized!(rows.each(start, out.len(), |row, patch| out[row] = values[patch]));
+                vectorized!(rows.each(start, out.len(), |row, patch| out[row] = T::of(values[patch])));
             }
             (Node::Patched { inner, rows, values }, At::Rows(_)) => {
                 inner.read(at, out);
                 vectorized!(at.update(out, |row, value| if rows.marks.contains(row) {
-                    values[rows.marks.rank(row) - 1]
+                    T::of(values[rows.marks.rank(row) - 1])
                 } else {
                     value
                 }));
             }
-            (Node::Runs { starts, values }, At::From(start)) => values.read_runs(starts, start, out),
+            (Node::Runs { starts, values }, At::From(start)) => T::computed(out, &mut |out| {
+                let first = starts.rank(start);
+                let count = starts.rank(start + out.len() - 1) - first + 1;
+                let mut read = vec![0_i64; count + runs::PADDING];
+                values.read(At::From(first), &mut read[..count]);
+                runs::expand(&read, starts, start, out);
+            }),
             (Node::Runs { starts, values }, At::Rows(rows)) => {
                 let mut runs = rows.to_vec();
                 vectorized!(for row in &mut runs {
@@ -254,83 +287,63 @@ impl Integers {
                 values.read(At::Rows(&runs), out);
             }
             (Node::Lookup { codes, values }, _) => {
-                codes.read(at, out);
-                let values: &[i64] = values;
-                update(out, move |code| values.get(code as usize).copied().unwrap_or(0));
+                let mut read = vec![0_i32; out.len()];
+                codes.read(at, &mut read);
+                look_up(&read, values, out);
             }
-            (Node::Added(inner, addition), _) => {
+            // Only the sign is extended, which the output has no room for.
+            (Node::Added(inner, Addition { term: 0, mask, .. }), _)
+                if mask.count_ones() as usize >= 8 * size_of::<T>() =>
+            {
                 inner.read(at, out);
-                let addition = *addition;
-                vectorized!(update(out, move |value| addition.apply(value)));
+            }
+            (&Node::Added(ref inner, addition), _) => {
+                inner.read_and(at, out, &|out| vectorized!(update(out, move |value| addition.apply(value))));
             }
             (Node::AddedPerGroup(inner, terms), At::From(start)) if start % 1024 + out.len() <= 1024 => {
                 inner.read(at, out);
                 let term = terms[start / 1024];
-                vectorized!(update(out, move |value| value.wrapping_add(term)));
+                vectorized!(update(out, move |value| T::of(term.wrapping_add(value.into()))));
             }
             (Node::AddedPerGroup(inner, terms), _) => {
                 inner.read(at, out);
-                at.update(out, |row, value| value.wrapping_add(terms[row / 1024]));
+                at.update(out, |row, value| T::of(terms[row / 1024].wrapping_add(value.into())));
             }
-            (Node::Parts { high, factor, low }, _) => {
-                let mut lows = vec![0; out.len()];
-                high.read(at, out);
+            (Node::Parts { high, factor, low }, _) => high.read_and(at, out, &|out| {
+                let mut lows = vec![0_i64; out.len()];
                 low.read(at, &mut lows);
                 vectorized!(combine(out, *factor, &lows));
-            }
-            (Node::ZigZag(inner), _) => {
-                inner.read(at, out);
+            }),
+            (Node::ZigZag(inner), _) => inner.read_and(at, out, &|out| {
                 vectorized!(update(out, |value| (value.cast_unsigned() >> 1).cast_signed() ^ -(value & 1)));
-            }
-            (Node::Floats(inner, factors), _) => {
-                inner.read(at, out);
-                let [first, second] = *factors;
+            }),
+            (&Node::Floats(ref inner, [first, second]), _) => inner.read_and(at, out, &|out| {
                 vectorized!(update(out, move |value| (value as f64 * first * second).to_bits().cast_signed()));
-            }
+            }),
         }
     }
 
-    fn read_runs(&self, starts: &Marks, start: usize, out: &mut [i64]) {
-        let (first, last) = (starts.rank(start), starts.rank(start + out.len() - 1));
-        let mut runs = vec![0; last - first + 1];
-        self.read(At::From(first), &mut runs);
-        vectorized!(for (at, out) in out.chunks_mut(64).enumerate() {
-            let row = start + 64 * at;
-            repeat(&runs[starts.rank(row) - first..], bits_at(&starts.words, row) >> 1, out);
+    /// Changes the values while they have all their bits.
+    fn read_and<T: Output>(&self, at: At<'_>, out: &mut [T], change: &dyn Fn(&mut [i64])) {
+        T::computed(out, &mut |out| {
+            self.read(at, out);
+            change(out);
         });
     }
 
     /// Decodes the rows in their order, a tile at a time.
-    pub(crate) fn tiles(&self, rows: &Selection<'_>, visit: &mut dyn FnMut(&[i64])) {
-        let mut tile = vec![0; rows.count().min(TILE)];
-        match *rows {
-            Selection::Range(ref range) => {
-                for start in range.clone().step_by(TILE) {
-                    let tile = &mut tile[..TILE.min(range.end - start)];
-                    self.read(At::From(start), tile);
-                    visit(tile);
-                }
-            }
-            Selection::Listed(rows, shift) => {
-                let mut shifted = Vec::with_capacity(tile.len());
-                for rows in rows.chunks(TILE) {
-                    shifted.clear();
-                    shifted.extend(rows.iter().map(move |row| u32::from(*row).wrapping_add(shift as u32)));
-                    self.read(At::Rows(&shifted), &mut tile[..rows.len()]);
-                    visit(&tile[..rows.len()]);
-                }
-            }
-        }
+    pub(crate) fn tiles<T: Output>(&self, rows: &Selection<'_>, visit: &mut dyn FnMut(&[T])) {
+        let mut tile = vec![T::default(); rows.count().min(TILE)];
+        rows.each_tile(&mut |at, len| {
+            self.read(at, &mut tile[..len]);
+            visit(&tile[..len]);
+        });
     }
 
-    append_as!(append_i8: i8, append_i16: i16, append_i32: i32);
+    append_as!(append_i8: i8, append_i16: i16, append_i32: i32, append_i64: i64);
 
     pub fn append_i128(&self, rows: &Selection<'_>, out: &mut Vec<i128>) {
-        self.tiles(rows, &mut |tile| append_wide(tile, out));
-    }
-
-    pub fn append_i64(&self, rows: &Selection<'_>, out: &mut Vec<i64>) {
-        self.tiles(rows, &mut |tile| out.extend_from_slice(tile));
+        self.tiles::<i64>(rows, &mut |tile| append_wide(tile, out));
     }
 
     pub fn values(&self, rows: &Selection<'_>) -> Vec<i64> {
@@ -346,11 +359,12 @@ impl Integers {
             let mut table = [views[0]; 256];
             table[..views.len()].copy_from_slice(views);
             let table = &table;
-            return self
-                .tiles(rows, &mut |codes| out.extend(codes.iter().map(move |code| table[*code as usize % 256])));
+            return self.tiles::<i16>(rows, &mut |codes| {
+                out.extend(codes.iter().map(move |code| table[*code as usize % 256]))
+            });
         }
         let last = views.len() - 1;
-        self.tiles(rows, &mut |codes| out.extend(codes.iter().map(move |code| views[last.min(*code as usize)])));
+        self.tiles::<i32>(rows, &mut |codes| out.extend(codes.iter().map(move |code| views[last.min(*code as usize)])));
     }
 
     /// Clears the bits of the rows that fail. The mask begins at the first of `rows`.
@@ -395,7 +409,7 @@ impl Integers {
                 codes.keep(rows, Filter::of_codes(&passing(values, filter)), words);
             }
             _ => {
-                let mut tile = vec![0; len.min(TILE)];
+                let mut tile = vec![0_i64; len.min(TILE)];
                 live_tiles(len, TILE, words, |first, len, words| {
                     self.read(At::From(start + first), &mut tile[..len]);
                     filter.keep(Lanes::of(&tile[..len]), words);
@@ -414,7 +428,7 @@ impl Integers {
             how.keep(&self.values(&left), &other.values(&right), &mut passing);
             return keep_nth(words, &passing);
         }
-        let (mut left, mut right) = (vec![0; TILE], vec![0; TILE]);
+        let (mut left, mut right) = (vec![0_i64; TILE], vec![0_i64; TILE]);
         live_tiles(rows.len(), TILE, words, |first, len, words| {
             self.read(At::From(rows.start + first), &mut left[..len]);
             other.read(At::From(other_start + first), &mut right[..len]);
@@ -455,16 +469,10 @@ fn combine(highs: &mut [i64], factor: i64, lows: &[i64]) {
     }
 }
 
-/// Fills up to 64 rows, and goes to the next run after each one whose bit is set.
-#[inline(always)]
-fn repeat(runs: &[i64], mut ends: u64, out: &mut [i64]) {
-    if ends == 0 {
-        return out.fill(runs[0]);
-    }
-    let mut run = 0;
-    for out in out {
-        *out = runs[run];
-        run += (ends & 1) as usize;
-        ends >>= 1;
+/// A code beyond the values, which are not empty, gets the last one.
+fn look_up<T: Output>(codes: &[i32], values: &[i64], out: &mut [T]) {
+    let Some(last) = values.len().checked_sub(1) else { return };
+    for (out, code) in out.iter_mut().zip(codes) {
+        *out = T::of(values[last.min(code.cast_unsigned() as usize)]);
     }
 }

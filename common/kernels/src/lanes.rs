@@ -1,7 +1,7 @@
 //! Integers as unsigned little-endian offsets from a base: in whole bytes, or bit-packed in the FastLanes layout.
 
 use std::cell::Cell;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::dispatch::vectorized;
 
@@ -18,14 +18,14 @@ thread_local! {
     static UNPACKED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// Calls a function with a width of 1, 2, 4 or 8 bytes as its constant.
+/// Calls a function with a width of 1, 2, 4 or 8 bytes as its first generic argument.
 macro_rules! by_width {
-    ($width:expr, $function:ident($($argument:expr),*)) => {
+    ($width:expr, $function:ident $(::<$type:ident>)? ($($argument:expr),*)) => {
         match $width {
-            1 => $function::<1>($($argument),*),
-            2 => $function::<2>($($argument),*),
-            4 => $function::<4>($($argument),*),
-            _ => $function::<8>($($argument),*),
+            1 => $function::<1 $(, $type)?>($($argument),*),
+            2 => $function::<2 $(, $type)?>($($argument),*),
+            4 => $function::<4 $(, $type)?>($($argument),*),
+            _ => $function::<8 $(, $type)?>($($argument),*),
         }
     };
 }
@@ -41,12 +41,48 @@ pub(crate) fn lane<const W: usize>(bytes: &[u8; W]) -> u64 {
     }
 }
 
+/// A type that values are decoded to. It keeps their lowest bits.
+pub(crate) trait Output: Copy + Default + Into<i64> {
+    fn of(value: i64) -> Self;
+
+    /// Fills `out` by a computation that needs all 64 bits.
+    fn computed(out: &mut [Self], compute: &mut dyn FnMut(&mut [i64])) {
+        let mut wide = vec![0; out.len()];
+        compute(&mut wide);
+        Lanes::of(&wide).widen(out);
+    }
+}
+
+macro_rules! narrow_outputs {
+    ($($type:ty),*) => {$(
+        impl Output for $type {
+            #[inline(always)]
+            fn of(value: i64) -> Self {
+                value as Self
+            }
+        }
+    )*};
+}
+narrow_outputs!(i8, i16, i32);
+
+impl Output for i64 {
+    #[inline(always)]
+    fn of(value: i64) -> Self {
+        value
+    }
+
+    fn computed(out: &mut [Self], compute: &mut dyn FnMut(&mut [i64])) {
+        compute(out);
+    }
+}
+
 /// Offsets of `width` bytes each, none above `max`.
 #[derive(Clone, Copy)]
 pub(crate) struct Lanes<'a> {
     pub(crate) bytes: &'a [u8],
     pub(crate) width: usize,
     pub(crate) base: i64,
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code, reason = "only the AVX2 filters use it"))]
     pub(crate) max: u64,
 }
 
@@ -59,29 +95,29 @@ impl<'a> Lanes<'a> {
         Self { bytes, width: 8, base: 0, max: u64::MAX }
     }
 
-    pub(crate) fn widen(self, out: &mut [i64]) {
-        vectorized!(by_width!(self.width, widen(self.bytes, self.base, out)));
+    pub(crate) fn widen<T: Output>(self, out: &mut [T]) {
+        vectorized!(by_width!(self.width, widen::<T>(self.bytes, self.base, out)));
     }
 
-    fn pick(self, rows: &[u32], first: u32, out: &mut [i64]) {
+    fn pick<T: Output>(self, rows: &[u32], first: u32, out: &mut [T]) {
         let span = rows[rows.len() - 1].wrapping_sub(rows[0]) as usize;
         if (rows.len() - 1..rows.len() + rows.len() / 16).contains(&span) {
-            return vectorized!(by_width!(self.width, pick_most(self.bytes, self.base, rows, first, out)));
+            return vectorized!(by_width!(self.width, pick_most::<T>(self.bytes, self.base, rows, first, out)));
         }
-        by_width!(self.width, pick(self.bytes, self.base, rows, first, out));
+        by_width!(self.width, pick::<T>(self.bytes, self.base, rows, first, out));
     }
 }
 
 #[inline(always)]
-fn widen<const W: usize>(bytes: &[u8], base: i64, out: &mut [i64]) {
+fn widen<const W: usize, T: Output>(bytes: &[u8], base: i64, out: &mut [T]) {
     for (out, bytes) in out.iter_mut().zip(bytes.as_chunks::<W>().0) {
-        *out = base.wrapping_add_unsigned(lane(bytes));
+        *out = T::of(base.wrapping_add_unsigned(lane(bytes)));
     }
 }
 
 /// As [`pick`], where most rows follow each other.
 #[inline(always)]
-fn pick_most<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [i64]) {
+fn pick_most<const W: usize, T: Output>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [T]) {
     let mut ascends = true;
     for (row, next) in rows.iter().zip(&rows[1..]) {
         ascends &= row < next;
@@ -89,19 +125,19 @@ fn pick_most<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, 
     let whole = if ascends { rows.len() / 8 * 8 } else { 0 };
     for (out, rows) in out[..whole].as_chunks_mut::<8>().0.iter_mut().zip(rows.as_chunks::<8>().0) {
         if rows[7] - rows[0] == 7 {
-            widen::<W>(&bytes[(rows[0] - first) as usize * W..][..8 * W], base, out);
+            widen::<W, T>(&bytes[(rows[0] - first) as usize * W..][..8 * W], base, out);
         } else {
-            pick::<W>(bytes, base, rows, first, out);
+            pick::<W, T>(bytes, base, rows, first, out);
         }
     }
-    pick::<W>(bytes, base, &rows[whole..], first, &mut out[whole..]);
+    pick::<W, T>(bytes, base, &rows[whole..], first, &mut out[whole..]);
 }
 
 #[inline(always)]
-fn pick<const W: usize>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [i64]) {
+fn pick<const W: usize, T: Output>(bytes: &[u8], base: i64, rows: &[u32], first: u32, out: &mut [T]) {
     let lanes = bytes.as_chunks::<W>().0;
     for (out, row) in out.iter_mut().zip(rows) {
-        *out = base.wrapping_add_unsigned(lane(&lanes[row.wrapping_sub(first) as usize]));
+        *out = T::of(base.wrapping_add_unsigned(lane(&lanes[row.wrapping_sub(first) as usize])));
     }
 }
 
@@ -155,20 +191,19 @@ pub(crate) struct Stored {
     pub(crate) bits: usize,
     pub(crate) base: i64,
     /// One for each line of 1,024 values. None if they are not packed.
-    steps: Vec<Step>,
+    steps: &'static [Step],
 }
 
 impl Stored {
     pub(crate) fn plain(bytes: Bytes, width: usize, bits: usize, base: i64) -> Self {
-        Self { bytes, width, bits, base, steps: Vec::new() }
+        Self { bytes, width, bits, base, steps: &[] }
     }
 
     pub(crate) fn packed(bytes: Bytes, width: usize, bits: usize) -> Self {
-        Self { bytes, width, bits, base: 0, steps: (0..8 * width).map(|line| Step::new(line, width, bits)).collect() }
-    }
-
-    pub(crate) fn table_bytes(&self) -> usize {
-        size_of_val(self.steps.as_slice())
+        static STEPS: [[OnceLock<Vec<Step>>; 65]; 4] = [const { [const { OnceLock::new() }; 65] }; 4];
+        let steps = STEPS[width.ilog2() as usize][bits]
+            .get_or_init(|| (0..8 * width).map(|line| Step::new(line, width, bits)).collect());
+        Self { bytes, width, bits, base: 0, steps }
     }
 
     fn bytes(&self) -> &[u8] {
@@ -196,7 +231,7 @@ impl Stored {
     }
 
     /// The values of at least one row, in any order.
-    pub(crate) fn pick(&self, rows: &[u32], out: &mut [i64]) {
+    pub(crate) fn pick<T: Output>(&self, rows: &[u32], out: &mut [T]) {
         if self.steps.is_empty() {
             return self.lanes(self.bytes()).pick(rows, 0, out);
         }
@@ -211,7 +246,7 @@ impl Stored {
         if span * self.width <= rows.len() * BYTES_PER_PICK {
             return self.with_lanes(first as usize, span, &mut |lanes| lanes.pick(rows, first, out));
         }
-        vectorized!(by_width!(self.width, extract(self, rows, out)));
+        vectorized!(by_width!(self.width, extract::<T>(self, rows, out)));
     }
 }
 
@@ -220,7 +255,7 @@ fn unpack(stored: &Stored, first: usize, out: &mut [[u8; LINE]]) {
     if let Some(avx2) = crate::dispatch::avx2() {
         return unpack_avx2(avx2, stored, first, out);
     }
-    let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps.as_slice(), stored.bits);
+    let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps, stored.bits);
     for (line, out) in out.iter_mut().enumerate() {
         let (step, low, high) = sources(packed, steps, bits, first + line);
         for (at, out) in out.as_chunks_mut::<8>().0.iter_mut().enumerate() {
@@ -238,7 +273,7 @@ fearless_simd::kernel!(
 
         const AHEAD_BYTES: usize = 1024;
 
-        let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps.as_slice(), stored.bits);
+        let (packed, steps, bits) = (stored.bytes().as_chunks::<LINE>().0, stored.steps, stored.bits);
         for (line, out) in out.iter_mut().enumerate() {
             let (step, low, high) = sources(packed, steps, bits, first + line);
             // The lines of a group are read out of order, which the processor's own prefetching does not follow.
@@ -271,13 +306,14 @@ fn sources<'a>(
 }
 
 #[inline(always)]
-fn extract<const W: usize>(stored: &Stored, rows: &[u32], out: &mut [i64]) {
+fn extract<const W: usize, T: Output>(stored: &Stored, rows: &[u32], out: &mut [T]) {
     let (packed, steps) = (stored.bytes().as_chunks::<LINE>().0, &stored.steps[..8 * W]);
     let (bits, base) = (stored.bits, stored.base);
     for (out, row) in out.iter_mut().zip(rows) {
         let byte = *row as usize * W;
         let (step, low, high) = sources(packed, steps, bits, byte / LINE);
-        *out = base.wrapping_add_unsigned((step.word(low, high, byte % LINE / 8) >> (byte % 8 * 8)) & ones(8 * W));
+        let offset = (step.word(low, high, byte % LINE / 8) >> (byte % 8 * 8)) & ones(8 * W);
+        *out = T::of(base.wrapping_add_unsigned(offset));
     }
 }
 

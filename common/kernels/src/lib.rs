@@ -18,12 +18,18 @@ pub mod groups;
 #[doc(hidden)]
 pub mod integers;
 #[doc(hidden)]
+pub mod interleave;
+#[doc(hidden)]
 pub mod lanes;
+#[doc(hidden)]
+pub mod like;
 #[doc(hidden)]
 pub mod masks;
 #[doc(hidden)]
 pub mod points;
+mod prefetch;
 #[doc(hidden)]
 pub mod radix_sort;
+mod text_hash;
 #[doc(hidden)]
 pub mod totals;

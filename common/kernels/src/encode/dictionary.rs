@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use super::is_valid;
 use super::strings::{INLINE, Views};
+use crate::text_hash::{self, hash_long};
 
 /// Codes have 16 bits, and one marks an empty slot.
 pub const MAX_ENTRIES: usize = u16::MAX as usize;
@@ -41,26 +42,13 @@ impl Default for Dictionary {
 
 #[inline(always)]
 fn fold(value: u128) -> u64 {
-    let product = u128::from(value as u64) * (value >> 64);
-    product as u64 ^ (product >> 64) as u64
+    text_hash::fold(value as u64, (value >> 64) as u64)
 }
 
 /// The seed is random, so a second step keeps an unlucky one from clustering regular values.
 #[inline(always)]
 fn finish(hash: u64) -> u32 {
     (hash.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
-}
-
-/// Of more than 8 bytes.
-#[inline(always)]
-fn hash_long(bytes: &[u8], seed: u128) -> u32 {
-    let word = |at: usize| u128::from(bytes[at..].first_chunk().map_or(0, |word| u64::from_le_bytes(*word)));
-    let mut hash = fold((word(bytes.len().saturating_sub(16)) | (word(bytes.len() - 8) << 64)) ^ seed);
-    hash ^= bytes.len() as u64;
-    for chunk in bytes.as_chunks::<16>().0 {
-        hash = fold(u128::from_le_bytes(*chunk) ^ seed ^ u128::from(hash));
-    }
-    finish(hash)
 }
 
 impl Dictionary {
@@ -113,7 +101,7 @@ impl Dictionary {
     /// `head` has the string's length and first four bytes.
     #[inline(always)]
     fn code_of_long(&mut self, head: u64, text: &[u8]) -> u16 {
-        let hash = hash_long(text, self.seed);
+        let hash = finish(hash_long(text, [self.seed as u64, (self.seed >> 64) as u64]));
         let is_same = |entry: u128| entry as u64 == head && self.bytes[(entry >> 96) as usize..].starts_with(text);
         self.find(hash, is_same).unwrap_or_else(|slot| {
             let entry = u128::from(head) | ((self.bytes.len() as u128) << 96);

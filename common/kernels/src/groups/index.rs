@@ -1,5 +1,7 @@
 //! A hash table of the numbers of keys that are stored elsewhere. One lookup reads one cache line.
 
+pub(super) use crate::prefetch::prefetch;
+
 /// Keys that go through each pass of a lookup together.
 pub(super) const CHUNK: usize = 512;
 
@@ -34,22 +36,6 @@ pub(super) fn mix(hash: u64, word: u64) -> u64 {
 #[inline(always)]
 pub(super) fn tag_of(hash: u64) -> u32 {
     (hash.wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32) as u32 | 1
-}
-
-/// Starts loading an element, which need not exist.
-#[cfg(target_arch = "x86_64")]
-#[inline(always)]
-#[expect(unsafe_code, reason = "unlike a load, a prefetch does not hold up the instructions behind it")]
-pub(super) fn prefetch<T>(values: &[T], at: usize) {
-    use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-    // SAFETY: every x86-64 has SSE, and a prefetch of any address is harmless.
-    unsafe { _mm_prefetch::<_MM_HINT_T0>(values.as_ptr().wrapping_add(at).cast()) }
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-#[inline(always)]
-pub(super) fn prefetch<T: Copy>(values: &[T], at: usize) {
-    std::hint::black_box(values.get(at).copied());
 }
 
 /// A bit for each slot with this tag.

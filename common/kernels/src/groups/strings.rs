@@ -1,6 +1,7 @@
 //! Gives each distinct string, and NULL, a dense code. Strings come and go as Arrow's views.
 use super::index::{CHUNK, Index, SEED, SPREAD, mix, prefetch, tag_of};
 use crate::dispatch::vectorized;
+use crate::text_hash::hash_long;
 
 /// A view holds a string of at most this many bytes itself.
 const INLINE_BYTES: usize = 12;
@@ -127,26 +128,6 @@ fn append(view: u128, text: &[u8], buffers: &mut [Vec<u8>]) -> u128 {
 #[inline(always)]
 fn has_room(buffers: &[Vec<u8>], bytes: usize) -> bool {
     buffers.last().is_some_and(|last| last.capacity() - last.len() >= bytes)
-}
-
-/// The hash of a string of at least 8 bytes, with one multiplication for 16 of them.
-#[inline(always)]
-fn hash_long(text: &[u8]) -> u64 {
-    let word = |bytes: Option<&[u8; 8]>| bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes));
-    let step = |hash: u64, bytes: &[u8]| {
-        let product = u128::from(word(bytes.first_chunk()) ^ hash) * u128::from(word(bytes.last_chunk()) ^ SPREAD);
-        product as u64 ^ (product >> 64) as u64
-    };
-    let first = mix(SEED, text.len() as u64);
-    let Some(tail) = text.last_chunk::<32>() else {
-        let half = text.len().min(16);
-        return mix(step(first, &text[..half]), step(SEED, &text[text.len() - half..]));
-    };
-    let (mut even, mut odd) = (first, SEED);
-    for bytes in text[..text.len() - 1].as_chunks::<32>().0 {
-        (even, odd) = (step(even, &bytes[..16]), step(odd, &bytes[16..]));
-    }
-    mix(step(even, &tail[..16]), step(odd, &tail[16..]))
 }
 
 impl Default for StringTable {
@@ -293,7 +274,7 @@ impl StringTable {
             *tag = tag_of(if length(view) <= INLINE_BYTES {
                 mix(mix(SEED, view as u64), (view >> 64) as u64)
             } else {
-                hash_long(text(view, buffers))
+                hash_long(text(view, buffers), [SEED, SPREAD])
             });
         }
         if is_large {

@@ -62,6 +62,14 @@ fn check(column: &Integers, value: &dyn Fn(usize) -> i64) {
             let mut wide = Vec::new();
             column.append_i128(&Selection::Listed(&reversed, rows.start), &mut wide);
             assert!(wide.into_iter().eq(reversed.iter().map(|row| i128::from(of(row)))));
+            for rows in [range, Selection::Listed(&reversed, rows.start), Selection::Listed(&most, 5)] {
+                let (all, mut bytes, mut shorts, mut ints) = (column.values(&rows), Vec::new(), Vec::new(), Vec::new());
+                column.append_i8(&rows, &mut bytes);
+                column.append_i16(&rows, &mut shorts);
+                column.append_i32(&rows, &mut ints);
+                let narrow = bytes.into_iter().zip(shorts).zip(ints);
+                assert!(narrow.eq(all.into_iter().map(|value| ((value as i8, value as i16), value as i32))));
+            }
             assert_eq!(count_bits(&pick_bits(&mask, &reversed, 0)), live.len());
             for filter in filters {
                 let mut words = mask.clone();
@@ -95,6 +103,8 @@ fn packed_and_narrowed_values_of_every_width() {
 fn nested_encodings() {
     let (codes, values) = packed(1, 7);
     check(&Integers::sequence(9, 0), &|_| 9);
+    let shorts: Vec<u8> = (0..ROWS).flat_map(|row| (noise(row) as i16).to_le_bytes()).collect();
+    check(&Integers::plain(Arc::new(shorts), 2, true), &|row| i64::from(noise(row) as i16));
     check(&Integers::sequence(i64::MAX, -3), &|row| i64::MAX - 3 * row as i64);
     check(&codes.plus(100, 1, true), &|row| i64::from((values[row] + 100) as i8));
     check(&codes.clone().zigzag(), &|row| if values[row] % 2 == 0 { values[row] / 2 } else { -(values[row] + 1) / 2 });
