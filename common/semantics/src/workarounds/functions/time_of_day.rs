@@ -1,7 +1,7 @@
 //! The cast of a timestamp to its time of day.
 //!
 //! It wraps at midnight, but DataFusion takes it for monotonic: it prunes files by the cast bounds
-//! (apache/datafusion#26452) and drops sorts (#25526).
+//! (apache/datafusion#26452) and drops sorts (#25526). It also prunes by the cast of a number to a Boolean.
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::Transformed},
@@ -13,12 +13,19 @@ use super::identity::Identity;
 pub(super) fn hide_cast(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     match &expr {
         Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })
-            if matches!(field.data_type(), DataType::Time32(_) | DataType::Time64(_))
-                && matches!(operand.get_type(schema), Ok(DataType::Timestamp(..))) =>
+            if loses_order(operand, field.data_type(), schema) =>
         {
             Transformed::yes(Identity::Opaque.around(expr))
         }
         _ => Transformed::no(expr),
+    }
+}
+
+fn loses_order(operand: &Expr, to: &DataType, schema: &DFSchema) -> bool {
+    match to {
+        DataType::Time32(_) | DataType::Time64(_) => matches!(operand.get_type(schema), Ok(DataType::Timestamp(..))),
+        DataType::Boolean => operand.any_column_refs() && operand.get_type(schema).is_ok_and(|from| from.is_numeric()),
+        _ => false,
     }
 }
 
