@@ -35,13 +35,15 @@ const MAX_READERS: usize = 8;
 pub(crate) struct StatisticsService {
     host: Arc<PartitionHost>,
     context: Arc<TaskContext>,
+    readers: usize,
 }
 
 impl StatisticsService {
     /// Files without statistics are read with the memory of `runtime`.
     pub(crate) fn server(host: Arc<PartitionHost>, runtime: Arc<RuntimeEnv>) -> StatisticsServer<Self> {
         let context = Arc::new(TaskContext::default().with_runtime(runtime));
-        StatisticsServer::new(Self { host, context }).max_decoding_message_size(MAX_MESSAGE)
+        let readers = available_parallelism().map_or(1, usize::from).min(MAX_READERS);
+        StatisticsServer::new(Self { host, context, readers }).max_decoding_message_size(MAX_MESSAGE)
     }
 
     async fn merged(&self, request: StatisticsRequest) -> Result<StatisticsReply> {
@@ -58,8 +60,9 @@ impl StatisticsService {
         let start = move |partition: ScanPartition| {
             SpawnedTask::spawn(service.clone().of_partition(partition, Arc::clone(&wanted), analyze))
         };
-        let readers = available_parallelism().map_or(1, usize::from).min(MAX_READERS);
-        let mut results = stream::iter(scan.partitions).map(start).buffer_unordered(readers);
+        let readers = self.readers;
+        // In order, so that a later sample of other columns has the same rows.
+        let mut results = stream::iter(scan.partitions).map(start).buffered(readers);
         let mut sample = Vec::new();
         while let Some(result) = results.next().await {
             let own = result.map_err(|e| Error::internal(format!("reading statistics stopped: {e}")))??;

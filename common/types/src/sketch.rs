@@ -39,13 +39,9 @@ impl Sketch {
     /// The number of distinct values, by Ertl's improved estimator (arXiv:1702.01284).
     #[must_use]
     pub fn estimate(&self) -> f64 {
-        let (mut empty, mut sum) = (0, 0.0);
-        for register in self.0.iter() {
-            match register {
-                0 => empty += 1,
-                rank => sum += 0.5_f64.powi(i32::from(*rank)),
-            }
-        }
+        let mut counts = [0_usize; 256];
+        self.0.iter().for_each(|rank| counts[usize::from(*rank)] += 1);
+        let (empty, sum) = (counts[0], counts[1..].iter().rfold(0.0, |sum: f64, count| (sum + *count as f64) / 2.0));
         if empty == REGISTERS {
             return 0.0;
         }

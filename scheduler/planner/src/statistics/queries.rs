@@ -67,6 +67,9 @@ pub(super) async fn complete(
             keys.retain(|key| !filtered.contains(key));
         }
     }
+    if extend(runner.session_state(), table, &keys, &filtered, &mut statistics).await.is_some() {
+        return Ok(statistics);
+    }
     let stored = stored::fetch(runner.session_state(), table, &keys, &filtered).await;
     let (distinct, batches) = stored.map(|stored| (stored.distinct, stored.sample)).unzip();
     if !filtered.is_empty() {
@@ -92,6 +95,31 @@ pub(super) async fn complete(
         statistics.distinct.extend(counts);
     }
     Ok(statistics)
+}
+
+/// Fetches only the columns that the sample lacks. `None`, without a change, if all must be sampled again.
+async fn extend(
+    session: &SessionState,
+    table: &Table,
+    keys: &BTreeSet<usize>,
+    filtered: &BTreeSet<usize>,
+    statistics: &mut TableStatistics,
+) -> Option<()> {
+    let old = statistics.sample.clone().filter(|_| statistics.version == table.version)?;
+    let shared = old.most_distinct()?;
+    let missing = filtered.iter().copied().filter(|column| !old.distinct.contains_key(column));
+    let fetched: BTreeSet<usize> = missing.chain([shared]).collect();
+    let has_same_rate =
+        [filtered, &fetched].iter().all(|columns| (sampling_rate(table, columns) >= 1.0) == old.complete);
+    (has_same_rate && fetched.len() < filtered.len()).then_some(())?;
+    let stored = stored::fetch(session, table, keys, &fetched).await?;
+    let sample = old.joined(&Sample::try_new(table, &fetched, &stored.sample).ok()?, shared, filtered)?;
+    if sample.complete {
+        statistics.distinct.extend(&sample.distinct);
+    }
+    statistics.distinct.extend(stored.distinct);
+    statistics.sample = Some(Arc::new(sample));
+    Some(())
 }
 
 fn scan(table: &Arc<Table>, columns: &BTreeSet<usize>) -> Result<LogicalPlanBuilder> {

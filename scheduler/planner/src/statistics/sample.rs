@@ -54,6 +54,24 @@ impl Sample {
         }
         Ok(Self { batch: RecordBatch::try_from_iter(arrays)?, distinct, complete })
     }
+
+    /// The column that best tells its rows apart.
+    pub(super) fn most_distinct(&self) -> Option<usize> {
+        self.distinct.iter().max_by(|left, right| left.1.total_cmp(right.1)).map(|(column, _)| *column)
+    }
+
+    /// These columns of two samples. `None` unless the `shared` column shows that both have the same rows.
+    pub(super) fn joined(&self, other: &Self, shared: usize, columns: &BTreeSet<usize>) -> Option<Self> {
+        let values = |sample: &Self, column: usize| sample.batch.column_by_name(&column_name(column)).cloned();
+        (values(self, shared)?.to_data() == values(other, shared)?.to_data()).then_some(())?;
+        let (mut arrays, mut distinct) = (Vec::new(), BTreeMap::new());
+        for &column in columns {
+            let sample = if self.distinct.contains_key(&column) { self } else { other };
+            distinct.insert(column, *sample.distinct.get(&column)?);
+            arrays.push((column_name(column), values(sample, column)?));
+        }
+        Some(Self { batch: RecordBatch::try_from_iter(arrays).ok()?, distinct, complete: self.complete })
+    }
 }
 
 pub(super) fn column_name(column: usize) -> String {
@@ -97,4 +115,25 @@ fn estimate_distinct(array: &ArrayRef, rows: f64) -> Result<f64> {
     }
     let rate = (array.len() as f64 / rows).min(1.0);
     Ok(values * distinct / (values - singletons + singletons * rate))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    fn sample(columns: [(usize, [u64; 2]); 2]) -> Sample {
+        let array = |values: [u64; 2]| Arc::new(UInt64Array::from(values.to_vec())) as ArrayRef;
+        let batch = RecordBatch::try_from_iter(columns.map(|(column, values)| (column_name(column), array(values))));
+        Sample { batch: batch.unwrap(), distinct: columns.map(|(column, _)| (column, 2.0)).into(), complete: true }
+    }
+
+    #[test]
+    fn only_samples_of_the_same_rows_are_joined() {
+        let (old, wanted) = (sample([(1, [1, 2]), (4, [3, 4])]), BTreeSet::from([0, 4]));
+        let joined = old.joined(&sample([(0, [5, 6]), (1, [1, 2])]), 1, &wanted).unwrap();
+        assert_eq!(joined.batch, sample([(0, [5, 6]), (4, [3, 4])]).batch);
+        assert!(old.joined(&sample([(0, [6, 5]), (1, [2, 1])]), 1, &wanted).is_none());
+    }
 }
