@@ -102,6 +102,8 @@ pub use options::maintenance::{DeltaEncoding, Vacuum};
 pub use options::metastore::MetastoreTuning;
 pub use partition::garbage::GarbageReport;
 
+#[doc(hidden)]
+pub use file::encoder_memory::open_file_bytes;
 pub use file::late_timestamps::has_late_timestamps;
 pub use file::tail::LARGEST_TAIL_FILE;
 pub use format::row_id::{FILE_COLUMN, ROW_COLUMN};

@@ -1,8 +1,9 @@
 //! Reads of a data file that give the bytes that were written, or fail.
 //!
-//! The file format has no checksums, and the SHA-256 of the whole says nothing of a range. So the pass that compares the SHA-256 also
-//! takes a CRC-32 of each block, and every read compares those of the blocks that it touches. That pass is the writer's reading
-//! back, the download of a copy, or else the first read of a file whose checksums are not stored (docs/decisions/0044-checked-reads.md).
+//! The file format has no checksums, and the SHA-256 of the whole says nothing of a range. So the pass that verifies a file also
+//! takes a CRC-32 of each block, and every read compares those of the blocks that it touches. The writer's reading back verifies a
+//! CRC-32 of the whole. A download, and the first read of a file without stored checksums, verify the SHA-256
+//! (docs/decisions/0044-checked-reads.md).
 
 use std::fs::File;
 use std::io;
@@ -10,6 +11,8 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use nix::libc::off_t;
 use sha2::{Digest, Sha256};
 use vortex::buffer::{ByteBuffer, ByteBufferMut};
 
@@ -35,6 +38,15 @@ impl CheckedFile {
         Ok(Self { handle: File::open(&file.path)?, file: Arc::clone(file) })
     }
 
+    pub(crate) fn disable_read_ahead(&self) {
+        self.advise(0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+    }
+
+    /// A failure only costs time.
+    fn advise(&self, offset: usize, length: usize, advice: PosixFadviseAdvice) {
+        let _ = posix_fadvise(&self.handle, offset as off_t, length as off_t, advice);
+    }
+
     /// So many bytes from an offset on. Blocks.
     pub(crate) fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
         Ok(Bytes::from_owner(self.read_with(&self.sums()?, offset, length, Wait::ForDisk)?))
@@ -45,6 +57,12 @@ impl CheckedFile {
         let (start, all) = (size(offset)?, size(self.file.summary.bytes)?);
         let end = start.checked_add(length).filter(|end| *end <= all).ok_or(io::ErrorKind::UnexpectedEof)?;
         let (first, last) = (start - start % BLOCK, end.next_multiple_of(BLOCK).min(all));
+        if wait == Wait::ForDisk && last - first > STRIDE {
+            // The disk gets all requests at once. The kernel may cut a longer one short.
+            for at in (first..last).step_by(STRIDE) {
+                self.advise(at, STRIDE.min(last - at), PosixFadviseAdvice::POSIX_FADV_WILLNEED);
+            }
+        }
         let mut blocks = ByteBufferMut::with_capacity(last - first);
         for at in (first..last).step_by(STRIDE) {
             append_at(&self.handle, &mut blocks, at as u64, STRIDE.min(last - at), wait)?;
@@ -67,19 +85,38 @@ impl CheckedFile {
 }
 
 /// Reads a whole file; `None` unless it has this length and SHA-256. Blocks.
-pub(crate) fn block_sums(file: &File, bytes: u64, sha256: &[u8; 32]) -> io::Result<Option<BlockSums>> {
+fn block_sums(file: &File, bytes: u64, sha256: &[u8; 32]) -> io::Result<Option<BlockSums>> {
+    let mut hasher = FileHasher::default();
+    let has_length = each_block(file, bytes, &mut |block| hasher.update(block))?;
+    let (found, sums) = hasher.finish();
+    Ok((has_length && found == *sha256).then_some(sums))
+}
+
+/// As [`block_sums`], for a new file with this CRC-32.
+pub(super) fn read_back(file: &File, bytes: u64, crc: u32) -> io::Result<Option<BlockSums>> {
+    let (mut whole, mut sums) = (crc32fast::Hasher::new(), Vec::new());
+    let has_length = each_block(file, bytes, &mut |block| {
+        let mut sum = crc32fast::Hasher::new();
+        sum.update(block);
+        whole.combine(&sum);
+        sums.push(sum.finalize());
+    })?;
+    Ok((has_length && whole.finalize() == crc).then(|| sums.into()))
+}
+
+/// False, without reading, if the file has another length.
+fn each_block(file: &File, bytes: u64, visit: &mut dyn FnMut(&[u8])) -> io::Result<bool> {
     if file.metadata()?.len() != bytes {
-        return Ok(None);
+        return Ok(false);
     }
     let all = size(bytes)?;
-    let (mut hasher, mut buffer) = (FileHasher::default(), vec![0; STRIDE.min(all)]);
+    let mut buffer = vec![0; STRIDE.min(all)];
     for start in (0..all).step_by(STRIDE) {
         let piece = &mut buffer[..STRIDE.min(all - start)];
         file.read_exact_at(piece, start as u64)?;
-        hasher.update(piece);
+        piece.chunks(BLOCK).for_each(&mut *visit);
     }
-    let (found, sums) = hasher.finish();
-    Ok((found == *sha256).then_some(sums))
+    Ok(true)
 }
 
 /// Takes the SHA-256 of a file and the CRC-32 of its blocks in one pass.

@@ -2,16 +2,48 @@
 
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType, Schema};
+use arrow::error::ArrowError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 
-use super::sizes::{SPLIT_ROWS, limit, row_bytes};
+use super::sizes::{SPLIT_ROWS, detached, limit, row_bytes};
+use crate::cache::column_block::BLOCK_ROWS;
 use crate::error::{Error, Place, Result};
 
 /// What a file needs for each column to be begun: the block that is filled.
 const BYTES_PER_COLUMN: usize = 1 << 20;
 /// What it comes to hold at most: also the block that is compressed, and 4 MiB of compressed ones that are written together.
 const MOST_BYTES_PER_COLUMN: usize = 6 << 20;
+
+/// What Vortex's writer usually holds of a column.
+const USUAL_BYTES_PER_COLUMN: usize = 4 << 20;
+/// Cayenne's own holds the strings of one job, and a chunk or a dictionary …
+const STRING_BYTES: usize = 3 << 20;
+/// … and for numbers, beside a block, these bytes of encoded chunks on average.
+const ENCODED_BYTES: usize = 640 << 10;
+
+/// The memory that an open file of this schema usually holds.
+#[must_use]
+pub fn open_file_bytes(schema: &Schema, has_default_encoding: bool) -> usize {
+    let of_column = |data_type: &DataType| match data_type.primitive_width() {
+        Some(width) if has_default_encoding => BLOCK_ROWS * width + ENCODED_BYTES,
+        None if has_default_encoding && data_type.is_string() => STRING_BYTES,
+        None if *data_type == DataType::Boolean => BYTES_PER_COLUMN,
+        _ => leaves(data_type) * USUAL_BYTES_PER_COLUMN,
+    };
+    schema.fields().iter().map(|field| of_column(field.data_type())).sum()
+}
+
+/// Booleans wait until millions fill a chunk. As slices of received messages, they would keep all other columns too.
+pub(super) fn with_own_booleans(batch: RecordBatch) -> std::result::Result<RecordBatch, ArrowError> {
+    let is_boolean = |column: &ArrayRef| *column.data_type() == DataType::Boolean;
+    if !batch.columns().iter().any(is_boolean) {
+        return Ok(batch);
+    }
+    let own = |column: &ArrayRef| if is_boolean(column) { detached(column) } else { Ok(Arc::clone(column)) };
+    RecordBatch::try_new(batch.schema(), batch.columns().iter().map(own).collect::<std::result::Result<_, _>>()?)
+}
 
 /// Reserves the memory of one open file of this schema. It is given back when the reservation is dropped.
 ///
@@ -42,9 +74,9 @@ pub(crate) fn reserve_rewriting(
 }
 
 /// Lets the reservation of a file follow the bytes that it has taken in. Answers whether there is room; if not, the file is to end.
-pub(crate) fn follow(reservation: &MemoryReservation, schema: &Schema, raw_bytes: u64) -> bool {
-    let held =
-        usize::try_from(raw_bytes).unwrap_or(usize::MAX).min(columns(schema).saturating_mul(MOST_BYTES_PER_COLUMN));
+/// It stops at half as much again as [`open_file_bytes`].
+pub(crate) fn follow(reservation: &MemoryReservation, usual_bytes: usize, raw_bytes: u64) -> bool {
+    let held = usize::try_from(raw_bytes).unwrap_or(usize::MAX).min(usual_bytes + usual_bytes / 2);
     held <= reservation.size() || reservation.try_resize(held).is_ok()
 }
 

@@ -1,7 +1,11 @@
 //! Estimates of the memory that decoded rows take.
 
-use arrow::array::AsArray;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, UInt32Array};
+use arrow::compute::take;
 use arrow::datatypes::{DataType, Schema};
+use arrow::error::ArrowError;
 use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 
@@ -28,7 +32,7 @@ pub(crate) fn limit(pool: &dyn MemoryPool) -> usize {
 
 /// Bytes of the rows themselves, whatever else the buffers hold that they are slices of.
 pub(crate) fn slice_bytes(batch: &RecordBatch) -> u64 {
-    let of_column = |array: &arrow::array::ArrayRef| {
+    let of_column = |array: &ArrayRef| {
         let views = array.len() * size_of::<u128>();
         let own = match array.data_type() {
             DataType::Utf8View => views + array.as_string_view().total_buffer_bytes_used(),
@@ -38,4 +42,14 @@ pub(crate) fn slice_bytes(batch: &RecordBatch) -> u64 {
         own.min(array.get_array_memory_size()) as u64
     };
     batch.columns().iter().map(of_column).sum()
+}
+
+/// A copy that holds only what its size says. A slice keeps all of a message or segment.
+pub(crate) fn detached(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let copy = take(values, &UInt32Array::from_iter_values(0..values.len() as u32), None)?;
+    Ok(match copy.data_type() {
+        DataType::Utf8View => Arc::new(copy.as_string_view().gc()),
+        DataType::BinaryView => Arc::new(copy.as_binary_view().gc()),
+        _ => copy,
+    })
 }

@@ -1,7 +1,6 @@
 //! Writes one Vortex file and checks it.
 
 use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +21,7 @@ use vortex::expr::stats::Stat;
 use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
 use vortex::layout::layouts::struct_::StructLayoutEncoding;
 
-use super::checked::{BLOCK, BlockSums};
+use super::checked::{BlockSums, read_back};
 use super::encoder_memory;
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
@@ -35,7 +34,7 @@ use crate::file::context::FileContext;
 use crate::file::sizes::slice_bytes;
 use crate::format::layout;
 use crate::format::session::{
-    BeginColumn, bounded_write_session, plain_strategy, read_session, write_session, write_strategy,
+    BeginColumn, Compression, bounded_write_session, plain_strategy, read_session, write_session, write_strategy,
 };
 use crate::format::sink::{DiskFile, FileDigest, HashingSink, Medium};
 use crate::options::WriteOptions;
@@ -76,6 +75,8 @@ pub(crate) struct DataFileWriter {
     statistics: Option<StatisticsBuilder>,
     /// Of the encoder's buffers; goes with them.
     memory: Option<MemoryReservation>,
+    /// What they usually take.
+    usual_bytes: usize,
     /// The pool has no room for more of them.
     short_of_memory: bool,
 }
@@ -169,6 +170,11 @@ impl DataFileWriter {
             index,
             statistics,
             memory,
+            usual_bytes: encoder_memory::open_file_bytes(
+                &schema.logical,
+                options.compression == Compression::Btrblocks
+                    && !matches!(encoding, DeltaEncoding::Plain | DeltaEncoding::Light),
+            ),
             short_of_memory: false,
         })
     }
@@ -201,9 +207,11 @@ impl DataFileWriter {
         }
         self.raw_bytes += slice_bytes(&batch);
         if let Some(memory) = &self.memory {
-            self.short_of_memory = !encoder_memory::follow(memory, &self.schema.logical, self.raw_bytes);
+            self.short_of_memory = !encoder_memory::follow(memory, self.usual_bytes, self.raw_bytes);
         }
         let batch = self.integers.convert(self.schema.to_stored(batch)?)?;
+        let batch = encoder_memory::with_own_booleans(batch)
+            .map_err(|source| Error::Arrow { action: "cannot copy Booleans", source })?;
         let array = write_session()
             .arrow()
             .from_arrow_record_batch(batch, &self.integers.schema(&self.schema.stored))
@@ -273,7 +281,7 @@ impl DataFileWriter {
             return check_content(&file, record).map(|()| None).map_err(|detail| self.damaged(detail));
         }
         let (path, bytes) = (self.path.clone(), record.summary.bytes);
-        let sums = tokio::task::spawn_blocking(move || read_back(File::open(path)?, bytes, crc))
+        let sums = tokio::task::spawn_blocking(move || read_back(&File::open(path)?, bytes, crc))
             .await
             .map_err(|error| self.context.died("reading a data file back", error))?
             .map_err(|source| Error::io("read back", &self.path, source))?;
@@ -291,22 +299,6 @@ impl Drop for DataFileWriter {
     fn drop(&mut self) {
         self.encoder.abort();
     }
-}
-
-/// The checksums of a file's blocks; `None` unless the whole has this length and CRC-32. Blocks.
-fn read_back(mut file: File, bytes: u64, crc: u32) -> io::Result<Option<BlockSums>> {
-    const STRIDE: usize = 16 * BLOCK;
-    if file.metadata()?.len() != bytes {
-        return Ok(None);
-    }
-    let (mut whole, mut sums, mut buffer) = (crc32fast::Hasher::new(), Vec::new(), Vec::new());
-    for start in (0..bytes).step_by(STRIDE) {
-        buffer.resize((bytes - start).min(STRIDE as u64) as usize, 0);
-        file.read_exact(&mut buffer)?;
-        whole.update(&buffer);
-        sums.extend(buffer.chunks(BLOCK).map(crc32fast::hash));
-    }
-    Ok((whole.finalize() == crc).then(|| sums.into()))
 }
 
 pub(crate) async fn open_vortex_file(path: &Path, bytes: u64) -> VortexResult<VortexFile> {
@@ -368,7 +360,7 @@ mod tests {
             hasher.update(&sink.write_all(vec![byte; length]).await.unwrap());
         }
         let (digest, crc) = sink.sync().unwrap();
-        let read = |bytes, crc| read_back(File::open(&path).unwrap(), bytes, crc).unwrap();
+        let read = |bytes, crc| read_back(&File::open(&path).unwrap(), bytes, crc).unwrap();
         assert!((digest.sha256, read(digest.bytes, crc).unwrap()) == hasher.finish());
         assert!(read(digest.bytes - 1, crc).is_none() && read(digest.bytes, crc ^ 1).is_none());
     }

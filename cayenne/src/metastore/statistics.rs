@@ -24,7 +24,7 @@ CREATE TABLE IF NOT EXISTS file_statistics (
 /// The entry with a file's SHA-256 and then the CRC-32 of each block, little-endian.
 const CHECKSUMS: &str = "block checksums";
 /// A file of fewer blocks is hashed about as fast as its checksums are looked up.
-pub(crate) const MIN_STORED_CHECKSUMS: usize = 32;
+pub(crate) const MIN_STORED_CHECKSUMS: usize = 16;
 
 impl Metastore {
     /// The block checksums of the file with this content. `None` if they are missing or corrupt.

@@ -13,7 +13,8 @@ use std::sync::{
 };
 
 use ancho_common::error::{Error, Result};
-use arrow::datatypes::{DataType, Fields};
+use arrow::datatypes::Schema;
+use cayenne::{Compression, open_file_bytes};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
@@ -25,14 +26,16 @@ const DEFAULT_MEMORY: u64 = 4 << 30;
 const ENCODER_SHARE: u64 = 4;
 /// Share of the memory that rows waiting for their file may take.
 const BUFFER_SHARE: u64 = 8;
-/// What an encoder keeps back for a column at most, about.
+/// The unit in which files are counted: what an encoder keeps back for a large column.
 const COLUMN_BYTES: u64 = 4 << 20;
 /// Files that are open at once, however narrow they are: each takes a descriptor.
 const MOST_FILES: u32 = 128;
 /// A part waits with its file until it has at least this many bytes of rows …
 const LEAST_BUFFER: usize = 1 << 20;
-/// … and never with more than these.
+/// … and never with more than these …
 const LARGEST_BUFFER: usize = 32 << 20;
+/// … or these, while parts take turns with files: then each buffer becomes a file.
+const LARGEST_FILE_BUFFER: usize = 128 << 20;
 
 /// The open files of all writes of this executor, and the rows that wait for one.
 #[derive(Debug)]
@@ -116,10 +119,11 @@ impl Encoders {
         OpenPart(Arc::clone(self))
     }
 
-    /// Bytes that a part may hold back now.
-    pub(super) fn buffer_limit(&self) -> usize {
+    /// Bytes that a part with so many columns may hold back now.
+    pub(super) fn buffer_limit(&self, columns: u32) -> usize {
         let parts = self.parts.load(Ordering::Relaxed).max(1);
-        (self.buffer_bytes / parts).clamp(LEAST_BUFFER, LARGEST_BUFFER)
+        let largest = if self.has_files_for_all(columns) { LARGEST_BUFFER } else { LARGEST_FILE_BUFFER };
+        (self.buffer_bytes / parts).clamp(LEAST_BUFFER, largest)
     }
 
     /// Whether every open part could have a file of so many columns at once.
@@ -187,25 +191,17 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// Columns that an encoder keeps apart, those inside structs and lists included.
-pub(super) fn leaf_columns(fields: &Fields) -> u32 {
-    fields
-        .iter()
-        .map(|field| match field.data_type() {
-            DataType::Struct(children) => leaf_columns(children).max(1),
-            DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
-                leaf_columns(&Fields::from(vec![Arc::clone(item)])).saturating_add(1)
-            }
-            _ => 1,
-        })
-        .fold(0, u32::saturating_add)
+/// The large columns that a file counts as.
+pub(super) fn counted_columns(schema: &Schema, compression: Compression) -> u32 {
+    let bytes = open_file_bytes(schema, compression == Compression::Btrblocks) as u64;
+    u32::try_from(bytes.div_ceil(COLUMN_BYTES)).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use arrow::datatypes::Field;
+    use arrow::datatypes::{DataType, Field};
     use futures::FutureExt;
 
     use super::*;
@@ -240,11 +236,11 @@ mod tests {
     fn many_parts_hold_back_less() {
         let encoders = Encoders::new(0, None);
         let one = encoders.open_part();
-        assert_eq!(encoders.buffer_limit(), 32 << 20);
+        assert_eq!((encoders.buffer_limit(1), encoders.buffer_limit(1000)), (32 << 20, 128 << 20));
         let more: Vec<OpenPart> = (0..63).map(|_| encoders.open_part()).collect();
-        assert_eq!(encoders.buffer_limit(), 8 << 20);
+        assert_eq!(encoders.buffer_limit(1), 8 << 20);
         let most: Vec<OpenPart> = (0..5000).map(|_| encoders.open_part()).collect();
-        assert_eq!(encoders.buffer_limit(), LEAST_BUFFER);
+        assert_eq!(encoders.buffer_limit(1), LEAST_BUFFER);
         drop((one, more, most));
         assert_eq!(encoders.parts.load(Ordering::Relaxed), 0);
         let mut rows = Buffered::none(&encoders);
@@ -258,10 +254,16 @@ mod tests {
     fn nested_columns_count() {
         let pair =
             DataType::Struct(vec![Field::new("a", DataType::Int8, true), Field::new("b", DataType::Utf8, true)].into());
-        let fields = Fields::from(vec![
+        let schema = Schema::new(vec![
             Field::new("k", DataType::Int64, true),
             Field::new_list("l", Field::new("item", pair, true), true),
         ]);
-        assert_eq!(leaf_columns(&fields), 4);
+        assert_eq!(counted_columns(&schema, Compression::Btrblocks), 4);
+    }
+
+    #[test]
+    fn narrow_numbers_count_less_unless_vortex_writes_them() {
+        let schema = Schema::new(vec![Field::new("a", DataType::Int16, true); 80]);
+        assert_eq!([Compression::Btrblocks, Compression::Zstd].map(|kind| counted_columns(&schema, kind)), [15, 80]);
     }
 }

@@ -7,7 +7,7 @@ use cayenne::{Partition, StagedWriter, TransactionPart, TransactionSummary, Writ
 use tokio::sync::Semaphore;
 
 use super::{
-    encoders::{Buffered, EncoderPermit, Encoders, OpenPart, leaf_columns},
+    encoders::{Buffered, EncoderPermit, Encoders, OpenPart, counted_columns},
     open_write::WriteForm,
     runs::{Runs, ZONE_ROWS},
 };
@@ -76,7 +76,7 @@ impl PartWriter {
             writer,
             encoders: Arc::clone(encoders),
             turns,
-            columns: leaf_columns(partition.schema().fields()),
+            columns: counted_columns(&partition.schema(), form.options.compression),
             partition: partition.clone(),
             schema: partition.schema(),
             held: Runs::default(),
@@ -108,7 +108,7 @@ impl PartWriter {
         // Now, and not when the rows are written: the sender is told at once.
         self.writer.check(&batch).map_err(|e| fault(&self.partition, &self.doing, e))?;
         self.held.push(sender, batch, bytes);
-        let (had_file, mut limit) = (self.has_file(), self.encoders.buffer_limit());
+        let (had_file, mut limit) = (self.has_file(), self.encoders.buffer_limit(self.columns));
         if self.held.senders() == 1 && self.encoders.has_files_for_all(self.columns) {
             limit = limit.min(SINGLE_SENDER_BYTES);
         }
