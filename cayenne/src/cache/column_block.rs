@@ -1,6 +1,7 @@
 //! Some rows of one column, as parts of stored chunks. They stay encoded, and only the rows that are asked for are decoded.
 
 mod chunk;
+mod dictionary;
 mod encodings;
 #[cfg(test)]
 mod tests;
@@ -17,8 +18,9 @@ use arrow::compute::{concat, interleave};
 use arrow::datatypes::DataType;
 use datafusion::error::Result;
 
+pub(crate) use self::chunk::Chunk;
 use self::chunk::Form;
-pub(crate) use self::chunk::{Chunk, Dictionary};
+pub(crate) use self::dictionary::Dictionary;
 
 /// Rows of a zone, as files are written.
 pub(crate) const ZONE_ROWS: usize = 8192;

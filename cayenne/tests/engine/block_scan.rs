@@ -188,6 +188,7 @@ async fn chunks_are_read_once_and_only_where_rows_pass() {
         "id > 74000",
         "day >= DATE '1971-03-20'",
         "moment > TIMESTAMP '1970-01-01 20:40:00'",
+        "ratio > 9300.5",
         "name = 'a long name 074001'",
         "name LIKE 'a long name 074%'",
     ] {
@@ -339,4 +340,31 @@ async fn a_top_k_gets_the_best_rows_first_and_few_others() {
     }
     assert_eq!(seen[..10], (ROWS - 10..ROWS).rev().collect::<Vec<_>>());
     assert!(seen.len() < 500, "{} rows", seen.len());
+}
+
+#[tokio::test]
+async fn floats_prune_only_zones_without_nan() {
+    let special = [f64::NAN, -f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.0, 5.0];
+    let value = |id: usize| (id % 100 != 1).then(|| if id % 8192 == 7 { special[id / 8192] } else { -1.0 });
+    let x: ArrayRef = Arc::new((0..6 * 8192).map(value).collect::<Float64Array>());
+    let id: ArrayRef = Arc::new(Int64Array::from_iter_values(0..6 * 8192));
+    let (dir, rows) = (TempDir::new().unwrap(), RecordBatch::try_from_iter([("id", id), ("x", x)]).unwrap());
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    for (sql, pruned) in [("x > 9.0", 3), ("x < -9.0", 3), ("x = 0.0", 1), ("x >= 0.0", 1), ("x <> -1.0", 0)] {
+        let predicate = predicate(&rows, sql);
+        let plan = plan(&partition, vec![Arc::clone(&predicate)], 1);
+        assert_eq!(by_id(Arc::clone(&plan)).await.column(0), filtered(&rows, &predicate).column(0), "{sql}");
+        assert_eq!(metric(&plan, "zones_pruned"), pruned, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn a_filter_that_stays_empty_does_not_keep_batches_small() {
+    let (dir, rows) = (TempDir::new().unwrap(), large_rows().project(&[0]).unwrap());
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let filter = Arc::new(DynamicFilterPhysicalExpr::new(vec![Arc::new(Column::new("id", 0))], lit(true)));
+    let batches = run(plan(&partition, vec![predicate(&rows, "id % 8192 = 0"), filter as _], 1)).await;
+    assert_eq!(batches.iter().map(RecordBatch::num_rows).max(), Some(8));
 }

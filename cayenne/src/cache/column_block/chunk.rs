@@ -7,58 +7,17 @@ use ancho_kernels::compressed_text::CompressedText;
 use ancho_kernels::filter::Filter;
 use ancho_kernels::integers::{Integers, Selection};
 use ancho_kernels::masks::{bits_at, full_words, pick_bits};
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, UInt32Array, make_array, new_null_array};
+use ancho_types::string_views;
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, UInt32Array, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{cast, take};
 use arrow::datatypes::{ArrowNativeType, DataType, Decimal128Type};
 use datafusion::common::{exec_datafusion_err, internal_err};
 use datafusion::error::Result;
 
-use super::{ZONE_ROWS, is_packable, words_of};
+use super::{Dictionary, ZONE_ROWS, is_packable, words_of};
 
 const VIEW_BYTES: usize = 16;
-/// A batch shares its dictionary's text if that is at most so many bytes for each of its rows.
-const SHARED_BYTES_PER_ROW: usize = 256;
-
-/// The decoded values that the codes of one or more chunks stand for.
-#[derive(Debug)]
-pub(crate) struct Dictionary {
-    pub(crate) values: ArrayRef,
-    integers: Option<Arc<[i64]>>,
-    /// A bit for each value, if one is NULL.
-    valid: Option<Vec<u64>>,
-}
-
-impl Dictionary {
-    pub(super) fn of(values: ArrayRef) -> Self {
-        let integers = integers_of(&values).map(|(all, _)| all.values(&Selection::Range(0..values.len())).into());
-        Self { integers, valid: valid_of(&values), values }
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.values.get_array_memory_size() + self.integers.as_ref().map_or(0, |integers| 8 * integers.len())
-    }
-
-    #[expect(unsafe_code, reason = "validating would read every string again")]
-    fn gather(&self, codes: &Integers, rows: &Selection<'_>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
-        let Some(last) = self.values.len().checked_sub(1) else {
-            return Ok(new_null_array(self.values.data_type(), rows.count()));
-        };
-        let values: ArrayRef = if let Some(strings) = self.values.as_string_view_opt() {
-            let (known, buffers, _) = strings.clone().into_parts();
-            let mut views = Vec::with_capacity(rows.count());
-            codes.append_views(rows, &known, &mut views);
-            // SAFETY: each view is a copy from a valid array with these buffers, and `nulls` has the same rows.
-            Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })
-        } else {
-            let codes = codes.values(rows).into_iter().map(|code| (code as usize).min(last) as u32);
-            take(&self.values, &UInt32Array::new(codes.collect(), nulls), None)?
-        };
-        let is_shared = self.values.get_buffer_memory_size() <= SHARED_BYTES_PER_ROW * rows.count();
-        Ok(if is_shared { values } else { compacted(values) })
-    }
-}
-
 pub(super) enum Form {
     /// Any type of at most 64 bits, by its bits, and decimals whose values fit.
     Integers(Integers),
@@ -77,10 +36,10 @@ pub(super) enum Form {
 pub(crate) struct Chunk {
     pub(super) form: Form,
     pub(super) bytes: usize,
-    data_type: DataType,
+    pub(super) data_type: DataType,
     len: usize,
     /// A bit for each row, if one may be NULL.
-    valid: Option<Vec<u64>>,
+    pub(super) valid: Option<Vec<u64>>,
     row_bytes: OnceLock<usize>,
 }
 
@@ -129,7 +88,7 @@ impl Chunk {
             [only] => Integers::sequence(only, 0),
             _ => codes.clone().looked_up(Arc::clone(values)),
         });
-        let data_type = dictionary.values.data_type().clone();
+        let data_type = dictionary.data_type.clone();
         Self::of(Form::Coded { codes, dictionary, integers }, &data_type, len, valid, bytes)
     }
 
@@ -160,9 +119,7 @@ impl Chunk {
         *self.row_bytes.get_or_init(|| match (self.data_type.primitive_width(), &self.form) {
             (Some(width), _) => width,
             (_, Form::Text(text)) => VIEW_BYTES + text.decoded_bytes(self.len).div_ceil(self.len.max(1)),
-            (_, Form::Coded { dictionary, .. }) => {
-                dictionary.values.get_buffer_memory_size() / dictionary.values.len().max(1)
-            }
+            (_, Form::Coded { dictionary, .. }) => dictionary.value_bytes,
             _ => self.bytes / self.len.max(1),
         })
     }
@@ -255,7 +212,7 @@ impl Chunk {
                 Ok(make_array(data.nulls(self.nulls(rows)).build()?))
             }
             Form::Coded { codes, dictionary, .. } => dictionary.gather(codes, rows, self.nulls(rows)),
-            Form::Text(text) => self.gather_text(text, rows),
+            Form::Text(_) => self.gather_text(rows, self.nulls(rows)),
             Form::Plain(values) => Ok(match rows {
                 Selection::Range(range) if range.len() == self.len => Arc::clone(values),
                 Selection::Range(range) => compacted(values.slice(range.start, range.len())),
@@ -269,14 +226,15 @@ impl Chunk {
     }
 
     #[expect(unsafe_code, reason = "validating UTF-8 takes longer than decoding")]
-    fn gather_text(&self, text: &CompressedText, rows: &Selection<'_>) -> Result<ArrayRef> {
+    pub(super) fn gather_text(&self, rows: &Selection<'_>, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+        let Form::Text(text) = &self.form else { return internal_err!("a chunk has no compressed strings") };
         let mut views = Vec::with_capacity(rows.count());
         let bytes = text.decode(rows, &mut views);
         let bytes = bytes.ok_or_else(|| exec_datafusion_err!("compressed strings in a data file are corrupt"))?;
         let buffers = if bytes.is_empty() { Vec::new() } else { vec![Buffer::from_vec(bytes)] };
         // SAFETY: `decode` makes one view for each row, within its buffer. The strings were valid when they were written, and
         // reads are checksummed; Vortex's decoder relies on the same.
-        let strings = unsafe { StringViewArray::new_unchecked(views.into(), buffers, self.nulls(rows)) };
+        let strings = unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) };
         if self.data_type == DataType::Utf8View { Ok(Arc::new(strings)) } else { Ok(cast(&strings, &self.data_type)?) }
     }
 }
@@ -291,12 +249,12 @@ fn decoded<T: ArrowNativeType>(
     Buffer::from_vec(values)
 }
 
-fn valid_of(values: &ArrayRef) -> Option<Vec<u64>> {
+pub(super) fn valid_of(values: &ArrayRef) -> Option<Vec<u64>> {
     values.logical_nulls().filter(|nulls| nulls.null_count() > 0).map(|nulls| words_of(nulls.inner()))
 }
 
 /// The values as [`Form::Integers`] holds them, and their size.
-fn integers_of(values: &ArrayRef) -> Option<(Integers, usize)> {
+pub(super) fn integers_of(values: &ArrayRef) -> Option<(Integers, usize)> {
     if let Some(decimals) = values.as_primitive_opt::<Decimal128Type>() {
         let wide = decimals.values();
         let fit = wide.iter().all(|value| i64::try_from(*value).is_ok());
@@ -311,17 +269,7 @@ fn integers_of(values: &ArrayRef) -> Option<(Integers, usize)> {
 }
 
 /// Copies strings out of buffers that they use little of. Operators are charged for whole buffers.
-fn compacted(values: ArrayRef) -> ArrayRef {
-    let held = |buffers: &[Buffer]| buffers.iter().map(Buffer::capacity).sum::<usize>();
-    if let Some(views) = values.as_string_view_opt()
-        && views.total_buffer_bytes_used() * 4 < held(views.data_buffers())
-    {
-        return Arc::new(views.gc());
-    }
-    if let Some(views) = values.as_binary_view_opt()
-        && views.total_buffer_bytes_used() * 4 < held(views.data_buffers())
-    {
-        return Arc::new(views.gc());
-    }
-    values
+pub(super) fn compacted(values: ArrayRef) -> ArrayRef {
+    let held = string_views::allocated_bytes(values.as_ref());
+    string_views::compact_if(values, &|used| used * 4 < held)
 }

@@ -26,8 +26,8 @@ use vortex::encodings::zigzag::ZigZag;
 use vortex::error::VortexError;
 use vortex::scalar::{PValue, Scalar};
 
-use super::chunk::{Chunk, Dictionary, Form};
-use super::words_of;
+use super::chunk::{Chunk, Form};
+use super::{BLOCK_ROWS, Dictionary, words_of};
 use crate::format::session::read_session;
 use crate::schema::adapt::adapt;
 
@@ -36,7 +36,14 @@ const MAX_TEXT_BYTES: u64 = 64 << 20;
 
 impl Dictionary {
     pub(crate) fn new(values: Encoded, field: &Field) -> Result<Self> {
-        Ok(Self::of(Parser::new().arrow(values, field)?))
+        let mut parser = Parser::new();
+        if field.data_type().is_string()
+            && values.len() <= BLOCK_ROWS
+            && let Some(text) = parser.chunk(&values, field)?
+        {
+            return Ok(Self::of_text(text));
+        }
+        Ok(Self::of(parser.arrow(values, field)?))
     }
 }
 
@@ -54,9 +61,8 @@ impl Chunk {
             chunk.bytes += bytes;
             return Ok(chunk);
         }
-        if let Some((form, tables)) = parser.form(&array, field) {
-            let bytes = array.nbytes() as usize + tables + parser.decoded_bytes;
-            return Ok(Self::of(form, data_type, len, parser.valid(&array)?, bytes));
+        if let Some(chunk) = parser.chunk(&array, field)? {
+            return Ok(chunk);
         }
         let mut decode = |rows: Range<usize>| parser.arrow(array.slice(rows).map_err(failed)?, field);
         Self::of_zones(data_type, len, &mut decode)
@@ -99,6 +105,12 @@ impl Parser {
     fn valid(&mut self, array: &Encoded) -> Result<Option<Vec<u64>>> {
         let mask = array.validity().map_err(failed)?.execute_mask(array.len(), &mut self.context).map_err(failed)?;
         Ok((!mask.all_true()).then(|| words_of(&mask.to_bit_buffer().into())))
+    }
+
+    fn chunk(&mut self, array: &Encoded, field: &Field) -> Result<Option<Chunk>> {
+        let Some((form, tables)) = self.form(array, field) else { return Ok(None) };
+        let bytes = array.nbytes() as usize + tables + self.decoded_bytes;
+        Ok(Some(Chunk::of(form, field.data_type(), array.len(), self.valid(array)?, bytes)))
     }
 
     /// With the size of its tables.

@@ -99,3 +99,24 @@ fn light_encodings_are_read_in_place() {
         "bitpacked for rle runend sequence constant sparse dict decimal_byte_parts datetimeparts alp fsst onpair";
     assert!(names.split(' ').all(|name| seen.iter().any(|id| id.contains(name))), "{seen:?}");
 }
+
+#[test]
+fn a_dictionary_stays_compressed_until_many_rows_need_it() {
+    let session = write_session();
+    let encoded = |values: ArrayRef| {
+        let field = Field::new("a", values.data_type().clone(), true);
+        let array = session.arrow().from_arrow_array(values, &field).unwrap();
+        let compressor = BtrBlocksCompressorBuilder::from_session(session).build();
+        (compressor.compress(&array, &mut session.create_execution_ctx()).unwrap(), field)
+    };
+    let nulls = BooleanArray::from((0..ROWS).map(|row| row % 50 == 0).collect::<Vec<_>>());
+    let values = nullif(&columns().pop().unwrap(), &nulls).unwrap();
+    let codes: UInt16Array = (0..ROWS as i64).map(|n| (n % 9 > 0).then(|| (noise(n) % ROWS as i64) as u16)).collect();
+    let (expected, (values, field)) = (take(&values, &codes, None).unwrap(), encoded(values));
+    let dictionary = Arc::new(Dictionary::new(values, &field).unwrap());
+    let chunk = Chunk::coded(encoded(Arc::new(codes)).0, Arc::clone(&dictionary)).unwrap();
+    assert_eq!(chunk.gather(&Selection::Range(5..500)).unwrap().to_data(), expected.slice(5, 495).to_data());
+    assert!(dictionary.compressed_for(0).is_some());
+    check(chunk, &expected);
+    assert!(dictionary.compressed_for(0).is_none());
+}

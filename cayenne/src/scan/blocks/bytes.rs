@@ -64,13 +64,19 @@ impl Medium {
         // The lock is held while another reader hashes the file.
         let known = file.sums.try_lock().and_then(|sums| (*sums).clone());
         if let Some(sums) = known {
-            return Ok(Self::Disk(inner, checked, sums));
+            return Ok(Self::disk(inner, checked, sums));
         }
         joined(SpawnedTask::spawn_blocking(move || {
             let sums = checksums::load(&inner, &checked).map_err(|source| failed(&file, source))?;
-            Ok(Self::Disk(inner, checked, sums))
+            Ok(Self::disk(inner, checked, sums))
         }))
         .await
+    }
+
+    fn disk(inner: Arc<Inner>, checked: Arc<CheckedFile>, sums: BlockSums) -> Self {
+        // The kernel would read on into other columns.
+        checked.disable_read_ahead();
+        Self::Disk(inner, checked, sums)
     }
 
     /// `None` if it would have to wait, or must be tried again.

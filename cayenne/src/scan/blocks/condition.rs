@@ -27,6 +27,8 @@ const SHORT_LIST: usize = 8;
 const MAX_HINT_LIST: usize = 1024;
 /// Deterministic functions whose time is linear in their arguments.
 const QUICK_FUNCTIONS: &[&str] = &[
+    "ancho_add_interval",
+    "ancho_subtract_interval",
     "character_length",
     "date_part",
     "date_trunc",
@@ -278,7 +280,7 @@ impl Condition {
 }
 
 /// Joins the lower and upper limit of a column, so that it is unpacked once.
-fn with_ranges_joined(conjuncts: &[&Expr], table: &Schema) -> Vec<Expr> {
+pub(super) fn with_ranges_joined(conjuncts: &[&Expr], table: &Schema) -> Vec<Expr> {
     let mut joined: Vec<(Option<usize>, Expr)> = Vec::new();
     for &conjunct in conjuncts {
         let limit = comparison(conjunct).filter(|(_, operator, _)| *operator != Operator::NotEq);

@@ -24,6 +24,7 @@ use super::zone_map::ZoneMap;
 use crate::cache::ReadCache;
 use crate::cache::column_block::{BLOCK_ROWS, Bounds, Chunk, ColumnBlock, Dictionary, ZONE_ROWS};
 use crate::cache::segments::{ChunkId, Key, Piece};
+use crate::file::sizes::detached;
 use crate::format::session::read_session;
 use crate::partition::verify::verify_file;
 use crate::scan::reader::PinnedFile;
@@ -61,6 +62,7 @@ struct Column {
     held: Vec<Held>,
     /// The segments of the last shared source, by their offsets.
     shared: Vec<(u64, Encoded)>,
+    shared_bytes: usize,
 }
 
 /// See the module. The file is opened at the first miss.
@@ -341,15 +343,18 @@ impl BlockFile {
             None => None,
         };
         let array = self.read(column, &leaf.source).await?;
-        let mut bytes: usize = leaf.source.segments.iter().map(|segment| slack(length(&segment.range))).sum();
+        let is_shared = leaf.source.is_shared;
+        let own_segments = leaf.source.segments.iter().filter(|_| !is_shared);
+        let mut bytes: usize = own_segments.map(|segment| slack(length(&segment.range))).sum();
         let wanted = self.scan.table.stored.field(column);
         let chunk = match &dictionary {
             Some(dictionary) => Chunk::coded(array, Arc::clone(dictionary))?,
-            None if self.stays_encoded(column) => Chunk::new(array, wanted)?,
+            None if self.stays_encoded(column) && !is_shared => Chunk::new(array, wanted)?,
             None => {
                 let values =
                     decode(array, self.written(column).unwrap_or(wanted)).map_err(|error| self.failed(error))?;
-                Chunk::plain(self.in_table(column, &values)?)
+                let values = self.in_table(column, &values)?;
+                Chunk::plain(if is_shared { detached(&values)? } else { values })
             }
         };
         bytes += chunk.bytes();
@@ -393,7 +398,10 @@ impl BlockFile {
         let array = source.assemble(&arrays).map_err(|error| self.failed(error))?;
         if source.is_shared {
             let offsets = source.segments.iter().map(|segment| segment.range.start);
-            self.columns[Self::keeper(column, source)].shared = offsets.zip(arrays).collect();
+            let bytes: usize = source.segments.iter().map(|segment| length(&segment.range)).sum();
+            let keeper = &mut self.columns[Self::keeper(column, source)];
+            self.held_bytes = self.held_bytes + bytes - keeper.shared_bytes;
+            (keeper.shared, keeper.shared_bytes) = (offsets.zip(arrays).collect(), bytes);
         }
         Ok(array)
     }

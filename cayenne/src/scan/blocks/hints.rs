@@ -7,7 +7,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::{snapshot_generation, snapshot_physical_expr};
 
-use super::condition::{Condition, Ranking, Summary, Test, Verdict, is_true};
+use super::condition::{Condition, Ranking, Summary, Test, Verdict, is_true, with_ranges_joined};
 use super::exec::BlockScan;
 use crate::cache::column_block::{BLOCK_ROWS, is_packable};
 use crate::scan::prune::prune;
@@ -51,7 +51,8 @@ impl Hints {
             }
         }
         self.may_tighten |= self.ranking.is_some();
-        self.conditions = self.conjuncts.iter().map(|part| Condition::hint(part, table)).collect::<Result<_>>()?;
+        let joined = with_ranges_joined(&self.conjuncts.iter().collect::<Vec<_>>(), table);
+        self.conditions = joined.iter().map(|part| Condition::hint(part, table)).collect::<Result<_>>()?;
         Ok(true)
     }
 

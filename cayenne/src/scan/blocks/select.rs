@@ -7,7 +7,7 @@ use ancho_kernels::filter::Filter;
 use ancho_kernels::masks::positions;
 pub(super) use ancho_kernels::masks::{count_bits, full_words};
 use ancho_types::key_filter::KeySet;
-use arrow::array::{Array, ArrayRef, new_null_array};
+use arrow::array::{ArrayRef, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
@@ -44,11 +44,10 @@ impl Outcomes {
         if self.dictionary.as_ptr() != Arc::as_ptr(dictionary) {
             (self.dictionary, self.asked_rows, self.values) = (Arc::downgrade(dictionary), 0, None);
         }
-        let values = &dictionary.values;
         self.asked_rows += count_bits(words);
-        (values.len() <= VALUES_PER_ROW * self.asked_rows).then_some(())?;
-        let of_values = || Some(words_of(&predicate.evaluate(vec![Arc::clone(values)], values.len()).ok()?));
-        let of_null = || Some(predicate.evaluate(vec![new_null_array(values.data_type(), 1)], 1).ok()?.value(0));
+        (dictionary.len <= VALUES_PER_ROW * self.asked_rows).then_some(())?;
+        let of_values = || Some(words_of(&predicate.evaluate(vec![dictionary.values().ok()?], dictionary.len).ok()?));
+        let of_null = || Some(predicate.evaluate(vec![new_null_array(&dictionary.data_type, 1)], 1).ok()?.value(0));
         let passing = self.values.get_or_insert_with(of_values).as_ref()?;
         let null_passes = chunk.has_nulls() && (*self.null.get_or_insert_with(of_null))?;
         let mut nulls = if null_passes { words.to_vec() } else { Vec::new() };

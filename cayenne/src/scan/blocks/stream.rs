@@ -91,6 +91,9 @@ impl BlockStream {
                         rows = cursor.best_first(rows, ranking, self.step).await?;
                     }
                     (count, self.step) = (self.step, self.step * 2);
+                } else if self.hints.ranking.is_none() && self.step < ZONE_ROWS {
+                    // A filter may stay empty for good, which must not keep batches at one zone.
+                    self.step *= 2;
                 }
                 let (count, bytes) = cursor.prepare(&self.scan.projection, count).await?;
                 if let Some(memory) = &self.memory {

@@ -62,13 +62,22 @@ impl ZoneMap {
         };
         let bound =
             |call: &str| decode(find(call).filter(|found| found.dtype().eq_ignore_nullability(dtype))?, written).ok();
-        // The bounds of floats leave NaN out.
-        let adapted = |values: ArrayRef| adapt(&values, wanted).ok().filter(|_| !wanted.data_type().is_floating());
-        let counts = Field::new("count", DataType::UInt64, true);
+        let counts = |call: &str| decode(find(call)?, &Field::new("count", DataType::UInt64, true)).ok();
+        let adapted = |values: ArrayRef| {
+            let values = adapt(&values, wanted).ok()?;
+            if !wanted.data_type().is_floating() {
+                return Some(values);
+            }
+            // The bounds leave NaN out, so a zone with one has none.
+            let nans = counts("vortex.nan_count(")?;
+            let has_nan: BooleanArray =
+                nans.as_primitive_opt::<UInt64Type>()?.iter().map(|n| Some(n != Some(0))).collect();
+            nullif(&values, &has_nan).ok()
+        };
         let mut map = Self {
             min: bound("vortex.min(").or_else(|| bound("vortex.bounded_min(")).and_then(adapted),
             max: bound("vortex.max(").or_else(|| upper_bounds(find("vortex.bounded_max(")?, written)).and_then(adapted),
-            null_counts: find("vortex.null_count(").and_then(|found| decode(found, &counts).ok()),
+            null_counts: counts("vortex.null_count("),
             ..Self::default()
         };
         if is_packable(wanted.data_type()) {
@@ -123,7 +132,7 @@ fn upper_bounds(states: Encoded, written: &Field) -> Option<ArrayRef> {
     nullif(states.as_struct_opt()?.column(0), &is_null(&states).ok()?).ok()
 }
 
-/// Prunes by a conjunct that the scan's own tests may not cover, such as a list of strings or a comparison of UUIDs.
+/// Prunes by a conjunct that the scan's own tests may not cover, such as a list of strings or a comparison of floats.
 #[derive(Debug)]
 pub(super) struct ZonePruner {
     pub(super) columns: Vec<usize>,
@@ -137,7 +146,8 @@ impl ZonePruner {
             let data_type = table.field(*column).data_type();
             is_packable(data_type) && !matches!(data_type, DataType::Decimal128(19.., _))
         };
-        if columns.iter().all(is_covered) || !is_exact(conjunct, table) {
+        let is_float = |column: &usize| table.field(*column).data_type().is_floating();
+        if columns.iter().all(is_covered) || !(is_exact(conjunct, table) || columns.iter().all(is_float)) {
             return None;
         }
         let builder = PruningPredicateBuilder::new().with_file_schema(Arc::clone(table));
