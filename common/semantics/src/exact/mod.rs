@@ -32,6 +32,7 @@ pub mod decimal_kernels;
 pub(crate) mod decimals;
 pub mod floats;
 mod group_totals;
+mod interval_kernels;
 pub mod interval_length;
 #[cfg(test)]
 mod kernel_tests;
@@ -60,6 +61,7 @@ use datafusion::{error::Result, logical_expr::LogicalPlan};
 /// The plan is not well typed.
 pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
     operands::convert(plan, |own, all, usage| {
-        floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage))
+        let of_times = || crate::workarounds::time_units::target(own, all).filter(|_| usage == operands::Usage::Common);
+        floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
     })
 }

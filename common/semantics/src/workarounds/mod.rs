@@ -18,6 +18,7 @@ pub mod operators;
 pub mod options;
 pub mod sort_keys;
 pub mod subquery_order;
+pub(crate) mod time_units;
 pub mod unread_probe;
 pub mod volatile_ctes;
 mod wildcard_keys;

@@ -12,7 +12,7 @@ use ancho_core::{
 };
 use arrow::{
     array::{ArrayRef, AsArray, IntervalMonthDayNanoArray},
-    compute::{CastOptions, cast_with_options},
+    compute::{CastOptions, cast_with_options, try_binary},
     datatypes::{
         DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
         IntervalUnit, TimeUnit,
@@ -20,7 +20,7 @@ use arrow::{
     error::ArrowError,
 };
 use datafusion::{
-    common::{DFSchema, Result, ScalarValue, tree_node::Transformed, utils::take_function_args},
+    common::{DFSchema, DataFusionError, Result, ScalarValue, tree_node::Transformed, utils::take_function_args},
     logical_expr::{
         ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
         ScalarUDFImpl, Signature, Volatility, cast,
@@ -31,6 +31,7 @@ use datafusion::{
 };
 
 use super::{day_parameters::count_days, expressions::branches};
+use crate::workarounds::time_units;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const STRICT: CastOptions<'static> =
@@ -65,7 +66,7 @@ pub(super) struct IntervalPlanner;
 
 impl ExprPlanner for IntervalPlanner {
     fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
-        use BinaryOperator::{Divide, Minus, Multiply, Plus};
+        use BinaryOperator::{Divide, Eq, Gt, GtEq, Lt, LtEq, Minus, Multiply, NotEq, Plus, Spaceship};
         // The left operand may be a long chain, so its type is asked for only where the right one leaves a doubt.
         let type_of = |expr: &Expr| expr.get_type(schema).ok();
         match raw.op {
@@ -96,6 +97,18 @@ impl ExprPlanner for IntervalPlanner {
                 let Some(left) = type_of(&raw.left) else { return Ok(PlannerResult::Original(raw)) };
                 adapt(&mut raw.left, &left, (&raw.right, &right), schema);
                 adapt(&mut raw.right, &right, (&raw.left, &left), schema);
+            }
+            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => {
+                if let Some(right) = type_of(&raw.right).filter(time_units::is_time)
+                    && let Some(left) = type_of(&raw.left)
+                {
+                    let types = [left, right];
+                    for (operand, own) in [&mut raw.left, &mut raw.right].into_iter().zip(&types) {
+                        if let Some(finest) = time_units::target(own, &types) {
+                            *operand = cast(std::mem::take(operand), finest);
+                        }
+                    }
+                }
             }
             _ => {}
         }
@@ -236,7 +249,16 @@ impl ScalarUDFImpl for IntervalOperator {
             let intervals = to_intervals(intervals)?;
             let result = if self.operation == Operation::Multiply && numbers.data_type().is_integer() {
                 let factors = cast_with_options(numbers, &DataType::Int64, &STRICT)?;
-                each(&intervals, factors.as_primitive::<Int64Type>(), |i, n| Ok(times(i, n).ok_or_else(out_of_range)?))
+                // The error has no text, so that the loop stays small.
+                let product = |i: IntervalMonthDayNano, n: i64| {
+                    times(i, n).ok_or_else(|| ArrowError::ArithmeticOverflow(String::new()))
+                };
+                try_binary::<_, _, _, IntervalMonthDayNanoType>(
+                    &intervals,
+                    factors.as_primitive::<Int64Type>(),
+                    product,
+                )
+                .map_err(|_| DataFusionError::from(out_of_range()))
             } else {
                 let numbers = cast_with_options(numbers, &DataType::Float64, &STRICT)?;
                 each(&intervals, numbers.as_primitive::<Float64Type>(), |interval, number| {
@@ -261,6 +283,7 @@ fn each<N>(
     intervals.iter().zip(numbers).map(|(i, n)| i.zip(n).map(|(i, n)| compute(i, n)).transpose()).collect()
 }
 
+#[inline]
 fn times(interval: IntervalMonthDayNano, factor: i64) -> Option<IntervalMonthDayNano> {
     let small = |part: i32| i32::try_from(i64::from(part).checked_mul(factor)?).ok();
     Some(IntervalMonthDayNano::new(

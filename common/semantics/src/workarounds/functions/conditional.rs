@@ -1,4 +1,4 @@
-//! `coalesce`, `nvl` (`ifnull`) and `nvl2`.
+//! `coalesce`, `nvl` (`ifnull`), `nvl2`, `greatest` and `least`.
 use std::sync::Arc;
 
 use arrow::{
@@ -17,9 +17,20 @@ use datafusion::{
 };
 
 use super::patched::Patch;
+use crate::workarounds::time_units::unified;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Coalesce.on(core::coalesce()), Nvl.on(core::nvl()), Nvl2.on(core::nvl2())]
+    let (greatest, least) = (AnyTimeUnit.on(core::greatest()), AnyTimeUnit.on(core::least()));
+    vec![Coalesce.on(core::coalesce()), Nvl.on(core::nvl()), Nvl2.on(core::nvl2()), greatest, least]
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct AnyTimeUnit;
+
+impl Patch for AnyTimeUnit {
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        builtin.coerce_types(&unified(types))
+    }
 }
 
 /// DataFusion turns `coalesce` into a `CASE` that evaluates a volatile argument twice (apache/datafusion#25561).
@@ -27,6 +38,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 struct Coalesce;
 
 impl Patch for Coalesce {
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        AnyTimeUnit.coerce(builtin, types)
+    }
+
     fn simplify(&self, builtin: &ScalarUDF, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
         if args.iter().rev().skip(1).any(Expr::is_volatile) {
             return Ok(ExprSimplifyResult::Original(args));
@@ -61,7 +76,7 @@ impl Patch for Nvl {
         let converts = types.iter().any(|t| t.is_string() || t.is_floating());
         if !converts
             && !types.iter().all(is_kept)
-            && let Ok(common) = core::coalesce().coerce_types(types)
+            && let Ok(common) = AnyTimeUnit.coerce(&core::coalesce(), types)
         {
             return Ok(common);
         }
@@ -85,7 +100,7 @@ struct Nvl2;
 impl Patch for Nvl2 {
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         let [tested, if_not_null, if_null] = take_function_args(builtin.name(), types)?;
-        let common = builtin.coerce_types(&[if_not_null.clone(), if_not_null.clone(), if_null.clone()])?;
+        let common = AnyTimeUnit.coerce(builtin, &[if_not_null.clone(), if_not_null.clone(), if_null.clone()])?;
         Ok(std::iter::once(tested.clone()).chain(common.into_iter().skip(1)).collect())
     }
 }
