@@ -4,9 +4,10 @@
 //! when the pool is full, so it fails in a small pool. This one reserves all that a run needs as the rows arrive.
 //!
 //! * `keys` turns key columns into integers of the same order, and `permutation` sorts row numbers by them.
-//! * `run` holds the rows that are in memory, and `external` spills and merges runs.
+//! * `run` holds the rows that are in memory, `columns` gathers them, and `external` spills and merges runs.
 //! * `limit` drops the rows that cannot be within a limit.
 //! * `merge` keeps the merge of several tasks' sorted streams from a deadlock.
+mod columns;
 mod external;
 mod keys;
 mod limit;

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch},
+    array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
     datatypes::SchemaRef,
 };
 use datafusion::{
@@ -11,10 +11,11 @@ use datafusion::{
 };
 
 use super::{
+    columns::Chunks,
     keys::{Key, is_copied, sorted_rows},
     permutation::MAX_ROWS,
 };
-use crate::operators::spill::{Timer, compact, gather, used_bytes};
+use crate::operators::spill::{Timer, compact, used_bytes};
 
 /// What sorting takes for each row at most: its entry, the code of one key, and its share of ties and ranks.
 const SCRATCH_BYTES_PER_ROW: usize = 40;
@@ -95,7 +96,9 @@ impl Run {
             batches.push(keyed.batch);
         }
         let bytes = self.bytes - self.rows * SCRATCH_BYTES_PER_ROW;
-        Ok(Sorted { schema, batches, starts, strides, rows, returned: 0, bytes })
+        let column = |index| Chunks::new(batches.iter().map(|batch| Arc::clone(batch.column(index))).collect());
+        let columns = (0..schema.fields().len()).map(column).collect();
+        Ok(Sorted { schema, columns, starts, strides, rows, returned: 0, bytes })
     }
 
     fn keys(&self, order: &LexOrdering) -> Vec<Key> {
@@ -108,7 +111,7 @@ impl Run {
 #[derive(Debug)]
 pub(super) struct Sorted {
     schema: SchemaRef,
-    batches: Vec<RecordBatch>,
+    columns: Vec<Chunks>,
     /// The number of each batch's first row, and of all rows.
     starts: Vec<usize>,
     /// The batch of every [`STRIDE`]th row.
@@ -130,7 +133,7 @@ impl Sorted {
     }
 
     fn held_rows(&self) -> usize {
-        self.starts[self.batches.len()]
+        self.starts[self.starts.len() - 1]
     }
 
     /// The part of the run's reservation that is not needed after sorting.
@@ -158,6 +161,8 @@ impl Sorted {
             return Ok(None);
         }
         self.returned += rows.len();
-        compact(&gather(&self.schema, &self.batches, &rows)?).map(Some)
+        let columns = self.columns.iter().map(|column| column.gather(&rows)).collect::<Result<_>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
+        compact(&RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?).map(Some)
     }
 }
