@@ -9,10 +9,10 @@ use std::{
 };
 
 use arrow::{
-    array::{Array, ArrayRef, BooleanArray, ListArray},
+    array::{Array, ArrayRef, AsArray, BooleanArray, Float64Array, ListArray, UInt32Array},
     buffer::{BooleanBuffer, OffsetBuffer},
-    compute::{cast, filter},
-    datatypes::{DataType, Field},
+    compute::{cast, take},
+    datatypes::{DataType, Field, Float64Type},
 };
 use datafusion::{
     common::{Result, ScalarValue},
@@ -25,8 +25,8 @@ use super::{
     collected::Collected,
     digests::Digests,
     function::{Call, Method},
-    measured::Measured,
     moments::GroupMoments,
+    percentiles,
 };
 use crate::functions::ordered::canonical;
 
@@ -47,14 +47,14 @@ pub(super) trait State: Send {
     }
 }
 
-fn empty_state(call: &Arc<Call>) -> Result<Box<dyn State>> {
-    Ok(match call.method {
-        Method::Percentile => Box::new(Measured::new(call)?),
+fn empty_state(call: &Arc<Call>) -> Box<dyn State> {
+    match call.method {
+        Method::Percentile => percentiles::state(call),
         Method::Moments => Box::new(GroupMoments::new(call)),
         Method::Digest | Method::WeightedDigest => Box::new(Digests::new(call)),
         method if method.collects() => Box::new(Collected::new(call)),
         _ => Box::new(Best::new(call)),
-    })
+    }
 }
 
 /// The states of so many rows stay in the processor's first cache.
@@ -78,6 +78,13 @@ pub(super) fn lists(offsets: OffsetBuffer<i32>, values: ArrayRef) -> Result<Arra
     Ok(Arc::new(ListArray::try_new(item, offsets, values, None)?))
 }
 
+/// The items of all [`lists`].
+pub(super) fn items(state: &ArrayRef) -> ArrayRef {
+    let lists = state.as_list::<i32>();
+    let (start, end) = (lists.value_offsets()[0], lists.value_offsets()[lists.len()]);
+    lists.values().slice(start as usize, (end - start) as usize)
+}
+
 /// The rows that are set in `kept`, which has no NULLs, with their groups.
 pub(super) fn select<'a>(
     columns: &[ArrayRef],
@@ -87,9 +94,25 @@ pub(super) fn select<'a>(
     if kept.true_count() == groups.len() {
         return Ok((columns.to_vec(), Cow::Borrowed(groups)));
     }
-    let columns = columns.iter().map(|column| filter(column, kept)).collect::<Result<Vec<_>, _>>()?;
-    let mut selected = Vec::with_capacity(groups.len());
-    selected.extend(kept.values().set_indices().map(|row| groups[row]));
+    // Without a branch, since the rows that count are seldom in runs.
+    let (mut rows, mut count) = (vec![0_u32; groups.len().next_multiple_of(64)], 0);
+    for (word, start) in kept.values().bit_chunks().iter_padded().zip((0..groups.len() as u32).step_by(64)) {
+        for bit in 0..64 {
+            rows[count] = start + bit;
+            count += ((word >> bit) & 1) as usize;
+        }
+    }
+    rows.truncate(count);
+    let selected: Vec<usize> = rows.iter().map(|row| groups[*row as usize]).collect();
+    let rows = UInt32Array::from(rows);
+    let taken = |column: &ArrayRef| match (column.as_primitive_opt::<Float64Type>(), column.nulls()) {
+        // Taking the validity bits would cost more than the values.
+        (Some(floats), Some(nulls)) if (nulls.inner() & kept.values()).count_set_bits() == count => {
+            take(&Float64Array::new(floats.values().clone(), None), &rows, None)
+        }
+        _ => take(column, &rows, None),
+    };
+    let columns = columns.iter().map(taken).collect::<Result<Vec<_>, _>>()?;
     Ok((columns, Cow::Owned(selected)))
 }
 
@@ -100,8 +123,8 @@ pub(super) struct Grouped {
 }
 
 impl Grouped {
-    pub(super) fn new(call: Arc<Call>) -> Result<Self> {
-        Ok(Self { state: empty_state(&call)?, call, total: 0 })
+    pub(super) fn new(call: Arc<Call>) -> Self {
+        Self { state: empty_state(&call), call, total: 0 }
     }
 
     /// The columns of the call, and the rows that count.
@@ -130,12 +153,12 @@ impl Grouped {
 
     /// Removes groups, and returns their state and number.
     fn take(&mut self, emit: EmitTo) -> Result<(Box<dyn State>, usize)> {
-        let mut all = std::mem::replace(&mut self.state, empty_state(&self.call)?);
+        let mut all = std::mem::replace(&mut self.state, empty_state(&self.call));
         let total = std::mem::take(&mut self.total);
         let EmitTo::First(count) = emit else { return Ok((all, total)) };
         let (states, groups) = (all.partial(total)?, Vec::from_iter(0..total));
         let part = |start, rows| states.iter().map(|state| state.slice(start, rows)).collect::<Vec<_>>();
-        let (mut first, rest) = (empty_state(&self.call)?, total - count);
+        let (mut first, rest) = (empty_state(&self.call), total - count);
         first.merge(&part(0, count), &groups[..count], count)?;
         self.merge_batch(&part(count, rest), &groups[..rest], rest)?;
         Ok((first, count))
@@ -166,7 +189,7 @@ impl GroupsAccumulator for Grouped {
         if let Some(states) = self.state.of_rows(&columns, &kept)? {
             return Ok(states);
         }
-        let (mut state, groups) = (empty_state(&self.call)?, Vec::from_iter(0..kept.len()));
+        let (mut state, groups) = (empty_state(&self.call), Vec::from_iter(0..kept.len()));
         let (columns, groups) = select(&columns, &groups, &kept)?;
         state.update(&columns, &groups, kept.len())?;
         state.partial(kept.len())

@@ -13,7 +13,7 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{
-    accumulator::{State, select},
+    accumulator::{State, as_type, select},
     function::{Call, Method},
     order::{Codes, Comparator},
     views::compact,
@@ -164,6 +164,8 @@ impl State for Best {
     fn finish(&mut self, total: usize) -> Result<ArrayRef> {
         if let (Method::FirstRow, DataType::Struct(fields)) = (self.call.method, self.call.result_type.clone()) {
             let columns = self.gather(fields.len(), total)?;
+            let columns = columns.iter().zip(fields.iter()).map(|(column, field)| as_type(column, field.data_type()));
+            let columns = columns.collect::<Result<Vec<_>>>()?;
             return Ok(Arc::new(StructArray::try_new(fields, columns, None)?));
         }
         Ok(self.gather(1, total)?.remove(0))

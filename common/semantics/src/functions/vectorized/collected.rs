@@ -20,9 +20,10 @@ use datafusion::{
 };
 
 use super::{
-    accumulator::{State, lists},
+    accumulator::{State, items, lists},
     finish::{Arranged, delimiter},
     function::{Call, Method},
+    progress::Progress,
     views::compact,
 };
 
@@ -142,15 +143,8 @@ impl Collected {
             let arrays: Vec<&dyn Array> = chunks.iter().map(|chunk| chunk.as_ref()).collect();
             columns.push(if arrays.is_empty() { new_empty_array(held) } else { concat(&arrays)? });
         }
-        Ok(Arranged::new(call, columns, counts, &groups, total))
+        Arranged::new(call, columns, counts, &groups, total)
     }
-}
-
-/// The items of all lists.
-fn items(state: &ArrayRef) -> ArrayRef {
-    let lists = state.as_list::<i32>();
-    let (start, end) = (lists.value_offsets()[0], lists.value_offsets()[lists.len()]);
-    lists.values().slice(start as usize, (end - start) as usize)
 }
 
 impl State for Collected {
@@ -166,8 +160,10 @@ impl State for Collected {
             repeated.extend(std::iter::repeat_n(*group as u32, length));
         }
         let counts = counts.first().map(|counts| &counts.as_primitive::<UInt64Type>().values()[..]);
+        let mut progress = Progress::default();
         // The table finds repeated values faster in short steps, and the choice of it is made for each.
         for (step, groups) in repeated.chunks(FEW_ROWS).enumerate() {
+            progress.add(groups.len())?;
             let start = step * FEW_ROWS;
             let columns: Vec<_> = columns.iter().map(|column| column.slice(start, groups.len())).collect();
             self.add(&columns, groups.to_vec(), counts.map(|counts| &counts[start..start + groups.len()]), total)?;

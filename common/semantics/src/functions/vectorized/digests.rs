@@ -12,6 +12,7 @@ use super::{
     accumulator::{State, lists},
     function::{Call, Method},
     moments::floats,
+    progress::Progress,
 };
 
 /// Buffered numbers for each centroid. Merging them costs a pass over the centroids.
@@ -161,11 +162,14 @@ impl State for Digests {
 
     fn finish(&mut self, total: usize) -> Result<ArrayRef> {
         self.groups.resize_with(total, Group::default);
-        let results = self.groups.drain(..).map(|mut group| {
+        let (mut results, mut progress) = (Float64Array::builder(total), Progress::default());
+        for mut group in self.groups.drain(..) {
+            progress.add(group.values.len())?;
             group.flush(self.centroids, self.is_weighted);
-            group.digest.filter(|digest| digest.count() != 0.0).map(|digest| digest.estimate_quantile(self.fraction))
-        });
-        Ok(Arc::new(results.collect::<Float64Array>()))
+            let digest = group.digest.filter(|digest| digest.count() != 0.0);
+            results.append_option(digest.map(|digest| digest.estimate_quantile(self.fraction)));
+        }
+        Ok(Arc::new(results.finish()))
     }
 
     fn size(&self) -> usize {

@@ -18,6 +18,7 @@ use super::{
     accumulator::as_type,
     function::{Call, Method},
     order::{Entry, Order},
+    progress::Progress,
 };
 use crate::functions::ordered::quantile_rank;
 
@@ -42,7 +43,13 @@ fn slices(offsets: &[u32]) -> impl Iterator<Item = Range<usize>> {
 
 impl Arranged {
     /// The rows of a group keep their order.
-    pub(super) fn new(call: Arc<Call>, columns: Vec<ArrayRef>, counts: Vec<u64>, groups: &[u32], total: usize) -> Self {
+    pub(super) fn new(
+        call: Arc<Call>,
+        columns: Vec<ArrayRef>,
+        counts: Vec<u64>,
+        groups: &[u32],
+        total: usize,
+    ) -> Result<Self> {
         let mut offsets = vec![0_u32; total + 1];
         for group in groups {
             offsets[*group as usize + 1] += 1;
@@ -51,13 +58,14 @@ impl Arranged {
         for offset in &mut offsets {
             start += std::mem::replace(offset, start);
         }
-        let mut rows = vec![0; groups.len()];
+        let (mut rows, mut progress) = (vec![0; groups.len()], Progress::default());
         for (row, group) in groups.iter().enumerate() {
+            progress.add(1)?;
             let next = &mut offsets[*group as usize + 1];
             rows[*next as usize] = row as u32;
             *next += 1;
         }
-        Self { call, columns, counts, offsets, rows }
+        Ok(Self { call, columns, counts, offsets, rows })
     }
 
     pub(super) fn finish(self) -> Result<ArrayRef> {
@@ -83,7 +91,7 @@ impl Arranged {
         if !self.call.options.order.is_empty() {
             let mut order = self.order()?;
             for group in slices(&self.offsets) {
-                order.sort(&mut self.rows[group]);
+                order.sort(&mut self.rows[group])?;
             }
         }
         Ok(())
@@ -105,8 +113,12 @@ impl Arranged {
         if self.rows.is_empty() {
             return Ok(new_null_array(&self.call.result_type, self.offsets.len() - 1));
         }
-        let rows: UInt32Array = slices(&self.offsets).map(|group| row(&self.rows[group])).collect();
-        Ok(take(&self.columns[0], &rows, None)?)
+        let (mut rows, mut progress) = (UInt32Array::builder(self.offsets.len()), Progress::default());
+        for group in slices(&self.offsets) {
+            progress.add(group.len())?;
+            rows.append_option(row(&self.rows[group]));
+        }
+        Ok(take(&self.columns[0], &rows.finish(), None)?)
     }
 
     fn lists(mut self) -> Result<ArrayRef> {

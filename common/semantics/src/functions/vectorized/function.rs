@@ -1,5 +1,8 @@
 //! The functions `ancho_grouped_<name>(arguments…, sort keys…, options)`, and the method that computes each.
-use std::sync::{Arc, LazyLock};
+use std::{
+    any::Any,
+    sync::{Arc, LazyLock},
+};
 
 use arrow::{
     compute::SortOptions,
@@ -50,7 +53,7 @@ pub(super) enum Method {
     CountDistinct,
     /// The original function over the distinct values.
     Distinct,
-    /// The original function.
+    /// `median` and `percentile_cont`.
     Percentile,
     Moments,
     Digest,
@@ -103,16 +106,38 @@ impl Method {
 
     /// The positions of the other arguments and the sort keys, and the types that they are held in.
     fn columns(self, inputs: &[FieldRef]) -> Vec<(usize, DataType)> {
-        let held = |input: &DataType| match input {
+        let held = |input: &DataType| match decoded(input) {
             _ if matches!(self, Self::Moments | Self::Digest | Self::WeightedDigest) => DataType::Float64,
+            DataType::Float16 | DataType::Float32 if self == Self::Percentile => DataType::Float64,
             // Each part of a list of views would be sent with all its text.
             DataType::Utf8 | DataType::Utf8View if self.collects() => DataType::LargeUtf8,
             DataType::Binary | DataType::BinaryView if self.collects() => DataType::LargeBinary,
-            other => other.clone(),
+            other => other,
         };
         let positions = (0..inputs.len().saturating_sub(1)).filter(|position| !self.is_constant(*position));
         positions.map(|position| (position, held(inputs[position].data_type()))).collect()
     }
+}
+
+/// The type with the values of its dictionaries, as far as Arrow can encode those again.
+pub(super) fn decoded(data_type: &DataType) -> DataType {
+    let field = |field: &FieldRef| Arc::new(field.as_ref().clone().with_data_type(decoded(field.data_type())));
+    match data_type {
+        DataType::Dictionary(_, values) if values.is_string() || values.is_binary() || values.is_numeric() => {
+            values.as_ref().clone()
+        }
+        DataType::List(item) => DataType::List(field(item)),
+        DataType::Struct(fields) => DataType::Struct(fields.iter().map(field).collect()),
+        other => other.clone(),
+    }
+}
+
+/// Whether a call may keep all its rows, and so take long to merge or finish.
+#[must_use]
+pub fn collects_rows(call: &AggregateFunctionExpr) -> bool {
+    let vectorized = (call.fun().inner().as_ref() as &dyn Any).downcast_ref::<Vectorized>();
+    vectorized.is_some_and(|function| function.method.collects())
+        || Method::of(call.fun().name()).contains(&Method::Percentile)
 }
 
 /// The order in which a function that has no `ORDER BY` compares its values.
@@ -236,15 +261,15 @@ impl Vectorized {
         let Some(ScalarValue::UInt64(Some(options))) = constants.pop() else {
             return internal_err!("{} has no options", self.name);
         };
-        Grouped::new(Arc::new(Call {
+        Ok(Grouped::new(Arc::new(Call {
             method: self.method,
             original: Arc::clone(&self.original),
             options: Options::decode(options),
             columns: self.method.columns(args.expr_fields),
             constants,
-            value_type: args.expr_fields[0].data_type().clone(),
+            value_type: decoded(args.expr_fields[0].data_type()),
             result_type: args.return_type().clone(),
-        }))
+        })))
     }
 }
 
@@ -289,7 +314,7 @@ impl AggregateUDFImpl for Vectorized {
         let columns = self.method.columns(args.input_fields).into_iter().map(|(_, held)| held);
         let list = |item: DataType| DataType::new_list(item, true);
         let types: Vec<DataType> = match self.method {
-            Method::Percentile => return self.original.state_fields(args),
+            Method::Percentile => columns.map(list).collect(),
             Method::Moments => vec![DataType::Float64; 3 * columns.len()],
             Method::Digest | Method::WeightedDigest => vec![list(DataType::Float64); 2],
             method if method.collects() => {

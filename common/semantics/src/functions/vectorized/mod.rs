@@ -7,10 +7,10 @@
 //! * `best` keeps one row for each group.
 //! * `collected` keeps all rows or the distinct ones, and `finish` computes results from them.
 //! * `moments` serves variances, correlations and regressions, and `digests` approximate percentiles.
-//! * `measured` is DataFusion's state of exact percentiles.
+//! * `percentiles` keeps the values of medians and interpolated percentiles.
 //!
 //! [`frames`] computes aggregates over window frames. `order` compares rows for all of them. `strings` needs no rule: the
-//! hash aggregate asks for it.
+//! hash aggregate asks for it. Long loops report their `progress`, and so can be cancelled.
 mod accumulator;
 mod best;
 mod collected;
@@ -19,9 +19,12 @@ mod finish;
 #[doc(hidden)]
 pub mod frames;
 mod function;
-mod measured;
 mod moments;
 mod order;
+#[doc(hidden)]
+pub mod order_codes;
+mod percentiles;
+mod progress;
 mod rule;
 mod strings;
 #[cfg(test)]
@@ -31,4 +34,4 @@ pub mod views;
 
 pub(super) use self::function::registered;
 #[doc(hidden)]
-pub use self::{order::Comparator, rule::vectorize, strings::string_extremes};
+pub use self::{function::collects_rows, order::Comparator, rule::vectorize, strings::string_extremes};

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray, Float64Array, Int64Array},
+    array::{ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array},
     datatypes::Float64Type,
 };
 use datafusion::error::Result;
@@ -60,7 +60,12 @@ impl State for GroupMoments {
     fn merge(&mut self, states: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.groups.resize(total, Moments::default());
         let parts: [&[f64]; 6] = std::array::from_fn(|part| floats(&states[part % self.parts]));
-        self.each_row(groups, |moments, row| *moments = *moments + Moments::from_parts(parts.map(|part| part[row])));
+        let [count, x, xx, y, yy, xy] = parts;
+        self.each_row(groups, |moments, row| {
+            if count[row] > 0.0 {
+                *moments = *moments + Moments::from_parts([count[row], x[row], xx[row], y[row], yy[row], xy[row]]);
+            }
+        });
         Ok(())
     }
 
@@ -81,5 +86,20 @@ impl State for GroupMoments {
 
     fn size(&self) -> usize {
         self.groups.capacity() * size_of::<Moments>()
+    }
+
+    /// The means are the values themselves, and do not matter where the count is 0.
+    fn of_rows(&self, columns: &[ArrayRef], kept: &BooleanArray) -> Result<Option<Vec<ArrayRef>>> {
+        if columns.iter().any(|column| floats(column).iter().filter(|value| !value.is_finite()).count() > 0) {
+            return Ok(None);
+        }
+        let array = |values| Arc::new(Float64Array::new(values, None)) as ArrayRef;
+        let mean = |column: usize| array(columns[column].as_primitive::<Float64Type>().values().clone());
+        let mut counts = vec![1.0; kept.len()];
+        (!kept.values()).set_indices().for_each(|row| counts[row] = 0.0);
+        let mut parts = vec![array(vec![0.0; kept.len()].into()); 6];
+        (parts[0], parts[1], parts[3]) = (array(counts.into()), mean(columns.len() - 1), mean(0));
+        parts.truncate(self.parts);
+        Ok(Some(parts))
     }
 }

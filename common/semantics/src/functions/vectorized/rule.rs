@@ -10,15 +10,14 @@ use datafusion::{
     },
     functions::core::expr_fn::get_field,
     logical_expr::{
-        Aggregate, Case, Expr, ExprSchemable, LogicalPlan, Projection, SortExpr,
+        Aggregate, Expr, ExprSchemable, LogicalPlan, Projection, SortExpr, cast,
         expr::{AggregateFunction, NullTreatment},
         lit,
     },
 };
 
 use super::{
-    frames,
-    function::{MAX_KEYS, Method, Options, function, own_order},
+    function::{MAX_KEYS, Method, Options, decoded, function, own_order},
     order::is_supported,
 };
 
@@ -28,7 +27,6 @@ use super::{
 /// Only what rewriting a plan can raise.
 pub fn vectorize(plan: LogicalPlan) -> Result<LogicalPlan> {
     plan.transform_up_with_subqueries(|node| match &node {
-        LogicalPlan::Window(_) => changed(node, filter_as_argument),
         LogicalPlan::Aggregate(aggregate) => {
             if let Some(plan) = first_row(aggregate)? {
                 return Ok(Transformed::yes(plan));
@@ -43,20 +41,6 @@ pub fn vectorize(plan: LogicalPlan) -> Result<LogicalPlan> {
         _ => Ok(Transformed::no(node)),
     })
     .data()
-}
-
-/// The `FILTER` of a window function is neither serialized nor visible to Ancho's operators.
-fn filter_as_argument(mut expr: Expr) -> Transformed<Expr> {
-    if let Expr::WindowFunction(call) = &mut expr
-        && frames::ignores_nulls(call.fun.name())
-        && !call.params.args.is_empty()
-        && let Some(filter) = call.params.filter.take()
-    {
-        let value = Box::new(std::mem::take(&mut call.params.args[0]));
-        call.params.args[0] = Expr::Case(Case::new(None, vec![(filter, value)], None));
-        return Transformed::yes(expr);
-    }
-    Transformed::no(expr)
 }
 
 fn unaliased(mut expr: &Expr) -> &Expr {
@@ -78,7 +62,7 @@ fn sort_keys(order: &[SortExpr], groups: &[Expr]) -> (Vec<Expr>, Vec<SortOptions
 
 /// Whether the method is better for this call than the function's own accumulator.
 fn gains(method: Method, call: &AggregateFunction, value: &DataType, groups: &[Expr]) -> bool {
-    use DataType::{Boolean, FixedSizeBinary, FixedSizeList, Int8, Int16, Interval, List, UInt8, UInt16};
+    use DataType::{Boolean, FixedSizeBinary, Int8, Int16, Interval, UInt8, UInt16};
     let (is_distinct, is_ordered) = (call.params.distinct, !call.params.order_by.is_empty());
     let (is_grouped, has_sets) = (!groups.is_empty(), matches!(groups, [Expr::GroupingSet(_)]));
     match method {
@@ -90,17 +74,17 @@ fn gains(method: Method, call: &AggregateFunction, value: &DataType, groups: &[E
         Method::Moments => !is_distinct,
         // Its own accumulator ignores `DISTINCT`.
         Method::Distinct if call.func.name() == "approx_percentile_cont" => true,
+        Method::Extreme if value.is_nested() => true,
         _ if !is_grouped => false,
-        Method::Extreme => {
-            matches!(value, Boolean | FixedSizeBinary(_) | Interval(_) | List(_) | FixedSizeList(..))
-        }
+        Method::Extreme => matches!(value, Boolean | FixedSizeBinary(_) | Interval(_)),
         // For these types it is exact.
         Method::CountDistinct if call.func.name() == "approx_distinct" => {
             matches!(value, Boolean | Int8 | Int16 | UInt8 | UInt16)
         }
         Method::CountDistinct => is_distinct && call.params.args.len() == 1 && !value.is_integer(),
         Method::Distinct => is_distinct,
-        Method::Percentile | Method::Digest | Method::WeightedDigest => !is_distinct,
+        Method::Percentile => !is_distinct && (value.is_floating() || matches!(value, DataType::Decimal128(..))),
+        Method::Digest | Method::WeightedDigest => !is_distinct,
     }
 }
 
@@ -135,6 +119,14 @@ fn replacement(call: &AggregateFunction, groups: &[Expr], schema: &DFSchema) -> 
     }
     let is_percentile = name.contains("percentile_cont");
     let mut args = if is_percentile { ascending(method, call) } else { params.args.clone() };
+    // It has its own state for all types that a dictionary holds.
+    if let ("approx_distinct", [value]) = (name, args.as_slice())
+        && let Ok(DataType::Dictionary(_, values)) = value.get_type(schema)
+    {
+        let mut plain = call.clone();
+        plain.params.args = vec![cast(value.clone(), *values)];
+        return replacement(&plain, groups, schema).or(Some(plain));
+    }
     if !gains(method, call, &args.first()?.get_type(schema).ok()?, groups) {
         return (is_percentile && !params.order_by.is_empty()).then(|| {
             let filter = params.filter.clone();
@@ -171,7 +163,8 @@ fn vectorized(
     options: &Options,
     schema: &DFSchema,
 ) -> Option<AggregateFunction> {
-    let fits = |at: usize| method.is_constant(at) || args[at].get_type(schema).is_ok_and(|held| is_supported(&held));
+    let fits =
+        |at: usize| method.is_constant(at) || args[at].get_type(schema).is_ok_and(|held| is_supported(&decoded(&held)));
     if args.is_empty() || options.order.len() > MAX_KEYS || !(0..args.len()).all(fits) {
         return None;
     }

@@ -1,6 +1,10 @@
 //! Every registered aggregate has a state for many groups, which gives the results of its plain accumulator.
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
+use ancho_core::{
+    error::{Error, ErrorKind},
+    limits::watch::Watch,
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch},
     compute::{cast, concat_batches},
@@ -11,10 +15,11 @@ use datafusion::{
     datasource::MemTable,
     error::Result,
     execution::SessionStateBuilder,
-    physical_plan::{ExecutionPlan, aggregates::AggregateExec, collect},
+    physical_plan::{ExecutionPlan, aggregates::AggregateExec, collect, common},
     physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner},
     prelude::{SessionConfig, SessionContext, col},
 };
+use tokio_util::sync::CancellationToken;
 
 use super::vectorize;
 use crate::{
@@ -26,12 +31,15 @@ use crate::{
 fn session(skips: bool) -> SessionContext {
     let numbers = |value: fn(i64) -> Option<i64>| Arc::new((0..240).map(value).collect::<Int64Array>()) as ArrayRef;
     let values = numbers(|row| (row % 5 > 0 && row % 7 > 0).then_some(row * 31 % 23 - 9));
+    let encoded = |plain| cast(&values, &DataType::Dictionary(Box::new(DataType::Int32), Box::new(plain))).unwrap();
     let rows = RecordBatch::try_from_iter([
         ("id", numbers(|row| Some(row * 77 % 240))),
         ("g", numbers(|row| Some(row % 7))),
         ("run", numbers(|row| Some(row / 50))),
         ("s", cast(&values, &DataType::Utf8View).unwrap()),
-        ("v", values),
+        ("ds", encoded(DataType::Utf8)),
+        ("dv", encoded(DataType::Int64)),
+        ("v", Arc::clone(&values)),
     ])
     .unwrap();
     let half = |start: usize| (0..6).map(|batch| rows.slice(start + batch * 20, 20)).collect::<Vec<_>>();
@@ -108,14 +116,26 @@ async fn walk_registry(forms: &[String]) {
 
 #[tokio::test]
 async fn no_aggregate_is_left_out() {
-    walk_registry(&["v#", "s# ORDER BY id"].map(String::from)).await;
+    walk_registry(&["v#", "ds# ORDER BY dv"].map(String::from)).await;
 }
 
 mod full {
     #[tokio::test]
     async fn no_type_or_clause_is_left_out() {
-        let values =
-            ["v", "s", "v > 0", "v::SMALLINT", "v::DOUBLE", "v::DECIMAL(20, 2)", "v::INT::DATE", "[v]", "struct(v)"];
+        let values = [
+            "v",
+            "s",
+            "v > 0",
+            "v::SMALLINT",
+            "v::DOUBLE",
+            "v::DECIMAL(20, 2)",
+            "v::INT::DATE",
+            "[v]",
+            "struct(v)",
+            "ds",
+            "dv",
+            "struct(ds)",
+        ];
         let forms =
             values.map(|value| [format!("{value}#"), format!("DISTINCT {value}#"), format!("{value}# ORDER BY id")]);
         super::walk_registry(forms.as_flattened()).await;
@@ -145,10 +165,32 @@ async fn states_are_merged_passed_through_and_emitted_early() {
     let calls = "first_value(id ORDER BY s DESC, id), last_value(s ORDER BY id) IGNORE NULLS, arg_max(s, id), min(v > -8), \
         string_agg(s, ', ' ORDER BY id) FILTER (WHERE v > 0), array_agg(s ORDER BY id), array_agg(DISTINCT v ORDER BY v DESC), \
         nth_value(v, 3 ORDER BY id), mode(s), quantile_disc(v, 0.3), count(DISTINCT s), sum(DISTINCT v), median(v), \
+        median((v + 1)::REAL), median((v + 2)::DECIMAL(9, 0)), \
         median(DISTINCT v), stddev(v), corr(v, id), regr_count(v, id), regr_intercept(v, id)";
     let (by_g, by_run) = ("GROUP BY g ORDER BY g", "GROUP BY run ORDER BY run");
     for (rest, skips) in [(by_g, false), (by_g, true), (by_run, false), ("", false), ("WHERE id < 0", false)] {
         check(&format!("SELECT {calls} FROM t {rest}"), skips, 1e-9).await;
+    }
+}
+
+#[tokio::test]
+async fn dictionaries_keep_their_type() {
+    let calls = "first_value(ds ORDER BY dv, id), array_agg(dv ORDER BY ds, id)::TEXT, count(DISTINCT ds), median(dv)";
+    check(&format!("SELECT {calls} FROM t GROUP BY g ORDER BY g"), false, 1e-9).await;
+    check("SELECT DISTINCT ON (g) g, ds, dv FROM t ORDER BY g, id", false, 0.0).await;
+}
+
+#[tokio::test]
+async fn finishing_ends_when_the_query_is_cancelled() {
+    let (session, abandoned) = (session(false), CancellationToken::new());
+    abandoned.cancel();
+    for call in ["array_agg(s ORDER BY id)", "median(id)", "mode(id)", "approx_median(id)", "sum(DISTINCT id)"] {
+        let plan = plan(&session, &format!("SELECT {call} FROM t GROUP BY g < 9"), true).await.unwrap();
+        // The last step runs in this task.
+        let streams = [0, 1].map(|stream| common::collect(plan.execute(stream, session.task_ctx()).unwrap()));
+        let watch = Watch { time_limit: Duration::MAX, abandoned: abandoned.clone(), stack_bytes: 0 };
+        let error = watch.run(futures::future::try_join_all(streams)).await.unwrap_err();
+        assert_eq!(Error::from(error).kind, ErrorKind::Cancelled, "{call}");
     }
 }
 

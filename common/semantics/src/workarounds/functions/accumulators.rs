@@ -91,7 +91,8 @@ impl Patched {
             Fix::NotFinite => Some(Correction::NotFinite),
             Fix::PerfectFit => Some(Correction::PerfectFit),
             Fix::Percentile => Correction::percentile(args)?,
-            Fix::Ordering | Fix::Irreversible | Fix::Xor | Fix::StableMoments => None,
+            Fix::StableMoments => Some(Correction::Correlation),
+            Fix::Ordering | Fix::Irreversible | Fix::Xor => None,
         })
     }
 

@@ -19,6 +19,8 @@ pub(super) enum Correction {
     Signed,
     /// The variance of one NaN or infinity is NaN.
     NotFinite,
+    /// `corr` with a NaN or infinity is NaN, unless one argument is constant.
+    Correlation,
     /// `regr_r2` is 1 for a horizontal line.
     PerfectFit,
     /// `percentile_cont` interpolates with all digits of the weight.
@@ -61,6 +63,12 @@ impl Accumulator for Corrected<Box<dyn Accumulator>> {
                 let is_nan = value == Float64(Some(0.0)) && self.0.state()?.iter().any(is_not_finite);
                 Ok(if is_nan { Float64(Some(f64::NAN)) } else { value })
             }
+            Correction::Correlation => match self.0.state()?.as_slice() {
+                [_, _, Float64(Some(xx)), _, Float64(Some(yy)), _] if (xx + yy).is_nan() => {
+                    Ok(Float64((*xx != 0.0 && *yy != 0.0).then_some(f64::NAN)))
+                }
+                _ => self.0.evaluate(),
+            },
             Correction::PerfectFit => match self.0.state()?.as_slice() {
                 [_, _, _, Float64(Some(xx)), Float64(Some(yy)), _] if *xx != 0.0 && *yy == 0.0 => {
                     Ok(Float64(Some(1.0)))
@@ -116,7 +124,7 @@ impl GroupsAccumulator for Corrected<Box<dyn GroupsAccumulator>> {
             Correction::Signed => Ok(cast(&self.0.evaluate(groups)?, &DataType::Int64)?),
             Correction::Percentile { fraction, .. } => percentiles(&self.0.state(groups)?[0], fraction),
             // The grouped variance is right, and regressions have no such accumulator.
-            Correction::NotFinite | Correction::PerfectFit => self.0.evaluate(groups),
+            Correction::NotFinite | Correction::Correlation | Correction::PerfectFit => self.0.evaluate(groups),
         }
     }
 
@@ -179,6 +187,7 @@ mod tests {
         for (call, right, wrong) in [
             ("percentile_cont(0.95) WITHIN GROUP (ORDER BY k)", "38.5", "38.49999"),
             ("var_pop(CAST('NaN' AS DOUBLE)) FILTER (WHERE k = 10)", "NaN", "0.0"),
+            ("corr(CAST('NaN' AS DOUBLE), k)", "NaN", "NULL"),
             ("regr_r2(1, k)", "1.0", "NULL"),
             ("regr_count(k, k) / 3", "1", "1.3333"),
         ] {
