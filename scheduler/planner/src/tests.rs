@@ -325,9 +325,13 @@ async fn one_piece_gathers_right_above_the_scans() {
     let text = plan(&state, "select v, count(*) from a join b using (k, v) group by v", options).await.unwrap();
     assert!(!text.contains("NetworkShuffleExec") && text.contains("GatherExec"), "{text}");
     let lagging = "select first_value(v) ignore nulls over (partition by k order by v) from a";
-    let error = plan(&state, lagging, PlanOptions::default()).await.unwrap_err();
+    for sql in [lagging, "select array_agg(v) filter (where k > 1) over (partition by v) from a"] {
+        plan(&state, sql, PlanOptions::default()).await.unwrap();
+    }
+    let by_nothing = "select count(v) from a group by grouping sets ((), ())";
+    let error = plan(&state, by_nothing, PlanOptions::default()).await.unwrap_err();
     assert_eq!(error.replan, Some(Replan::InOnePiece), "{error}");
-    plan(&state, lagging, options).await.unwrap();
+    plan(&state, by_nothing, options).await.unwrap();
 }
 
 /// The cluster, with these executors on another plan key.

@@ -232,6 +232,7 @@ impl Accumulator for Buffered {
         if let Some(value) = &self.value {
             return Ok(value.clone());
         }
+        ancho_core::limits::watch::checkpoint()?;
         let mut accumulator = self.call.accumulator()?;
         self.frame.chunks.iter().try_for_each(|chunk| accumulator.update_batch(chunk))?;
         Ok(self.value.insert(accumulator.evaluate()?).clone())

@@ -1,9 +1,13 @@
 //! Window functions for frames with `EXCLUDE`, which DataFusion lacks.
 //!
-//! `ancho_excluding_sum(what, filter, distinct, x)` aggregates the rest of the frame anew for each row.
-use std::{ops::Range, sync::Arc};
+//! `ancho_excluding_sum(what, filter, distinct, x)` aggregates the rest of the frame anew for each row. Ancho's window
+//! operator has kernels for most such calls.
+use std::{any::Any, ops::Range, sync::Arc};
 
-use ancho_core::error::{Condition, Error};
+use ancho_core::{
+    error::{Condition, Error},
+    limits::watch::checkpoint,
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray},
     compute::{filter, partition},
@@ -11,7 +15,7 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, ScalarValue, internal_err, plan_err},
-    functions_aggregate::all_default_aggregate_functions,
+    functions_aggregate::{all_default_aggregate_functions, array_agg::array_agg_udaf},
     logical_expr::{
         Accumulator, AggregateUDF, PartitionEvaluator, Signature, Volatility, WindowUDF, WindowUDFImpl,
         function::{AccumulatorArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs},
@@ -32,6 +36,9 @@ pub const CURRENT_ROW: &str = "current row";
 pub const GROUP: &str = "group";
 /// The first argument for `EXCLUDE TIES`.
 pub const TIES: &str = "ties";
+/// The first argument of a call that only has a filter.
+#[doc(hidden)]
+pub const NO_OTHERS: &str = "no others";
 
 /// The aggregates that have such a function.
 #[rustfmt::skip]
@@ -44,7 +51,7 @@ pub const AGGREGATES: &[&str] = &[
 /// Arguments before those of the aggregate.
 const OWN_ARGUMENTS: usize = 3;
 
-/// Most rows in all frames of one partition. A partition is computed in one step, which cannot be cancelled.
+/// Most rows in all frames of one partition.
 const MAX_FRAME_ROWS: usize = 2_000_000_000;
 
 /// `own` are the aggregates that replace or add to DataFusion's.
@@ -52,13 +59,20 @@ pub(super) fn functions(own: Vec<Arc<AggregateUDF>>) -> Vec<Arc<WindowUDF>> {
     let all = [own, all_default_aggregate_functions()].concat();
     let function = |name: &&str| {
         let aggregate = all.iter().find(|f| f.name() == *name || f.aliases().iter().any(|alias| alias == *name))?;
-        Some(Arc::new(WindowUDF::from(Excluding {
-            name: format!("{PREFIX}{name}"),
-            aggregate: Arc::clone(aggregate),
-            signature: Signature::user_defined(Volatility::Immutable),
-        })))
+        Some(Excluding::function(name, Arc::clone(aggregate)))
     };
     AGGREGATES.iter().filter_map(function).collect()
+}
+
+pub(super) fn array_agg() -> Arc<WindowUDF> {
+    Excluding::function("array_agg", array_agg_udaf())
+}
+
+/// The aggregate of one of these functions.
+#[doc(hidden)]
+#[must_use]
+pub fn aggregate_of(function: &WindowUDF) -> Option<&AggregateUDF> {
+    Some((function.inner().as_ref() as &dyn Any).downcast_ref::<Excluding>()?.aggregate.as_ref())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -69,6 +83,11 @@ struct Excluding {
 }
 
 impl Excluding {
+    fn function(name: &str, aggregate: Arc<AggregateUDF>) -> Arc<WindowUDF> {
+        let signature = Signature::user_defined(Volatility::Immutable);
+        Arc::new(WindowUDF::from(Self { name: format!("{PREFIX}{name}"), aggregate, signature }))
+    }
+
     fn of_aggregate<'a, T>(&self, arguments: &'a [T]) -> Result<&'a [T]> {
         match arguments.get(OWN_ARGUMENTS..) {
             Some(rest) if !rest.is_empty() => Ok(rest),
@@ -152,7 +171,11 @@ impl Evaluator {
     fn kept(&self, what: &str, rows: usize) -> [Range<usize>; 3] {
         let row = self.row..self.row + 1;
         let peers = self.peers.get(self.peers.partition_point(|peers| peers.end <= self.row));
-        let excluded = if what == CURRENT_ROW { row.clone() } else { peers.cloned().unwrap_or(0..rows) };
+        let excluded = match what {
+            NO_OTHERS => 0..0,
+            CURRENT_ROW => row.clone(),
+            _ => peers.cloned().unwrap_or(0..rows),
+        };
         [0..excluded.start, if what == TIES { row } else { 0..0 }, excluded.end..rows]
     }
 }
@@ -169,6 +192,7 @@ impl PartitionEvaluator for Evaluator {
         if self.row == 0 && !keys.is_empty() {
             self.peers = partition(keys)?.ranges();
         }
+        checkpoint()?;
         self.frame_rows += frame.len();
         if self.frame_rows > MAX_FRAME_ROWS {
             let message = format!(

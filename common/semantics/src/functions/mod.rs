@@ -21,6 +21,8 @@ pub mod excluding;
 #[doc(hidden)]
 pub mod identity_value;
 pub mod json;
+#[doc(hidden)]
+pub mod like;
 pub mod marker;
 mod operator_checks;
 pub mod ordered;
@@ -79,7 +81,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         .chain(dialect::functions());
     let mut all = bounded::with_checks(all.collect());
     all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
-    all.push(unnest::function());
+    all.extend([unnest::function(), like::function(false), like::function(true)]);
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
@@ -102,7 +104,8 @@ fn callable_aggregates() -> Vec<Arc<AggregateUDF>> {
 /// Window functions that plans of any session refer to.
 #[must_use]
 pub fn window_functions() -> Vec<Arc<WindowUDF>> {
-    [excluding::functions(callable_aggregates()), workarounds::functions::window_functions()].concat()
+    let ignoring_nulls = workarounds::functions::all_ignoring_nulls();
+    [excluding::functions(callable_aggregates()), workarounds::functions::window_functions(), ignoring_nulls].concat()
 }
 
 /// The rules of a session that plans: the engine's own between ours.

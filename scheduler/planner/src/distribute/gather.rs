@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use ancho_semantics::functions::vectorized::frames::loses_clause;
 use datafusion::{
     common::{
         Statistics,
@@ -14,7 +15,7 @@ use datafusion::{
     },
     error::{DataFusionError, Result},
     execution::{SendableRecordBatchStream, SessionState, TaskContext},
-    logical_expr::{Expr, GroupingSet, LogicalPlan, expr::NullTreatment},
+    logical_expr::{Expr, GroupingSet, LogicalPlan},
     physical_expr::{Distribution, EquivalenceProperties, Partitioning, PhysicalExpr},
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
@@ -26,7 +27,7 @@ use datafusion::{
 use super::topology::Topology;
 use crate::refusal::{PlanError, PlanResult, Replan};
 
-/// Refuses to distribute what would come out wrong, so that it is planned again in one piece.
+/// Refuses to distribute a finished logical plan that would come out wrong, so that it is planned again in one piece.
 ///
 /// # Errors
 /// The plan has such a part and the session does not gather.
@@ -40,7 +41,12 @@ pub fn check(plan: &LogicalPlan, session: &SessionState) -> PlanResult<()> {
 fn needs_one_piece(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
-        for expr in node.expressions() {
+        let exprs: &[Expr] = match node {
+            LogicalPlan::Window(window) => &window.window_expr,
+            LogicalPlan::Aggregate(aggregate) => &aggregate.group_expr,
+            _ => &[],
+        };
+        for expr in exprs {
             found |= expr.exists(|e| Ok(is_reduced_window(e) || groups_by_nothing(e)))?;
         }
         Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
@@ -48,10 +54,9 @@ fn needs_one_piece(plan: &LogicalPlan) -> Result<bool> {
     Ok(found)
 }
 
-/// The plan encoding drops `IGNORE NULLS` and `FILTER` of window functions.
+/// The plan encoding drops `IGNORE NULLS` and `FILTER` of window functions, which remain without `ancho_window_clauses`.
 fn is_reduced_window(expr: &Expr) -> bool {
-    let Expr::WindowFunction(window) = expr else { return false };
-    window.params.null_treatment == Some(NullTreatment::IgnoreNulls) || window.params.filter.is_some()
+    matches!(expr, Expr::WindowFunction(call) if loses_clause(call))
 }
 
 /// The plan encoding cannot tell `GROUPING SETS (())` from no grouping.

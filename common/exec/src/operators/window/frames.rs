@@ -125,19 +125,34 @@ fn moved(keys: &ArrayRef, offset: &ScalarValue, subtracts: bool) -> Result<Vec<i
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Exclusion {
+    CurrentRow,
+    Group,
+    Ties,
+}
+
+/// The parts that an exclusion leaves of the frames, in order. Each has a range for every row.
+pub(super) type Parts = Vec<Vec<Range<usize>>>;
+
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Frame {
     pub(super) start: Bound,
     pub(super) end: Bound,
     pub(super) order: Vec<PhysicalSortExpr>,
+    pub(super) exclusion: Option<Exclusion>,
 }
 
 impl Frame {
+    pub(super) fn new(start: Bound, end: Bound, order: &[PhysicalSortExpr]) -> Self {
+        Self { start, end, order: order.to_vec(), exclusion: None }
+    }
+
     /// `None` for an offset over a key that is not supported.
     pub(super) fn of(window: &dyn WindowExpr, input: &Schema) -> Option<Self> {
         let frame = window.get_window_frame();
         let (start, end) = (Bound::of(&frame.start_bound, window, input)?, Bound::of(&frame.end_bound, window, input)?);
-        Some(Self { start, end, order: window.order_by().to_vec() })
+        Some(Self::new(start, end, window.order_by()))
     }
 
     /// The frame of each row. `edges` are the starts of the batch's partitions, and its length.
@@ -145,6 +160,23 @@ impl Frame {
         let starts = self.positions(&self.start, false, batch, edges)?;
         let ends = self.positions(&self.end, true, batch, edges)?;
         Ok(starts.into_iter().zip(ends).map(|(start, end)| start.min(end)..end).collect())
+    }
+
+    /// The same without the excluded rows.
+    pub(super) fn parts(&self, batch: &RecordBatch, edges: &[usize]) -> Result<Parts> {
+        let mut frames = self.ranges(batch, edges)?;
+        let Some(exclusion) = self.exclusion else { return Ok(vec![frames]) };
+        let bound = if exclusion == Exclusion::CurrentRow { Bound::Rows(0) } else { Bound::Groups(0) };
+        let (mut holes, mut own) = (Self::new(bound.clone(), bound, &self.order).ranges(batch, edges)?, Vec::new());
+        for (row, (frame, hole)) in frames.iter_mut().zip(&mut holes).enumerate() {
+            let Range { start, end } = *frame;
+            if exclusion == Exclusion::Ties {
+                own.push(row.clamp(start, end)..(row + 1).clamp(start, end));
+            }
+            // What comes before the hole and what comes after it take the places of both.
+            (*frame, *hole) = (start..hole.start.clamp(start, end), hole.end.clamp(start, end)..end);
+        }
+        Ok(if exclusion == Exclusion::Ties { vec![frames, own, holes] } else { vec![frames, holes] })
     }
 
     fn positions(&self, bound: &Bound, is_end: bool, batch: &RecordBatch, edges: &[usize]) -> Result<Vec<usize>> {

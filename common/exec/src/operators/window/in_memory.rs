@@ -67,7 +67,7 @@ impl Vectorized {
                 Arc::new(Float64Array::from_iter_values(shares))
             }
             (Some(Function::CumeDist), _) => {
-                let frame = Frame { start: Bound::Unbounded, end: Bound::Groups(0), order: window.order_by().to_vec() };
+                let frame = Frame::new(Bound::Unbounded, Bound::Groups(0), window.order_by());
                 let frames = frame.ranges(batch, edges)?;
                 Arc::new(Float64Array::from_iter_values(
                     rows.map(|(row, _, size)| frames[row].len() as f64 / size as f64),
@@ -80,15 +80,20 @@ impl Vectorized {
             (Some(Function::Total(_)), _) if batch.num_rows() >= LARGE_PARTITION_ROWS * (edges.len() - 1) => {
                 return Ok(None);
             }
-            (Some(Function::Total(_)), Some(framed)) => {
+            // Collected values may be large, so their kernel must see every copy.
+            (Some(Function::Total(call)), Some(framed)) if !call.fun().name().ends_with("_agg") => {
                 let partitions: Vec<_> = edges.windows(2).map(|ends| ends[0]..ends[1]).collect();
                 let mut numbers = Vec::with_capacity(batch.num_rows());
                 partitions.iter().zip(0_u64..).for_each(|(rows, number)| numbers.resize(rows.end, number));
-                take(&framed.evaluate(batch, &partitions, &(0..0))?, &UInt64Array::from(numbers), None)?
+                take(
+                    &framed.evaluate(batch, &[partitions], 0..edges.len() - 1, &(0..0))?,
+                    &UInt64Array::from(numbers),
+                    None,
+                )?
             }
-            (None, Some(framed)) => {
-                let frames = framed.frame.ranges(batch, edges)?;
-                framed.evaluate(batch, &frames, &(0..0))?
+            (_, Some(framed)) => {
+                let parts = framed.frame.parts(batch, edges)?;
+                framed.evaluate(batch, &parts, 0..batch.num_rows(), &(0..0))?
             }
             (_, None) => return Ok(None),
         };

@@ -7,6 +7,7 @@
 //!
 //! Most other functions are `framed`: a kernel computes them from the `frames` of many rows, either `in_memory` or while
 //! `sliding` over the input.
+mod arguments;
 mod boundaries;
 mod cumulative;
 mod framed;
@@ -42,6 +43,7 @@ use datafusion::{
 use futures::{TryStreamExt, stream::BoxStream};
 use parking_lot::Mutex;
 
+pub(super) use self::arguments::with_arguments;
 use self::{framed::Framed, functions::Function, in_memory::Vectorized};
 use super::{Operator, Switches};
 
@@ -54,7 +56,7 @@ pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING, RUNNING, FRAMES];
 type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
-    let window = Window { uses_frames: switches.is_on(FRAMES), ..Window::of(node)? };
+    let window = Window::of(node, switches.is_on(FRAMES))?;
     let (name, _) = window.implementation()?;
     switches.is_on(name).then(|| Arc::new(window) as Arc<dyn Operator>)
 }
@@ -78,9 +80,15 @@ struct Window {
 }
 
 impl Window {
-    fn of(node: &Arc<dyn ExecutionPlan>) -> Option<Self> {
+    fn of(node: &Arc<dyn ExecutionPlan>, uses_frames: bool) -> Option<Self> {
         let (input, exprs, sorted_keys, method) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
-            (window.input(), window.window_expr(), window.partition_by_sort_keys(), Method::Partitions)
+            // DataFusion cannot stream all that the kernels can, such as frames with `EXCLUDE`.
+            let slides = uses_frames
+                && window.window_expr().iter().any(|expr| Function::of(expr.as_ref()).is_none())
+                && sliding::Functions::of(window.window_expr(), &window.input().schema())
+                    .is_some_and(|functions| !functions.need_whole_partitions());
+            let method = if slides { Method::Sliding } else { Method::Partitions };
+            (window.input(), window.window_expr(), window.partition_by_sort_keys(), method)
         } else {
             let window = node.downcast_ref::<BoundedWindowAggExec>()?;
             let ranks = |expr: &Arc<dyn WindowExpr>| matches!(Function::of(expr.as_ref()), Some(Function::Counted(_)));
@@ -103,7 +111,7 @@ impl Window {
             schema: node.schema(),
             exprs: exprs.to_vec(),
             method,
-            uses_frames: true,
+            uses_frames,
             metrics: ExecutionPlanMetricsSet::new(),
         })
     }
@@ -150,7 +158,7 @@ impl Operator for Window {
         Some(match self.method {
             Method::Partitions => (PARTITIONS, self.exprs.iter().all(|expr| Function::of(expr.as_ref()).is_some())),
             Method::Ranking => (RANKING, false),
-            Method::Running => (RUNNING, false),
+            Method::Running => (RUNNING, true),
             Method::Sliding => (FRAMES, false),
         })
     }
@@ -182,6 +190,11 @@ impl Execution {
 
     fn batch_size(&self) -> usize {
         self.context.session_config().batch_size()
+    }
+
+    /// Whether so many rows take too long to evaluate on a thread that other tasks share.
+    fn is_long(&self, rows: usize) -> bool {
+        rows > 4 * self.batch_size()
     }
 
     /// The input's columns, then the values of the window functions.

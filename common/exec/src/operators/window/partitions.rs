@@ -18,7 +18,7 @@ use super::{
     in_memory,
     two_passes::{self, Source},
 };
-use crate::operators::spill::{Share, Timer, Writer, compact, used_bytes};
+use crate::operators::spill::{Share, Timer, Writer, compact, offload, used_bytes};
 
 pub(super) fn stream(execution: Arc<Execution>, input: SendableRecordBatchStream) -> Batches {
     let boundaries = Boundaries::new(execution.partition_keys());
@@ -150,10 +150,14 @@ impl Partition {
                 holding(two_passes::stream(execution, Source::Memory(batches), rows), memory)
             }
             held => {
-                let batch = concat_batches(&execution.input_schema, &batches)?;
-                let size = execution.batch_size();
-                let whole = stream::once(in_memory::evaluate(execution, batch, vec![rows]));
-                holding(whole.map_ok(move |output| slices(output, size)).try_flatten().boxed(), held)
+                let (size, is_long) = (execution.batch_size(), execution.is_long(rows));
+                // The reservation lasts as long as the work, also if that is cancelled.
+                let whole = offload(is_long, async move {
+                    let batch = concat_batches(&execution.input_schema, &batches)?;
+                    drop(batches);
+                    Ok(holding(slices(in_memory::evaluate(execution, batch, vec![rows]).await?, size), held))
+                });
+                stream::once(whole).try_flatten().boxed()
             }
         })
     }

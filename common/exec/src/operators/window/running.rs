@@ -1,5 +1,5 @@
 //! Ranks and [`Cumulative`] aggregates, a batch at a time. If a frame includes peers, a batch is held until the peer group
-//! of its last row has ended.
+//! of its last row has ended. Batches within one peer group can wait on disk.
 use std::{collections::VecDeque, sync::Arc};
 
 use arrow::{
@@ -19,7 +19,7 @@ use futures::{StreamExt, stream};
 use super::{
     Batches, Execution, boundaries::Boundaries, cumulative::Cumulative, functions::Function, ranking::Counter,
 };
-use crate::operators::spill::{Timer, used_bytes};
+use crate::operators::spill::{Timer, Writer, used_bytes};
 
 /// The state of all functions of a node.
 pub(super) struct Functions {
@@ -61,6 +61,8 @@ pub(super) fn stream(execution: Arc<Execution>, functions: Functions, input: Sen
         held: VecDeque::new(),
         held_bytes: 0,
         complete: 0,
+        writer: None,
+        spilled: None,
     };
     stream::try_unfold(running, Running::advance).boxed()
 }
@@ -85,12 +87,23 @@ struct Running {
     held_bytes: usize,
     /// So many of the first batches of `held` have their final results.
     complete: usize,
+    /// The output for more rows of the open peer group, without the results that depend on it.
+    writer: Option<Writer>,
+    /// The same once the group has ended, with those results. It follows the complete batches.
+    spilled: Option<(SendableRecordBatchStream, Vec<i128>)>,
     memory: MemoryReservation,
 }
 
 impl Running {
     async fn advance(mut self) -> Result<Option<(RecordBatch, Self)>> {
         while self.complete == 0 {
+            if let Some((mut batches, last)) = self.spilled.take()
+                && let Some(batch) = batches.next().await
+            {
+                let output = self.completed(&batch?, &last)?;
+                self.spilled = Some((batches, last));
+                return Ok(Some((output, self)));
+            }
             let Some(input) = &mut self.input else { return Ok(None) };
             let next = input.next().await;
             let mut timer = Timer::start(&self.execution.compute);
@@ -98,7 +111,7 @@ impl Running {
                 Some(batch) => self.push(batch?)?,
                 None => {
                     self.input = None;
-                    self.close(&self.current());
+                    self.close(&self.current())?;
                 }
             }
             timer.yield_if_due().await;
@@ -133,8 +146,9 @@ impl Running {
         if let Some(&first) = starts.first() {
             let at_end: Option<Vec<i128>> =
                 first.checked_sub(1).map(|row| held.results.iter().map(|results| results[row]).collect());
-            self.close(&at_end.unwrap_or(before));
+            self.close(&at_end.unwrap_or(before))?;
         }
+        let is_within_group = starts.is_empty();
         for end in starts.into_iter().filter(|end| *end > 0) {
             for (aggregate, results) in self.functions.aggregates.iter().zip(&mut held.results) {
                 if aggregate.includes_peers {
@@ -145,15 +159,48 @@ impl Running {
             held.open_from = end;
         }
         held.bytes = used_bytes(&held.batch) + held.batch.num_rows() * self.execution.exprs.len() * size_of::<i128>();
+        if is_within_group && (self.writer.is_some() || !self.can_hold(held.bytes)) {
+            return self.spill(held);
+        }
         self.held_bytes += held.bytes;
         self.held.push_back(held);
-        // Peers cannot spill. DataFusion holds them outside the pool, so a full pool is no reason to fail.
-        let _ = self.memory.try_resize(self.held_bytes);
+        self.memory.resize(self.held_bytes);
         Ok(())
     }
 
+    fn can_hold(&self, bytes: usize) -> bool {
+        self.memory.try_resize(self.held_bytes + bytes).is_ok()
+            || self.held.iter().map(|held| held.batch.num_rows()).sum::<usize>() <= self.execution.batch_size()
+    }
+
+    fn spill(&mut self, mut held: Held) -> Result<()> {
+        for (aggregate, results) in self.functions.aggregates.iter().zip(&mut held.results) {
+            if aggregate.includes_peers {
+                results.fill(0);
+            }
+        }
+        let (output, Execution { context, schema, spills, .. }) = (self.output(held)?, self.execution.as_ref());
+        match &mut self.writer {
+            Some(writer) => writer.push(&output),
+            none => none.insert(Writer::new(context, Arc::clone(schema), spills.clone())?).push(&output),
+        }
+    }
+
+    /// A spilled batch with the results at the end of its peer group.
+    fn completed(&self, batch: &RecordBatch, last: &[i128]) -> Result<RecordBatch> {
+        let (mut columns, first) = (batch.columns().to_vec(), self.execution.input_schema.fields().len());
+        let positions = (0..self.execution.exprs.len())
+            .filter(|position| self.functions.counters.iter().all(|(rank, _)| rank != position));
+        for ((aggregate, last), position) in self.functions.aggregates.iter().zip(last).zip(positions) {
+            if aggregate.includes_peers {
+                columns[first + position] = aggregate.column(&vec![*last; batch.num_rows()])?;
+            }
+        }
+        Ok(RecordBatch::try_new(batch.schema(), columns)?)
+    }
+
     /// Ends the open peer group, with one result for each aggregate.
-    fn close(&mut self, last: &[i128]) {
+    fn close(&mut self, last: &[i128]) -> Result<()> {
         for held in self.held.iter_mut().skip(self.complete) {
             for ((aggregate, results), last) in self.functions.aggregates.iter().zip(&mut held.results).zip(last) {
                 if aggregate.includes_peers {
@@ -162,6 +209,10 @@ impl Running {
             }
         }
         self.complete = self.held.len();
+        if let Some(writer) = self.writer.take() {
+            self.spilled = Some((writer.finish()?.read()?, last.to_vec()));
+        }
+        Ok(())
     }
 
     /// The output for the first batch, which must be complete.
@@ -171,6 +222,10 @@ impl Running {
         self.complete -= 1;
         self.held_bytes -= held.bytes;
         self.memory.shrink(self.memory.size().saturating_sub(self.held_bytes));
+        self.output(held).map(Some)
+    }
+
+    fn output(&self, held: Held) -> Result<RecordBatch> {
         let mut columns = Vec::new();
         for (aggregate, results) in self.functions.aggregates.iter().zip(&held.results) {
             columns.push(aggregate.column(results)?);
@@ -178,6 +233,6 @@ impl Running {
         for ((position, _), ranks) in self.functions.counters.iter().zip(held.ranks) {
             columns.insert(*position, ranks);
         }
-        self.execution.output(&held.batch, columns).map(Some)
+        self.execution.output(&held.batch, columns)
     }
 }

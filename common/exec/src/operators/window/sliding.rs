@@ -19,10 +19,18 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
-    Batches, Execution, boundaries::Boundaries, framed::Framed, frames::Frame, functions::Function, partitions::slices,
+    Batches, Execution,
+    boundaries::Boundaries,
+    framed::Framed,
+    frames::{Bound, Frame, Parts},
+    functions::Function,
+    partitions::slices,
     ranking::Counter,
 };
-use crate::operators::spill::{Timer, compact, used_bytes};
+use crate::operators::spill::{Timer, compact, offload, used_bytes};
+
+/// What evaluating takes for each row, about: its frames, ranks and results.
+const SCRATCH_BYTES_PER_ROW: usize = 48;
 
 enum Column {
     Counted(Counter),
@@ -61,6 +69,12 @@ impl Functions {
         Some(Self { columns, frames })
     }
 
+    /// Whether a frame reaches the end of its partition, whatever the rows are.
+    pub(super) fn need_whole_partitions(&self) -> bool {
+        let is_whole = |frame: &Frame| matches!(frame.end, Bound::Groups(_)) && frame.order.is_empty();
+        self.frames.iter().any(|frame| frame.end == Bound::Unbounded || is_whole(frame))
+    }
+
     fn framed(&self) -> impl Iterator<Item = (&Framed, usize)> {
         self.columns.iter().filter_map(|column| match column {
             Column::Framed(framed, frame) => Some((&**framed, *frame)),
@@ -91,36 +105,46 @@ struct Sliding {
 impl Sliding {
     async fn advance(mut self) -> Result<Option<(RecordBatch, Self)>> {
         while self.input.is_some() {
-            self.read().await?;
-            if let Some(output) = self.evaluate().await? {
+            let rows = self.read().await?;
+            let is_long = self.execution.is_long(rows);
+            let output;
+            (output, self) = offload(is_long, async move { Ok((self.evaluate().await?, self)) }).await?;
+            if let Some(output) = output {
                 return Ok(Some((output, self)));
             }
         }
         Ok(None)
     }
 
-    /// Reads more rows than are held or carried, so that each is evaluated only a few times.
-    async fn read(&mut self) -> Result<()> {
+    /// Reads more rows than are held or carried, so that each is evaluated only a few times; fewer if memory is short.
+    /// Returns the number of all.
+    async fn read(&mut self) -> Result<usize> {
         let carried = self.functions.framed().map(|(framed, _)| framed.kernel.carried()).max().unwrap_or(0);
-        let mut wanted = 1 + carried + self.held.iter().map(RecordBatch::num_rows).sum::<usize>();
+        let kept = carried + self.held.iter().map(RecordBatch::num_rows).sum::<usize>();
         let mut bytes: usize = self.functions.framed().map(|(framed, _)| framed.kernel.size()).sum();
         bytes += self.held.iter().map(used_bytes).sum::<usize>();
-        while wanted > 0
+        let mut rows = kept;
+        while rows <= 2 * kept
             && let Some(input) = &mut self.input
         {
-            // Frames cannot spill. DataFusion holds them outside the pool, so a full pool is no reason to fail.
-            let _ = self.memory.try_resize(2 * bytes);
+            // The rows are concatenated. One batch is no more than what every operator holds.
+            let needed = 2 * bytes + rows * SCRATCH_BYTES_PER_ROW;
+            if kept <= self.execution.batch_size() {
+                self.memory.resize(needed);
+            } else if let Err(refusal) = self.memory.try_resize(needed) {
+                return if rows > kept + kept / 8 { Ok(rows) } else { Err(refusal) };
+            }
             let Some(batch) = input.next().await.transpose()? else {
                 self.input = None;
                 break;
             };
-            wanted = wanted.saturating_sub(batch.num_rows());
-            if wanted > 0 {
+            rows += batch.num_rows();
+            if rows <= 2 * kept {
                 bytes += used_bytes(&batch);
             }
             self.held.push(batch);
         }
-        Ok(())
+        Ok(rows)
     }
 
     /// The output for the rows whose frames are complete.
@@ -132,11 +156,11 @@ impl Sliding {
         edges.push(rows);
         let (mut frames, mut ready) = (Vec::new(), rows);
         for frame in self.functions.frames.iter().filter(|_| rows > 0) {
-            let ranges = frame.ranges(&batch, &edges)?;
+            let parts = frame.parts(&batch, &edges)?;
             if self.input.is_some() {
-                ready = ready.min(ranges.partition_point(|range| range.end < rows));
+                ready = ready.min(parts[parts.len() - 1].partition_point(|range| range.end < rows));
             }
-            frames.push(ranges);
+            frames.push(parts);
         }
         if ready <= self.done {
             self.held.push(batch);
@@ -151,7 +175,7 @@ impl Sliding {
             timer.yield_if_due().await;
             values.push(match column {
                 Column::Counted(counter) => Arc::new(UInt64Array::from(counter.next(&input, &starts)?)),
-                Column::Framed(framed, frame) => framed.evaluate(&batch, &frames[*frame][wanted.clone()], &dropped)?,
+                Column::Framed(framed, frame) => framed.evaluate(&batch, &frames[*frame], wanted.clone(), &dropped)?,
             });
         }
         self.held.push(compact(&batch.slice(dropped.end, rows - dropped.end))?);
@@ -160,9 +184,9 @@ impl Sliding {
     }
 
     /// The first rows of the partition of row `last` that later rows need at most in carried form.
-    fn dropped(&self, frames: &[Vec<Range<usize>>], edges: &[usize], last: usize) -> Range<usize> {
+    fn dropped(&self, frames: &[Parts], edges: &[usize], last: usize) -> Range<usize> {
         let needed = self.functions.framed().map(|(framed, frame)| {
-            let range = &frames[frame][last];
+            let range = &frames[frame][0][last];
             if framed.expands() { range.end } else { range.start }
         });
         edges[edges.partition_point(|edge| *edge <= last) - 1]..needed.fold(last, usize::min)

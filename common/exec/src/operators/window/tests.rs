@@ -10,6 +10,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
     prelude::{SessionConfig, SessionContext, col},
 };
+use futures::FutureExt;
 
 use super::{Window, framed::Framed};
 use crate::operators::{
@@ -39,7 +40,7 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
     for function in ancho_semantics::functions::aggregates() {
         session.register_udaf(function.as_ref().clone());
     }
-    for function in ancho_semantics::workarounds::functions::window_functions() {
+    for function in ancho_semantics::functions::window_functions() {
         session.register_udwf(function.as_ref().clone());
     }
     let functions = functions.replace("RUNNING", "(PARTITION BY p ORDER BY o ROWS UNBOUNDED PRECEDING)");
@@ -59,7 +60,7 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
 /// Compares with DataFusion, and returns the number of spill files.
 async fn check(functions: &str, pool_bytes: usize) -> Result<usize> {
     let node = window_node(functions).await;
-    let window = Window::of(&node).unwrap();
+    let window = Window::of(&node, true).unwrap();
     let limited = context(pool_bytes, BATCH_ROWS);
     let found = concatenated(window.execute(0, Arc::clone(&limited))?).await;
     assert_eq!(limited.memory_pool().reserved(), 0);
@@ -81,7 +82,12 @@ async fn a_partition_that_does_not_fit_is_read_twice() {
 
 #[tokio::test]
 async fn what_cannot_spill_is_out_of_memory() {
-    for functions in ["sum(v) FILTER (WHERE o > 5) OVER WHOLE", "cume_dist() OVER ORDERED, sum(v) OVER ORDERED"] {
+    for functions in [
+        "sum(v) FILTER (WHERE o > 5) OVER WHOLE",
+        "cume_dist() OVER ORDERED, sum(v) OVER ORDERED",
+        "min(v) OVER (ORDER BY p ROWS 99 PRECEDING)",
+        "median(v) OVER RUNNING",
+    ] {
         assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
         let error = check(functions, TINY).await.unwrap_err();
         assert!(matches!(error, DataFusionError::ResourcesExhausted(_)), "{error}");
@@ -92,17 +98,17 @@ async fn what_cannot_spill_is_out_of_memory() {
 async fn ranks_need_no_memory() {
     let functions = "row_number() OVER ORDERED, rank() OVER ORDERED, dense_rank() OVER ORDERED";
     assert_eq!(check(functions, 0).await.unwrap(), 0);
-    assert!(Window::of(&window_node("rank() OVER ORDERED, array_agg(v) OVER ORDERED").await).is_none());
+    assert!(Window::of(&window_node("rank() OVER ORDERED, approx_median(v) OVER ORDERED").await, true).is_none());
 }
 
 #[tokio::test]
-async fn running_aggregates_cross_batches_and_need_no_memory() {
+async fn running_aggregates_cross_batches_and_spill_their_peers() {
     for functions in [
         "sum(v) OVER ORDERED, rank() OVER ORDERED, count(v) OVER ORDERED, max(v) OVER RUNNING, min(v) OVER ORDERED",
         "row_number() OVER RUNNING, count(*) OVER RUNNING, sum(CAST(v AS DECIMAL(9, 2))) OVER RUNNING",
     ] {
         assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
-        assert_eq!(check(functions, 0).await.unwrap(), 0);
+        assert_eq!(check(functions, 0).await.unwrap(), usize::from(functions.contains("ORDERED")));
     }
 }
 
@@ -111,7 +117,7 @@ async fn check_kernels(calls: &str, window: &str) {
     let functions: Vec<_> =
         calls.split(';').enumerate().map(|(n, call)| format!("{call} OVER ({window}) c{n}")).collect();
     let functions = functions.join(", ");
-    let node = Window::of(&window_node(&functions).await).unwrap();
+    let node = Window::of(&window_node(&functions).await, true).unwrap();
     assert!(node.exprs.iter().all(|expr| Framed::of(expr, &node.input.schema()).is_some()), "{functions}");
     check(&functions, AMPLE).await.unwrap();
 }
@@ -120,10 +126,43 @@ async fn check_kernels(calls: &str, window: &str) {
 async fn every_kernel_slides_and_carries_over() {
     let calls = "count(v); sum(v); avg(v); avg(o::DECIMAL(30, 2)); sum(o::DOUBLE); min(v); max(v::TEXT); arg_max(o, v); \
         bool_or(v > 14); bit_xor(v); count(DISTINCT v); median(v); quantile_cont(v, 0.3); quantile_disc(v, 0.3); mode(v); \
-        first_value(v); last_value(v) IGNORE NULLS; nth_value(v, 20); lag(v, 20, -1); lead(v, 2); lag(v, 2) IGNORE NULLS";
+        first_value(v); last_value(v) IGNORE NULLS; nth_value(v, 20); lag(v, 20, -1); lead(v, 2); lag(v, 2) IGNORE NULLS; \
+        sum(DISTINCT v); avg(DISTINCT v); quantile_disc(DISTINCT v, 0.3); string_agg(v::TEXT, '-'); array_agg(v)";
     for frame in ["", "ROWS BETWEEN 20 PRECEDING AND 1 FOLLOWING"] {
         check_kernels(calls, &format!("PARTITION BY p ORDER BY o {frame}")).await;
     }
+}
+
+#[tokio::test]
+async fn excluded_rows_leave_holes() {
+    let calls = "@sum(#, o > 3, false, v); @count(#, true, true, v); @max(#, true, false, v); @median(#, true, false, v); \
+        @last_value(#, v > 3, false, v); @array_agg(#, o % 9 = 4, false, v)";
+    for (what, frame) in [
+        ("'ties'", "GROUPS BETWEEN UNBOUNDED PRECEDING AND 1 FOLLOWING"),
+        ("'group'", "ROWS BETWEEN 20 PRECEDING AND 4 FOLLOWING"),
+        ("'current row'", "RANGE BETWEEN 1 PRECEDING AND UNBOUNDED FOLLOWING"),
+    ] {
+        let calls = calls.replace('@', "ancho_excluding_").replace('#', what);
+        check_kernels(&calls, &format!("PARTITION BY p ORDER BY o {frame}")).await;
+    }
+}
+
+#[test]
+fn a_large_partition_leaves_its_thread_free_and_is_cancelled() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+    runtime.block_on(async {
+        let window = Window::of(&window_node("nth_value(v, 2) OVER WHOLE").await, true).unwrap();
+        // The work cannot start while the only other thread waits here.
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        drop(tokio::task::spawn_blocking(move || released.recv()));
+        let context = context(AMPLE, BATCH_ROWS);
+        let rows = concatenated(window.execute(0, Arc::clone(&context)).unwrap());
+        assert!(tokio::task::unconstrained(rows).now_or_never().is_none());
+        assert!(context.memory_pool().reserved() > 0);
+        drop(release);
+        tokio::task::spawn_blocking(|| ()).await.unwrap();
+        assert_eq!(context.memory_pool().reserved(), 0);
+    });
 }
 
 #[tokio::test]

@@ -31,6 +31,9 @@ use self::identity::Identity;
 pub(crate) use self::namesakes::{array_remove, array_replace};
 #[doc(hidden)]
 pub use self::signed::{rank, row_number, window_functions};
+#[doc(hidden)]
+pub use self::windows::IGNORING_NULLS;
+pub(crate) use self::windows::{all_ignoring_nulls, ignoring_nulls};
 pub use crate::compat::rules::functions::{after_coercion, before_coercion};
 
 /// Scalar functions that every session registers, in place of built-in ones of the same name.

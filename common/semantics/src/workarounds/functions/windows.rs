@@ -1,6 +1,6 @@
 //! Window functions that must not be reversed or streamed, and frames over keys that have no arithmetic.
 //!
-//! The wrappers only steer planning. Executors run the built-in functions of the same names.
+//! The wrappers only steer planning. Executors run the built-in functions of the same names, except with `IGNORE NULLS`.
 use std::sync::Arc;
 
 use arrow::{
@@ -10,6 +10,7 @@ use arrow::{
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::Transformed},
     error::Result,
+    functions_window::all_default_window_functions,
     logical_expr::{
         Case, Expr, ExprSchemable, LimitEffect, PartitionEvaluator, Signature, WindowFrame, WindowFrameBound,
         WindowFrameUnits, WindowFunctionDefinition, WindowUDF, WindowUDFImpl,
@@ -34,7 +35,7 @@ pub(super) fn fence_direction(expr: Expr) -> Transformed<Expr> {
     call.fun = match (&call.fun, call.fun.name()) {
         (WindowFunctionDefinition::WindowUDF(builtin), name @ ("lag" | "lead" | "nth_value")) => {
             let streams = name == "nth_value" || is_plain_shift(&call.params);
-            let fenced = WindowUDF::from(Irreversible { builtin: Arc::clone(builtin), streams });
+            let fenced = WindowUDF::from(Irreversible { builtin: Arc::clone(builtin), streams, ignoring_nulls: None });
             WindowFunctionDefinition::WindowUDF(Arc::new(fenced))
         }
         (WindowFunctionDefinition::AggregateUDF(builtin), "array_agg" | "string_agg") => {
@@ -43,6 +44,22 @@ pub(super) fn fence_direction(expr: Expr) -> Transformed<Expr> {
         _ => return Transformed::no(Expr::WindowFunction(call)),
     };
     Transformed::yes(Expr::WindowFunction(call))
+}
+
+/// What the name of a function with `IGNORE NULLS` built in starts with. The clause itself is not serialized.
+pub const IGNORING_NULLS: &str = "ancho_ignoring_nulls_";
+
+const TREAT_NULLS: [&str; 5] = ["lag", "lead", "first_value", "last_value", "nth_value"];
+
+/// That form of a function, if the clause has an effect on it.
+pub(crate) fn ignoring_nulls(name: &str) -> Option<Arc<WindowUDF>> {
+    let builtin = all_default_window_functions().into_iter().find(|builtin| builtin.name() == name)?;
+    let (streams, ignoring_nulls) = (!matches!(name, "lag" | "lead"), Some(format!("{IGNORING_NULLS}{name}")));
+    TREAT_NULLS.contains(&name).then(|| Arc::new(WindowUDF::from(Irreversible { builtin, streams, ignoring_nulls })))
+}
+
+pub(crate) fn all_ignoring_nulls() -> Vec<Arc<WindowUDF>> {
+    TREAT_NULLS.into_iter().filter_map(ignoring_nulls).collect()
 }
 
 /// `lag` and `lead` take a NULL offset for 1, where the result is NULL. No report is known.
@@ -67,11 +84,13 @@ struct Irreversible {
     builtin: Arc<WindowUDF>,
     /// If not, a partition is evaluated as a whole.
     streams: bool,
+    /// Its own name, if it always ignores NULLs.
+    ignoring_nulls: Option<String>,
 }
 
 impl WindowUDFImpl for Irreversible {
     fn name(&self) -> &str {
-        self.builtin.name()
+        self.ignoring_nulls.as_deref().unwrap_or_else(|| self.builtin.name())
     }
 
     fn signature(&self) -> &Signature {
@@ -87,6 +106,9 @@ impl WindowUDFImpl for Irreversible {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
+        let ignores_nulls = args.ignore_nulls() || self.ignoring_nulls.is_some();
+        let args =
+            PartitionEvaluatorArgs::new(args.input_exprs(), args.input_fields(), args.is_reversed(), ignores_nulls);
         let evaluator = self.builtin.inner().partition_evaluator(args)?;
         if self.streams { Ok(evaluator) } else { Ok(Box::new(WholePartition(evaluator))) }
     }

@@ -1,5 +1,5 @@
 //! Counts, sums, averages, statistics and bitwise aggregates over frames.
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 
 use ancho_core::error::Error;
 use arrow::{
@@ -9,39 +9,14 @@ use arrow::{
 };
 use datafusion::{error::Result, logical_expr::EmitTo, physical_expr::aggregate::AggregateFunctionExpr};
 
-use super::{Kernel, Valid, slide};
+use super::{Aggregate, Frames, Kernel, Valid, ranked::Ranks};
 use crate::{
     dialect::floats::moments::{Formula, Moments, formula},
     functions::vectorized::{accumulator::as_type, moments::floats},
 };
 
-pub(super) fn kernel(call: &AggregateFunctionExpr, types: &[DataType]) -> Option<Box<dyn Kernel>> {
-    let kind = match (call.fun().name(), &types[0]) {
-        ("count" | "regr_count", _) => Kind::Count(0),
-        (name @ ("sum" | "avg"), DataType::Float64) => Kind::Floats { divides: name == "avg", carry: (0.0, 0) },
-        ("sum" | "avg", value)
-            if value.is_integer() || matches!(value, DataType::Decimal128(..) | DataType::Duration(_)) =>
-        {
-            let state: Vec<DataType> =
-                call.state_fields().ok()?.iter().map(|field| field.data_type().clone()).collect();
-            let ([total] | [DataType::UInt64, total]) = state.as_slice() else { return None };
-            if !matches!(total, DataType::Decimal128(..) | DataType::Decimal256(..))
-                || !call.groups_accumulator_supported()
-            {
-                return None;
-            }
-            Kind::Exact { call: Box::new(call.clone()), state, carry: (i256::ZERO, 0) }
-        }
-        ("bit_and", _) => Kind::Bits(|a, b| a & b, None),
-        ("bit_or", _) => Kind::Bits(|a, b| a | b, None),
-        ("bit_xor", _) => Kind::Bits(|a, b| a ^ b, None),
-        (name, _) => Kind::Statistic(formula(name)?, Moments::default()),
-    };
-    Some(Box::new(kind))
-}
-
 /// Each with the total of the carried rows.
-enum Kind {
+pub(super) enum Total {
     Count(i64),
     Floats { divides: bool, carry: (f64, u64) },
     Exact { call: Box<AggregateFunctionExpr>, state: Vec<DataType>, carry: (i256, u64) },
@@ -51,8 +26,9 @@ enum Kind {
 
 struct Chunk<'a> {
     valid: Valid,
-    frames: &'a [Range<usize>],
-    carry: Range<usize>,
+    frames: &'a Frames<'a>,
+    /// With `DISTINCT`. Then the carried rows are among the arguments.
+    ranks: Option<&'a Ranks>,
 }
 
 impl Chunk<'_> {
@@ -61,20 +37,36 @@ impl Chunk<'_> {
         carry: &mut T,
         value: impl Fn(usize) -> T,
         add: impl Fn(T, T) -> T + Copy,
-        emit: impl FnMut(T),
-    ) {
+        mut emit: impl FnMut(T),
+    ) -> Result<()> {
+        if let Some(ranks) = self.ranks {
+            // A binary tree over the distinct values, with the root at 1.
+            let leaves = ranks.rows.len().max(1);
+            let change = |nodes: &mut Vec<T>, rank: usize, enters: bool| {
+                let mut node = leaves + rank;
+                nodes[node] = if enters { value(ranks.rows[rank] as usize) } else { T::default() };
+                while node > 1 {
+                    node /= 2;
+                    nodes[node] = add(nodes[2 * node], nodes[2 * node + 1]);
+                }
+            };
+            return ranks.walk(self.frames, true, vec![T::default(); 2 * leaves], change, |nodes| {
+                emit(nodes[1]);
+                Ok(())
+            });
+        }
         let carried = *carry;
         let at = |position: usize| match position.checked_sub(1) {
             Some(row) if self.valid.has(row) => value(row),
             Some(_) => T::default(),
             None => carried,
         };
-        slide(self.frames, at, add, emit);
-        *carry = self.carry.clone().map(at).fold(T::default(), add);
+        *carry = self.frames.carry.clone().map(at).fold(T::default(), add);
+        self.frames.totals(at, add, emit)
     }
 }
 
-impl Kernel for Kind {
+impl Kernel for Total {
     fn carried(&self) -> usize {
         1
     }
@@ -83,20 +75,57 @@ impl Kernel for Kind {
         0
     }
 
-    fn evaluate(&mut self, arguments: &[ArrayRef], frames: &[Range<usize>], carry: Range<usize>) -> Result<ArrayRef> {
-        let (chunk, rows) = (Chunk { valid: Valid::of(arguments), frames, carry }, frames.len());
+    fn evaluate(&mut self, arguments: &[ArrayRef], frames: &Frames<'_>) -> Result<ArrayRef> {
+        self.results(arguments, &Chunk { valid: Valid::of(arguments, frames.wanted.clone()), frames, ranks: None })
+    }
+}
+
+impl Total {
+    /// `None` for other functions and types.
+    pub(super) fn of(call: &Aggregate<'_>, types: &[DataType]) -> Option<Self> {
+        Some(match (call.function.name(), &types[0]) {
+            ("count" | "regr_count", _) => Self::Count(0),
+            (name @ ("sum" | "avg"), DataType::Float64) => Self::Floats { divides: name == "avg", carry: (0.0, 0) },
+            ("sum" | "avg", value)
+                if value.is_integer() || matches!(value, DataType::Decimal128(..) | DataType::Duration(_)) =>
+            {
+                let call = call.plain(types)?;
+                let state: Vec<DataType> =
+                    call.state_fields().ok()?.iter().map(|field| field.data_type().clone()).collect();
+                let ([total] | [DataType::UInt64, total]) = state.as_slice() else { return None };
+                if !matches!(total, DataType::Decimal128(..) | DataType::Decimal256(..))
+                    || !call.groups_accumulator_supported()
+                {
+                    return None;
+                }
+                Self::Exact { call: Box::new(call), state, carry: (i256::ZERO, 0) }
+            }
+            ("bit_and", _) => Self::Bits(|a, b| a & b, None),
+            ("bit_or", _) => Self::Bits(|a, b| a | b, None),
+            ("bit_xor", _) => Self::Bits(|a, b| a ^ b, None),
+            (name, _) => Self::Statistic(formula(name)?, Moments::default()),
+        })
+    }
+
+    pub(super) fn of_distinct(&mut self, values: &[ArrayRef], ranks: &Ranks, frames: &Frames<'_>) -> Result<ArrayRef> {
+        self.results(values, &Chunk { valid: Valid(None), frames, ranks: Some(ranks) })
+    }
+
+    fn results(&mut self, arguments: &[ArrayRef], chunk: &Chunk<'_>) -> Result<ArrayRef> {
+        let rows = chunk.frames.count();
         match self {
             Self::Count(carry) => {
                 let mut counts = Vec::with_capacity(rows);
-                chunk.totals(carry, |_| 1, |a, b| a + b, |count| counts.push(count));
+                chunk.totals(carry, |_| 1, |a, b| a + b, |count| counts.push(count))?;
                 Ok(Arc::new(Int64Array::from(counts)))
             }
             Self::Floats { divides, carry } => {
-                let (values, mut results) = (floats(&arguments[0]), Float64Builder::with_capacity(rows));
+                let values = as_type(&arguments[0], &DataType::Float64)?;
+                let (values, mut results) = (floats(&values), Float64Builder::with_capacity(rows));
                 let emit = |(sum, count): (f64, u64)| {
                     results.append_option((count > 0).then_some(if *divides { sum / count as f64 } else { sum }));
                 };
-                chunk.totals(carry, |row| (values[row], 1), |a, b| (a.0 + b.0, a.1 + b.1), emit);
+                chunk.totals(carry, |row| (values[row], 1), |a, b| (a.0 + b.0, a.1 + b.1), emit)?;
                 Ok(Arc::new(results.finish()))
             }
             Self::Exact { call, state, carry } => {
@@ -107,13 +136,13 @@ impl Kernel for Kind {
                     counts.push(count);
                 };
                 let value = |row: usize| (i256::from_i128(values.value(row)), 1);
-                chunk.totals(carry, value, |a, b| (a.0.wrapping_add(b.0), a.1 + b.1), emit);
+                chunk.totals(carry, value, |a, b| (a.0.wrapping_add(b.0), a.1 + b.1), emit)?;
                 exact_results(call, state, sums, counts)
             }
             Self::Bits(combine, carry) => {
                 let (values, mut results, combine) = (integers(&arguments[0])?, Vec::with_capacity(rows), *combine);
                 let add = |a: Option<i128>, b: Option<i128>| a.zip(b).map(|(a, b)| combine(a, b)).or(a).or(b);
-                chunk.totals(carry, |row| Some(values.value(row)), add, |bits| results.push(bits));
+                chunk.totals(carry, |row| Some(values.value(row)), add, |bits| results.push(bits))?;
                 let results: ArrayRef = Arc::new(Decimal128Array::from(results).with_precision_and_scale(38, 0)?);
                 as_type(&results, arguments[0].data_type())
             }
@@ -122,7 +151,7 @@ impl Kernel for Kind {
                 let x = as_type(&arguments[arguments.len() - 1], &DataType::Float64)?;
                 let (y, x, mut results) = (floats(&y), floats(&x), Float64Builder::with_capacity(rows));
                 let emit = |moments: Moments| results.append_option(moments.statistic(*formula));
-                chunk.totals(carry, |row| Moments::of(y[row], x[row]), |a, b| a + b, emit);
+                chunk.totals(carry, |row| Moments::of(y[row], x[row]), |a, b| a + b, emit)?;
                 Ok(Arc::new(results.finish()))
             }
         }
@@ -133,6 +162,7 @@ fn integers(values: &ArrayRef) -> Result<Decimal128Array> {
     Ok(match values.data_type() {
         DataType::Decimal128(..) => values.as_primitive::<Decimal128Type>().clone(),
         DataType::UInt64 => values.as_primitive::<UInt64Type>().unary(i128::from),
+        DataType::Dictionary(_, plain) => integers(&as_type(values, plain)?)?,
         _ => as_type(values, &DataType::Int64)?.as_primitive::<Int64Type>().unary(i128::from),
     })
 }
