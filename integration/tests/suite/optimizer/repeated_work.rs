@@ -38,6 +38,11 @@ async fn a_repeated_subplan_runs_once(client: &Client) -> anyhow::Result<()> {
     ensure!(output_rows(client, "", &best, SCAN).await? == 0);
     ensure!(output_rows(client, SHARE, &best, SCAN).await? == 4000);
 
+    let slices = "WITH t AS (SELECT a.guest, count(*) AS n FROM visit a JOIN visit b ON a.amount = b.id GROUP BY 1) \
+                  SELECT n FROM t WHERE guest = 1 UNION ALL SELECT n FROM t WHERE guest > 17";
+    let shown = analyzed(client, "", slices, "shared_subplan").await?;
+    ensure!(shown.contains("actual_rows=3"), "{shown}");
+
     for cheaper_apart in [
         "SELECT total FROM t WHERE guest = 1 UNION ALL SELECT total FROM t WHERE guest = 2",
         "SELECT a.total, b.total FROM visit v JOIN t a ON a.guest = v.guest JOIN t b ON b.guest = v.amount WHERE id = 5",

@@ -93,7 +93,7 @@ async fn recursion_repeats_only_what_changes(client: &Client) -> anyhow::Result<
     let all = format!("{tree} SELECT count(*) FROM walk");
     let (with, without) = (plan(client, "", &all).await?, plan(client, RULE, &all).await?);
     ensure!(!with.contains("FilterExec") && without.contains("FilterExec"), "{with}\n{without}");
-    ensure!(with.find("WorkTableExec") < with.rfind("DataSourceExec"), "the work table is not the build side\n{with}");
+    ensure!(with.find("WorkTableExec") > with.rfind("DataSourceExec"), "the work table is not the probe side\n{with}");
     let joined = format!("{tree} SELECT count(*) FROM walk JOIN other ON id = k");
     // No iteration runs, so nothing is divided by zero.
     let unreached = "WITH RECURSIVE walk(id) AS (SELECT k FROM fact WHERE v < 0

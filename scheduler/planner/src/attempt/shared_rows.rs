@@ -1,7 +1,10 @@
 //! Collects the rows of a subplan, and charges them to the scheduler's memory pool until the statement ends.
 use std::sync::Arc;
 
-use ancho_common::{error::Error, plan::pace::EndOfTask};
+use ancho_common::{
+    error::{Error, ErrorKind},
+    plan::pace::EndOfTask,
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
     datatypes::SchemaRef,
@@ -31,7 +34,7 @@ pub(super) async fn rows(
         let (batch, bytes) = compacted(&batch, &schema)?;
         memory.try_grow(bytes)?;
         if memory.size() > max_bytes {
-            return Err(Error::internal(format!("its result is larger than {max_bytes} bytes")).into());
+            return Err(Error::new(ErrorKind::Exhausted, format!("its result is larger than {max_bytes} bytes")).into());
         }
         batches.push(batch);
     }
@@ -48,7 +51,8 @@ fn compacted(batch: &RecordBatch, schema: &SchemaRef) -> Result<(RecordBatch, us
     for column in batch.columns() {
         if let Some(strings) = column.as_string_view_opt() {
             let strings = strings.gc();
-            bytes += strings.get_buffer_memory_size();
+            // Views of short strings stay in their message, whose whole size Arrow would count for each column.
+            bytes += strings.len() * size_of::<u128>() + strings.total_buffer_bytes_used();
             columns.push(Arc::new(strings));
         } else {
             bytes += column.to_data().get_slice_memory_size()?;
@@ -56,4 +60,18 @@ fn compacted(batch: &RecordBatch, schema: &SchemaRef) -> Result<(RecordBatch, us
         }
     }
     Ok((RecordBatch::try_new(Arc::clone(schema), columns)?, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringViewArray;
+
+    use super::*;
+
+    #[test]
+    fn short_strings_count_without_the_rest_of_their_buffer() {
+        let strings: ArrayRef = Arc::new(StringViewArray::from(vec!["short"; 1000]));
+        let batch = RecordBatch::try_from_iter([("s", strings)]).unwrap().slice(0, 10);
+        assert_eq!(compacted(&batch, &batch.schema()).unwrap().1, 160);
+    }
 }

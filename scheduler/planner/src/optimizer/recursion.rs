@@ -1,9 +1,11 @@
 //! The rule `ancho_plan_recursion`: keeps work out of the iterations of a recursive query.
 //!
-//! Subplans that do not read the work table run once, on the executors. Joins build their hash table on the work table,
-//! since each iteration builds it again. And the work table is not spread over streams, which starts tasks each time.
+//! Subplans that do not read the work table run once, on the executors. Joins build on their rows, and keep the hash table
+//! for all iterations; other joins build on the work table. The work table is not spread over streams,
+//! which starts tasks each time.
 use std::sync::Arc;
 
+use ancho_semantics::asof::is_marked;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{
@@ -24,12 +26,10 @@ use datafusion::{
     },
 };
 
-use super::join_distribution::rows;
+use super::join_distribution::{emits_build_side, rows};
 use crate::catalog::table::AnchoTable;
 
 pub(crate) const NAME: &str = "ancho_plan_recursion";
-/// Most bytes of an invariant subplan's result. Beyond it, the subplan runs in each iteration.
-pub(crate) const MAX_INVARIANT_BYTES: usize = 64 << 20;
 /// A hash table of so few rows is built in no time, while the work table may be large.
 const FEW_ROWS: usize = 4096;
 
@@ -105,7 +105,7 @@ impl PhysicalOptimizerRule for PlanIterations {
         }
         plan.transform_up(|node| {
             let new = match self {
-                Self::Joins => built_on_work_table(&node)?,
+                Self::Joins => with_build_side(&node)?,
                 Self::Streams => in_one_stream(&node),
             };
             Ok(new.map_or(Transformed::no(node), Transformed::yes))
@@ -114,15 +114,32 @@ impl PhysicalOptimizerRule for PlanIterations {
     }
 }
 
-fn built_on_work_table(node: &Plan) -> Result<Option<Plan>> {
-    let Some(join) = node.downcast_ref::<HashJoinExec>().filter(|join| *join.join_type() == JoinType::Inner) else {
+fn with_build_side(node: &Plan) -> Result<Option<Plan>> {
+    let Some(join) = node.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware) else { return Ok(None) };
+    if join.filter().is_some_and(is_marked) {
         return Ok(None);
-    };
+    }
+    let kind = *join.join_type();
+    if reads_work_table(join.right()) && is_held(join.left()) && !emits_build_side(kind) {
+        return join.builder().with_partition_mode(PartitionMode::CollectLeft).build_exec().map(Some);
+    }
+    if reads_work_table(join.left()) && is_held(join.right()) && !emits_build_side(kind.swap()) {
+        return join.swap_inputs(PartitionMode::CollectLeft).map(Some);
+    }
+    if kind != JoinType::Inner {
+        return Ok(None);
+    }
     if reads_work_table(join.left()) {
         return join.builder().with_partition_mode(PartitionMode::CollectLeft).build_exec().map(Some);
     }
     let swaps = reads_work_table(join.right()) && rows(join.left()).is_some_and(|rows| rows > FEW_ROWS);
     swaps.then(|| join.swap_inputs(PartitionMode::CollectLeft)).transpose()
+}
+
+/// Whether it only filters and projects gathered rows.
+fn is_held(plan: &Plan) -> bool {
+    matches!(plan.name(), "DataSourceExec" | "ProjectionExec" | "FilterExec")
+        && plan.children().into_iter().all(is_held)
 }
 
 fn in_one_stream(node: &Plan) -> Option<Plan> {

@@ -1,6 +1,6 @@
 //! Whether sharing an optimized subplan is likely to be cheaper than running its copies.
 use datafusion::{
-    common::Column,
+    common::{Column, tree_node::TreeNode},
     logical_expr::{Expr, LogicalPlan},
 };
 
@@ -11,15 +11,23 @@ const MIN_REDUCTION: f64 = 4.0;
 /// The estimator takes group keys for independent. From this many on they rarely are, and it overestimates the groups.
 const MANY_KEYS: usize = 4;
 const OVERESTIMATE: f64 = 10.0;
+/// Scanning and joining a row costs far less than grouping it, so many ungrouped rows need this reduction.
+const MIN_UNGROUPED_REDUCTION: f64 = 64.0;
+const FEW_ROWS: f64 = 16_384.0;
 
 /// Whether the result is expected to be much smaller than the largest table, and within half of `max_bytes`.
 pub(crate) fn is_small(plan: &LogicalPlan, size: &Size, max_bytes: usize) -> bool {
     // A wrong guess costs one run of the subplan, and the plan cache remembers it.
-    let (likely_rows, reduction) = match group_keys(plan) >= MANY_KEYS {
-        true => (size.rows / OVERESTIMATE, MIN_REDUCTION / 2.0),
-        false => (size.rows, MIN_REDUCTION),
+    let (likely_rows, reduction) = match group_keys(plan) {
+        MANY_KEYS.. => (size.rows / OVERESTIMATE, MIN_REDUCTION / 2.0),
+        0 if size.rows > FEW_ROWS && only_joins(plan) => (size.rows, MIN_UNGROUPED_REDUCTION),
+        _ => (size.rows, MIN_REDUCTION),
     };
     size.rows * reduction <= size.unfiltered && likely_rows * size.width <= (max_bytes / 2) as f64
+}
+
+fn only_joins(plan: &LogicalPlan) -> bool {
+    matches!(plan.exists(|node| Ok(matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)))), Ok(false))
 }
 
 /// The number of keys of the aggregate whose groups are the plan's rows.

@@ -15,7 +15,9 @@ use datafusion::{
     error::Result,
     execution::SessionState,
     logical_expr::{
-        Expr, LogicalPlan, LogicalPlanBuilder, TableScan, expr_rewriter::unnormalize_col, utils::conjunction,
+        Expr, LogicalPlan, LogicalPlanBuilder, TableScan,
+        expr_rewriter::unnormalize_col,
+        utils::{conjunction, disjunction},
     },
 };
 
@@ -33,7 +35,7 @@ pub(crate) struct Demand {
     pub(crate) columns: Vec<usize>,
     /// Each use that would read all rows is joined to a filtered table, whose keys may make its copy cheaper.
     pub(crate) is_joined: bool,
-    /// The filters that every use has.
+    /// The filters that the rows of every use pass.
     filters: Vec<Expr>,
 }
 
@@ -50,8 +52,8 @@ impl Demand {
     }
 }
 
-/// `None` unless one use needs all those rows. Otherwise each has a filter or limit of its own, which can make its
-/// copy much cheaper than the whole.
+/// `None` unless one use needs all those rows, or each needs a slice by the same column. Otherwise a filter or limit of
+/// its own can make a copy much cheaper than the whole.
 pub(crate) fn of(
     plan: &LogicalPlan,
     subplan: &LogicalPlan,
@@ -94,10 +96,16 @@ pub(crate) fn of(
     filters.retain(|filter| all.iter().all(|own| own.contains(filter)) && is_infallible(filter, &unqualified));
     let is_whole = |n: &usize| scans[*n].fetch.is_none() && all[*n].iter().all(|filter| filters.contains(filter));
     let whole: Vec<usize> = (0..scans.len()).filter(is_whole).collect();
-    if whole.is_empty() {
-        return Ok(None);
-    }
-    let is_joined = whole.iter().all(|n| joined[*n]);
+    let is_joined = if whole.is_empty() {
+        // One run for all slices builds its joins once.
+        let joins = subplan.exists(|node| Ok(matches!(node, LogicalPlan::Join(_))))?;
+        let pays = joins && scans.iter().all(|scan| scan.fetch.is_none());
+        let Some(slices) = any_slice(&all, &filters, &unqualified).filter(|_| pays) else { return Ok(None) };
+        filters.push(slices);
+        joined.contains(&true)
+    } else {
+        whole.iter().all(|n| joined[*n])
+    };
 
     let columns_of = |scan: &TableScan| scan.projection.clone().unwrap_or_else(|| (0..schema.fields().len()).collect());
     let mut columns: BTreeSet<usize> = scans.iter().flat_map(columns_of).collect();
@@ -111,6 +119,13 @@ pub(crate) fn of(
         is_joined,
         filters,
     }))
+}
+
+/// The filter for the rows of any use, if the uses differ only in conditions on one column. It is pushed as far as those.
+fn any_slice(uses: &[Vec<Expr>], common: &[Expr], schema: &DFSchema) -> Option<Expr> {
+    let own = uses.iter().map(|filters| conjunction(filters.iter().filter(|filter| !common.contains(filter)).cloned()));
+    let any = disjunction(own.collect::<Option<Vec<_>>>()?)?;
+    (any.column_refs().len() == 1 && is_infallible(&any, schema)).then_some(any)
 }
 
 fn scans_of(plan: &LogicalPlan) -> Vec<TableScan> {

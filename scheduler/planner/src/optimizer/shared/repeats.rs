@@ -15,7 +15,7 @@ use crate::catalog::table::AnchoTable;
 const MAX_NODES: usize = 500;
 
 /// The outermost subplan that is repeated and can run alone. Those already `considered` are left out, as are their
-/// parts unless these also occur elsewhere.
+/// parts unless these also occur elsewhere or give a single row, which no filter from outside makes cheaper.
 pub(crate) fn next(plan: &LogicalPlan, considered: &[LogicalPlan]) -> Option<LogicalPlan> {
     if !is_searched(plan) {
         return None;
@@ -28,12 +28,19 @@ pub(crate) fn next(plan: &LogicalPlan, considered: &[LogicalPlan]) -> Option<Log
     for done in considered {
         let Some(uses) = counts.remove(done) else { continue };
         for part in candidates(done) {
-            if counts.get(&part) == Some(&uses) {
+            if counts.get(&part) == Some(&uses) && !is_total(&part) {
                 counts.remove(&part);
             }
         }
     }
     all.iter().find(|candidate| counts.get(candidate).is_some_and(|uses| *uses > 1) && runs_alone(candidate)).cloned()
+}
+
+fn is_total(mut plan: &LogicalPlan) -> bool {
+    while let LogicalPlan::Projection(projection) = plan {
+        plan = &projection.input;
+    }
+    matches!(plan, LogicalPlan::Aggregate(aggregate) if aggregate.group_expr.is_empty())
 }
 
 /// Whether it is a query of moderate size that reads a table twice. Scans are compared by name, so each name must stand
