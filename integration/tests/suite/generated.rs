@@ -49,3 +49,17 @@ fn no_difference_with_own_operators_on_and_off() {
 fn the_generator_finds_and_shrinks_planted_faults() {
     run(python(&["unittest", "generator.test_generator"]));
 }
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn generated_statements_reach_every_fast_path() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(2).streams(2).start().await?;
+            python(&["generator.coverage", cluster.flight_url().as_str(), "10"]).await?;
+            cluster.stop().await
+        });
+    }
+}
