@@ -98,6 +98,8 @@ impl Sessions {
             .with_information_schema(true);
         apply_safe_defaults(&mut config);
         let optimizer = &mut config.options_mut().optimizer;
+        // Rows that are partitioned by some of the keys are not shuffled again, however few the streams of one task.
+        optimizer.subset_repartition_threshold = 2;
         optimizer.hash_join_single_partition_threshold = BROADCAST_BYTES;
         optimizer.hash_join_single_partition_threshold_rows = BROADCAST_ROWS;
         extend(&mut config, parts)?;

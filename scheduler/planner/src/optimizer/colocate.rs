@@ -12,19 +12,21 @@
 //! belongs together or nothing.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::plan::scan::{BucketLayout, CayenneScanExec};
+use ancho_common::{
+    plan::scan::{BucketLayout, CayenneScanExec},
+    workarounds::barrier::BarrierExec,
+};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::JoinSide,
     config::ConfigOptions,
     error::Result,
-    physical_expr::{Partitioning, PhysicalExpr},
+    physical_expr::{Distribution, Partitioning, PhysicalExpr},
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
-        ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions,
+        ChildrenPropertiesMode, ExecutionPlan, ExecutionPlanProperties, ReplaceChildrenOptions,
         aggregates::{AggregateExec, AggregateMode},
         coalesce_partitions::CoalescePartitionsExec,
-        execution_plan::InvariantLevel,
         filter::FilterExec,
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
         projection::ProjectionExec,
@@ -308,19 +310,26 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     if !left_buckets.agrees(&right_buckets) || !same_position(&left, &left_keys, &right, &right_keys) {
         return Ok(None);
     }
+    let (left_on, right_on) = join.on().iter().cloned().unzip();
+    let (left, right) = (partitioned_by(left, left_on), partitioned_by(right, right_on));
     // Without its dynamic filter, which would route rows by the engine's own hash.
     let rebuilt =
         join.builder().reset_state().with_new_children(vec![left, right])?.recompute_properties().build_exec()?;
-    // An input that is itself a join on fewer keys is spread rightly, but does not say so in terms of these keys.
-    if rebuilt.check_invariants(InvariantLevel::Executable).is_err() {
-        return Ok(None);
-    }
     if let Some(keys) = keys
         && !bucket_output(&rebuilt).is_some_and(|columns| keys.iter().any(|k| columns.contains(k)))
     {
         return Ok(None);
     }
     Ok(Some((rebuilt, left_buckets.merged(right_buckets))))
+}
+
+/// Rows that are spread by one of the keys are spread by all, but DataFusion wants an input to name exactly those.
+fn partitioned_by(input: Arc<dyn ExecutionPlan>, keys: Vec<Arc<dyn PhysicalExpr>>) -> Arc<dyn ExecutionPlan> {
+    let required = Distribution::KeyPartitioned(keys.clone());
+    match input.output_partitioning().satisfaction(&required, input.equivalence_properties(), false).is_satisfied() {
+        true => input,
+        false => Arc::new(BarrierExec::partitioned_by(input, keys)),
+    }
 }
 
 /// The bucket columns of both sides are compared with each other, not each with some other key.

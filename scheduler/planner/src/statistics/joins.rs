@@ -83,6 +83,7 @@ pub(super) fn join(samples: &SampleFilters, join: &Join, left: &Profile, right: 
             beside(padded(left_semi, right_unmatched / rows), right.clone(), rows)
         }
         JoinType::Full => {
+            let inner = if is_asof(join) { inner.min(left.rows) } else { inner };
             let rows = (inner + left_unmatched + right_unmatched).max(left.rows).max(right.rows);
             beside(padded(left.clone(), right_unmatched / rows), padded(right.clone(), left_unmatched / rows), rows)
         }

@@ -15,6 +15,8 @@ const OUTPUT: f64 = 1.0;
 const SEND: f64 = 3.0;
 /// A row that the scan drops because the build side lacks its key.
 const SKIP: f64 = 0.2;
+/// A pair of a join without keys. An index may skip it.
+const PAIR: f64 = 0.1;
 
 /// A way to join a set of relations.
 #[derive(Debug)]
@@ -30,7 +32,7 @@ pub(super) struct Tree {
     buckets: Option<(usize, u32)>,
 }
 
-/// `None` if keys do not connect all relations.
+/// `None` if the graph is not connected.
 pub(super) fn cheapest(graph: &Graph, cluster: &Cluster) -> Option<Rc<Tree>> {
     let leaves: Vec<Rc<Tree>> = graph.order.iter().map(|relation| Rc::new(leaf(graph, *relation))).collect();
     if leaves.len() <= MAX_EXHAUSTIVE { exhaustive(graph, cluster, &leaves) } else { greedy(graph, cluster, leaves) }
@@ -111,7 +113,9 @@ fn join(graph: &Graph, cluster: &Cluster, left: &Rc<Tree>, right: &Rc<Tree>, siz
     // Without a shuffle in between, the build side's keys filter the scan that the probe side starts with.
     let filters_scan = graph.keys.iter().any(|key| key.connects(build.set, 1 << probe.driver));
     let lookups = if filters_scan { probed.min(size.rows + SKIP * probed) } else { probed };
-    let (work, buckets) = if broadcast {
+    let (work, buckets) = if graph.joins_on_filters && !graph.has_key(build.set, probe.set) {
+        (built * (BUILD + SEND) * cluster.tasks as f64 + build.size.rows * probed * PAIR, probe.buckets)
+    } else if broadcast {
         (built * (BUILD + SEND) * cluster.tasks as f64 + lookups, probe.buckets)
     } else if colocated {
         (built * BUILD + lookups, probe.buckets)
@@ -196,6 +200,13 @@ mod tests {
     fn a_composite_key_is_not_taken_for_independent_columns() {
         let graph = graph(&[(6e6, 6e6), (8e5, 8e5)], &[(&[0, 1], 2e5), (&[0, 1], 1e4)]);
         assert_eq!(graph.size(0b11).rows.round(), 6e6);
+    }
+
+    #[test]
+    fn joins_without_keys_begin_with_the_fewest_pairs() {
+        let mut graph = graph(&[(1e5, 1e5), (1e5, 1e5), (1.0, 1e5)], &[]);
+        (graph.filters, graph.joins_on_filters) = (vec![(0b011, 0.3), (0b110, 0.1)], true);
+        assert_eq!(joins(&cheapest(&graph, &CLUSTER).unwrap())[0], 0b110);
     }
 
     #[test]

@@ -42,6 +42,8 @@ pub(super) struct Graph {
     pub filters: Vec<(Set, f64)>,
     /// Relations from the largest to the smallest, so that nothing depends on how the query lists them.
     pub order: Vec<usize>,
+    /// A filter alone may join two sets.
+    pub joins_on_filters: bool,
 }
 
 /// Bytes of a key that a later join needs.
@@ -54,10 +56,15 @@ impl Graph {
             let (a, b) = (&relations[*a], &relations[*b]);
             b.unfiltered.total_cmp(&a.unfiltered).then(b.rows.total_cmp(&a.rows)).then(b.width.total_cmp(&a.width))
         });
-        Self { relations, keys, filters, order }
+        Self { relations, keys, filters, order, joins_on_filters: false }
     }
 
     pub fn connects(&self, left: Set, right: Set) -> bool {
+        let joins = |reads: Set| reads & left != 0 && reads & right != 0 && reads & !(left | right) == 0;
+        self.has_key(left, right) || (self.joins_on_filters && self.filters.iter().any(|(reads, _)| joins(*reads)))
+    }
+
+    pub fn has_key(&self, left: Set, right: Set) -> bool {
         self.keys.iter().any(|key| key.connects(left, right))
     }
 

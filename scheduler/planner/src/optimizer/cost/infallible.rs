@@ -2,7 +2,7 @@
 use ancho_common::digits::digits;
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{DFSchema, tree_node::TreeNode},
+    common::{DFSchema, ScalarValue, tree_node::TreeNode},
     logical_expr::{Expr, ExprSchemable, Operator},
 };
 
@@ -31,8 +31,14 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
         }
         Expr::Like(like) => matches!(*like.pattern, Expr::Literal(..)),
         Expr::Cast(cast) => cast.expr.get_type(schema).is_ok_and(|from| always_fits(&from, cast.field.data_type())),
-        // It surrounds the operands of float comparisons.
-        Expr::ScalarFunction(call) => call.name() == "ancho_float_key",
+        Expr::ScalarFunction(call) => match call.name() {
+            // It surrounds the operands of float comparisons.
+            "ancho_float_key" => true,
+            "substr" | "left" | "lower" | "upper" => {
+                call.args.iter().skip(1).all(|bound| matches!(bound, Expr::Literal(ScalarValue::Int64(Some(1..)), _)))
+            }
+            _ => false,
+        },
         _ => false,
     }
 }

@@ -52,7 +52,7 @@ impl Rule for JoinOrder {
         plan.transform_down(|node| {
             // A projection on top tells which columns are worth carrying.
             if matches!(node, LogicalPlan::Join(_) | LogicalPlan::Projection(_)) {
-                // Cross joins that keys elsewhere in the region cannot replace stay as they are.
+                // Cross joins that conditions elsewhere in the region cannot replace stay as they are.
                 for cross_joins in [true, false] {
                     if let Some(ordered) = self.reorder(&node, &Region::of(&node, cross_joins), estimator)? {
                         // Its relations are rewritten already.
@@ -85,8 +85,13 @@ impl JoinOrder {
             filters.push((set, filter));
         }
         let keys = classes.iter().map(|class| self.key(class, &relations, estimator)).collect();
-        let graph = Graph::new(sizes, keys, selectivities);
-        let Some(tree) = cheapest(&graph, &self.cluster) else { return Ok(None) };
+        let mut graph = Graph::new(sizes, keys, selectivities);
+        let mut tree = cheapest(&graph, &self.cluster);
+        if tree.is_none() && !filters.is_empty() {
+            graph.joins_on_filters = true;
+            tree = cheapest(&graph, &self.cluster);
+        }
+        let Some(tree) = tree else { return Ok(None) };
 
         let output = region.output.iter().zip(plan.schema().columns());
         let output: Vec<Expr> = output.map(|(source, name)| named(source.column_of(&relations), name)).collect();

@@ -1,8 +1,8 @@
 //! The build side and the exchange of one join of a finished logical plan.
 use ancho_semantics::asof::is_asof;
-use datafusion::logical_expr::{Join, JoinType};
+use datafusion::logical_expr::{Join, JoinType, LogicalPlan, TableType};
 
-use super::size::{Cluster, Exchange, Size};
+use super::size::{Cluster, Exchange, FEW_ROWS, Size};
 use crate::statistics::Estimator;
 
 /// An estimate is trusted if it keeps at least one in this many rows of the largest table.
@@ -10,6 +10,10 @@ const TRUSTED_REDUCTION: f64 = 256.0;
 /// A build side of known size may be twice as large as others that are broadcast, if the probe side has this many rows
 /// for each copied one.
 const PROBES_PER_COPY: f64 = 4.0;
+/// So may one of a trusted estimate, if the probe side has this many bytes for each copied one.
+const BYTES_PER_COPY: f64 = 3.0;
+/// Executors cache a table of this many rows, and build on half as many in less time than a stage takes to start.
+const CACHED_ROWS: f64 = 65_536.0;
 
 /// See the module.
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +32,9 @@ impl JoinPlan {
         use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightMark, RightSemi};
         let (left, right) = (Size::of(&join.left, estimator)?, Size::of(&join.right, estimator)?);
         let swap = match join.join_type {
-            Left if is_asof(join) => true,
+            _ if is_asof(join) => true,
+            Inner if !join.on.is_empty() && spares_stage(&join.left, &left, &right) => false,
+            Inner if !join.on.is_empty() && spares_stage(&join.right, &right, &left) => true,
             Inner if is_clearly_smaller(&left, &right) => false,
             Inner if is_clearly_smaller(&right, &left) => true,
             // A null-aware hash join exists for one side only.
@@ -54,7 +60,38 @@ impl JoinPlan {
         let is_known = self.build.unfiltered <= 2.0 * self.build.rows;
         let is_worth_more = self.probe.rows >= PROBES_PER_COPY * self.build.rows * cluster.tasks as f64;
         let broadcast_bytes = cluster.broadcast_bytes.saturating_mul(if is_known && is_worth_more { 2 } else { 1 });
-        Cluster { broadcast_bytes, ..*cluster }.exchange(&self.build, &self.probe)
+        match (Cluster { broadcast_bytes, ..*cluster }).exchange(&self.build, &self.probe) {
+            Exchange::Partitioned if self.spares_wide_shuffle(cluster) => match cluster.colocate {
+                true => Exchange::BroadcastUnlessColocated,
+                false => Exchange::Broadcast,
+            },
+            exchange => exchange,
+        }
+    }
+
+    fn spares_wide_shuffle(&self, cluster: &Cluster) -> bool {
+        let (build, probe) = (&self.build, &self.probe);
+        let bytes = build.rows * build.width;
+        probe.width >= 2.0 * build.width
+            && build.unfiltered <= TRUSTED_REDUCTION * build.rows
+            && bytes < 2.0 * cluster.broadcast_bytes as f64
+            && probe.rows * probe.width >= BYTES_PER_COPY * bytes * cluster.tasks as f64
+    }
+}
+
+/// Whether `input` is a cached table and the other input is not. However few its rows, that one would need a broadcast.
+fn spares_stage(mut input: &LogicalPlan, own: &Size, other: &Size) -> bool {
+    if own.unfiltered > CACHED_ROWS || 2.0 * own.rows > CACHED_ROWS || other.unfiltered <= FEW_ROWS as f64 {
+        return false;
+    }
+    loop {
+        input = match input {
+            LogicalPlan::Projection(projection) => &projection.input,
+            LogicalPlan::Filter(filter) => &filter.input,
+            LogicalPlan::SubqueryAlias(alias) => &alias.input,
+            LogicalPlan::TableScan(scan) => return scan.source.table_type() == TableType::Base,
+            _ => return false,
+        };
     }
 }
 
@@ -93,5 +130,8 @@ mod tests {
         assert_eq!(exchange(size(5e5, 5e5), 2e6), Exchange::Partitioned);
         assert_eq!(exchange(size(5e5, 2e6), 1e7), Exchange::Partitioned);
         assert_eq!(exchange(size(1e6, 1e6), 1e8), Exchange::Partitioned);
+        let wide = Size { width: 200.0, ..size(2e6, 2e6) };
+        let plan = JoinPlan { swap: false, build: size(5e5, 5e7), probe: wide, may_broadcast: true };
+        assert_eq!(plan.exchange(&cluster), Exchange::Broadcast);
     }
 }

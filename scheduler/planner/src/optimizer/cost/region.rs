@@ -10,7 +10,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
     error::Result,
-    logical_expr::{Expr, Join, JoinType, LogicalPlan, SubqueryAlias, utils::split_conjunction},
+    logical_expr::{Expr, Join, JoinType, LogicalPlan, Operator, SubqueryAlias, utils::split_conjunction},
 };
 
 use super::{buckets::position, infallible::is_infallible};
@@ -141,7 +141,7 @@ impl<'a> Region<'a> {
 
     fn flatten_join(&mut self, plan: &LogicalPlan, join: &'a Join) -> Option<Vec<Source>> {
         let filters = join.filter.as_ref().map(split_conjunction).unwrap_or_default();
-        if !filters.iter().all(|filter| is_infallible(filter, &join.schema)) {
+        if !filters.iter().all(|filter| is_infallible(filter, &join.schema) || sees_all_rows(filter, join)) {
             return None;
         }
         let (left, left_keys) = self.add_side(&join.left, join.on.iter().map(|(key, _)| key))?;
@@ -170,6 +170,32 @@ impl<'a> Region<'a> {
         let keys = keys.map(term).collect::<Option<_>>()?;
         Some((sources, keys))
     }
+}
+
+/// Whether a join without keys compares values that cannot fail, or sums that it computes for all rows of one table.
+fn sees_all_rows(filter: &Expr, join: &Join) -> bool {
+    use Operator::{Gt, GtEq, Lt, LtEq, Minus, Plus};
+    // A division or a cast may rely on another condition to keep rows from it.
+    let is_sum = |operand: &Expr| match operand {
+        Expr::BinaryExpr(sum) if matches!(sum.op, Plus | Minus) => {
+            is_infallible(&sum.left, &join.schema) && is_infallible(&sum.right, &join.schema)
+        }
+        Expr::ScalarFunction(sum) if matches!(sum.name(), "checked_add" | "checked_subtract") => {
+            sum.args.iter().all(|term| is_infallible(term, &join.schema))
+        }
+        _ => false,
+    };
+    let is_of_table = |operand: &Expr, side: &LogicalPlan| {
+        operand.column_refs().into_iter().all(|column| side.schema().has_column(column))
+            && is_sum(operand)
+            && matches!(side.exists(|node| Ok(matches!(node, LogicalPlan::Join(_)))), Ok(false))
+    };
+    let is_movable = |operand: &Expr| {
+        is_infallible(operand, &join.schema) || is_of_table(operand, &join.left) || is_of_table(operand, &join.right)
+    };
+    join.on.is_empty()
+        && matches!(filter, Expr::BinaryExpr(pair)
+            if matches!(pair.op, Lt | LtEq | Gt | GtEq) && is_movable(&pair.left) && is_movable(&pair.right))
 }
 
 fn is_plain(join: &Join) -> bool {

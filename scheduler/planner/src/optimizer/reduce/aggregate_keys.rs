@@ -3,7 +3,7 @@
 //! A decorrelated subquery groups a whole table, though the outer query may need few of its groups. The aggregate's input
 //! gets a semi join with a copy of the selective table that the join's keys come from.
 use datafusion::{
-    common::tree_node::TreeNode,
+    common::{TableReference, tree_node::TreeNode},
     error::Result,
     logical_expr::{Expr, Join, LogicalPlan},
 };
@@ -85,8 +85,10 @@ fn restrictions<'a>(join: &'a Join, side: usize, keys: [&Expr; 2], estimator: &E
             }
             let Some(source) = Key::at(place, keys[1 - side]) else { continue };
             let copied = source.place.node;
-            let selectivity =
-                estimator.distinct(copied, &source.value) / estimator.domain(copied, &source.value).max(groups);
+            // Two filters of one table tend to keep the same keys, as in the operands of an `EXCEPT`.
+            let are_related = filtered_table(&target).is_some_and(|table| filtered_table(&source) == Some(table));
+            let values = if are_related { groups } else { estimator.domain(copied, &source.value).max(groups) };
+            let selectivity = estimator.distinct(copied, &source.value) / values;
             let gain = (1.0 - selectivity) * work - processed_rows(copied, estimator);
             if selectivity <= MAX_SELECTIVITY && gain > 0.0 {
                 found.push(Restriction { side, target: target.clone(), source, gain });
@@ -94,6 +96,13 @@ fn restrictions<'a>(join: &'a Join, side: usize, keys: [&Expr; 2], estimator: &E
         }
     }
     found
+}
+
+/// The table that a key comes from, if its scan has a filter.
+fn filtered_table<'a>(key: &Key<'a>) -> Option<&'a TableReference> {
+    let LogicalPlan::Filter(filter) = key.place.clone().descent().last()?.node else { return None };
+    let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return None };
+    Some(&scan.table_name)
 }
 
 fn is_restricted(aggregate: &LogicalPlan) -> bool {

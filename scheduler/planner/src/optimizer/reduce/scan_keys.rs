@@ -37,6 +37,8 @@ const FILTER: f64 = 0.2;
 const MAX_SELECTIVITY: f64 = 0.34;
 /// The least gain for each row of the statement's largest table. A smaller one is not worth another stage.
 const MIN_GAIN: f64 = 0.25;
+/// This gain is worth a stage beside any table.
+const SUFFICIENT_GAIN: f64 = 1.5e6;
 /// Most scans that one join filters.
 const MAX_SCANS: usize = 6;
 
@@ -51,7 +53,7 @@ impl Rule for PushKeysToScans {
 
     fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
         let Some(largest) = largest_input(&plan) else { return Ok(plan) };
-        let search = Search { exchanges: &self.0, estimator, min_gain: MIN_GAIN * largest };
+        let search = Search { exchanges: &self.0, estimator, min_gain: SUFFICIENT_GAIN.min(MIN_GAIN * largest) };
         let is_candidate = |node: &LogicalPlan| {
             matches!(node, LogicalPlan::Join(join)
                 if !join.on.is_empty() && join.null_equality == NullEquality::NullEqualsNothing)
