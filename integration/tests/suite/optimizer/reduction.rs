@@ -2,7 +2,7 @@
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 
-use super::{JOIN, output_rows, plan};
+use super::{JOIN, output_rows, plan, rows_in};
 
 const SEMI_JOINS: &str = "ancho_push_semi_joins";
 const KEYS: &str = "ancho_push_keys_below_aggregates";
@@ -63,6 +63,29 @@ async fn groups_form_below_a_join(client: &Client) -> anyhow::Result<()> {
         );
         check_saving(client, EAGER, &sql, JOIN).await?;
     }
+    let rollup = "SELECT i.color, avg(l.amount), sum(CASE WHEN j.color > 7 THEN l.amount * 1.5 END) \
+                  FROM line l LEFT JOIN item i ON l.item = i.id LEFT JOIN item j ON l.item = j.id \
+                  GROUP BY ROLLUP (i.color)";
+    check_saving(client, EAGER, rollup, JOIN).await
+}
+
+async fn inequalities_form_no_pairs(client: &Client) -> anyhow::Result<()> {
+    for sql in [
+        "SELECT (SELECT avg(b.color) FROM item b WHERE b.id < a.id) FROM item a",
+        "SELECT (SELECT b.color FROM item b WHERE b.id < a.id ORDER BY b.id DESC LIMIT 1) FROM item a",
+        "SELECT a.id FROM item a LEFT JOIN item b ON b.id > a.id WHERE b.id IS NULL",
+    ] {
+        let rows = output_rows(client, "", sql, JOIN).await?;
+        ensure!(rows < 5_000, "the joins make {rows} rows: {sql}");
+    }
+    Ok(())
+}
+
+async fn one_of_several_keys_colocates_a_join(client: &Client) -> anyhow::Result<()> {
+    let sql = "SELECT count(s.id), count(l.sale) FROM sale s FULL JOIN \
+               (SELECT sale, max(amount) AS most FROM line GROUP BY sale) l ON l.sale = s.id AND l.most = s.flag";
+    let plan = plan(client, "", sql).await?;
+    ensure!(!plan.contains("NetworkShuffleExec") && rows_in(&plan, JOIN)? == 3_990, "{plan}");
     Ok(())
 }
 
@@ -78,6 +101,8 @@ fn rows_are_reduced_before_joins_and_aggregates() {
         semi_joins_move_down(&client).await?;
         keys_restrict_an_aggregate(&client).await?;
         groups_form_below_a_join(&client).await?;
+        inequalities_form_no_pairs(&client).await?;
+        one_of_several_keys_colocates_a_join(&client).await?;
         cluster.stop().await?;
         Ok(())
     });

@@ -19,5 +19,6 @@ pub mod rules;
 pub(crate) mod shared;
 pub mod stages;
 mod sum_arguments;
+mod time_ranges;
 pub mod top_n_per_group;
 mod unused_columns;

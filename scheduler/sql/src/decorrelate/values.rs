@@ -24,7 +24,6 @@ use datafusion::{
         lit, not,
         type_coercion::binary::comparison_coercion,
         utils::merge_schema,
-        when,
     },
 };
 
@@ -123,7 +122,8 @@ fn is_in(condition: InSubquery, outer: &DFSchema) -> Result<Transformed<Expr>> {
     }
     let is_in = match unknown {
         None => found,
-        Some(unknown) => when(found, lit(true)).when(unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))?,
+        // The simplifier would copy the subqueries of a `CASE`, and each copy becomes a join.
+        Some(unknown) => found.or(unknown.and(lit(ScalarValue::Boolean(None)))),
     };
     Ok(Transformed::yes(if negated { not(is_in) } else { is_in }))
 }

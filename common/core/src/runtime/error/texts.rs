@@ -63,6 +63,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::Cast,      "Can't cast value ",                          Worded(wording::too_large)),
     (Variant::Cast,      "Cannot cast to Decimal",                     OutOfRange),
     (Variant::Cast,      "Cannot cast Date64 value ",                  OutOfRange),
+    (Variant::Cast,      "value of # is out of range ",                OutOfRange),
     (Variant::Cast,      "Overflow converting ",                       Worded(|_| beyond_nanoseconds())),
     (Variant::Execution, "Cannot cast Date# value # to Timestamp(ns",  Worded(wording::timestamp_out_of_range)),
     (Variant::Parse,     "Error parsing column # at line #: Parser error: #T#:#:#+#:# would overflow", Worded(|_| beyond_nanoseconds())),

@@ -1,6 +1,7 @@
 //! Semi joins with a copy of the subplan that a join's keys come from.
 use std::sync::Arc;
 
+use ancho_common::workarounds::logical::unaliased;
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality, tree_node::TreeNode},
     datasource::source_as_provider,
@@ -58,20 +59,41 @@ pub(super) fn places<'a>(input: &'a LogicalPlan, key: &Expr) -> Vec<Place<'a>> {
     }
 }
 
-/// Whether a subplan is small and gives the same rows each time. All scans of stored tables see the same commits.
+/// Whether a subplan is small and cheap, and gives the same rows each time.
 pub(super) fn is_copyable(plan: &LogicalPlan) -> bool {
-    let is_repeatable = |node: &LogicalPlan| match node {
-        LogicalPlan::TableScan(scan) => {
-            scan.fetch.is_none() && source_as_provider(&scan.source).is_ok_and(|table| table.is::<AnchoTable>())
-        }
+    let is_costly = |node: &LogicalPlan| match node {
         LogicalPlan::Join(join) => {
-            matches!(join.join_type, JoinType::Inner | JoinType::LeftSemi) && !join.on.is_empty()
+            !matches!(join.join_type, JoinType::Inner | JoinType::LeftSemi) || join.on.is_empty()
         }
-        LogicalPlan::Filter(_) | LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => true,
+        LogicalPlan::Aggregate(_) | LogicalPlan::Union(_) => true,
         _ => false,
     };
     matches!(has_at_most(plan, MAX_COPIED_NODES), Ok(true))
-        && matches!(plan.exists(|node| Ok(!is_repeatable(node) || !is_deterministic(node))), Ok(false))
+        && matches!(plan.exists(|node| Ok(is_costly(node))), Ok(false))
+        && is_repeatable(plan)
+}
+
+/// Whether a subplan gives the same rows each time. All scans of stored tables see the same commits.
+pub(super) fn is_repeatable(plan: &LogicalPlan) -> bool {
+    // A sum of floats depends on the order of rows.
+    let is_exact = |call: &Expr, input: &LogicalPlan| {
+        matches!(unaliased(call), Expr::AggregateFunction(function)
+            if matches!(function.func.name(), "count" | "sum" | "avg" | "min" | "max"))
+            && call.get_type(input.schema().as_ref()).is_ok_and(|result| has_plain_equality(&result))
+    };
+    let repeats = |node: &LogicalPlan| match node {
+        LogicalPlan::TableScan(scan) => {
+            scan.fetch.is_none() && source_as_provider(&scan.source).is_ok_and(|table| table.is::<AnchoTable>())
+        }
+        LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.iter().all(|call| is_exact(call, &aggregate.input)),
+        LogicalPlan::Filter(_)
+        | LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Join(_)
+        | LogicalPlan::Union(_) => true,
+        _ => false,
+    };
+    matches!(plan.exists(|node| Ok(!repeats(node) || !is_deterministic(node))), Ok(false))
 }
 
 /// The rows that a subplan's scans read and its joins make.

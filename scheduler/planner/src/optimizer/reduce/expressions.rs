@@ -37,23 +37,12 @@ pub(super) fn cannot_fail(node: &LogicalPlan) -> bool {
         return true;
     }
     let schema = merge_schema(&node.inputs());
-    node.expressions().iter().all(|expr| never_fails(unaliased(expr), &schema))
+    node.expressions().iter().all(|expr| is_infallible(unaliased(expr), &schema))
 }
 
-fn never_fails(expr: &Expr, schema: &DFSchema) -> bool {
-    let is_positive = |argument: &Expr| matches!(argument, Expr::Literal(ScalarValue::Int64(Some(1..)), _));
-    // These take any string to a string, so their argument can stand for them.
-    let without_calls = expr.clone().transform_up(|part| {
-        if let Expr::ScalarFunction(call) = &part
-            && matches!(call.name(), "substr" | "left" | "lower" | "upper")
-            && let Some((text, others)) = call.args.split_first()
-            && others.iter().all(is_positive)
-        {
-            return Ok(Transformed::yes(text.clone()));
-        }
-        Ok(Transformed::no(part))
-    });
-    without_calls.is_ok_and(|expr| is_infallible(&expr.data, schema))
+/// Whether a value may be computed for any row.
+pub(super) fn is_harmless(value: &Expr, schema: &DFSchema) -> bool {
+    is_safe_value(value, schema) || is_infallible(value, schema)
 }
 
 /// Whether equal values of a type are identical. Floats have two zeros, and intervals are compared by length.
@@ -148,10 +137,10 @@ mod tests {
     #[test]
     fn a_substring_of_positive_length_never_fails() {
         let prefix = |length: Expr| substr().call(vec![col("s"), lit(1_i64), length]);
-        assert!(never_fails(&prefix(lit(2_i64)).eq(lit("ab")), &schema()));
-        assert!(!never_fails(&prefix(lit(-2_i64)), &schema()));
-        assert!(!never_fails(&prefix(col("i")), &schema()));
-        assert!(!never_fails(&cast(prefix(lit(2_i64)), DataType::Int64), &schema()));
+        assert!(is_infallible(&prefix(lit(2_i64)).eq(lit("ab")), &schema()));
+        assert!(!is_infallible(&prefix(lit(-2_i64)), &schema()));
+        assert!(!is_infallible(&prefix(col("i")), &schema()));
+        assert!(!is_infallible(&cast(prefix(lit(2_i64)), DataType::Int64), &schema()));
     }
 
     #[test]

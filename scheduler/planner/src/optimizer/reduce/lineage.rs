@@ -167,7 +167,7 @@ fn origin_in_join(join: &Join, column: usize) -> Option<(usize, usize)> {
 }
 
 /// Whether a node is a scan, or the filter right above one.
-fn is_scan(node: &LogicalPlan) -> bool {
+pub(super) fn is_scan(node: &LogicalPlan) -> bool {
     let input = if let LogicalPlan::Filter(filter) = node { filter.input.as_ref() } else { node };
     matches!(input, LogicalPlan::TableScan(_))
 }
@@ -181,7 +181,7 @@ fn is_barrier(node: &LogicalPlan) -> bool {
 }
 
 /// Whether an aggregate has no grouping sets, so that its output is its group keys and then its aggregates.
-pub(super) fn has_plain_groups(aggregate: &Aggregate) -> bool {
+fn has_plain_groups(aggregate: &Aggregate) -> bool {
     !aggregate.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_)))
         && aggregate.schema.fields().len() == aggregate.group_expr.len() + aggregate.aggr_expr.len()
 }
@@ -209,6 +209,23 @@ pub(super) fn replace(plan: LogicalPlan, path: &[usize], node: &LogicalPlan) -> 
         }
     })
     .data()
+}
+
+/// The plan with `new` in place of `old`, which is below it through nodes of one input.
+pub(super) fn replace_below(plan: &LogicalPlan, old: &LogicalPlan, new: &LogicalPlan) -> Result<LogicalPlan> {
+    let above = std::iter::successors(Some(plan), |&node| node.inputs().pop());
+    let path: Vec<usize> = above.take_while(|node| !std::ptr::eq(*node, old)).map(|_| 0).collect();
+    replace(plan.clone(), &path, new)
+}
+
+/// The first node that is not a projection of plain columns.
+pub(super) fn below_selections(mut plan: &LogicalPlan) -> &LogicalPlan {
+    while let LogicalPlan::Projection(projection) = plan
+        && projection.expr.iter().all(|expr| matches!(expr, Expr::Column(_)))
+    {
+        plan = projection.input.as_ref();
+    }
+    plan
 }
 
 #[cfg(test)]

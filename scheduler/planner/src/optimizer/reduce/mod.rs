@@ -1,14 +1,17 @@
 //! Cost-based rules that reduce rows before they are joined or grouped.
 //!
 //! * `outer_joins` makes an outer join an inner one where a join above it drops the padded rows.
+//! * `anti_joins` makes it an anti join where a filter keeps only those.
 //! * `semi_joins` moves a semi or anti join down to the input that has its key.
 //! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
-//! * `eager_aggregation` groups an input of a join before the join.
+//! * `eager_aggregation` groups an input of a join before the join; `partials` splits and combines the calls.
+//! * `running` aggregates the matches of an inequality by a sort, which `sweep` plans.
 //! * `scan_keys` filters a scan by the keys of a join in another stage; `exchanges` tells where stages end.
 //! * `index_keys` does the same for a few keys and a scan with a secondary index.
 //! * `copies` makes the semi joins of `aggregate_keys` and `scan_keys`.
 //! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
 pub(crate) mod aggregate_keys;
+pub(crate) mod anti_joins;
 mod copies;
 pub(crate) mod eager_aggregation;
 pub(crate) mod exchanges;
@@ -16,8 +19,11 @@ mod expressions;
 pub(crate) mod index_keys;
 mod lineage;
 pub(crate) mod outer_joins;
+mod partials;
+pub(crate) mod running;
 pub(crate) mod scan_keys;
 pub(crate) mod semi_joins;
+mod sweep;
 
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode},
@@ -37,7 +43,9 @@ fn rewrite_candidates(
     mut rewrite: impl FnMut(&LogicalPlan) -> Result<Option<LogicalPlan>>,
 ) -> Result<LogicalPlan> {
     // A work table may be read only once, and its size is unknown.
-    if plan.exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))? {
+    let is_recursive = |node: &LogicalPlan| matches!(node, LogicalPlan::RecursiveQuery(_));
+    // Rewriting copies every node of a shared plan, so a search comes first.
+    if !plan.exists(|node| Ok(is_candidate(node)))? || plan.exists(|node| Ok(is_recursive(node)))? {
         return Ok(plan);
     }
     let mut examined = 0;

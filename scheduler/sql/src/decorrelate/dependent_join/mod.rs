@@ -19,7 +19,7 @@ use datafusion::{
     },
     error::Result,
     logical_expr::{
-        Aggregate, Expr, Filter, Join, LogicalPlan, Projection, Subquery,
+        Aggregate, Expr, Filter, Join, LogicalPlan, Projection, Subquery, SubqueryAlias,
         expr_rewriter::NamePreserver,
         utils::{conjunction, split_conjunction_owned},
     },
@@ -46,6 +46,7 @@ pub fn prepare(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
         let mut names =
             expressions.iter().map(|expr| NamePreserver::new(&node).save(expr)).collect::<Vec<_>>().into_iter();
+        let node = node.map_expressions(|expr| expr.transform_up(with_own_qualifier))?.data;
         let rewritten = RewriteSetComparison::new().rewrite(node, &OptimizerContext::new())?.data;
         rewritten.map_expressions(|expr| {
             Ok(Transformed::yes(match names.next() {
@@ -55,6 +56,18 @@ pub fn prepare(plan: LogicalPlan) -> Result<LogicalPlan> {
         })
     })?;
     references::refresh(plan.data)
+}
+
+/// In `x < ANY (SELECT x FROM t)` over `t`, both operands would be `t.x`, which only a domain can keep apart.
+fn with_own_qualifier(mut expr: Expr) -> Result<Transformed<Expr>> {
+    if let Expr::SetComparison(comparison) = &mut expr
+        && outer_references(&comparison.subquery.subquery)?.is_empty()
+    {
+        let aliased = SubqueryAlias::try_new(Arc::clone(&comparison.subquery.subquery), "__ancho_set")?;
+        comparison.subquery.subquery = Arc::new(LogicalPlan::SubqueryAlias(aliased));
+        return Ok(Transformed::yes(expr));
+    }
+    Ok(Transformed::no(expr))
 }
 
 /// The plan with such subqueries as joins. Output names stay.
