@@ -14,6 +14,30 @@ pub enum Integers<'a> {
     I128(&'a [i128]),
 }
 
+impl Integers<'_> {
+    pub(crate) fn rows(self) -> usize {
+        match self {
+            Self::I8(values) => values.len(),
+            Self::I16(values) => values.len(),
+            Self::I32(values) => values.len(),
+            Self::I64(values) => values.len(),
+            Self::I128(values) => values.len(),
+        }
+    }
+}
+
+/// What [`load`] returns, without the copy. `None` for 128 bits, where a second pass would cost more than the copy.
+pub fn magnitude(values: Integers<'_>) -> Option<u64> {
+    let bits = vectorized!(match values {
+        Integers::I8(values) => Some(values.iter().fold(0_i8, |bits, &v| bits | (v ^ (v >> 7))) as u64),
+        Integers::I16(values) => Some(values.iter().fold(0_i16, |bits, &v| bits | (v ^ (v >> 15))) as u64),
+        Integers::I32(values) => Some(values.iter().fold(0_i32, |bits, &v| bits | (v ^ (v >> 31))) as u64),
+        Integers::I64(values) => Some(values.iter().fold(0_i64, |bits, &v| bits | (v ^ (v >> 63))) as u64),
+        Integers::I128(_) => None,
+    });
+    Some(bits? + 1)
+}
+
 #[inline(always)]
 fn copy<T: Copy + Into<i64>>(values: &[T], out: &mut [i64]) -> u64 {
     let mut bits = 0_i64;
@@ -200,6 +224,7 @@ mod tests {
                 for (form, width) in forms.into_iter().zip([8, 16, 32, 64]) {
                     let mut again = [0; 67];
                     assert!(bits >= width || (load(form, &mut again) == magnitude && again == out));
+                    assert!(bits >= width || super::magnitude(form) == magnitude);
                 }
             }
         });

@@ -1,12 +1,19 @@
 //! Exact totals of 64-bit values by group, in 8 bytes for each group until one needs more.
 use std::ops::Range;
 
-use crate::dispatch::vectorized;
+use crate::{
+    arithmetic::{Integers, load},
+    dispatch::vectorized,
+    groups::is_constant,
+};
 
 /// With this few groups, successive rows often update the same total, and each would wait for the one before it. They
 /// are added to [`LANES`] subtotals in turn.
 const FEW_GROUPS: usize = 64;
 const LANES: usize = 8;
+
+/// Columns of words that one vector instruction adds to a group.
+const WORDS: usize = 4;
 
 /// Fewer rows do not repay setting up the subtotals.
 const MIN_LANE_ROWS: usize = 256;
@@ -24,8 +31,14 @@ pub struct Groups<'a> {
 }
 
 impl Groups<'_> {
-    fn are_few(&self) -> bool {
-        self.count <= FEW_GROUPS && self.of_rows.len() >= MIN_LANE_ROWS
+    /// The group of all rows, if they have the same, as those of a day have in a table in order of time.
+    fn only(&self) -> Option<usize> {
+        if self.count == 1 { Some(0) } else { vectorized!(is_constant(self.of_rows)).then(|| self.of_rows[0]) }
+    }
+
+    /// Whether [`add_all`] adds several columns at once.
+    pub fn are_few(&self) -> bool {
+        (2..=FEW_GROUPS).contains(&self.count) && self.of_rows.len() >= MIN_LANE_ROWS && self.only().is_none()
     }
 }
 
@@ -53,12 +66,16 @@ impl Totals {
 
     /// Adds each value to its group. No absolute value exceeds `magnitude`.
     pub fn add(&mut self, values: &[i64], magnitude: u64, groups: Groups<'_>) {
-        if groups.count == 1 {
-            grown(&mut self.wide, 1)[0] += vectorized!(sum(values));
+        if let Some(group) = groups.only() {
+            let (added, narrow) = (vectorized!(sum(values)), &mut grown(&mut self.narrow, groups.count)[group]);
+            match i64::try_from(added + i128::from(*narrow)) {
+                Ok(total) => *narrow = total,
+                Err(_) => grown(&mut self.wide, group + 1)[group] += added,
+            }
         } else if groups.are_few() && magnitude.saturating_mul(values.len() as u64) >> 63 == 0 {
             let subtotals = vectorized!(subtotals(values, groups.of_rows));
-            for (total, lanes) in grown(&mut self.wide, groups.count).iter_mut().zip(&subtotals) {
-                *total += i128::from(lanes.iter().sum::<i64>());
+            for (total, subtotal) in grown(&mut self.wide, groups.count).iter_mut().zip(subtotals) {
+                *total += i128::from(subtotal);
             }
         } else if magnitude > MAX_NARROW_MAGNITUDE {
             let wide = grown(&mut self.wide, groups.count);
@@ -77,8 +94,8 @@ impl Totals {
     /// Adds 1 for each row.
     pub fn count(&mut self, rows: usize, groups: Groups<'_>) {
         let (counts, mut rest) = (grown(&mut self.narrow, groups.count), groups.of_rows);
-        if let [only] = counts {
-            *only += rows as i64;
+        if let Some(group) = groups.only() {
+            counts[group] += rows as i64;
             return;
         }
         if groups.are_few() {
@@ -112,61 +129,166 @@ impl Totals {
     }
 }
 
-/// The arguments of one [`Totals::add`].
+/// The arguments of one [`Totals::add`]. The values fit 64 bits.
 pub struct Addend<'a> {
     pub totals: &'a mut Totals,
-    pub values: &'a [i64],
+    pub values: Integers<'a>,
     pub magnitude: u64,
 }
 
 impl Addend<'_> {
     /// Of any total of its values, with the sign.
     fn bits(&self) -> u32 {
-        u64::BITS + 1 - self.magnitude.saturating_mul(self.values.len() as u64).leading_zeros()
+        u64::BITS + 1 - self.magnitude.saturating_mul(self.values.rows() as u64).leading_zeros()
     }
 }
 
-/// Adds several columns. With few groups, columns of small values are added at once, as bit fields of `packed`.
-pub fn add_all(mut addends: &mut [Addend<'_>], groups: Groups<'_>, packed: &mut Vec<i64>) {
-    let packs = groups.count > 1 && groups.are_few();
+/// Buffers that [`add_all`] reuses.
+#[derive(Default)]
+pub struct Scratch([Vec<i64>; WORDS]);
+
+/// Adds several columns. With few groups, small values become bit fields of one word, and words lanes of one vector.
+pub fn add_all(addends: &mut [Addend<'_>], groups: Groups<'_>, scratch: &mut Scratch) {
     addends.sort_unstable_by_key(|addend| addend.magnitude);
-    while !addends.is_empty() {
-        let (mut count, mut bits) = (1_usize, addends[0].bits());
-        while packs && count < addends.len() && bits + addends[count].bits() < u64::BITS {
-            bits += addends[count].bits();
+    let packs = groups.are_few();
+    let packable = addends.partition_point(|addend| packs && addend.bits() <= u64::BITS);
+    let (mut small, large) = addends.split_at_mut(packable);
+    for addend in large {
+        let values = widened(addend.values, &mut scratch.0[0]);
+        addend.totals.add(values, addend.magnitude, groups);
+    }
+    let mut words: Vec<&mut [Addend<'_>]> = Vec::new();
+    while !small.is_empty() {
+        let (mut count, mut bits) = (1_usize, small[0].bits());
+        while count < small.len() && bits + small[count].bits() < u64::BITS {
+            bits += small[count].bits();
             count += 1;
         }
-        let (fields, rest) = std::mem::take(&mut addends).split_at_mut(count);
-        match fields {
-            [only] => only.totals.add(only.values, only.magnitude, groups),
-            several => add_packed(several, groups, packed),
+        let (fields, rest) = std::mem::take(&mut small).split_at_mut(count);
+        words.push(fields);
+        small = rest;
+    }
+    for words in words.chunks_mut(WORDS) {
+        let mut columns = Vec::new();
+        for (fields, buffer) in words.iter().zip(&mut scratch.0) {
+            columns.push(pack(fields, buffer));
         }
-        addends = rest;
+        let sums = subtotals_of_all(&columns, groups);
+        for (fields, mut sums) in words.iter_mut().zip(sums) {
+            unpack(fields, &mut sums[..groups.count]);
+        }
     }
 }
 
-fn add_packed(fields: &mut [Addend<'_>], groups: Groups<'_>, packed: &mut Vec<i64>) {
-    packed.clear();
-    packed.extend_from_slice(fields[0].values);
+fn widened<'a>(values: Integers<'a>, buffer: &'a mut Vec<i64>) -> &'a [i64] {
+    if let Integers::I64(values) = values {
+        return values;
+    }
+    buffer.resize(values.rows(), 0);
+    load(values, buffer);
+    buffer
+}
+
+/// A word for each row, with the first field in its highest bits.
+fn pack<'a>(fields: &[Addend<'a>], buffer: &'a mut Vec<i64>) -> &'a [i64] {
+    if let [only] = fields {
+        return widened(only.values, buffer);
+    }
+    buffer.resize(fields[0].values.rows(), 0);
+    let packed = buffer.as_mut_slice();
+    load(fields[0].values, packed);
     for field in &fields[1..] {
-        vectorized!(push_field(packed, field.values, field.bits()));
-    }
-    let mut sums = subtotals(packed, groups.of_rows).map(|lanes| lanes.iter().sum::<i64>());
-    for field in fields.iter_mut().rev() {
         let bits = field.bits();
-        for (total, sum) in grown(&mut field.totals.wide, groups.count).iter_mut().zip(&mut sums) {
-            let own = (*sum << (u64::BITS - bits)) >> (u64::BITS - bits);
-            *total += i128::from(own);
-            *sum = (*sum - own) >> bits;
-        }
+        vectorized!(match field.values {
+            Integers::I8(values) => push_field(packed, values, bits),
+            Integers::I16(values) => push_field(packed, values, bits),
+            Integers::I32(values) => push_field(packed, values, bits),
+            Integers::I64(values) => push_field(packed, values, bits),
+            Integers::I128(values) => push_field(packed, values, bits),
+        });
     }
+    packed
 }
 
 #[inline(always)]
-fn push_field(packed: &mut [i64], values: &[i64], bits: u32) {
+fn push_field<T: Copy + Into<i128>>(packed: &mut [i64], values: &[T], bits: u32) {
     for (packed, &value) in packed.iter_mut().zip(values) {
-        *packed = (*packed << bits).wrapping_add(value);
+        let value: i128 = value.into();
+        *packed = (*packed << bits).wrapping_add(value as i64);
     }
+}
+
+/// Adds the fields of each group's sum to their totals.
+fn unpack(fields: &mut [Addend<'_>], sums: &mut [i64]) {
+    for field in fields.iter_mut().rev() {
+        let bits = field.bits();
+        for (total, sum) in grown(&mut field.totals.wide, sums.len()).iter_mut().zip(sums.iter_mut()) {
+            let own = (*sum << (u64::BITS - bits)) >> (u64::BITS - bits);
+            *total += i128::from(own);
+            *sum = (*sum - own).unbounded_shr(bits);
+        }
+    }
+}
+
+/// The sums by group of at most [`WORDS`] columns.
+fn subtotals_of_all(columns: &[&[i64]], groups: Groups<'_>) -> [[i64; FEW_GROUPS]; WORDS] {
+    let mut sums = [[0_i64; FEW_GROUPS]; WORDS];
+    #[cfg(target_arch = "x86_64")]
+    if let Some(avx2) = crate::dispatch::avx2().filter(|_| columns.len() > 1) {
+        let padded: [&[i64]; WORDS] = std::array::from_fn(|word| columns[word % columns.len()]);
+        transposed::subtotals(avx2, padded, groups.of_rows, &mut sums);
+        return sums;
+    }
+    for (sums, values) in sums.iter_mut().zip(columns) {
+        *sums = vectorized!(subtotals(values, groups.of_rows));
+    }
+    sums
+}
+
+#[cfg(target_arch = "x86_64")]
+mod transposed {
+    use std::arch::x86_64::*;
+
+    use fearless_simd::kernel;
+
+    use super::{FEW_GROUPS, WORDS};
+
+    kernel!(
+        /// Transposes four rows at a time, so that each is added to its group by one instruction.
+        pub(super) fn subtotals(
+            avx2: Avx2,
+            columns: [&[i64]; WORDS],
+            groups: &[usize],
+            sums: &mut [[i64; FEW_GROUPS]; WORDS],
+        ) {
+            let mut lanes = [[_mm256_setzero_si256(); 4]; FEW_GROUPS];
+            let (chunks, rest) = groups.as_chunks::<4>();
+            let first = columns[0].as_chunks::<4>().0.iter().zip(columns[1].as_chunks::<4>().0);
+            let second = columns[2].as_chunks::<4>().0.iter().zip(columns[3].as_chunks::<4>().0);
+            for (((a, b), (c, d)), groups) in first.zip(second).zip(chunks) {
+                for row in [0_usize, 2] {
+                    let even = _mm256_setr_epi64x(a[row], a[row + 1], c[row], c[row + 1]);
+                    let odd = _mm256_setr_epi64x(b[row], b[row + 1], d[row], d[row + 1]);
+                    let lane = &mut lanes[groups[row] % FEW_GROUPS][row];
+                    *lane = _mm256_add_epi64(*lane, _mm256_unpacklo_epi64(even, odd));
+                    let lane = &mut lanes[groups[row + 1] % FEW_GROUPS][row + 1];
+                    *lane = _mm256_add_epi64(*lane, _mm256_unpackhi_epi64(even, odd));
+                }
+            }
+            for (group, [a, b, c, d]) in lanes.iter().enumerate() {
+                let sum = _mm256_add_epi64(_mm256_add_epi64(*a, *b), _mm256_add_epi64(*c, *d));
+                sums[0][group] = _mm256_extract_epi64::<0>(sum);
+                sums[1][group] = _mm256_extract_epi64::<1>(sum);
+                sums[2][group] = _mm256_extract_epi64::<2>(sum);
+                sums[3][group] = _mm256_extract_epi64::<3>(sum);
+            }
+            for (sums, values) in sums.iter_mut().zip(columns) {
+                for (value, group) in values[groups.len() - rest.len()..].iter().zip(rest) {
+                    sums[group % FEW_GROUPS] += value;
+                }
+            }
+        }
+    );
 }
 
 fn part<'a, T>(totals: &'a [T], groups: &Range<usize>) -> &'a [T] {
@@ -195,7 +317,7 @@ fn sum(values: &[i64]) -> i128 {
 }
 
 #[inline(always)]
-fn subtotals(values: &[i64], groups: &[usize]) -> [[i64; LANES]; FEW_GROUPS] {
+fn subtotals(values: &[i64], groups: &[usize]) -> [i64; FEW_GROUPS] {
     let mut subtotals = [[0_i64; LANES]; FEW_GROUPS];
     let (values, groups) = (values.as_chunks::<LANES>(), groups.as_chunks::<LANES>());
     for (values, groups) in values.0.iter().zip(groups.0) {
@@ -206,7 +328,7 @@ fn subtotals(values: &[i64], groups: &[usize]) -> [[i64; LANES]; FEW_GROUPS] {
     for (value, group) in values.1.iter().zip(groups.1) {
         subtotals[group % FEW_GROUPS][0] += value;
     }
-    subtotals
+    std::array::from_fn(|group| subtotals[group].iter().sum::<i64>())
 }
 
 #[cfg(test)]
@@ -217,17 +339,42 @@ mod tests {
     #[test]
     fn columns_that_are_added_at_once_keep_their_own_totals() {
         at_each_level(|| {
-            let extremes = [1_i64, -1, 0, -2, 1 << 20, -(1 << 20), 7, -4096, i64::MIN];
+            let extremes = [1_i64, -1, 0, -2, 1 << 20, -(1 << 20), 7, -4096, 1 << 40, i64::MIN / 1024, i64::MIN];
             let columns = extremes.map(|extreme| vec![extreme; 1023]);
-            for first in [0_i128, 500, 1023] {
+            for first in [0_i128, 1, 500, 1022, 1023] {
                 let of_rows: Vec<usize> = (0..1023_i128).map(|row| usize::from(row >= first)).collect();
                 let (mut all, mut addends) = (extremes.map(|_| Totals::default()), Vec::new());
                 for (totals, values) in all.iter_mut().zip(&columns) {
-                    addends.push(Addend { totals, values, magnitude: values[0].unsigned_abs() });
+                    let magnitude = values[0].unsigned_abs();
+                    let values = match values[0] {
+                        -1 => Integers::I8(&[-1; 1023]),
+                        -2 => Integers::I16(&[-2; 1023]),
+                        -4096 => Integers::I32(&[-4096; 1023]),
+                        7 => Integers::I128(&[7; 1023]),
+                        _ => Integers::I64(values),
+                    };
+                    addends.push(Addend { totals, values, magnitude });
                 }
-                add_all(&mut addends, Groups { of_rows: &of_rows, count: 2 }, &mut Vec::new());
+                add_all(&mut addends, Groups { of_rows: &of_rows, count: 2 }, &mut Scratch::default());
                 for (totals, extreme) in all.iter().zip(extremes.map(i128::from)) {
                     assert_eq!(totals.read(0..2), [extreme * first, extreme * (1023 - first)]);
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn each_row_of_each_word_goes_to_its_group() {
+        at_each_level(|| {
+            let of_rows: Vec<usize> = (0..1001_usize).map(|row| row * row % 67 % FEW_GROUPS).collect();
+            let values: Vec<i64> = (0..4004_i64).map(|n| n * n % 1009 - 500).collect();
+            for words in 1..=WORDS {
+                let columns: Vec<&[i64]> = values.chunks(1001).take(words).collect();
+                let found = subtotals_of_all(&columns, Groups { of_rows: &of_rows, count: FEW_GROUPS });
+                for (column, sums) in columns.iter().zip(found) {
+                    let mut expected = [0_i64; FEW_GROUPS];
+                    column.iter().zip(&of_rows).for_each(|(value, group)| expected[*group] += value);
+                    assert_eq!(sums, expected);
                 }
             }
         });

@@ -22,6 +22,13 @@ pub(super) struct Ascending {
 }
 
 impl Ascending {
+    /// Whether the latest keys ascend in small steps. Stretches that begin far apart then suit it once they are longer.
+    pub(super) fn may_come_to_suit(stored: &[i64]) -> bool {
+        let latest = &stored[stored.len().saturating_sub(32 * MIN_STRETCH)..];
+        let jumps = latest.windows(2).filter(|pair| pair[1].wrapping_sub(pair[0]) as u64 > 4 * RANGE_PER_KEY).count();
+        jumps < latest.len() / 32
+    }
+
     /// A lookup of the stored keys that covers the `new` ones, if both suit it.
     #[inline(always)]
     pub(super) fn of(stored: &[i64], new: &[i64]) -> Option<Self> {

@@ -4,12 +4,15 @@
 //! unpredictable branches, whose misses overlap.
 mod ascending;
 mod index;
+mod rows;
 mod strings;
 #[cfg(test)]
 mod tests;
 mod words;
 
+pub(crate) use self::words::is_constant;
 pub use self::{
+    rows::append_rows,
     strings::{StringTable, Strings},
     words::{NULL, WordTable},
 };

@@ -2,7 +2,7 @@
 use std::collections::HashMap;
 
 use super::{
-    NULL, StringTable, Strings, WordTable,
+    NULL, StringTable, Strings, WordTable, append_rows,
     index::{Index, matching, matching_portably, mix},
 };
 use crate::dispatch::at_each_level;
@@ -41,6 +41,17 @@ fn words_are_numbered_by_first_appearance() {
     assert_numbered(20_000, |n| [if n == 9000 { NULL } else { random(n, 4) }, n / 100]);
     assert_numbered(9000, |n| [i64::MAX - 900_000 + n * 100]);
     assert_numbered(9000, |n| [NULL + n * 100]);
+    assert_numbered(20_000, |n| [random(n / 4000 % 3, u64::MAX), i64::from(n == 2000)]);
+}
+
+#[test]
+fn rows_of_each_width_are_appended() {
+    let values: Vec<u8> = (0..128).collect();
+    for width in [1, 2, 4, 8, 16, 32] {
+        let mut out = values[..width].to_vec();
+        append_rows(&values, width, &[3, 1], &mut out);
+        assert_eq!(out, [0_usize, 3, 1].map(|row| &values[row * width..][..width]).concat());
+    }
 }
 
 #[test]
@@ -49,6 +60,16 @@ fn clustered_keys_need_no_hash_table_until_they_return_often() {
     assert!(assert_numbered(128_000, |n| [clustered(if n % 1000 == 999 { n / 3 } else { n })]) < 14);
     assert!(assert_numbered(128_000, |n| [clustered(n % 64_000)]) > 20);
     assert_numbered(50_000, |n| [if n == 40_000 { NULL } else { clustered(n) }]);
+}
+
+#[test]
+fn stretches_that_begin_far_apart_are_not_taken_for_sparse_keys() {
+    for (step, is_sparse) in [(60, false), (1 << 20, true)] {
+        let mut table = WordTable::new(1);
+        let keys: Vec<i64> = (0..8000_i64).map(|n| n / 200 % 4 * 15_000_000 + n * step).collect();
+        table.intern(&[keys], &mut Vec::new());
+        assert_eq!(table.needs_hashing(), is_sparse);
+    }
 }
 
 #[test]

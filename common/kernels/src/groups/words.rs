@@ -143,6 +143,20 @@ impl WordTable {
         lookup + self.stored.iter().map(|column| column.capacity() * size_of::<i64>()).sum::<usize>()
     }
 
+    /// Whether the keys are neither dense nor clustered.
+    pub fn needs_hashing(&self) -> bool {
+        matches!(self.lookup, Lookup::Hashed(_)) && !(self.may_ascend && Ascending::may_come_to_suit(&self.stored[0]))
+    }
+
+    /// Makes room for this many groups in all, whose keys are known to need a hash table.
+    pub fn reserve(&mut self, groups: usize) {
+        if let Lookup::Hashed(index) = &mut self.lookup {
+            index.reserve(groups + CHUNK);
+            self.stored.iter_mut().for_each(|column| column.reserve(groups.saturating_sub(column.len())));
+            self.review_at = usize::MAX;
+        }
+    }
+
     /// Frees what only [`Self::intern`] needs, which must not be called again.
     pub fn close(&mut self) {
         self.lookup = Lookup::Hashed(Index::default());
@@ -152,6 +166,12 @@ impl WordTable {
     pub fn intern(&mut self, columns: &[Vec<i64>], groups: &mut Vec<usize>) {
         groups.resize(columns[0].len(), 0);
         if groups.is_empty() {
+            return;
+        }
+        if columns.iter().all(|column| vectorized!(is_constant(column.as_slice()))) {
+            let (key, mut group): (Vec<Vec<i64>>, _) = (columns.iter().map(|column| vec![column[0]]).collect(), [0]);
+            self.look_up(&key, &mut group);
+            groups.fill(group[0]);
             return;
         }
         let mut runs = std::mem::take(&mut self.runs);
@@ -224,6 +244,26 @@ impl WordTable {
             self.lookup = Lookup::Hashed(index_of(&self.stored));
         }
     }
+}
+
+/// Whether there are many values, and all are equal.
+#[inline(always)]
+pub(crate) fn is_constant<T: Copy + Eq>(values: &[T]) -> bool {
+    const STRIDE: usize = 128;
+    if values.len() < STRIDE || values.first() != values.last() {
+        return false;
+    }
+    let first = values[0];
+    for chunk in values.chunks(STRIDE) {
+        let mut others = 0_u64;
+        for value in chunk {
+            others += u64::from(*value != first);
+        }
+        if others > 0 {
+            return false;
+        }
+    }
+    true
 }
 
 /// The runs of equal keys in a batch, so that each is looked up once.

@@ -77,6 +77,8 @@ pub(super) struct Node {
     pub(super) is_summed: bool,
     /// A measure needs the number of its NULLs.
     pub(super) is_measured: bool,
+    /// Another node is computed from its values.
+    pub(super) is_operand: bool,
 }
 
 /// A column of a call's partial state: the total of a term. A count is the total of `0 * node + 1`.
@@ -196,8 +198,14 @@ impl Compiler<'_> {
             return None;
         }
         if node == nodes.len() {
-            nodes.push(Node { operation, limit: u64::MAX, is_summed: false, is_measured: false });
+            nodes.push(Node { operation, limit: u64::MAX, is_summed: false, is_measured: false, is_operand: false });
         }
+        let operands = match operation {
+            Operation::Add(a, b) | Operation::Multiply(a, b) => [a.node, b.node],
+            Operation::Choose { then, otherwise, .. } => [then.node, otherwise.map_or(ZERO, |term| term.node)],
+            _ => [ZERO; 2],
+        };
+        operands.into_iter().for_each(|operand| nodes[operand].is_operand = true);
         Some(Term { node, factor: 1, offset: 0 })
     }
 

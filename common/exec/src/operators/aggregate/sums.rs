@@ -6,7 +6,7 @@ use std::{ops::Range, sync::Arc};
 
 use ancho_kernels::{
     arithmetic::{self, Combination, Integers, Operand},
-    totals::{Addend, Groups, Totals, add_all},
+    totals::{Addend, Groups, Scratch, Totals, add_all},
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Decimal128Array, Float64Array, Int64Array, RecordBatch, UInt64Array},
@@ -15,15 +15,19 @@ use arrow::{
     datatypes::{DataType, Decimal128Type, Int8Type, Int16Type, Int32Type, Int64Type},
 };
 
-use super::program::{Measure, Operation, Program, Term};
+use super::program::{Measure, Node, Operation, Program, Term};
 
 /// Rows that are aggregated at a time, so that computed columns and group numbers stay in the processor's cache.
 pub(super) const SLICE_ROWS: usize = 4096;
+
+static ONES: [i8; SLICE_ROWS] = [1; SLICE_ROWS];
 
 /// The current rows of a node.
 #[derive(Default, Clone)]
 struct Column {
     values: Vec<i64>,
+    /// In place of `values`, for integers without NULLs that are only added up.
+    source: Option<ArrayRef>,
     magnitude: u64,
     nulls: Option<NullBuffer>,
 }
@@ -41,7 +45,8 @@ pub(super) struct Sums {
     /// If the program needs no counts, they only tell which groups have a value, and begin with the first NULL.
     rows: Option<Totals>,
     groups: usize,
-    scratch: Vec<i64>,
+    flags: Vec<i64>,
+    scratch: Scratch,
 }
 
 impl Sums {
@@ -52,7 +57,8 @@ impl Sums {
             totals: program.nodes.iter().map(|_| NodeTotals::default()).collect(),
             rows: program.counts_rows.then(Totals::default),
             groups: 0,
-            scratch: Vec::new(),
+            flags: Vec::new(),
+            scratch: Scratch::default(),
         }
     }
 
@@ -69,12 +75,17 @@ impl Sums {
         self.totals.iter().flat_map(|node| [&node.values, &node.nulls]).chain(&self.rows).map(Totals::size).sum()
     }
 
-    /// Adds all rows and returns true, or adds none. Each new group must have a row.
+    /// Frees the buffers of the current rows.
+    pub(super) fn free_buffers(&mut self) {
+        self.columns.fill(Column::default());
+        (self.flags, self.scratch) = (Vec::new(), Scratch::default());
+    }
+
+    /// Adds all rows, at most [`SLICE_ROWS`], and returns true, or adds none. Each new group must have a row.
     pub(super) fn add(&mut self, rows: &RecordBatch, groups: Groups<'_>) -> bool {
         for (index, node) in self.program.nodes.iter().enumerate() {
             let (earlier, rest) = self.columns.split_at_mut(index);
-            if rest[0].compute(&self.program, node.operation, earlier, rows).is_none() || rest[0].magnitude > node.limit
-            {
+            if rest[0].compute(&self.program, node, earlier, rows).is_none() || rest[0].magnitude > node.limit {
                 return false;
             }
         }
@@ -82,23 +93,28 @@ impl Sums {
         for ((node, column), totals) in self.program.nodes.iter().zip(&mut self.columns).zip(&mut self.totals) {
             if let Some(nulls) = column.nulls.as_ref().filter(|_| node.is_measured) {
                 self.rows.get_or_insert_with(|| Totals::ones(self.groups));
-                self.scratch.resize(rows.num_rows(), 0);
-                flag_nulls(nulls, &mut self.scratch);
-                arithmetic::clear_flagged(&self.scratch, &mut column.values);
-                totals.nulls.add(&self.scratch, 1, groups);
+                if groups.count == 1 && !node.is_summed {
+                    totals.nulls.count(nulls.null_count(), groups);
+                    continue;
+                }
+                self.flags.resize(rows.num_rows(), 0);
+                flag_nulls(nulls, &mut self.flags);
+                arithmetic::clear_flagged(&self.flags, &mut column.values);
+                totals.nulls.add(&self.flags, 1, groups);
             }
             if node.is_summed {
-                addends.push(Addend {
-                    totals: &mut totals.values,
-                    values: &column.values,
-                    magnitude: column.magnitude,
-                });
+                let values = column.source.as_ref().and_then(integers).unwrap_or(Integers::I64(&column.values));
+                addends.push(Addend { totals: &mut totals.values, values, magnitude: column.magnitude });
+            }
+        }
+        if let Some(totals) = &mut self.rows {
+            if groups.are_few() && !addends.is_empty() {
+                addends.push(Addend { totals, values: Integers::I8(&ONES[..rows.num_rows()]), magnitude: 1 });
+            } else {
+                totals.count(rows.num_rows(), groups);
             }
         }
         add_all(&mut addends, groups, &mut self.scratch);
-        if let Some(counts) = &mut self.rows {
-            counts.count(rows.num_rows(), groups);
-        }
         self.groups = groups.count;
         true
     }
@@ -182,7 +198,7 @@ impl Sums {
 }
 
 impl Column {
-    fn compute(&mut self, program: &Program, operation: Operation, earlier: &[Self], rows: &RecordBatch) -> Option<()> {
+    fn compute(&mut self, program: &Program, node: &Node, earlier: &[Self], rows: &RecordBatch) -> Option<()> {
         let input = |input: usize| {
             let (expr, data_type) = &program.inputs[input];
             let values = expr.evaluate(rows).and_then(|values| values.into_array_of_size(rows.num_rows())).ok();
@@ -197,12 +213,19 @@ impl Column {
         let either = |a: usize, b: usize| NullBuffer::union(earlier[a].nulls.as_ref(), earlier[b].nulls.as_ref());
         self.values.resize(rows.num_rows(), 0);
         let out = self.values.as_mut_slice();
-        let (magnitude, nulls) = match operation {
+        self.source = None;
+        let (magnitude, nulls) = match node.operation {
             Operation::Zero => (0, None),
             Operation::Presence(of) => (0, input(of)?.logical_nulls()),
             Operation::Values(of) => {
                 let values = input(of)?;
-                (load(&values, out)?, values.nulls().cloned())
+                let stays = !node.is_operand && values.null_count() == 0;
+                if let Some(magnitude) = integers(&values).filter(|_| stays).and_then(arithmetic::magnitude) {
+                    self.source = Some(Arc::clone(&values));
+                    (magnitude, None)
+                } else {
+                    (load(&values, out)?, values.nulls().cloned())
+                }
             }
             Operation::Condition(of) => {
                 let values = input(of)?;
@@ -245,18 +268,22 @@ fn flag_nulls(nulls: &NullBuffer, flags: &mut [i64]) {
     arithmetic::flag_unset(&valid, flags);
 }
 
-/// Copies integers or unscaled decimals and returns their magnitude, if they fit.
-fn load(values: &ArrayRef, out: &mut [i64]) -> Option<u64> {
-    let integers = match values.data_type() {
+fn integers(values: &ArrayRef) -> Option<Integers<'_>> {
+    Some(match values.data_type() {
         DataType::Int8 => Integers::I8(values.as_primitive::<Int8Type>().values()),
         DataType::Int16 => Integers::I16(values.as_primitive::<Int16Type>().values()),
         DataType::Int32 => Integers::I32(values.as_primitive::<Int32Type>().values()),
         DataType::Int64 => Integers::I64(values.as_primitive::<Int64Type>().values()),
         DataType::Decimal128(..) => Integers::I128(values.as_primitive::<Decimal128Type>().values()),
-        _ => {
-            let strict = CastOptions { safe: false, ..CastOptions::default() };
-            return load(&cast_with_options(values, &DataType::Int64, &strict).ok()?, out);
-        }
-    };
-    arithmetic::load(integers, out)
+        _ => return None,
+    })
+}
+
+/// Copies integers or unscaled decimals and returns their magnitude, if they fit.
+fn load(values: &ArrayRef, out: &mut [i64]) -> Option<u64> {
+    if let Some(integers) = integers(values) {
+        return arithmetic::load(integers, out);
+    }
+    let strict = CastOptions { safe: false, ..CastOptions::default() };
+    load(&cast_with_options(values, &DataType::Int64, &strict).ok()?, out)
 }
