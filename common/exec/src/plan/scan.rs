@@ -20,6 +20,7 @@ use std::{
 use ancho_core::{error::Error, ids::TableId, row_ids};
 use ancho_semantics::{
     dialect::floats,
+    exact::decimal_kernels::with_interval_kernels,
     figures::{Figures, counted},
 };
 use arrow::datatypes::{DataType, SchemaRef};
@@ -473,7 +474,10 @@ impl CayenneScanExec {
             schema: Arc::clone(schema),
             partitions: variant.partitions.clone(),
             projection: Some(self.projection.clone()),
-            predicates: predicates.iter().map(|p| floats::for_storage(p, schema)).collect(),
+            predicates: predicates
+                .iter()
+                .map(|p| with_interval_kernels(floats::for_storage(p, schema), schema))
+                .collect(),
             limit: self.limit,
             streams: self.streams,
             stream_of: variant.stream_of.clone(),

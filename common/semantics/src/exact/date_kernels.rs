@@ -11,7 +11,8 @@ use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
 /// Days before and after 1970 that are computed here, about 23,000 years. Arrow accepts all of them.
 const NEAR_DAYS: i64 = 1 << 23;
 
-fn is_near(day: i64) -> bool {
+#[inline]
+pub(super) fn is_near(day: i64) -> bool {
     (-NEAR_DAYS..NEAR_DAYS).contains(&day)
 }
 
@@ -20,6 +21,9 @@ pub(super) fn dates(timestamps: &dyn Array) -> Option<ArrayRef> {
     fn days<const PER_DAY: i64>(ticks: &[i64]) -> Option<Vec<i32>> {
         // A distant day must not wrap around to a near one.
         let day = |ticks: &i64| ticks.div_euclid(PER_DAY).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
+        if let Some(first) = ticks.first().filter(|_| is_one_day(ticks, PER_DAY) == Some(true)) {
+            return all_near(&[day(first)]).then(|| vec![day(first); ticks.len()]);
+        }
         Some(ticks.iter().map(day).collect::<Vec<_>>()).filter(|days| all_near(days))
     }
     let DataType::Timestamp(unit, None) = timestamps.data_type() else { return None };
@@ -32,6 +36,14 @@ pub(super) fn dates(timestamps: &dyn Array) -> Option<ArrayRef> {
         TimeUnit::Nanosecond => days::<86_400_000_000_000>(ticks),
     };
     Some(Arc::new(Date32Array::new(days?.into(), timestamps.nulls().cloned())))
+}
+
+/// True for most batches of a table in order of time. Unlike a division, the test vectorizes.
+fn is_one_day(ticks: &[i64], per_day: i64) -> Option<bool> {
+    let start = ticks.first()?.div_euclid(per_day).checked_mul(per_day)?;
+    let end = start.checked_add(per_day - 1)?;
+    let signs = || ticks.iter().fold(0_i64, |signs, &tick| signs | tick.wrapping_sub(start) | end.wrapping_sub(tick));
+    Some((start..=end).contains(ticks.last()?) && signs() >= 0)
 }
 
 /// The loop has no early exit, so that it vectorises.
@@ -94,7 +106,7 @@ fn of_seconds(timestamps: &dyn Array, part: impl Fn(u64) -> i32) -> Option<Vec<i
 
 /// Howard Hinnant's `civil_from_days`. It counts from 1 March of the year -24000, so that nothing is negative.
 #[inline]
-fn civil(day: i32) -> (i32, i32, i32) {
+pub(super) fn civil(day: i32) -> (i32, i32, i32) {
     const ERA_DAYS: u32 = 146_097;
     let day = (day + 719_468 + 60 * ERA_DAYS as i32) as u32;
     let (era, day_of_era) = (day / ERA_DAYS, day % ERA_DAYS);
@@ -147,7 +159,10 @@ mod tests {
             let timestamps =
                 cast(&ticks.collect::<Int64Array>(), &DataType::Timestamp(unit, None)).unwrap().slice(1, 8);
             let expected = cast(&timestamps, &DataType::Date32).unwrap();
-            assert_eq!(dates(timestamps.as_ref()).unwrap().to_data(), expected.to_data());
+            for (start, rows) in [(0, 8), (0, 3), (1, 4), (4, 1)] {
+                let found = dates(timestamps.slice(start, rows).as_ref()).unwrap();
+                assert_eq!(found.to_data(), expected.slice(start, rows).to_data());
+            }
         }
         let distant = cast(&Int64Array::from(vec![86_400_i64 << 32]), &DataType::Timestamp(TimeUnit::Second, None));
         assert!(dates(distant.unwrap().as_ref()).is_none());

@@ -1,4 +1,4 @@
-//! Functions that stand in for decimal operators in a physical plan, with the same types, values and errors.
+//! Functions that stand in for operators on decimals and times in a physical plan, with the same types, values and errors.
 //!
 //! They try [`kernels`] first, and leave a batch with a large value to Arrow.
 use std::sync::{Arc, LazyLock};
@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use arrow::{
     array::AsArray,
     compute::kernels::numeric,
-    datatypes::{DataType, Decimal128Type, Field, FieldRef, Int32Type, Int64Type},
+    datatypes::{DataType, Decimal128Type, Field, FieldRef, Int32Type, Int64Type, IntervalUnit},
 };
 use datafusion::{
     common::{internal_err, plan_err},
@@ -18,7 +18,7 @@ use datafusion::{
     physical_expr_common::datum::apply,
 };
 
-use super::{date_kernels, kernels};
+use super::{date_kernels, interval_kernels, kernels};
 
 /// What a function computes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,14 +30,26 @@ pub(crate) enum Kernel {
     FromInteger,
     /// The cast of a timestamp without a time zone to a date.
     ToDate,
+    /// To a date, or a timestamp in UTC.
+    AddInterval,
+    SubtractInterval,
 }
 
 impl Kernel {
     /// In the order of declaration.
-    pub(crate) const ALL: [Self; 5] = [Self::Add, Self::Subtract, Self::Multiply, Self::FromInteger, Self::ToDate];
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Add,
+        Self::Subtract,
+        Self::Multiply,
+        Self::FromInteger,
+        Self::ToDate,
+        Self::AddInterval,
+        Self::SubtractInterval,
+    ];
+    pub(super) const OF_INTERVALS: [Self; 2] = [Self::AddInterval, Self::SubtractInterval];
 
     pub(crate) fn function(self) -> Arc<ScalarUDF> {
-        static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 5]> = LazyLock::new(|| {
+        static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 7]> = LazyLock::new(|| {
             Kernel::ALL.map(|kernel| {
                 let operands = if kernel.operator().is_some() { 2 } else { 1 };
                 let signature = Signature::any(operands, Volatility::Immutable);
@@ -49,8 +61,8 @@ impl Kernel {
 
     pub(super) fn operator(self) -> Option<Operator> {
         match self {
-            Self::Add => Some(Operator::Plus),
-            Self::Subtract => Some(Operator::Minus),
+            Self::Add | Self::AddInterval => Some(Operator::Plus),
+            Self::Subtract | Self::SubtractInterval => Some(Operator::Minus),
             Self::Multiply => Some(Operator::Multiply),
             Self::FromInteger | Self::ToDate => None,
         }
@@ -71,6 +83,8 @@ impl ScalarUDFImpl for DecimalFunction {
             Kernel::Multiply => "ancho_decimal_multiply",
             Kernel::FromInteger => "ancho_integer_to_decimal",
             Kernel::ToDate => "ancho_timestamp_to_date",
+            Kernel::AddInterval => "ancho_add_interval",
+            Kernel::SubtractInterval => "ancho_subtract_interval",
         }
     }
 
@@ -79,8 +93,14 @@ impl ScalarUDFImpl for DecimalFunction {
     }
 
     fn return_type(&self, args: &[DataType]) -> Result<DataType> {
+        let shifts = Kernel::OF_INTERVALS.contains(&self.kernel);
         match (self.kernel.operator(), args) {
-            (Some(op), [a @ DataType::Decimal128(..), b @ DataType::Decimal128(..)]) => {
+            (_, [time, DataType::Interval(IntervalUnit::MonthDayNano)])
+                if shifts && interval_kernels::is_shifted(time) =>
+            {
+                Ok(time.clone())
+            }
+            (Some(op), [a @ DataType::Decimal128(..), b @ DataType::Decimal128(..)]) if !shifts => {
                 BinaryTypeCoercer::new(a, &op, b).get_result_type()
             }
             (None, [DataType::Timestamp(_, None)]) if self.kernel == Kernel::ToDate => Ok(DataType::Date32),
@@ -113,7 +133,10 @@ fn arithmetic(op: Operator, left: &ColumnarValue, right: &ColumnarValue, result:
     {
         return Ok(ColumnarValue::Array(Arc::new(values)));
     }
-    // What DataFusion calls. On decimals these fail rather than wrap.
+    if let Some(times) = interval_kernels::shift(left, right, if op == Operator::Minus { -1 } else { 1 }) {
+        return Ok(ColumnarValue::Array(times));
+    }
+    // What DataFusion calls. On decimals and times these fail rather than wrap.
     match op {
         Operator::Plus => apply(left, right, numeric::add_wrapping),
         Operator::Minus => apply(left, right, numeric::sub_wrapping),

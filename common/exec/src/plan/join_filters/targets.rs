@@ -41,7 +41,9 @@ use crate::plan::{pace::PacedExec, scan::CayenneScanExec};
 const MAX_VISITS: usize = 256;
 
 /// Functions that fail only by overflow.
-const ONLY_OVERFLOW: [&str; 9] = [
+const ONLY_OVERFLOW: [&str; 11] = [
+    "ancho_add_interval",
+    "ancho_subtract_interval",
     "ancho_timestamp_to_date",
     "ancho_decimal_check",
     "ancho_integer_to_decimal",
