@@ -25,13 +25,22 @@ _FAST_PATHS = (
     "range_join",
     "or_join",
     "shared_sums",
+    "radix_aggregate",
     "inline_sum_arguments",
+    "varying_patterns",
     "vectorized_aggregates",
     "window_frames",
+    "window_clauses",
     "sort_limit",
     "plan_recursion",
+    "running_aggregates",
+    "aggregate_below_joins",
+    "plan_anti_joins",
+    "time_ranges",
     "once_per_value",
     "drop_unused_columns",
+    "reuse_physical_plans",
+    "result_strings",
 )
 
 

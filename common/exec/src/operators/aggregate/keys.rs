@@ -59,6 +59,25 @@ impl Keys {
         }
     }
 
+    /// Whether most of its work is in a hash table of words, rather than in an array or in dictionaries.
+    pub(super) fn hashes_words(&self) -> bool {
+        matches!(self, Self::Encoded(keys) if keys.table.needs_hashing() && keys.strings() <= keys.table.groups() / 2)
+    }
+
+    /// As [`WordTable::reserve`].
+    pub(super) fn reserve(&mut self, groups: usize) {
+        if let Self::Encoded(keys) = self {
+            keys.table.reserve(groups);
+        }
+    }
+
+    /// Frees the buffers of the current rows.
+    pub(super) fn free_buffers(&mut self) {
+        if let Self::Encoded(keys) = self {
+            keys.words.iter_mut().for_each(|words| *words = Vec::new());
+        }
+    }
+
     /// Replaces `groups` with the number of each row.
     pub(super) fn intern(&mut self, columns: &[ArrayRef], groups: &mut Vec<usize>) -> Result<()> {
         match self {
@@ -133,12 +152,16 @@ impl EncodedKeys {
         self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>()
     }
 
+    /// The distinct strings of all columns.
+    fn strings(&self) -> usize {
+        self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref()).map(Dictionary::len).sum()
+    }
+
     /// Whether the key is wide and the average row has brought more than one and a half new strings.
     fn has_too_many_strings(&self) -> bool {
-        let dictionaries = self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref());
         self.encoders.len() > MAX_COLUMNS_WITH_STRINGS
             && self.rows >= SAMPLE_ROWS
-            && dictionaries.map(Dictionary::len).sum::<usize>() > self.rows + self.rows / 2
+            && self.strings() > self.rows + self.rows / 2
     }
 
     /// Returns false, and adds no group, if a value has no encoding or encoding does not pay.

@@ -6,13 +6,20 @@
 //!   `ancho_kernels::groups`.
 //! * `program` compiles exact sums, averages and counts, and `sums` computes them together, also for `ungrouped`.
 //! * `table` holds the groups with those sums and the other calls' accumulators.
+//! * `partitioned` replaces a large table by many that fit the cache. Their rows wait in `blocks`.
 //! * `sets` derives grouping sets from the groups of the finest one.
 //! * `stream` drives a table: it spills, or emits early and stops aggregating as `reduction` says.
+mod blocks;
 mod columns;
 mod keys;
+mod partitioned;
+#[cfg(test)]
+mod partitioned_tests;
 mod program;
 mod reduction;
 mod sets;
+#[cfg(test)]
+mod states_tests;
 mod stream;
 mod strings;
 mod sums;
@@ -43,8 +50,9 @@ use super::{Operator, Switches};
 
 const RULE: &str = "ancho_hash_aggregate";
 const SHARED_SUMS: &str = "ancho_shared_sums";
+const RADIX: &str = "ancho_radix_aggregate";
 
-pub(super) const RULES: &[&str] = &[RULE, SHARED_SUMS];
+pub(super) const RULES: &[&str] = &[RULE, SHARED_SUMS, RADIX];
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     let aggregate = node.downcast_ref::<AggregateExec>().filter(|_| switches.is_on(RULE))?;
@@ -52,7 +60,8 @@ pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Op
     if shares_sums && let Some(ungrouped) = Ungrouped::of(aggregate) {
         return Some(Arc::new(ungrouped));
     }
-    Some(Arc::new(HashAggregate::of(aggregate, shares_sums)?))
+    let operator = HashAggregate::of(aggregate, shares_sums)?;
+    Some(Arc::new(if switches.is_on(RADIX) { operator.partitioning_at(partitioned::MIN_GROUPS) } else { operator }))
 }
 
 #[derive(Debug)]
@@ -63,7 +72,7 @@ struct HashAggregate {
 }
 
 /// What a node computes.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Spec {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     calls: Vec<Call>,
@@ -76,6 +85,8 @@ struct Spec {
     merges: bool,
     /// The output holds partial states, and may repeat a group.
     is_partial: bool,
+    /// The number of groups at which a hash table is split into radix partitions.
+    partition_at: Option<usize>,
     key_schema: SchemaRef,
     /// Keys and partial states, as they are spilled.
     state_schema: SchemaRef,
@@ -83,7 +94,7 @@ struct Spec {
 }
 
 /// One aggregate function of a node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Call {
     function: Arc<AggregateFunctionExpr>,
     arguments: Vec<Arc<dyn PhysicalExpr>>,
@@ -153,11 +164,21 @@ impl HashAggregate {
             sets,
             merges,
             is_partial,
+            partition_at: None,
             key_schema,
             state_schema,
             schema: node.schema(),
         };
         Some(Self { input: Arc::clone(node.input()), spec: Arc::new(spec), metrics: ExecutionPlanMetricsSet::new() })
+    }
+
+    fn partitioning_at(mut self, groups: usize) -> Self {
+        if partitioned::supports(&self.spec, &self.input.schema()) {
+            // Rows have to become states first, so partitioning them pays later.
+            let groups = if self.spec.merges { groups } else { 2 * groups };
+            Arc::make_mut(&mut self.spec).partition_at = Some(groups);
+        }
+        self
     }
 }
 

@@ -5,7 +5,10 @@
 //! is grouped in the end.
 
 /// New groups are getting rarer if their rate falls below this part of the earlier one.
-const DECLINE: f64 = 0.93;
+const DECLINE: f64 = 0.96;
+
+/// With more groups for each row, grouping costs more than it saves the shuffle and the final aggregate.
+const MAX_RATIO: f64 = 0.7;
 
 /// A table is first judged after the rows before it, divided by this.
 const SAMPLE_SHARE: usize = 8;
@@ -27,7 +30,7 @@ pub(super) struct Reduction {
 
 impl Reduction {
     pub(super) fn new(min_rows: usize, max_ratio: f64) -> Self {
-        Self { min_rows, max_ratio, rows: 0, start: 0, sample: None }
+        Self { min_rows, max_ratio: max_ratio.min(MAX_RATIO), rows: 0, start: 0, sample: None }
     }
 
     /// Counts a batch, and returns whether it passes through.
@@ -63,7 +66,7 @@ impl Reduction {
             return false;
         }
         let Some((old_rows, old_groups)) = self.sample.replace((rows, groups)) else { return false };
-        let rate = (groups - old_groups) as f64 / (rows - old_rows) as f64;
+        let rate = groups.saturating_sub(old_groups) as f64 / (rows - old_rows) as f64;
         groups >= self.min_rows / 4 && rate >= DECLINE * old_groups as f64 / old_rows as f64
     }
 }

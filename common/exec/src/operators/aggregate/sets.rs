@@ -42,7 +42,7 @@ const ORDER_INSENSITIVE: &[&str] = &[
     "var_pop",
 ];
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct GroupingSet {
     /// The keys that it groups by, ascending.
     columns: Vec<usize>,

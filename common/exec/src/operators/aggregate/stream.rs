@@ -1,5 +1,7 @@
 //! Runs one stream of an aggregate within its share of memory.
 //!
+//! A hash table that outgrows the cache moves to radix partitions.
+//!
 //! When the pool refuses, a partial aggregate emits its groups and starts again. Any other writes their states to hash
 //! partitions on disk, and later merges each partition by itself, splitting it again if need be.
 use std::{
@@ -13,7 +15,7 @@ use datafusion::{
     error::{DataFusionError, Result},
     execution::{
         SendableRecordBatchStream, TaskContext,
-        memory_pool::{MemoryConsumer, MemoryReservation},
+        memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation},
     },
     physical_plan::{
         metrics::{BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, RecordOutput, SpillMetrics},
@@ -24,13 +26,20 @@ use futures::{StreamExt, stream::try_unfold};
 
 use super::{
     Spec,
+    partitioned::{Partitioned, Phase},
     reduction::Reduction,
     sets::{Expansion, SETS_IN_MEMORY},
     table::{Output, Table},
 };
-use crate::operators::spill::{Partitioner, Spilled};
+use crate::operators::spill::{Partitioner, Spilled, offload};
 
-const PARTITIONS: usize = 16;
+pub(super) const SPILL_FILES: usize = 16;
+
+/// A table moves to radix partitions only if the pool grants this many times its size.
+const RADIX_HEADROOM: usize = 4;
+
+/// Larger accumulators may take longer than a turn to finish.
+const MAX_INLINE_BYTES: usize = 16 << 20;
 
 /// A partition that is too large after this many splits has groups that are too large by themselves.
 const MAX_SPLITS: u32 = 4;
@@ -66,7 +75,12 @@ pub(super) fn aggregate(
         spill_metrics: SpillMetrics::new(metrics, partition),
         input: Some(input),
         splits: 0,
+        partitioned: None,
+        radix_rows: None,
+        finishing: None,
         output: None,
+        metrics: metrics.clone(),
+        partition,
         expansion: None,
         partitioner: None,
         waiting: Vec::new(),
@@ -90,7 +104,11 @@ struct Aggregation {
     /// How often the rows of `input` have been partitioned.
     splits: u32,
     table: Table,
-    /// Groups on their way to the partitioner if there is one, and to the consumer otherwise.
+    /// Has the groups in place of `table`, which stays empty.
+    partitioned: Option<Partitioned>,
+    /// A table that is about to become the output.
+    finishing: Option<Table>,
+    /// Groups on their way to the first of these that exists: the radix partitions, the partitioner, the consumer.
     output: Option<Output>,
     /// In place of `output` if there are grouping sets.
     expansion: Option<Expansion>,
@@ -102,6 +120,10 @@ struct Aggregation {
     reservation: MemoryReservation,
     baseline: BaselineMetrics,
     spill_metrics: SpillMetrics,
+    /// Registered in `metrics` when it is first needed.
+    radix_rows: Option<Count>,
+    metrics: ExecutionPlanMetricsSet,
+    partition: usize,
     turn: Instant,
 }
 
@@ -112,8 +134,13 @@ impl Aggregation {
                 tokio::task::yield_now().await;
                 self.turn = Instant::now();
             }
-            let batch = if self.output.is_some() {
+            let batch = if let Some(table) = self.finishing.take() {
+                self.finish(table).await?;
+                None
+            } else if self.output.is_some() {
                 self.timed(Self::emit)?
+            } else if self.partitioned.as_ref().is_some_and(|partitioned| partitioned.phase() != Phase::Filling) {
+                self.timed(Self::advance)?
             } else if self.expansion.is_some() {
                 self.timed(Self::expand)?
             } else if let Some(input) = &mut self.input {
@@ -153,14 +180,38 @@ impl Aggregation {
             && reduction.skips(batch.num_rows())
         {
             skipped.add(batch.num_rows());
-            return self.table.pass_through(&batch).map(Some);
+            return self.table.states_of(&batch, &self.spec.schema).map(Some);
         }
-        self.table.add(&batch)?;
-        let refusal = self.reserve().err();
+        if let Some(partitioned) = &mut self.partitioned {
+            partitioned.push(&self.table.states_of(&batch, &self.spec.state_schema)?)?;
+            let counter = || MetricBuilder::new(&self.metrics).counter("radix_partitioned_rows", self.partition);
+            self.radix_rows.get_or_insert_with(counter).add(batch.num_rows());
+        } else {
+            self.table.add(&batch)?;
+        }
+        self.review()?;
+        if self.table.has_outgrown_cache() && self.reserve(RADIX_HEADROOM * self.table.size()).is_ok() {
+            let partitioned = Partitioned::new(&self.spec, self.splits, self.table.len());
+            self.flush()?;
+            self.partitioned = Some(partitioned);
+        }
+        Ok(None)
+    }
+
+    /// Counts the groups' memory, and decides whether they stay.
+    fn review(&mut self) -> Result<()> {
+        let (groups, size) = match &self.partitioned {
+            Some(partitioned) => (partitioned.groups(), partitioned.size()),
+            None => (self.table.len(), self.table.size() * if self.spec.sets.is_empty() { 1 } else { SETS_IN_MEMORY }),
+        };
+        let refusal = self.reserve(size).err();
+        if refusal.is_some() && self.partitioned.as_mut().is_some_and(Partitioned::start_shrinking) {
+            return Ok(());
+        }
         if let Some((reduction, _)) = &mut self.reduction {
             // Coarser sets reduce the rows even if the finest does not.
             let is_full = refusal.is_some();
-            if (self.spec.sets.is_empty() && reduction.ends_table(self.table.len(), is_full)) || is_full {
+            if (self.spec.sets.is_empty() && reduction.ends_table(groups, is_full)) || is_full {
                 self.flush()?;
             }
         } else if let Some(refusal) = refusal {
@@ -169,47 +220,97 @@ impl Aggregation {
             }
             if self.partitioner.is_none() {
                 let (schema, metrics) = (Arc::clone(&self.spec.state_schema), self.spill_metrics.clone());
-                self.partitioner = Some(Partitioner::new(&self.context, schema, PARTITIONS, self.splits, metrics)?);
+                self.partitioner = Some(Partitioner::new(&self.context, schema, SPILL_FILES, self.splits, metrics)?);
             }
             self.flush()?;
-        }
-        Ok(None)
-    }
-
-    fn reserve(&self) -> Result<()> {
-        if self.table.len() > MAX_GROUPS {
-            return Err(resources_datafusion_err!("an aggregate has too many groups"));
-        }
-        let size = self.table.size() * if self.spec.sets.is_empty() { 1 } else { SETS_IN_MEMORY };
-        self.reservation.try_resize(size).or_else(|refusal| if size <= MIN_SPILL_BYTES { Ok(()) } else { Err(refusal) })
-    }
-
-    /// Moves the table's groups to the output.
-    fn flush(&mut self) -> Result<()> {
-        if self.table.len() > 0 {
-            let table = std::mem::replace(&mut self.table, Table::new(&self.spec, self.splits > 0)?);
-            let output = table.finish(self.partitioner.is_some())?;
-            if self.spec.sets.is_empty() {
-                self.reservation.resize(self.reservation.size().min(output.size()));
-                self.output = Some(output);
-            } else {
-                self.expansion = Some(Expansion::new(&self.spec, output));
-            }
         }
         Ok(())
     }
 
-    /// Spills or returns the next batch of the output.
+    fn reserve(&self, size: usize) -> Result<()> {
+        if self.partitioned.as_ref().map_or(self.table.len(), Partitioned::groups) > MAX_GROUPS {
+            return Err(resources_datafusion_err!("an aggregate has too many groups"));
+        }
+        // A fair share also counts the operators that hold nothing, so it applies only once half of the pool is in use.
+        let (pool, growth) = (self.context.memory_pool(), size.saturating_sub(self.reservation.size()));
+        if growth == 0
+            || matches!(pool.memory_limit(), MemoryLimit::Finite(limit) if pool.reserved() + growth <= limit / 2)
+        {
+            self.reservation.resize(size);
+            return Ok(());
+        }
+        self.reservation.try_resize(size).or_else(|refusal| if size <= MIN_SPILL_BYTES { Ok(()) } else { Err(refusal) })
+    }
+
+    /// Begins to emit all groups.
+    fn flush(&mut self) -> Result<()> {
+        if let Some(partitioned) = &mut self.partitioned {
+            partitioned.start_emitting();
+        } else if self.table.len() > 0 {
+            self.finishing = Some(std::mem::replace(&mut self.table, Table::new(&self.spec, self.splits > 0)?));
+        }
+        Ok(())
+    }
+
+    /// Moves a table's groups to the output.
+    async fn finish(&mut self, table: Table) -> Result<()> {
+        let (start, is_long) = (Instant::now(), table.accumulator_bytes() > MAX_INLINE_BYTES);
+        let keeps_states = self.partitioned.is_some() || self.partitioner.is_some();
+        let output = offload(is_long, async move { table.finish(keeps_states) }).await?;
+        if self.spec.sets.is_empty() {
+            if self.partitioned.is_none() {
+                self.reservation.resize(self.reservation.size().min(output.size()));
+            }
+            self.output = Some(output);
+        } else {
+            self.expansion = Some(Expansion::new(&self.spec, output));
+        }
+        self.baseline.elapsed_compute().add_elapsed(start);
+        Ok(())
+    }
+
+    /// Partitions, spills or returns the next batch of the output.
     fn emit(&mut self) -> Result<Option<RecordBatch>> {
         let Some(output) = &mut self.output else { return Ok(None) };
         let batch = output.next_batch(self.context.session_config().batch_size())?;
-        if output.is_exhausted() {
-            self.output = None;
+        self.output.take_if(|output| output.is_exhausted());
+        if let Some(partitioned) = &mut self.partitioned {
+            return partitioned.push(&batch).map(|()| None);
+        }
+        if self.output.is_none() {
             self.reservation.free();
         }
-        let Some(partitioner) = &mut self.partitioner else { return Ok(Some(batch)) };
-        partitioner.push(&batch, &batch.columns()[..self.spec.keys.len()])?;
+        self.deliver(batch, None)
+    }
+
+    /// Spills or returns groups. `file` is the one that all of them belong to, if that is known.
+    fn deliver(&mut self, batch: RecordBatch, file: Option<usize>) -> Result<Option<RecordBatch>> {
+        match (&mut self.partitioner, file) {
+            (None, _) => return Ok(Some(batch)),
+            (Some(partitioner), Some(file)) => partitioner.push_to(file, &batch)?,
+            (Some(partitioner), None) => partitioner.push(&batch, &batch.columns()[..self.spec.keys.len()])?,
+        }
         Ok(None)
+    }
+
+    /// Takes the next step through the radix partitions.
+    fn advance(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(partitioned) = &mut self.partitioned else { return Ok(None) };
+        if partitioned.phase() == Phase::Merging {
+            if partitioned.merge()? {
+                self.review()?;
+            }
+            return Ok(None);
+        }
+        let file = partitioned.spill_file();
+        let batch = partitioned.emit(self.context.session_config().batch_size(), self.partitioner.is_some())?;
+        if partitioned.is_exhausted() {
+            self.partitioned = None;
+            self.reservation.free();
+        } else if batch.is_some() {
+            self.reservation.resize(self.reservation.size().min(partitioned.size()));
+        }
+        batch.map_or(Ok(None), |batch| self.deliver(batch, file))
     }
 
     /// Takes the next step through the grouping sets.

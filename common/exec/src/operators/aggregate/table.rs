@@ -63,7 +63,7 @@ fn operands(call: &Call, rows: &RecordBatch) -> Result<(Vec<ArrayRef>, Option<Ar
 }
 
 impl Table {
-    /// For the node's input, or for partial states that were spilled.
+    /// For the node's input, or for partial states that were spilled or partitioned.
     pub(super) fn new(spec: &Arc<Spec>, was_spilled: bool) -> Result<Self> {
         let mut keys = Keys::new(&spec.key_schema)?;
         if !spec.sets.is_empty() {
@@ -91,16 +91,42 @@ impl Table {
     }
 
     pub(super) fn size(&self) -> usize {
-        let accumulators = self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>();
-        self.keys.size() + self.sums.as_ref().map_or(0, Sums::size) + accumulators
+        self.keys.size() + self.sums.as_ref().map_or(0, Sums::size) + self.accumulator_bytes()
+    }
+
+    pub(super) fn accumulator_bytes(&self) -> usize {
+        self.accumulators.iter().map(|accumulator| accumulator.size()).sum()
+    }
+
+    /// Whether radix partitions would be faster from here on.
+    pub(super) fn has_outgrown_cache(&self) -> bool {
+        self.spec.partition_at.is_some_and(|groups| self.len() >= groups) && self.keys.hashes_words()
+    }
+
+    /// Makes room for this many groups with sparse keys.
+    pub(super) fn reserve(&mut self, groups: usize) {
+        self.keys.reserve(groups);
+    }
+
+    /// Frees the buffers of the current rows, which [`Self::size`] does not count.
+    pub(super) fn free_buffers(&mut self) {
+        self.keys.free_buffers();
+        self.groups = Vec::new();
+        if let Some(sums) = &mut self.sums {
+            sums.free_buffers();
+        }
+    }
+
+    fn keys_of(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        if self.was_spilled {
+            Ok(rows.columns()[..self.spec.keys.len()].to_vec())
+        } else {
+            evaluate(&self.spec.keys, rows)
+        }
     }
 
     pub(super) fn add(&mut self, batch: &RecordBatch) -> Result<()> {
-        let keys = if self.was_spilled {
-            batch.columns()[..self.spec.keys.len()].to_vec()
-        } else {
-            evaluate(&self.spec.keys, batch)?
-        };
+        let keys = self.keys_of(batch)?;
         let (mut groups, mut all_groups) = (std::mem::take(&mut self.groups), Vec::new());
         for start in (0..batch.num_rows()).step_by(SLICE_ROWS) {
             let rows = batch.slice(start, SLICE_ROWS.min(batch.num_rows() - start));
@@ -147,17 +173,21 @@ impl Table {
     }
 
     /// Each row as a partial state of its own.
-    pub(super) fn pass_through(&self, rows: &RecordBatch) -> Result<RecordBatch> {
-        let mut columns = evaluate(&self.spec.keys, rows)?;
+    pub(super) fn states_of(&self, rows: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
+        let mut columns = self.keys_of(rows)?;
         for (call, accumulator) in self.spec.calls.iter().zip(&self.accumulators) {
+            if self.was_spilled || self.spec.merges {
+                columns.extend_from_slice(&rows.columns()[call.state.clone()]);
+                continue;
+            }
             let (arguments, filter) = operands(call, rows)?;
             let filter = filter.as_ref().map(|filter| filter.as_boolean());
             columns.extend(accumulator.convert_to_state(&arguments, filter)?);
         }
-        Ok(RecordBatch::try_new(Arc::clone(&self.spec.schema), columns)?)
+        Ok(RecordBatch::try_new(Arc::clone(schema), columns)?)
     }
 
-    /// The groups as the node's output, or as partial states to spill.
+    /// The groups as the node's output, or as partial states to spill or partition.
     pub(super) fn finish(self, to_spill: bool) -> Result<Output> {
         let Self { spec, keys, sums, accumulators, .. } = self;
         let (len, has_states) = (keys.len(), to_spill || spec.is_partial);

@@ -29,7 +29,7 @@ use futures::TryStreamExt;
 
 use super::{HashAggregate, Operator, keys::Keys};
 
-struct Random(u64);
+pub(super) struct Random(pub(super) u64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> i64 {
@@ -38,7 +38,7 @@ impl Random {
     }
 
     /// Numbers around 0, with runs and NULLs.
-    fn numbers(&mut self, rows: usize, distinct: u64) -> Vec<Option<i64>> {
+    pub(super) fn numbers(&mut self, rows: usize, distinct: u64) -> Vec<Option<i64>> {
         let mut last = None;
         let mut next = || {
             last = match self.below(12) {
@@ -52,7 +52,7 @@ impl Random {
     }
 }
 
-fn column(numbers: &[Option<i64>], data_type: &DataType) -> ArrayRef {
+pub(super) fn column(numbers: &[Option<i64>], data_type: &DataType) -> ArrayRef {
     let numbers = numbers.iter().copied();
     let text = |n: i64| if n % 2 == 0 { n.to_string() } else { format!("a long préfix {n}") };
     let values: ArrayRef = match data_type {
@@ -155,7 +155,7 @@ fn equal_views_are_one_group_only_while_they_point_into_the_same_buffers() {
     assert_groups_match_the_model(&sizes.map(|(strings, rows)| some(strings, rows)));
 }
 
-fn source(batches: Vec<RecordBatch>) -> Arc<dyn ExecutionPlan> {
+pub(super) fn source(batches: Vec<RecordBatch>) -> Arc<dyn ExecutionPlan> {
     let schema = batches[0].schema();
     MemorySourceConfig::try_new_exec(&[batches], schema, None).unwrap()
 }
@@ -179,7 +179,7 @@ fn node(mode: AggregateMode, input: Arc<dyn ExecutionPlan>, raw: &Arc<dyn Execut
     node_by(keys, mode, input, raw)
 }
 
-fn node_by(
+pub(super) fn node_by(
     keys: PhysicalGroupBy,
     mode: AggregateMode,
     input: Arc<dyn ExecutionPlan>,
@@ -211,7 +211,7 @@ pub(super) fn sorted(batches: &[RecordBatch]) -> Vec<Vec<u8>> {
     all
 }
 
-async fn by_datafusion(node: AggregateExec) -> Vec<Vec<u8>> {
+pub(super) async fn by_datafusion(node: AggregateExec) -> Vec<Vec<u8>> {
     sorted(&collect(Arc::new(node), Arc::new(TaskContext::default())).await.unwrap())
 }
 

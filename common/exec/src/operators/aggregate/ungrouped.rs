@@ -1,7 +1,8 @@
-//! An aggregate without `GROUP BY` over rows, if it has exact sums or averages for a [`Program`].
+//! An aggregate without `GROUP BY`, if it has exact sums or averages for a [`Program`], or may take long to finish.
 use std::{sync::Arc, time::Instant};
 
 use ancho_kernels::totals::Groups;
+use ancho_semantics::functions::vectorized::collects_rows;
 use arrow::{
     array::RecordBatch,
     datatypes::{Schema, SchemaRef},
@@ -24,18 +25,22 @@ use datafusion::{
 use futures::{TryStreamExt, stream::once};
 
 use super::{
-    Call, Operator, SHARED_SUMS,
+    Call, Operator, RULE, SHARED_SUMS,
     program::Program,
     stream::TURN,
     sums::{SLICE_ROWS, Sums},
     table::evaluate,
 };
+use crate::operators::spill::{Timer, offload, used_bytes};
+
+/// Larger states take too long to merge or finish on a thread that other tasks share.
+const LARGE_BYTES: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
 
 #[derive(Debug)]
 pub(super) struct Ungrouped {
     input: Arc<dyn ExecutionPlan>,
     calls: Arc<[Call]>,
-    program: Arc<Program>,
+    program: Option<Arc<Program>>,
     mode: AggregateMode,
     schema: SchemaRef,
     metrics: ExecutionPlanMetricsSet,
@@ -43,8 +48,10 @@ pub(super) struct Ungrouped {
 
 impl Ungrouped {
     pub(super) fn of(node: &AggregateExec) -> Option<Self> {
+        let has_rows = node.mode().input_mode() == AggregateInputMode::Raw;
+        let collects = || node.aggr_expr().iter().any(|function| collects_rows(function));
         let is_supported = node.group_expr().is_true_no_grouping()
-            && node.mode().input_mode() == AggregateInputMode::Raw
+            && (has_rows || collects())
             && node.dynamic_expressions_produced().is_empty()
             && node.aggr_expr().iter().all(|function| function.order_bys().is_empty());
         if !is_supported {
@@ -52,8 +59,9 @@ impl Ungrouped {
         }
         let mut fields = Vec::new();
         let calls = Call::all_of(node, &mut fields)?;
-        let program = Program::of(&calls, &Schema::new(fields), Some(node.input().schema().as_ref()))?;
-        program.nodes.iter().any(|node| node.is_summed).then(|| Self {
+        let program = has_rows.then(|| Program::of(&calls, &Schema::new(fields), Some(node.input().schema().as_ref())));
+        let program = program.flatten().filter(|program| program.nodes.iter().any(|node| node.is_summed));
+        (program.is_some() || collects()).then(|| Self {
             input: Arc::clone(node.input()),
             calls: calls.into(),
             program,
@@ -68,7 +76,7 @@ impl Operator for Ungrouped {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let group = OnlyGroup {
             calls: Arc::clone(&self.calls),
-            sums: Some(Sums::new(&self.program)),
+            sums: self.program.as_ref().map(Sums::new),
             accumulators: self.calls.iter().map(|call| call.function.create_accumulator()).collect::<Result<_>>()?,
             reservation: MemoryConsumer::new(format!("Aggregate[{partition}]")).register(context.memory_pool()),
             baseline: BaselineMetrics::new(&self.metrics, partition),
@@ -78,7 +86,7 @@ impl Operator for Ungrouped {
     }
 
     fn implementation(&self) -> Option<(&'static str, bool)> {
-        Some((SHARED_SUMS, false))
+        Some((if self.program.is_some() { SHARED_SUMS } else { RULE }, false))
     }
 
     fn metrics(&self) -> MetricsSet {
@@ -105,7 +113,11 @@ impl OnlyGroup {
         let (time, mut turn) = (self.baseline.elapsed_compute().clone(), Instant::now());
         while let Some(batch) = input.try_next().await? {
             let start = Instant::now();
-            self.add(&batch)?;
+            if mode.input_mode() == AggregateInputMode::Raw {
+                self.add(&batch)?;
+            } else {
+                self = offload(used_bytes(&batch) > LARGE_BYTES, async move { self.merged(&batch) }).await?;
+            }
             time.add_elapsed(start);
             if turn.elapsed() >= TURN {
                 tokio::task::yield_now().await;
@@ -113,6 +125,22 @@ impl OnlyGroup {
             }
         }
         drop(input);
+        offload(self.reservation.size() > LARGE_BYTES, async move { self.finish(mode, schema) }).await
+    }
+
+    fn merged(mut self, states: &RecordBatch) -> Result<Self> {
+        for (call, accumulator) in self.calls.iter().zip(&mut self.accumulators) {
+            let before = accumulator.size();
+            accumulator.merge_batch(&states.columns()[call.state.clone()])?;
+            if let grown @ 1.. = accumulator.size().saturating_sub(before) {
+                self.reservation.try_grow(grown)?;
+            }
+        }
+        Ok(self)
+    }
+
+    fn finish(mut self, mode: AggregateMode, schema: SchemaRef) -> Result<RecordBatch> {
+        let _timer = Timer::start(self.baseline.elapsed_compute());
         self.hand_over()?;
         let columns = finalize_aggregation(&mut self.accumulators, &mode)?;
         Ok(RecordBatch::try_new(schema, columns)?.record_output(&self.baseline))

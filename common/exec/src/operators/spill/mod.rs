@@ -6,8 +6,10 @@
 //! dozen. Buffers are small and bounded, and are not charged to the memory pool.
 mod batches;
 mod file;
+mod offload;
 mod partitioner;
 mod share;
+mod splitter;
 #[cfg(test)]
 pub(super) mod testing;
 mod timer;
@@ -30,8 +32,10 @@ use parking_lot::Mutex;
 pub(super) use self::{
     batches::{compact, gather, used_bytes},
     file::{Spilled, Writer},
+    offload::offload,
     partitioner::Partitioner,
     share::Share,
+    splitter::Splitter,
     timer::Timer,
 };
 

@@ -10,7 +10,11 @@ use ancho_common::{
 use ancho_semantics::{
     dialect::floats::canonicalize_keys,
     exact::decimal_kernels::DecimalKernels,
-    functions::{analyzer, vectorized::vectorize},
+    functions::{
+        analyzer,
+        like::match_directly,
+        vectorized::{frames::encode_clauses, vectorize},
+    },
     workarounds::{barrier::InsertBarriers, logical, operators::ReplaceFaultyOperators},
 };
 use ancho_sql::limits::passes as limits;
@@ -44,6 +48,7 @@ use crate::{
             scan_keys::PushKeysToScans,
         },
         stages, sum_arguments,
+        time_ranges::TimeRanges,
         top_n_per_group::TopNPerGroup,
         unused_columns::DropUnusedColumns,
     },
@@ -93,6 +98,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("push_down_limit", DataFusion, "Moves limits towards the scans"),
         optional("push_down_filter", DataFusion, "Moves filters towards the scans"),
         required("check_size", Logical(|| Arc::new(limits::CheckSize)), "Enforces the limit on a plan's size"),
+        optional("ancho_time_ranges", Logical(|| Arc::new(TimeRanges)),
+            "Turns a filter on the day, month or year of a column into a range of the column"),
         optional("ancho_restore_join_keys", Logical(|| Arc::new(logical::RestoreJoinKeys)),
             "Makes equalities in join filters keys again"),
         optional("single_distinct_aggregation_to_group_by", DataFusion, "Groups by the only `DISTINCT` argument"),
@@ -108,6 +115,10 @@ pub static PHASES: &[(&str, &[Entry])] = &[
     ("cost", &[
         cost_based("ancho_simplify_outer_joins", Cost(|_| Arc::new(reduce::outer_joins::SimplifyOuterJoins)),
             "Makes an outer join inner if an inner join above it has a key from its NULL-padded input"),
+        cost_based("ancho_plan_anti_joins", Cost(|_| Arc::new(reduce::anti_joins::PlanAntiJoins)),
+            "Makes a left join an anti join if `IS NULL` keeps only its unmatched rows"),
+        cost_based("ancho_running_aggregates", Cost(|_| Arc::new(reduce::running::RunningAggregates)),
+            "Aggregates the matches of an inequality, or finds the nearest one, by a sort instead of a join"),
         cost_based("ancho_push_semi_joins", Cost(|_| Arc::new(reduce::semi_joins::PushSemiJoins)),
             "`IN`, `EXISTS` and `NOT EXISTS` filter the table that has their key before it is joined"),
         cost_based("ancho_push_keys_below_aggregates", Cost(|_| Arc::new(PushKeysBelowAggregates)),
@@ -127,10 +138,14 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Computes `count`, `sum` and `avg` with `DISTINCT` by two levels of grouping, which spill"),
         optional("ancho_inline_sum_arguments", Finish(|plan, _| sum_arguments::inline(plan)),
             "Moves exact arithmetic from a projection into the sums and averages above it"),
+        optional("ancho_varying_patterns", Finish(|plan, _| match_directly(plan)),
+            "Matches `LIKE` and `ILIKE` patterns that vary by row without compiling them"),
         required("ancho_canonical_floats", Finish(|plan, _| canonicalize_keys(plan)),
             "Gives equal float keys equal bits"),
         optional("ancho_vectorized_aggregates", Finish(|plan, _| vectorize(plan)),
             "Computes ordered, `DISTINCT` and statistical aggregates and `DISTINCT ON` on arrays, without a sort"),
+        optional("ancho_window_clauses", Finish(|plan, _| encode_clauses(plan)),
+            "Runs windows with `FILTER` or `IGNORE NULLS` on the executors"),
     ]),
     ("physical", &[
         cost_based("ancho_select_joins", Part,
@@ -146,7 +161,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         required("ancho_spread_joins", Physical(|colocate| Arc::new(SpreadJoins { colocate })),
             "Fits those modes to a cluster"),
         cost_based("ancho_plan_recursion", Physical(|_| Arc::new(PlanIterations::Joins)),
-            "A recursive query runs its invariant subplans once, and builds its joins on the work table"),
+            "A recursive query runs its invariant subplans once, and builds its joins on their rows"),
         optional("LimitedDistinctAggregation", DataFusion, "Stops a `DISTINCT` at its limit"),
         optional("ancho_push_filters", Physical(|_| Arc::new(PushFilters(Pre))), "Moves filters into scans"),
         optional("WindowTopN", DataFusion, "Has no effect with Ancho's settings"),
@@ -179,7 +194,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_top_n_per_group", Physical(|_| Arc::new(TopNPerGroup)),
             "Under a filter such as `rank() <= 10`, drops rows before the shuffle and the sort"),
         optional("ancho_decimal_kernels", Physical(|_| Arc::new(DecimalKernels)),
-            "Uses integer arithmetic for decimals that fit 64 bits, and for casts of timestamps to dates"),
+            "Uses integer arithmetic for decimals that fit 64 bits, casts to dates, and adding intervals"),
     ]),
     ("stages", &[
         required("ancho_reduce_stages",
@@ -197,6 +212,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Makes long-running operators yield"),
         required("ancho_guard", Distributed(|plan, _| guard::check(&plan).map(|()| plan)),
             "Rejects a plan unless it reads each partition exactly once"),
+        optional("ancho_reuse_physical_plans", Part,
+            "A repeated query keeps its distributed plan while its tables and their placement are unchanged"),
     ]),
     ("operators", &[
         required("ancho_operators",
@@ -204,6 +221,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Runs the following operators in place of DataFusion's"),
         optional("ancho_hash_aggregate", Part, "Finds groups through an array or a hash table, and spills"),
         optional("ancho_shared_sums", Part, "Computes exact sums, averages and counts together, in 64 bits"),
+        optional("ancho_radix_aggregate", Part, "Splits many groups into hash tables that fit the CPU cache"),
         optional("ancho_hash_join", Part, "Indexes the build side by an array, a bitmap or a hash table"),
         optional("ancho_spilling_join", Part, "Lets that join spill"),
         optional("ancho_range_join", Part, "Lets it search inequalities in a sorted index, with or without keys"),
@@ -216,6 +234,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_window_frames", Part, "Computes other window functions for many frames and partitions at once"),
         optional("ancho_once_per_value", Part, "Evaluates a costly expression of one column once for each value"),
         optional("ancho_block_scan", Part, "Filters and caches compressed columns"),
+        optional("ancho_result_strings", Distributed(super::result_strings),
+            "The scheduler validates the strings of a large result a batch at a time"),
     ]),
 ];
 
