@@ -1,4 +1,4 @@
-//! Columns of string views on their way to a file, without needless copies and checks.
+//! Compacts and validates columns of string views, without needless copies and checks.
 
 use std::sync::Arc;
 
@@ -23,25 +23,59 @@ pub fn views(strings: &StringViewArray) -> Views<'_> {
     }
 }
 
+/// The buffers with the long strings of a column of views. Other types have none.
+pub fn buffers(column: &dyn Array) -> &[Buffer] {
+    match column.data_type() {
+        DataType::Utf8View => column.as_string_view().data_buffers(),
+        DataType::BinaryView => column.as_binary_view().data_buffers(),
+        _ => &[],
+    }
+}
+
+/// The bytes of those buffers, which a file or a message would get.
+pub fn held_bytes(column: &dyn Array) -> usize {
+    buffers(column).iter().map(Buffer::len).sum()
+}
+
+/// The bytes of the allocations that they keep alive.
+pub fn allocated_bytes(column: &dyn Array) -> usize {
+    buffers(column).iter().map(|buffer| buffer.capacity().max(buffer.len())).sum()
+}
+
+/// The bytes of the long strings of all rows, also of those that share one.
+pub fn used_bytes(column: &dyn Array) -> usize {
+    match column.data_type() {
+        _ if buffers(column).is_empty() => 0,
+        DataType::Utf8View => column.as_string_view().total_buffer_bytes_used(),
+        _ => column.as_binary_view().total_buffer_bytes_used(),
+    }
+}
+
+/// The column, with its strings in a new buffer if that pays for so many [`used_bytes`].
+pub fn compact_if(column: ArrayRef, pays: &dyn Fn(usize) -> bool) -> ArrayRef {
+    match column.data_type() {
+        _ if buffers(column.as_ref()).is_empty() || !pays(used_bytes(column.as_ref())) => column,
+        DataType::Utf8View => Arc::new(column.as_string_view().gc()),
+        _ => Arc::new(column.as_binary_view().gc()),
+    }
+}
+
 /// A column of views whose buffers are no longer than its strings; `None` for other types.
 /// Buffers that are short enough stay, as those of a dictionary do, unless they are to be copied.
 pub fn compact(column: &ArrayRef, must_copy: &dyn Fn(&Buffer) -> bool) -> Option<ArrayRef> {
-    match column.data_type() {
-        DataType::Utf8View => Some(Arc::new(compact_views(column.as_string_view(), must_copy))),
-        DataType::BinaryView => Some(Arc::new(compact_views(column.as_binary_view(), must_copy))),
+    let shared = held_bytes(column.as_ref()).max(1)..=MAX_SHARED_BYTES;
+    let small = compact_if(Arc::clone(column), &|used| column.len() < MIN_SHARING_ROWS || !shared.contains(&used));
+    match small.data_type() {
+        DataType::Utf8View => Some(Arc::new(copied(small.as_string_view(), must_copy))),
+        DataType::BinaryView => Some(Arc::new(copied(small.as_binary_view(), must_copy))),
         _ => None,
     }
 }
 
-fn compact_views<T: ByteViewType>(
+fn copied<T: ByteViewType>(
     array: &GenericByteViewArray<T>,
     must_copy: &dyn Fn(&Buffer) -> bool,
 ) -> GenericByteViewArray<T> {
-    let held: usize = array.data_buffers().iter().map(Buffer::len).sum();
-    let stays = held > 0
-        && array.len() >= MIN_SHARING_ROWS
-        && (held..=MAX_SHARED_BYTES).contains(&array.total_buffer_bytes_used());
-    let array = if stays { array.clone() } else { array.gc() };
     let own = |buffer: &Buffer| if must_copy(buffer) { Buffer::from(buffer.as_slice()) } else { buffer.clone() };
     let nulls = array.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(own(n.buffer()), n.offset(), n.len())));
     let buffers: Vec<Buffer> = array.data_buffers().iter().map(own).collect();

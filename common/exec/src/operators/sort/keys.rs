@@ -4,10 +4,11 @@
 //! sorted by a prefix first. All other types go through Arrow's row format.
 use std::collections::HashMap;
 
+use ancho_semantics::functions::vectorized::order_codes::{append_numbers, common_prefix, first_word, is_number};
 use arrow::{
     array::{Array, ArrayRef, AsArray},
     compute::SortOptions,
-    datatypes::{ArrowNativeType, DataType},
+    datatypes::DataType,
     row::{RowConverter, Rows, SortField},
 };
 use datafusion::{common::hash_utils::RandomState, error::Result};
@@ -19,8 +20,6 @@ use crate::operators::spill::Timer;
 const MIN_ROWS_PER_VALUE: usize = 8;
 /// … and their table stays in the processor's cache.
 const MAX_RANKED_VALUES: usize = 1 << 17;
-
-const PREFIX_BYTES: usize = CODE_BITS as usize / 8;
 
 /// One sort key of all rows.
 #[derive(Debug)]
@@ -44,15 +43,15 @@ pub(super) async fn sorted_rows(keys: Vec<Key>, rows: u32, limit: u32, timer: &m
 
 /// Whether sorting by a key of this type makes a copy of it.
 pub(super) fn is_copied(data_type: &DataType) -> bool {
-    !is_string(data_type) && number_reader(data_type).is_none()
+    !is_string(data_type) && !is_number(data_type)
 }
 
 async fn append_key(permutation: &mut Permutation, key: &Key, timer: &mut Timer) -> Result<()> {
     let Some(first) = key.chunks.first() else { return Ok(()) };
     let (data_type, descending) = (first.data_type(), key.options.descending);
-    if let Some(read) = number_reader(data_type) {
+    if is_number(data_type) {
         append_nulls(permutation, key, timer).await;
-        let (codes, bits) = number_codes(key, read);
+        let (codes, bits) = number_codes(key);
         let (codes, low) = (codes.as_slice(), bits.min(CODE_BITS));
         permutation.append(bits - low, move |row| codes[row] >> low, timer).await;
         permutation.append(low, move |row| codes[row] & ((1 << low) - 1), timer).await;
@@ -98,52 +97,14 @@ fn null_flags(key: &Key) -> Option<Vec<bool>> {
     Some(later)
 }
 
-/// Appends an array's values as unsigned integers of the same order.
-type NumberReader = fn(&dyn Array, &mut Vec<u128>);
-
-fn number_reader(data_type: &DataType) -> Option<NumberReader> {
-    let is_signed = data_type.is_signed_integer()
-        || data_type.is_decimal()
-        || (data_type.is_temporal() && !matches!(data_type, DataType::Interval(_)));
-    let reader: NumberReader = match (data_type, data_type.primitive_width()) {
-        (DataType::Boolean, _) => |array, codes| codes.extend(array.as_boolean().values().iter().map(u128::from)),
-        (DataType::Float32, _) => |array, codes| read(array, codes, |bits: i32| float(i128::from(bits), 32)),
-        (DataType::Float64, _) => |array, codes| read(array, codes, |bits: i64| float(i128::from(bits), 64)),
-        (DataType::UInt8, _) => |array, codes| read(array, codes, |value: u8| u128::from(value)),
-        (DataType::UInt16, _) => |array, codes| read(array, codes, |value: u16| u128::from(value)),
-        (DataType::UInt32, _) => |array, codes| read(array, codes, |value: u32| u128::from(value)),
-        (DataType::UInt64, _) => |array, codes| read(array, codes, |value: u64| u128::from(value)),
-        (_, Some(1)) if is_signed => |array, codes| read(array, codes, |value: i8| signed(i128::from(value))),
-        (_, Some(2)) if is_signed => |array, codes| read(array, codes, |value: i16| signed(i128::from(value))),
-        (_, Some(4)) if is_signed => |array, codes| read(array, codes, |value: i32| signed(i128::from(value))),
-        (_, Some(8)) if is_signed => |array, codes| read(array, codes, |value: i64| signed(i128::from(value))),
-        (_, Some(16)) if is_signed => |array, codes| read(array, codes, signed),
-        _ => return None,
-    };
-    Some(reader)
-}
-
-fn read<T: ArrowNativeType>(array: &dyn Array, codes: &mut Vec<u128>, code: impl Fn(T) -> u128) {
-    codes.extend(array.to_data().buffer::<T>(0)[..array.len()].iter().map(|value| code(*value)));
-}
-
-fn signed(value: i128) -> u128 {
-    (value as u128) ^ (1 << 127)
-}
-
-/// IEEE 754 `totalOrder` of a float of `width` bits, given as a signed integer.
-fn float(bits: i128, width: u32) -> u128 {
-    signed(if bits < 0 { bits ^ ((1 << (width - 1)) - 1) } else { bits })
-}
-
 /// Each row's distance from the first value in sort order, and the bits of the largest distance. All NULLs get one code.
-fn number_codes(key: &Key, read: NumberReader) -> (Vec<u128>, u32) {
-    let mut codes = Vec::with_capacity(key.chunks.iter().map(|chunk| chunk.len()).sum());
+fn number_codes(key: &Key) -> (Vec<u128>, u32) {
+    let mut codes: Vec<u128> = Vec::with_capacity(key.chunks.iter().map(|chunk| chunk.len()).sum());
     let (mut min, mut max) = (u128::MAX, 0);
     let mut widen = |code: u128| (min, max) = (min.min(code), max.max(code));
     for chunk in &key.chunks {
         let start = codes.len();
-        read(chunk.as_ref(), &mut codes);
+        append_numbers(chunk.as_ref(), &mut codes, |value| (value ^ i128::MIN) as u128);
         let added = &mut codes[start..];
         match chunk.nulls().filter(|nulls| nulls.null_count() > 0) {
             None => added.iter().copied().for_each(&mut widen),
@@ -200,7 +161,8 @@ async fn append_bytes(permutation: &mut Permutation, values: &[&[u8]], descendin
         permutation.append(bits, move |row| u128::from(ranks[row]), timer).await;
         return;
     }
-    let (skipped, inverted) = (common_prefix(values), if descending { (1 << CODE_BITS) - 1 } else { 0 });
+    let (skipped, inverted) =
+        (common_prefix(values.iter().copied()).len(), if descending { (1 << CODE_BITS) - 1 } else { 0 });
     permutation.append(CODE_BITS, move |row| prefix(&values[row][skipped..]) ^ inverted, timer).await;
     permutation.refine_by_bytes(values, descending, timer).await;
 }
@@ -231,24 +193,7 @@ fn ranks(permutation: &Permutation, values: &[&[u8]], descending: bool) -> Optio
     Some((codes, u32::BITS - last.leading_zeros()))
 }
 
-/// The length of the prefix that all values share.
-fn common_prefix(values: &[&[u8]]) -> usize {
-    let mut shared = values.first().copied().unwrap_or_default();
-    for value in values {
-        if shared.is_empty() {
-            break;
-        }
-        if !value.starts_with(shared) {
-            shared = &shared[..shared.iter().zip(*value).take_while(|(a, b)| a == b).count()];
-        }
-    }
-    shared.len()
-}
-
-/// The first bytes, padded with zeros. It orders values as they are ordered, except that it may tie them.
 fn prefix(value: &[u8]) -> u128 {
-    let mut bytes = [0; size_of::<u128>()];
-    let length = value.len().min(PREFIX_BYTES);
-    bytes[..length].copy_from_slice(&value[..length]);
-    u128::from_be_bytes(bytes) >> (u128::BITS - CODE_BITS)
+    let words = (u128::from(first_word(value)) << 64) | u128::from(value.get(8..).map_or(0, first_word));
+    words >> (u128::BITS - CODE_BITS)
 }

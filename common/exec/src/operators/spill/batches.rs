@@ -1,11 +1,12 @@
 //! Measures, compacts and gathers the batches that an operator holds.
 use std::sync::Arc;
 
-use ancho_semantics::functions::vectorized::views::{buffer_bytes, compacted};
+use ancho_core::ipc::string_views::{self, held_bytes};
+use ancho_semantics::functions::vectorized::views::compacted;
 use arrow::{
-    array::{Array, ArrayData, AsArray, GenericByteViewArray, RecordBatch, RecordBatchOptions},
+    array::{Array, ArrayData, RecordBatch, RecordBatchOptions},
     compute::interleave,
-    datatypes::{ByteViewType, DataType, SchemaRef},
+    datatypes::{DataType, SchemaRef},
 };
 use datafusion::error::Result;
 
@@ -17,8 +18,9 @@ pub(in crate::operators) fn used_bytes(batch: &RecordBatch) -> usize {
 
 fn array_bytes(array: &dyn Array) -> usize {
     match array.data_type() {
-        DataType::Utf8View => view_bytes(array.as_string_view()),
-        DataType::BinaryView => view_bytes(array.as_binary_view()),
+        DataType::Utf8View | DataType::BinaryView => {
+            array.len() * size_of::<u128>() + held_bytes(array).min(string_views::used_bytes(array))
+        }
         data_type => match data_type.primitive_width() {
             Some(width) => width * array.len() + array.len() / 8,
             None => {
@@ -27,14 +29,6 @@ fn array_bytes(array: &dyn Array) -> usize {
             }
         },
     }
-}
-
-fn view_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
-    let text = match buffer_bytes(array) {
-        0 => 0,
-        held => held.min(array.total_buffer_bytes_used()),
-    };
-    array.len() * size_of::<u128>() + text
 }
 
 /// The data buffers of view arrays inside a nested array, which Arrow's slice size leaves out.
@@ -82,6 +76,6 @@ mod tests {
         assert_eq!(used_bytes(&slice), 16 * 8 + 2 + 16 * 16 + 16 * 20);
         let compact = compact(&slice).unwrap();
         assert_eq!(compact, slice);
-        assert_eq!(buffer_bytes(compact.column(1).as_string_view()), 16 * 20);
+        assert_eq!(held_bytes(compact.column(1).as_ref()), 16 * 20);
     }
 }

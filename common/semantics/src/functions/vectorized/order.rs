@@ -4,9 +4,14 @@ use std::cmp::Ordering;
 use arrow::{
     array::{Array, ArrayRef, AsArray, DynComparator, make_comparator},
     compute::SortOptions,
-    datatypes::{ArrowNativeType, DataType},
+    datatypes::DataType,
 };
 use datafusion::error::Result;
+
+use super::{
+    order_codes::{append_numbers, common_prefix, first_word, is_number},
+    progress::{Progress, STEP_ROWS},
+};
 
 /// Compares a row of some key columns with a row of others.
 pub struct Comparator(Vec<DynComparator>);
@@ -63,24 +68,10 @@ impl Codes {
 }
 
 fn number_codes(key: &dyn Array) -> Option<Vec<u64>> {
-    fn read<T: ArrowNativeType>(key: &dyn Array, number: impl Fn(T) -> i64) -> Vec<u64> {
-        key.to_data().buffer::<T>(0)[..key.len()].iter().map(|value| (number(*value) ^ i64::MIN) as u64).collect()
-    }
-    Some(match (key.data_type(), key.data_type().primitive_width()) {
-        (DataType::Boolean, _) => key.as_boolean().values().iter().map(|value| 1 + u64::from(value)).collect(),
-        (DataType::Float16 | DataType::Interval(_), _) => return None,
-        (DataType::Float32, _) => read(key, |bits: i32| i64::from(bits ^ ((bits >> 31) & i32::MAX))),
-        (DataType::Float64, _) => read(key, |bits: i64| bits ^ ((bits >> 63) & i64::MAX)),
-        (DataType::UInt8, _) => read(key, |value: u8| i64::from(value)),
-        (DataType::UInt16, _) => read(key, |value: u16| i64::from(value)),
-        (DataType::UInt32, _) => read(key, |value: u32| i64::from(value)),
-        (DataType::UInt64, _) => read(key, |bits: i64| bits ^ i64::MIN),
-        (_, Some(1)) => read(key, |value: i8| i64::from(value)),
-        (_, Some(2)) => read(key, |value: i16| i64::from(value)),
-        (_, Some(4)) => read(key, |value: i32| i64::from(value)),
-        (_, Some(8)) => read(key, |value: i64| value),
-        (_, Some(16)) => read(key, |value: i128| value.clamp(i64::MIN.into(), i64::MAX.into()) as i64),
-        _ => return None,
+    is_number(key.data_type()).then(|| {
+        let mut codes = Vec::new();
+        append_numbers(key, &mut codes, |value| (value.clamp(i64::MIN.into(), i64::MAX.into()) as u64) ^ (1 << 63));
+        codes
     })
 }
 
@@ -95,20 +86,8 @@ fn string_codes(key: &dyn Array, skips_prefix: bool) -> Vec<u64> {
 }
 
 fn prefixes<'a, I: Iterator<Item = Option<&'a str>>>(values: impl Fn() -> I, skips_prefix: bool) -> Vec<u64> {
-    let mut shared = values().flatten().next().filter(|_| skips_prefix).unwrap_or_default().as_bytes();
-    for value in values().flatten().map(str::as_bytes) {
-        if shared.is_empty() {
-            break;
-        }
-        if !value.starts_with(shared) {
-            shared = &shared[..shared.iter().zip(value).take_while(|(a, b)| a == b).count()];
-        }
-    }
-    let code = |rest: &[u8]| match rest.first_chunk::<8>() {
-        Some(bytes) => u64::from_be_bytes(*bytes),
-        None => rest.iter().rev().fold(0_u64, |code, byte| (code >> 8) | (u64::from(*byte) << 56)),
-    };
-    values().map(|value| value.map_or(0, |value| code(&value.as_bytes()[shared.len()..]))).collect()
+    let skipped = if skips_prefix { common_prefix(values().flatten().map(str::as_bytes)).len() } else { 0 };
+    values().map(|value| value.map_or(0, |value| first_word(&value.as_bytes()[skipped..]))).collect()
 }
 
 /// A row's code and number.
@@ -119,12 +98,14 @@ pub(super) struct Order {
     codes: Codes,
     ties: Comparator,
     scratch: Vec<u128>,
+    progress: Progress,
 }
 
 impl Order {
     pub(super) fn new(keys: &[ArrayRef], options: &[SortOptions], rows: usize) -> Result<Self> {
         let ties = Comparator::new(keys, keys, options)?;
-        Ok(Self { codes: Codes::new(keys, options, rows, true), ties, scratch: Vec::new() })
+        let codes = Codes::new(keys, options, rows, true);
+        Ok(Self { codes, ties, scratch: Vec::new(), progress: Progress::default() })
     }
 
     #[inline]
@@ -142,23 +123,51 @@ impl Order {
     }
 
     /// Equal rows are ordered by their numbers.
-    pub(super) fn sort(&mut self, rows: &mut [u32]) {
+    pub(super) fn sort(&mut self, rows: &mut [u32]) -> Result<()> {
         if rows.len() < 2 {
-            return;
+            return Ok(());
         }
-        let Self { codes, ties, scratch } = self;
+        let Self { codes, ties, scratch, progress } = self;
         scratch.clear();
         scratch.extend(rows.iter().map(|row| (u128::from(codes.values[*row as usize]) << 64) | u128::from(*row)));
-        ancho_kernels::radix_sort::sort(scratch);
+        sort_codes(scratch, progress)?;
         for tied in scratch.chunk_by_mut(|a, b| (a >> 64) == (b >> 64)) {
             if tied.len() > 1 && !codes.decides((tied[0] >> 64) as u64) {
-                tied.sort_by(|a, b| ties.compare(*a as u32 as usize, *b as u32 as usize));
+                sort_ties(tied, ties, progress)?;
             }
         }
         for (row, entry) in rows.iter_mut().zip(scratch.iter()) {
             *row = *entry as u32;
         }
+        Ok(())
     }
+}
+
+fn sort_codes(entries: &mut [u128], progress: &mut Progress) -> Result<()> {
+    progress.add(entries.len())?;
+    if entries.len() <= STEP_ROWS {
+        ancho_kernels::radix_sort::sort(entries);
+        return Ok(());
+    }
+    let mut start = 0;
+    for end in ancho_kernels::radix_sort::partition(entries) {
+        sort_codes(&mut entries[start..end], progress)?;
+        start = end;
+    }
+    Ok(())
+}
+
+fn sort_ties(entries: &mut [u128], ties: &Comparator, progress: &mut Progress) -> Result<()> {
+    progress.add(entries.len())?;
+    let compare = |a: &u128, b: &u128| ties.compare(*a as u32 as usize, *b as u32 as usize).then(a.cmp(b));
+    if entries.len() <= STEP_ROWS {
+        entries.sort_unstable_by(compare);
+    } else if !entries.is_sorted_by(|a, b| compare(a, b).is_le()) {
+        let (low, _, high) = entries.select_nth_unstable_by(entries.len() / 2, compare);
+        sort_ties(low, ties, progress)?;
+        sort_ties(high, ties, progress)?;
+    }
+    Ok(())
 }
 
 /// Whether values of this type can be compared and gathered from many arrays. Dictionaries could overflow their keys.

@@ -1,9 +1,10 @@
-//! Releases the text that string views no longer refer to.
+//! Compacts the string views of values that an operator keeps, also inside nested ones.
 use std::sync::Arc;
 
+use ancho_core::ipc::string_views::{compact_if, held_bytes};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, GenericByteViewArray, make_array},
-    datatypes::{ByteViewType, DataType},
+    array::{Array, ArrayRef, make_array},
+    datatypes::DataType,
 };
 use datafusion::error::Result;
 
@@ -14,8 +15,11 @@ pub(super) fn compact(array: ArrayRef) -> Result<ArrayRef> {
 /// `None` if the array is compact already.
 pub fn compacted(array: &ArrayRef) -> Result<Option<ArrayRef>> {
     match array.data_type() {
-        DataType::Utf8View => Ok(compacted_views(array.as_string_view())),
-        DataType::BinaryView => Ok(compacted_views(array.as_binary_view())),
+        DataType::Utf8View | DataType::BinaryView => {
+            let held = held_bytes(array.as_ref());
+            let smaller = compact_if(Arc::clone(array), &|used| held - held / 8 > used);
+            Ok((!Arc::ptr_eq(&smaller, array)).then_some(smaller))
+        }
         data_type if data_type.is_primitive() => Ok(None),
         _ => {
             let data = array.to_data();
@@ -30,15 +34,4 @@ pub fn compacted(array: &ArrayRef) -> Result<Option<ArrayRef>> {
             Ok(if changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
         }
     }
-}
-
-fn compacted_views<T: ByteViewType>(array: &GenericByteViewArray<T>) -> Option<ArrayRef> {
-    let held = buffer_bytes(array);
-    let wasteful = held > 0 && held - held / 8 > array.total_buffer_bytes_used();
-    wasteful.then(|| Arc::new(array.gc()) as ArrayRef)
-}
-
-/// The text that the array keeps alive.
-pub fn buffer_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
-    array.data_buffers().iter().map(|buffer| buffer.len()).sum()
 }
