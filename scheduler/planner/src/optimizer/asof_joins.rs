@@ -1,7 +1,7 @@
 //! Makes the searched input of an `ASOF JOIN` its build side, where DataFusion has chosen by size.
 use std::sync::Arc;
 
-use ancho_semantics::asof::is_marked;
+use ancho_semantics::asof::{is_marked, searches_left};
 use datafusion::{
     common::{
         JoinType,
@@ -29,8 +29,9 @@ impl PhysicalOptimizerRule for OrientAsofJoins {
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        let must_swap =
-            |kind: &JoinType, filter: Option<&JoinFilter>| *kind == JoinType::Left && filter.is_some_and(is_marked);
+        let must_swap = |kind: &JoinType, filter: Option<&JoinFilter>| {
+            filter.is_some_and(|own| is_marked(own) && !searches_left(*kind, own))
+        };
         let mode = if config.execution.target_partitions > 1 {
             PartitionMode::Partitioned
         } else {

@@ -1,4 +1,5 @@
-//! Finds and marks the inequality of each `ASOF JOIN`. The inner form is a left join without its unmatched rows.
+//! Finds and marks the inequality of each `ASOF JOIN`. The inner form is a left join without its unmatched rows, and
+//! the right form is such a full join.
 use std::sync::Arc;
 
 use ancho_core::error::Error;
@@ -10,7 +11,7 @@ use datafusion::{
     },
     error::Result,
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, Operator, lit,
+        BinaryExpr, Expr, ExprSchemable, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator, lit,
         utils::{conjunction, split_conjunction_owned},
     },
 };
@@ -47,9 +48,26 @@ fn resolved(mut join: Join) -> Result<LogicalPlan> {
         let text = "ASOF JOIN is not supported with LATERAL, or on lists, structs or volatile functions";
         return Err(Error::unsupported(text).into());
     }
-    conditions.push(asof::function(asof::NEAREST).call(inequalities));
+    let kind = join.join_type;
+    if matches!(kind, JoinType::Right | JoinType::Full) {
+        inequalities.extend(operand.column_refs().into_iter().min().cloned().map(Expr::Column));
+        join.join_type = JoinType::Full;
+    }
+    if matches!(kind, JoinType::LeftSemi | JoinType::LeftAnti) {
+        // There is a nearest row if there is any.
+        conditions.extend(inequalities);
+    } else {
+        conditions.push(asof::function(asof::NEAREST).call(inequalities));
+    }
     join.filter = conjunction(conditions);
-    if is_inner { only_matched(join, operand) } else { Ok(LogicalPlan::Join(join)) }
+    match operand {
+        // A compared column is NULL in just the unmatched rows. An expression may not be.
+        Expr::Column(_) if is_inner => {
+            LogicalPlanBuilder::from(LogicalPlan::Join(join)).filter(operand.is_not_null())?.build()
+        }
+        _ if is_inner || kind == JoinType::Right => with_right_row(join),
+        _ => Ok(LogicalPlan::Join(join)),
+    }
 }
 
 fn needs_one_inequality() -> Error {
@@ -67,11 +85,8 @@ fn right_operand<'a>(condition: &'a Expr, join: &Join) -> Option<&'a Expr> {
     orders.into_iter().find(|(one, other)| is_of(one, &join.left) && is_of(other, &join.right)).map(|(_, other)| other)
 }
 
-/// A compared column is NULL in just the unmatched rows. An expression may not be, so it takes a column of its own.
-fn only_matched(mut join: Join, operand: Expr) -> Result<LogicalPlan> {
-    if let Expr::Column(_) = operand {
-        return LogicalPlanBuilder::from(LogicalPlan::Join(join)).filter(operand.is_not_null())?.build();
-    }
+/// The join without the rows in which it pads its right input.
+fn with_right_row(mut join: Join) -> Result<LogicalPlan> {
     let shown = join.schema.columns().into_iter().map(Expr::Column);
     let columns = join.right.schema().columns().into_iter().map(Expr::Column).chain([lit(true).alias(MATCHED)]);
     join.right = Arc::new(LogicalPlanBuilder::from(Arc::clone(&join.right)).project(columns)?.build()?);

@@ -1,6 +1,6 @@
 //! `ASOF JOIN`, which the parser knows only with `MATCH_CONDITION`, and the planner not at all.
 //!
-//! It is parsed as a `LEFT JOIN` with a [marker](asof): `ON marker(true) AND …`, `ON marker(inequality) AND …` for
+//! It is parsed as an ordinary join with a [marker](asof): `ON marker(true) AND …`, `ON marker(inequality) AND …` for
 //! `MATCH_CONDITION`, or `USING (marker, …)`.
 use ancho_core::error::{Condition, Error, Result};
 use ancho_semantics::asof;
@@ -74,8 +74,9 @@ fn replacements(words: &[&Token]) -> Result<Vec<(usize, Vec<Token>)>> {
             }
             _ => {
                 if let Some(kind) = kind_at(words, at) {
-                    open.push(Open { depth, marker: marker(kind)?, has_inequality: false });
-                    changes.push((at, vec![word("LEFT")]));
+                    let (marker, ordinary) = form(kind)?;
+                    open.push(Open { depth, marker, has_inequality: false });
+                    changes.push((at, ordinary.split(' ').map(word).collect()));
                     changes.extend((1..=kind.len()).map(|offset| (at + offset, Vec::new())));
                     at += kind.len() + 1;
                 }
@@ -100,12 +101,17 @@ fn kind_at<'a>(words: &'a [&'a Token], at: usize) -> Option<&'a [&'a Token]> {
     is(rest[length], &["JOIN"]).then_some(&rest[..length])
 }
 
-fn marker(kind: &[&Token]) -> Result<&'static str> {
+/// The marker, and the kind of join that is parsed instead.
+fn form(kind: &[&Token]) -> Result<(&'static str, &'static str)> {
     let kind = kind.iter().map(|word| word.to_string().to_uppercase()).collect::<Vec<_>>().join(" ");
     match kind.as_str() {
-        "" | "INNER" => Ok(asof::INNER),
-        "LEFT" | "LEFT OUTER" => Ok(asof::LEFT),
-        _ => Err(Error::unsupported(format!("ASOF {kind} JOIN is not supported; use ASOF JOIN or ASOF LEFT JOIN"))),
+        "" | "INNER" => Ok((asof::INNER, "LEFT")),
+        "LEFT" | "LEFT OUTER" => Ok((asof::LEFT, "LEFT")),
+        "RIGHT" | "RIGHT OUTER" => Ok((asof::LEFT, "RIGHT")),
+        "FULL" | "FULL OUTER" => Ok((asof::LEFT, "FULL")),
+        "SEMI" | "LEFT SEMI" => Ok((asof::LEFT, "LEFT SEMI")),
+        "ANTI" | "LEFT ANTI" => Ok((asof::LEFT, "LEFT ANTI")),
+        _ => Err(Error::unsupported(format!("ASOF {kind} JOIN is not supported; use LEFT, RIGHT, FULL, SEMI or ANTI"))),
     }
 }
 

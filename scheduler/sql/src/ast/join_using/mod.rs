@@ -106,7 +106,23 @@ fn constraint(operator: &mut JoinOperator) -> Option<(Keeps, &mut JoinConstraint
         JoinOperator::Left(c) | JoinOperator::LeftOuter(c) => Some((Keeps::Left, c)),
         JoinOperator::Right(c) | JoinOperator::RightOuter(c) => Some((Keeps::Right, c)),
         JoinOperator::FullOuter(c) => Some((Keeps::Both, c)),
+        JoinOperator::LeftSemi(c) | JoinOperator::LeftAnti(c) => asof_marker(c).map(|_| (Keeps::Left, c)),
         _ => None,
+    }
+}
+
+/// What the parser puts first in the `USING` list of an ASOF join.
+fn asof_marker(by: &JoinConstraint) -> Option<&'static str> {
+    let JoinConstraint::Using(names) = by else { return None };
+    let first = folded(names.first()?.0.first()?.as_ident()?);
+    [asof::INNER, asof::LEFT].into_iter().find(|marker| *marker == first)
+}
+
+/// The condition on a merged column. The last one of an ASOF join has the marker.
+fn compared(left: Expr, right: Expr, marker: Option<&str>) -> Expr {
+    match marker {
+        Some(marker) => function(marker, vec![binary(left, BinaryOperator::GtEq, right)]),
+        None => binary(left, BinaryOperator::Eq, right),
     }
 }
 
@@ -229,6 +245,7 @@ impl Separate<'_> {
         let (true, Some(columns)) = (can_rename(&right.relation), self.columns(&right)) else {
             return not_told(keeps).map(|()| number + 1);
         };
+        let marker = asof_marker(&by);
         let mut keys: Vec<String> = match by {
             JoinConstraint::Using(names) => {
                 names.iter().filter_map(|name| name.0.first()?.as_ident()).map(folded).collect()
@@ -239,9 +256,9 @@ impl Separate<'_> {
                 others.into_iter().filter(is_key).collect()
             }
         };
-        let is_asof = keys.first().is_some_and(|key| [asof::INNER, asof::LEFT].contains(&key.as_str()));
-        let asof_marker = is_asof.then(|| keys.remove(0));
-        if !is_asof && !keys.iter().all(|key| columns.contains(key)) {
+        if marker.is_some() {
+            keys.remove(0);
+        } else if !keys.iter().all(|key| columns.contains(key)) {
             // The engine says what is not there.
             return Ok(number + 1);
         }
@@ -258,13 +275,12 @@ impl Separate<'_> {
         let on = keys.iter().map(|key| {
             let now = side.now(&quoted(key)).unwrap_or(key);
             let theirs = Expr::CompoundIdentifier(vec![quoted(&side.table), quoted(now)]);
-            let ours = Expr::Identifier(quoted(key));
-            match asof_marker.as_ref().filter(|_| keys.last() == Some(key)) {
-                Some(marker) => function(marker, vec![binary(ours, BinaryOperator::GtEq, theirs)]),
-                None => binary(ours, BinaryOperator::Eq, theirs),
-            }
+            compared(Expr::Identifier(quoted(key)), theirs, marker.filter(|_| keys.last() == Some(key)))
         });
         set_on(&mut from.joins[number].join_operator, on);
+        if matches!(from.joins[number].join_operator, JoinOperator::LeftSemi(_) | JoinOperator::LeftAnti(_)) {
+            return Ok(number + 1);
+        }
         for key in &keys {
             merged.hidden.extend(side.now(&quoted(key)).map(str::to_owned));
         }

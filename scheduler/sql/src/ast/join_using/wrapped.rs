@@ -10,11 +10,11 @@ use ancho_core::{
     walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
+    Expr, JoinConstraint, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
 };
 
 use super::{
-    Keeps, Separate, binary, not_told,
+    Keeps, Separate, asof_marker, compared, not_told,
     refer::{Merged, Refer, Renamed},
     set_on,
     walk::{InExpressions, conditions},
@@ -79,10 +79,15 @@ impl Separate<'_> {
                 lefts.iter().map(|(_, name)| name.clone()).filter(shared).collect()
             }
         };
-        let mut keys = Vec::new();
-        for name in names {
+        let (mut keys, marker) = (Vec::new(), asof_marker(by));
+        for name in names.into_iter().skip(usize::from(marker.is_some())) {
             match (only_one(&lefts, &name)?, only_one(&rights, &name)?) {
                 (Some(left), Some(right)) => keys.push((left, right)),
+                _ if marker.is_some() => {
+                    return Err(Error::invalid(format!(
+                        "column {name} of USING is not on both sides of the ASOF JOIN"
+                    )));
+                }
                 // The engine says what is not there.
                 _ => return Ok(number + 1),
             }
@@ -90,7 +95,8 @@ impl Separate<'_> {
         let mut inner = TableWithJoins { joins: from.joins.drain(..=number).collect(), relation: left.relation };
         inner.joins[..number].clone_from_slice(&left.joins);
         inner.joins[number].relation = right.relation;
-        let equal = keys.iter().map(|(left, right)| binary(named(left), BinaryOperator::Eq, named(right)));
+        let equal =
+            keys.iter().map(|key| compared(named(&key.0), named(&key.1), marker.filter(|_| keys.last() == Some(key))));
         set_on(&mut inner.joins[number].join_operator, equal);
         let columns = lefts.into_iter().chain(rights).collect();
         from.relation = self.wrapped(inner, columns, &Keys { pairs: keys, keeps }, merged)?;
