@@ -1,0 +1,136 @@
+//! `LIKE` and `ILIKE` with a pattern that varies by row. Arrow would compile a regular expression for each.
+use std::sync::Arc;
+
+use ancho_core::expressions::changed;
+use ancho_kernels::like::{fold_case, is_match};
+use arrow::{
+    array::{Array, ArrayRef, AsArray, BooleanBuilder},
+    compute::{cast, kernels::comparison},
+    datatypes::{DataType, Field, FieldRef},
+};
+use datafusion::{
+    common::{
+        Result,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    },
+    logical_expr::{
+        ColumnarValue, Expr, Like, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+        Signature, Volatility,
+    },
+};
+
+use super::scalar::text_at;
+
+/// The function for `LIKE`.
+pub const NAME: &str = "ancho_like";
+
+/// Direct matching may take the product of both lengths. Beyond this, a regular expression is worth its cost.
+const MAX_STEPS: usize = 1 << 20;
+/// So it is for a longer string whose case must be folded letter by letter.
+const MAX_FOLDED_BYTES: usize = 4096;
+
+#[must_use]
+pub fn function(ignores_case: bool) -> Arc<ScalarUDF> {
+    Arc::new(ScalarUDF::from(VaryingLike { ignores_case, signature: Signature::any(2, Volatility::Immutable) }))
+}
+
+/// The plan with calls in place of those operators. Filters that a source evaluates stay.
+///
+/// # Errors
+/// Only what rewriting a plan can raise.
+pub fn match_directly(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let varies = |like: &Like| like.pattern.any_column_refs() && matches!(like.escape_char, None | Some('\\'));
+    plan.transform_up_with_subqueries(|node| {
+        let end = node.apply_expressions(|expr| {
+            let found = expr.exists(|part| Ok(matches!(part, Expr::Like(like) if varies(like))))?;
+            Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        })?;
+        if end != TreeNodeRecursion::Stop || matches!(node, LogicalPlan::TableScan(_)) {
+            return Ok(Transformed::no(node));
+        }
+        changed(node, |expr| match expr {
+            Expr::Like(like) if varies(&like) => {
+                let call = function(like.case_insensitive).call(vec![*like.expr, *like.pattern]);
+                Transformed::yes(if like.negated { Expr::Not(Box::new(call)) } else { call })
+            }
+            other => Transformed::no(other),
+        })
+    })
+    .data()
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct VaryingLike {
+    ignores_case: bool,
+    signature: Signature,
+}
+
+impl VaryingLike {
+    fn is_worth_compiling(&self, text: &str, pattern: &str) -> bool {
+        text.len().saturating_mul(pattern.len()) > MAX_STEPS
+            || (self.ignores_case && text.len() > MAX_FOLDED_BYTES && !text.is_ascii())
+    }
+}
+
+impl ScalarUDFImpl for VaryingLike {
+    fn name(&self) -> &str {
+        if self.ignores_case { "ancho_ilike" } else { NAME }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::Boolean)
+    }
+
+    fn return_field_from_args(&self, call: ReturnFieldArgs<'_>) -> Result<FieldRef> {
+        let nullable = call.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name(), DataType::Boolean, nullable)))
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        // A constant stays one row.
+        let strings = |at: usize| -> Result<ArrayRef> { Ok(cast(&call.args[at].to_array(1)?, &DataType::Utf8View)?) };
+        let (texts, patterns) = (strings(0)?, strings(1)?);
+        let (texts, patterns) = (texts.as_string_view(), patterns.as_string_view());
+        let (mut matches, mut folded) =
+            (BooleanBuilder::with_capacity(call.number_rows), (String::new(), String::new()));
+        for row in 0..call.number_rows {
+            let rows = (row.min(texts.len() - 1), row.min(patterns.len() - 1));
+            matches.append_option(match text_at(texts, rows.0).zip(text_at(patterns, rows.1)) {
+                None => None,
+                Some((text, pattern)) if self.is_worth_compiling(text, pattern) => {
+                    let kernel = if self.ignores_case { comparison::ilike } else { comparison::like };
+                    Some(kernel(&texts.slice(rows.0, 1), &patterns.slice(rows.1, 1))?.value(0))
+                }
+                Some((text, pattern)) if self.ignores_case => {
+                    Some(is_match(fold_case(text, &mut folded.0), fold_case(pattern, &mut folded.1)))
+                }
+                Some((text, pattern)) => Some(is_match(text, pattern)),
+            });
+        }
+        Ok(ColumnarValue::Array(Arc::new(matches.finish())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringArray;
+
+    use super::*;
+
+    #[test]
+    fn case_is_folded_as_for_a_constant_pattern() {
+        let letters: Vec<&str> = "a A ä Ä s ſ ß ẞ σ ς Σ i I ı İ k \u{212a} ǅ ǆ µ μ ᾳ ᾼ".split(' ').collect();
+        let folded = |letter: &str| fold_case(letter, &mut String::new()).to_owned();
+        for pattern in &letters {
+            let all =
+                comparison::ilike(&StringArray::from(letters.clone()), &StringArray::new_scalar(pattern)).unwrap();
+            for (text, expected) in letters.iter().zip(all.values()) {
+                assert_eq!(folded(text) == folded(pattern), expected, "{text} ILIKE {pattern}");
+            }
+        }
+    }
+}
