@@ -27,7 +27,10 @@ _RANGES = (
     "b.k BETWEEN a.j AND a.x",
     f"a.j {_LESS} b.id + b.x AND b.id {_LESS} a.j + a.x",
     f"a.x {_INEQUALITY} b.x AND a.e {_INEQUALITY} b.d AND a.s {_INEQUALITY} b.s",
-    f"abs(a.x - b.k) {_LESS} 2",
+    f"abs(a.x - b.k) {_LESS} [2|1.5|a.j|b.j]",
+    f"a.[x|e] [+|-] b.[k|e] {_INEQUALITY} [3|b.j]",
+    f"greatest(a.k, b.k) {_LESS} least(a.x, b.x)",
+    "[starts_with(a.s, b.s)|left(b.s, length(a.s)) = a.s|a.s LIKE concat(left(b.s, 1), '%')]",
     f"a.k = b.k AND a.[id|x] {_INEQUALITY} b.id",
 )
 _ALTERNATIVES = (
@@ -70,6 +73,7 @@ _BOUNDS = (
 _FRAMED = (
     f"[sum(a.[x|d|f])|count(*)|[count|min|max]({_ANY})]{_FILTER}",
     "[median(a.f)|count(DISTINCT a.[x|s])|[bool_and|bool_or](a.x > 3)|[bit_and|bit_or|bit_xor](a.x)]",
+    f"[sum(DISTINCT a.[x|d])|bit_xor(DISTINCT a.x)|median(DISTINCT a.f)]{_FILTER}",
 )
 _FUNCTIONS = (
     "[lower|length|reverse|md5](a.[s|w])",
@@ -78,6 +82,7 @@ _FUNCTIONS = (
     "regexp_replace(a.s, 'b.', '_')",
     "strftime(a.[dt|ts], ['%Y-%m'|'%a %d %b %H:%M'|'%j %H'|'%S.%f'])",
     "[year|month|dayofweek|monthname](a.[dt|ts])",
+    "a.ts [+|-] [|a.x * ]INTERVAL ['1 month'|'1 day'|'90 minutes']",
     "date_trunc(['month'|'week'|'hour'], a.ts)",
     "json_extract_string(a.doc, ['/a/1'|'$.b.c'|'$.missing'])",
     "CASE WHEN a.s LIKE 'a%' THEN lower(a.s) WHEN a.s IS NULL THEN '?' END",
@@ -92,6 +97,7 @@ _CONDITIONS = (
     "a.s [|NOT ]IN ('a', 'Größe', 'ABCDEFGHIJKLMO')",
     "a.[s|w] [|NOT ][LIKE|ILIKE] ['ab%'|'%example%/1%'|'%7/ab%'|'%GRÖße'|'_b%'|'https://Example.com/a/long/path/2%']",
     "contains(a.w, '/1')",
+    "[a.dt|a.ts] [+|-] INTERVAL ['1 month'|'9 days'] < DATE '[1970|2024]-02-01'",
     "[lower(a.s)|substr(a.s, 1, 2)|coalesce(a.s, 'ab')|CASE WHEN a.s IS NULL THEN 'ab' END] [=|<>] 'ab'",
     "[a.dt|a.ts] [<|>=] DATE '[1970|2024]-01-15'",
     "[month(a.dt)|a.added|a.f] [=|>] 1",
@@ -160,7 +166,8 @@ def _asof_join(scope: Scope) -> Query:
     links = [f"a.{key} = b.{key}" for key in keys]
     links.append(_text(scope, f"a.{time} {_INEQUALITY} b.{time}", f"b.{time} {_INEQUALITY} a.{time}"))
     on = f"USING ({names})" if scope.chance(0.2) else f"ON {' AND '.join(links)}"
-    source = Fragment(_text(scope, f"{{}} ASOF [|LEFT ]JOIN {{}} {on}"), (_table(scope, "a", 0, 1, 2), right))
+    kind = scope.pick("INNER", "LEFT", "RIGHT", "FULL")
+    source = Fragment(f"{{}} ASOF {kind} JOIN {{}} {on}", (_table(scope, "a", 0, 1, 2), right))
     where = condition(_text(scope, "[b.found|a.id] % 2 = 0", f"[a|b].{time} > 2")) if scope.chance(0.4) else None
     return Query(Select(_items("a.id", "b.found"), source, where))
 
@@ -172,6 +179,17 @@ def _sums(scope: Scope) -> Query:
     values.append(_rounded(_text(scope, "avg(a.[x|k][| + a.j])")))
     keys = scope.pick([], ["a.j"], ["a.s", "a.x"], ["a.n"], ["a.k"], ["a.doc", "a.dt"])
     return _grouped(_table(scope, "a", _LARGE), keys, values, _where(scope, 0, 0, 1))
+
+
+def _many_groups(scope: Scope) -> Query:
+    """Enough sparse keys for radix partitions. Their groups are grouped again, to keep the result small."""
+    calls = f"sum(a.[x|d]){_FILTER} AS total, [count(*)|count(a.s)|[min|max](a.[k|ts|f])|bool_or(a.x > 3)] AS other"
+    keys = "(a.id % 8000 * 100 + CAST(b.i AS BIGINT)) * 1000003 AS g, [a.s|a.x > 3|a.j] AS h"
+    rows = "{} CROSS JOIN generate_series(1, [1|1|1|1|80]) AS b(i) WHERE a.id <= 9000"
+    inner = Fragment(
+        _text(scope, f"(SELECT {keys}, {calls} FROM {rows} GROUP BY 1, 2) AS m"), (_table(scope, "a", _LARGE),)
+    )
+    return _grouped(inner, ["m.g % 13", "m.h"], list(map(_value, ["count(*)", "sum(m.total)", "max(m.other)"])))
 
 
 def _aggregates(scope: Scope) -> Query:
@@ -192,8 +210,10 @@ def _frames(scope: Scope) -> Query:
     partition = _text(scope, "[|PARTITION BY a.[k|j|s] |PARTITION BY a.k, a.x ]")
     total = _text(scope, f"{partition}ORDER BY {_TOTAL_ORDER}")
     peers = _text(scope, f"{partition}ORDER BY a.[x|k|e|f] {_DIRECTION}")
-    frame = f"OVER ([{total} ROWS|{peers} [RANGE|GROUPS]] {_BOUNDS})"
+    frame = f"OVER ([{total} ROWS|{peers} [RANGE|GROUPS]] {_BOUNDS}[|| EXCLUDE [CURRENT ROW|GROUP|TIES]])"
     calls = (
+        f"length(string_agg([|DISTINCT ]a.s, '/'){_FILTER} {frame})",
+        f"array_length(array_agg([|DISTINCT ]a.x){_FILTER} {frame})",
         *(f"{call} {frame}" for call in _FRAMED),
         f"[[first_value|last_value]({_ANY}|nth_value({_ANY}, 2][| IGNORE NULLS]) OVER ({total} ROWS {_BOUNDS})",
         f"[[lag|lead]([{_ANY}[|, 2]|a.x, 3, 0][| IGNORE NULLS])|ntile([3|50])] OVER ({total})",
@@ -219,6 +239,46 @@ def _recursion(scope: Scope) -> Query:
     return Query(Select(_items("r.node", "r.depth"), Fragment("r")), ctes=(cte,))
 
 
+def _under_inequality(scope: Scope) -> Query:
+    """An aggregate of the matches, the nearest one, or the rows that have none."""
+    name, other = scope.pick("id", "x", "e", "s", "f"), _table(scope, "b", 0)
+    on = _text(scope, f"b.{name} [{_INEQUALITY}|{_INEQUALITY}|<>] a.{name}[|| AND a.id % 2 = b.id % 2]")
+    call = _text(scope, "[count(*)|[count|sum|min|max](b.[k|d|e|x * b.j])|max(b.s)][||| FILTER (WHERE b.j > 2)]")
+    rows, form = _table(scope, "a", 0), scope.pick("aggregate", "nearest", "join", "anti")
+    if form == "join":
+        return _grouped(Join(rows, scope.pick("JOIN", "LEFT JOIN"), other, condition(on)), ["a.k"], [_value(call)])
+    if form == "anti":
+        unmatched = condition(_text(scope, f"b.[id|{name}|d] IS NULL"))
+        return _grouped(Join(rows, "LEFT JOIN", other, condition(on)), ["a.k", "b.j"], [_value("sum(a.id)")], unmatched)
+    nearest = _text(scope, f"(SELECT b.id FROM {{}} WHERE {on} ORDER BY b.{name} {_DIRECTION}, b.id LIMIT 1)")
+    subquery = nearest if form == "nearest" else f"(SELECT {call} FROM {{}} WHERE {on})"
+    return Query(Select(_items("a.id", Expr(subquery, (other,), domain=Domain(Kind.STRING))), rows))
+
+
+def _star(scope: Scope) -> Query:
+    """Few keys of the large table meet dimensions, often in a range of days."""
+    joins = "{0} [||LEFT |RIGHT ]JOIN {1} ON a.j = b.id [|LEFT ]JOIN {2} ON [a.j|b.j] = c.id"
+    source = Fragment(_text(scope, joins), (_table(scope, "a", _LARGE), _table(scope, "b", 2), _table(scope, "c", 1)))
+    calls = (
+        "[count(*)|[count|sum|min|max](a.[k|n|e|f])][| FILTER (WHERE [b|c].x > 3)]",
+        "sum(CASE WHEN [b.s = 'a'|c.x > a.x] THEN [a.e|a.n|1][| ELSE 0] END)",
+    )
+    values = [*(_value(_text(scope, *calls)) for _ in range(2)), _rounded(_text(scope, "avg(a.[x|k|f])"))]
+    days = (
+        f"[CAST(a.ts AS DATE)|date_trunc(['day'|'month'], a.ts)] [=|{_INEQUALITY}] DATE '[1970|2024]-01-[01|01|09]'",
+        f"year(a.[dt|ts]) [=|{_INEQUALITY}] [1970|2023]",
+    )
+    where = condition(_text(scope, *days)) if scope.chance(0.5) else None
+    return _grouped(source, scope.rng.sample(["b.s", "c.s", "c.x"], scope.pick(0, 1, 2)), values, where)
+
+
+def _strings(scope: Scope) -> Query:
+    """A result with strings that is estimated to be large, and is not."""
+    source = Join(_table(scope, "a", _LARGE), "JOIN", _table(scope, "b", 2), condition("a.id <= b.id"))
+    matches = _text(scope, "a.[s|w] [|NOT ][LIKE|ILIKE] concat([''|'%'|'_'], b.s, [''|'%'])")
+    return Query(Select(_items("a.id", _text(scope, "a.[s|w|doc]"), "b.s", matches), source))
+
+
 def _functions(scope: Scope) -> Query:
     values = [_value(_text(scope, f"[min(|max(|count(DISTINCT ]{scope.pick(*_FUNCTIONS)})")) for _ in range(2)]
     # Those but the first give few groups.
@@ -241,11 +301,15 @@ SHAPES: tuple[tuple[Callable[[Scope], Query], Check], ...] = (
     (lambda scope: _join(scope, _ALTERNATIVES), Check.FAST_PATHS_OFF),
     (_asof_join, Check.RULES_OFF),
     (_sums, Check.FAST_PATHS_OFF),
+    (_many_groups, Check.FAST_PATHS_OFF),
     (_aggregates, Check.FAST_PATHS_OFF),
     (_distinct_on, Check.FAST_PATHS_OFF),
     (_frames, Check.FAST_PATHS_OFF),
     (_offset, Check.FAST_PATHS_OFF),
     (_recursion, Check.FAST_PATHS_OFF),
+    (_under_inequality, Check.FAST_PATHS_OFF),
+    (_star, Check.FAST_PATHS_OFF),
+    (_strings, Check.FAST_PATHS_OFF),
     (_functions, Check.FAST_PATHS_OFF),
     (_filters, Check.OPERATORS_OFF),
 )

@@ -43,6 +43,17 @@ impl ReplacedExec {
     }
 }
 
+/// Spares the joins that feed an aggregate the copies of their strings. Other consumers are charged for whole buffers.
+fn share_strings(aggregate: &Arc<dyn ExecutionPlan>) {
+    let mut next = aggregate.children().pop();
+    while let Some(node) = next {
+        next = match (node.as_ref() as &dyn Any).downcast_ref::<ReplacedExec>() {
+            _ if matches!(node.name(), "PacedExec" | "BarrierExec" | "ProjectionExec") => node.children().pop(),
+            replaced => replaced.and_then(|replaced| replaced.operator.share_strings()),
+        };
+    }
+}
+
 impl DisplayAs for ReplacedExec {
     fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.node.fmt_as(format, f)
@@ -100,6 +111,9 @@ impl ExecutionPlan for ReplacedExec {
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         if let Some(input) = self.operator.input_read_in_steps() {
             (self.allow)(input);
+        }
+        if self.node.name() == "AggregateExec" {
+            share_strings(&self.node);
         }
         self.operator.execute(stream, context)
     }

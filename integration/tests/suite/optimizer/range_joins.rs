@@ -7,7 +7,7 @@ use super::{JOIN, metric_in, plan, plan_cache::bound};
 const RANGE: &str = "ancho_range_join";
 
 /// The rule, the condition, and its matches among 300 rows.
-const SEARCHED: [(&str, &str, i64); 7] = [
+const SEARCHED: [(&str, &str, i64); 15] = [
     (RANGE, "a.k BETWEEN b.k AND b.k + 1", 599),
     (RANGE, "abs(a.k - b.k) < 2", 898),
     (RANGE, "abs(CAST(a.k AS DOUBLE) - CAST(b.k AS DOUBLE)) < 0.5", 300),
@@ -15,6 +15,14 @@ const SEARCHED: [(&str, &str, i64); 7] = [
     (RANGE, "a.g = b.g AND a.k > b.k AND a.k < b.k + 3", 298),
     ("ancho_or_join", "a.k = b.k OR a.k = b.g", 449),
     ("ancho_or_join", "a.k IN (b.k, b.k + 1, b.k + 2, b.k + 3)", 1194),
+    (RANGE, "abs(a.k - b.k) <= b.g", 599),
+    (RANGE, "a.k + b.k = 301", 300),
+    (RANGE, "abs(extract(epoch FROM a.t - b.t)) < 60", 300),
+    (RANGE, "CAST(a.k AS VARCHAR) LIKE CAST(b.k AS VARCHAR) || '_'", 291),
+    (RANGE, "date_diff('minute', a.t, b.t) BETWEEN 0 AND 60", 599),
+    (RANGE, "greatest(a.k, b.k) < least(a.k + 1, b.k + 1)", 300),
+    (RANGE, "sqrt(power(a.k - b.k, 2) + power(a.g - b.g, 2)) < 1", 300),
+    (RANGE, "a.k BETWEEN b.k AND coalesce(b.k + 1, a.k)", 599),
 ];
 
 async fn integer(client: &Client, sql: &str) -> anyhow::Result<i64> {

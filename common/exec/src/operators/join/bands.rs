@@ -1,24 +1,24 @@
 //! Turns a limit on the difference of both sides, such as `abs(a.x - b.x) < 5`, into bounds on the build side's value.
+//!
+//! Unlike [`super::linear`] this takes one dimension and loses no digits, but needs a constant limit and one type.
 use ancho_core::calendar::instants::tick;
-use ancho_semantics::dialect::floats::is_key_function;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::ScalarValue,
     logical_expr::Operator,
-    physical_expr::{
-        ScalarFunctionExpr,
-        expressions::{BinaryExpr, CastExpr, Literal, lit},
-    },
+    physical_expr::expressions::{CastExpr, lit},
 };
 
-use super::conditions::{Bound, Dimension, Expr, Operands, Reader, binary};
+use super::{
+    conditions::{Bound, Dimension, Expr, Operands, Reader, binary, call, literal},
+    linear::{arithmetic, without_key},
+};
 
 /// Bounds that follow from `measure op limit`. They may admit more pairs.
 pub(super) fn of(reader: Reader<'_>, measure: &Expr, op: Operator, limit: &Expr) -> Option<Dimension> {
-    let limit = limit.downcast_ref::<Literal>()?.value();
-    let measure = argument(measure, is_key_function).unwrap_or(measure);
-    let (length, absolute) = (span_length(measure), argument(measure, |name| name == "abs"));
-    let (left, right) = difference(length.or(absolute).unwrap_or(measure))?;
+    let (limit, measure) = (literal(limit)?, without_key(measure));
+    let (length, absolute) = (span_length(measure), argument(measure, "abs"));
+    let (left, Operator::Minus, right) = arithmetic(length.or(absolute).unwrap_or(measure))? else { return None };
     let Operands { build, probe, data_type, swapped } = reader.operands(left, right)?;
     let (limit, unit) = match (&data_type, limit, length.is_some()) {
         (DataType::Float64, ScalarValue::Float64(Some(limit)), false) => {
@@ -59,14 +59,14 @@ pub(super) fn of(reader: Reader<'_>, measure: &Expr, op: Operator, limit: &Expr)
     Some(Dimension { build, bounds: [(most, true), (least, false)].into_iter().filter_map(bound).collect() })
 }
 
-fn argument(expr: &Expr, is_name: fn(&str) -> bool) -> Option<&Expr> {
-    expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| is_name(call.name()))?.args().first()
+fn argument<'a>(expr: &'a Expr, function: &str) -> Option<&'a Expr> {
+    call(expr).filter(|(name, _)| *name == function)?.1.first()
 }
 
 /// The span of time that an expression measures in nanoseconds.
 fn span_length(expr: &Expr) -> Option<&Expr> {
     let cast = expr.downcast_ref::<CastExpr>().filter(|cast| matches!(cast.cast_type(), DataType::Interval(_)));
-    cast.map(CastExpr::expr).or_else(|| argument(expr, |name| name == "ancho_interval_length"))
+    cast.map(CastExpr::expr).or_else(|| argument(expr, "ancho_interval_length"))
 }
 
 fn nanoseconds(limit: &ScalarValue) -> Option<i128> {
@@ -77,12 +77,4 @@ fn nanoseconds(limit: &ScalarValue) -> Option<i128> {
         ScalarValue::Decimal128(length, _, 0) => *length,
         _ => None,
     }
-}
-
-fn difference(expr: &Expr) -> Option<(&Expr, &Expr)> {
-    if let Some(call) = expr.downcast_ref::<ScalarFunctionExpr>() {
-        return call.args().first().zip(call.args().get(1)).filter(|_| call.name() == "checked_subtract");
-    }
-    let operation = expr.downcast_ref::<BinaryExpr>()?;
-    (*operation.op() == Operator::Minus).then(|| (operation.left(), operation.right()))
 }

@@ -4,8 +4,9 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
+use ancho_core::ipc::string_views::allocated_bytes;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, NullArray, RecordBatch, new_empty_array},
+    array::{Array, ArrayRef, NullArray, RecordBatch, new_empty_array},
     buffer::{BooleanBuffer, NullBuffer},
     datatypes::DataType,
 };
@@ -21,11 +22,13 @@ use datafusion::{
 
 use super::{
     codes::{bounds, union},
-    gather::{batch_of, buffer_bytes, compact, concatenated, with_columns},
+    conditions::Conditions,
+    gather::{batch_of, concatenated, detached, with_columns},
     output::Turn,
     search::Search,
     spec::{Spec, evaluate},
     table::{MAX_ROWS, Table},
+    unequal::Unequal,
 };
 
 /// Rows of a build side that are not indexed yet.
@@ -68,7 +71,7 @@ impl Collected {
 
     /// Keeps the batch, and says whether there is room for more. Without room a join that cannot spill fails.
     pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<bool> {
-        let columns = batch.columns().iter().cloned().map(compact).collect();
+        let columns = batch.columns().iter().cloned().map(detached).collect();
         let batch = batch_of(batch.schema_ref(), columns, batch.num_rows())?;
         for (index, column) in batch.columns().iter().enumerate() {
             self.bytes += match flat_bytes(column) {
@@ -148,7 +151,15 @@ impl Collected {
         let keys = evaluate(&spec.build_keys, &batch)?;
         let key_nulls = keys.first().filter(|_| spec.null_aware).and_then(|key| key.logical_nulls());
         let table = Table::new(keys, rows, spec.nulls_match, spare, &mut turn).await?;
-        let search = search(&spec, &batch, &table, &reservation, &mut turn).await?;
+        // The filter may never reach a row that fails here. If it does, it raises the error itself.
+        let (search, unequal) = match worth_indexing(&spec, &table, rows, &reservation) {
+            None => (None, None),
+            Some(own) if own.is_asof => (Some(Search::new(&spec, own, &batch, &table, &mut turn).await?), None),
+            Some(own) if own.is_unequal() => {
+                (None, Unequal::new(own, &batch, &table, spec.tracks_probe(), &mut turn).await.ok())
+            }
+            Some(own) => (Search::new(&spec, own, &batch, &table, &mut turn).await.ok(), None),
+        };
         // A table of integers needs its key columns no more.
         if table.key_bytes() == 0 {
             let mut columns = batch.columns().to_vec();
@@ -161,42 +172,34 @@ impl Collected {
             batch = with_columns(&spec.build_schema, columns, rows)?;
         }
         let tracked = if spec.tracks_build() { rows } else { 0 };
-        let bytes = bytes + table.bytes() + search.as_ref().map_or(0, Search::bytes) + tracked;
+        let indexes = search.as_ref().map_or(0, Search::bytes) + unequal.as_ref().map_or(0, Unequal::bytes);
+        let bytes = bytes + table.bytes() + indexes + tracked;
         if spills {
             reservation.resize(bytes);
         } else {
             reservation.try_resize(bytes)?;
         }
         let matched = std::iter::repeat_with(AtomicBool::default).take(tracked).collect();
-        Ok(Build { batch, table, search, matched, key_nulls, reservation })
+        Ok(Build { batch, table, search, unequal, matched, key_nulls, reservation })
     }
 }
 
-/// The indexes for the filter, where they pay.
-async fn search(
-    spec: &Spec,
-    batch: &RecordBatch,
+/// The filter's conditions, if indexes for them pay and have room.
+fn worth_indexing<'a>(
+    spec: &'a Spec,
     table: &Table,
+    rows: usize,
     reservation: &MemoryReservation,
-    turn: &mut Turn,
-) -> Result<Option<Search>> {
-    let Some(conditions) = spec.conditions.as_ref().filter(|_| !table.is_empty()) else { return Ok(None) };
+) -> Option<&'a Arc<Conditions>> {
+    let conditions = spec.conditions.as_ref().filter(|_| !table.is_empty())?;
     let pays = conditions.is_asof || spec.build_keys.is_empty() || table.has_long_chains();
-    if !pays || (conditions.is_optional && reservation.try_grow(conditions.estimate(batch.num_rows())).is_err()) {
-        return Ok(None);
-    }
-    match Search::new(spec, conditions, batch, table, turn).await {
-        // The filter may never reach the row that fails. If it does, it raises the error itself.
-        Err(_) if !conditions.is_asof => Ok(None),
-        search => search.map(Some),
-    }
+    (pays && (!conditions.is_optional || reservation.try_grow(conditions.estimate(rows)).is_ok())).then_some(conditions)
 }
 
 /// The bytes of a column's own rows, if it has no children.
 fn flat_bytes(column: &ArrayRef) -> Option<usize> {
     match column.data_type() {
-        DataType::Utf8View => Some(column.len() * 16 + buffer_bytes(column.as_string_view())),
-        DataType::BinaryView => Some(column.len() * 16 + buffer_bytes(column.as_binary_view())),
+        DataType::Utf8View | DataType::BinaryView => Some(column.len() * 16 + allocated_bytes(column.as_ref())),
         _ => Some(column.to_data()).filter(|data| data.child_data().is_empty())?.get_slice_memory_size().ok(),
     }
 }
@@ -206,6 +209,7 @@ pub(super) struct Build {
     pub(super) batch: RecordBatch,
     pub(super) table: Table,
     pub(super) search: Option<Search>,
+    pub(super) unequal: Option<Unequal>,
     /// Empty unless the join [tracks](Spec::tracks_build) it.
     pub(super) matched: Vec<AtomicBool>,
     /// For `NOT IN`.

@@ -1,5 +1,5 @@
 //! Packs integer keys into one number per row: the key's position within the ranges of the build side's columns.
-use ancho_kernels::code_index;
+use ancho_kernels::code_index::{self, Values};
 use arrow::{
     array::{Array, ArrayData, ArrayRef},
     datatypes::DataType,
@@ -42,27 +42,24 @@ impl Packing {
 
     /// Replaces `codes` by those of `keys`.
     pub(super) fn encode(&self, keys: &[ArrayRef], rows: usize, codes: &mut Vec<u64>, scratch: &mut Vec<i64>) {
-        codes.clear();
         if let ([column], [key]) = (self.columns.as_slice(), keys)
             && column.null == NO_CODE
         {
-            let (data, min) = (key.to_data(), column.min);
-            codes.extend(widened(&data, scratch).iter().map(|value| value.wrapping_sub(min).cast_unsigned()));
+            codes.resize(rows, 0);
+            values(&key.to_data(), scratch).write_offsets(codes, column.min);
             exclude_nulls(key, codes);
             return;
         }
+        codes.clear();
         codes.resize(rows, 0);
         for (column, key) in self.columns.iter().zip(keys) {
             let data = key.to_data();
-            let rows = codes.iter_mut().zip(widened(&data, scratch));
             if let Some(nulls) = key.nulls().filter(|_| column.null != NO_CODE) {
-                for ((code, value), valid) in rows.zip(nulls.iter()) {
+                for ((code, value), valid) in codes.iter_mut().zip(widened(&data, scratch)).zip(nulls.iter()) {
                     *code = code.saturating_add(if valid { column.share(*value) } else { column.null });
                 }
             } else {
-                for (code, value) in rows {
-                    *code = code.saturating_add(column.share(*value));
-                }
+                values(&data, scratch).add_offsets(codes, column.min, column.span, column.stride);
                 exclude_nulls(key, codes);
             }
         }
@@ -105,6 +102,13 @@ fn is_integer(data_type: &DataType) -> bool {
     use DataType::{Date32, Date64, Decimal32, Decimal64, Time32, Time64, Timestamp};
     data_type.is_integer()
         || matches!(data_type, Date32 | Date64 | Time32(_) | Time64(_) | Timestamp(..) | Decimal32(..) | Decimal64(..))
+}
+
+fn values<'a>(data: &'a ArrayData, scratch: &'a mut Vec<i64>) -> Values<'a> {
+    match data.data_type().primitive_width() {
+        Some(4) => Values::Narrow(&data.buffer::<i32>(0)[..data.len()]),
+        _ => Values::Wide(widened(data, scratch)),
+    }
 }
 
 /// Unsigned values are read as signed ones, which keeps equality.

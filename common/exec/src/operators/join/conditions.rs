@@ -8,7 +8,7 @@ use datafusion::{
     common::{JoinSide, ScalarValue},
     logical_expr::Operator,
     physical_expr::{
-        PhysicalExpr,
+        PhysicalExpr, ScalarFunctionExpr,
         expressions::{BinaryExpr, InListExpr, IsNullExpr, Literal, NotExpr, lit},
         utils::{collect_columns, conjunction, split_conjunction},
     },
@@ -16,7 +16,7 @@ use datafusion::{
     physical_plan::joins::utils::JoinFilter,
 };
 
-use super::{bands, table::Table};
+use super::{bands, linear, patterns, table::Table};
 
 pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
@@ -26,6 +26,8 @@ const MAX_DIMENSIONS: usize = 4;
 const MAX_DEPTH: usize = 64;
 /// Assumed bytes per row to rank the values of a dimension that are no numbers.
 const RANK_BYTES: usize = 64;
+/// The same for the values of a lone `<>`, and their numbers.
+const UNEQUAL_BYTES: usize = 28;
 
 /// Every pair that passes the filter meets one of the branches. Expressions refer to the filter's columns.
 #[derive(Debug, Clone)]
@@ -146,8 +148,17 @@ impl Conditions {
         self.branches.iter().all(|branch| !branch.is_partial)
     }
 
+    /// Whether the whole filter is a `<>` that was read as two inequalities.
+    pub(super) fn is_unequal(&self) -> bool {
+        let comparison = self.filter.expression().downcast_ref::<BinaryExpr>();
+        comparison.is_some_and(|both| *both.op() == Operator::NotEq) && self.branches.len() == 2
+    }
+
     /// The memory to set aside for the indexes.
     pub(super) fn estimate(&self, rows: usize) -> usize {
+        if self.is_unequal() {
+            return Table::estimate(rows, u64::MAX) + rows * UNEQUAL_BYTES;
+        }
         let is_ranked = |own: &&Dimension| !own.build.data_type(self.filter.schema()).is_ok_and(|t| t.is_primitive());
         let bytes = |branch: &Branch| {
             let table = if branch.keys.is_empty() { 0 } else { Table::estimate(rows, u64::MAX) };
@@ -182,16 +193,20 @@ impl<'a> Reader<'a> {
     }
 
     /// The side whose row alone decides the value. A constant counts for the probe side.
-    fn side(self, expr: &Expr) -> Option<JoinSide> {
+    pub(super) fn side(self, expr: &Expr) -> Option<JoinSide> {
         let columns = collect_columns(expr);
         let side_of = |index: usize| self.filter.column_indices().get(index).map(|column| column.side);
         let has_all = |side: &JoinSide| columns.iter().all(|column| side_of(column.index()) == Some(*side));
         [JoinSide::Right, JoinSide::Left].into_iter().find(has_all).filter(|_| !is_volatile(expr))
     }
 
+    pub(super) fn data_type(self, expr: &Expr) -> Option<DataType> {
+        expr.data_type(self.filter.schema()).ok()
+    }
+
     pub(super) fn operands(self, left: &Expr, right: &Expr) -> Option<Operands> {
-        let (side, data_type) = (self.side(left)?, left.data_type(self.filter.schema()).ok()?);
-        let fits = side != self.side(right)? && data_type == right.data_type(self.filter.schema()).ok()?;
+        let (side, data_type) = (self.side(left)?, self.data_type(left)?);
+        let fits = side != self.side(right)? && data_type == self.data_type(right)?;
         let swapped = side == JoinSide::Right;
         let (build, probe) = if swapped { (right.clone(), left.clone()) } else { (left.clone(), right.clone()) };
         (fits && !data_type.is_nested()).then_some(Operands { build, probe, data_type, swapped })
@@ -225,12 +240,16 @@ impl<'a> Reader<'a> {
             let equal = |item: &Expr| self.when(&binary(list.expr(), Eq, item), Some(true));
             return self.any(list.list().iter().flat_map(equal).collect());
         }
+        if let Some(range) = patterns::implied(self, expr).filter(|_| value == Some(true)) {
+            return Some(self.within(&range));
+        }
         let operation = expr.downcast_ref::<BinaryExpr>()?;
         let (left, op, right) = (operation.left(), *operation.op(), operation.right());
         let either = || self.any([self.when(left, value), self.when(right, value)].concat());
-        match (op, value, right.downcast_ref::<Literal>().map(Literal::value)) {
+        match (op, value, literal(right)) {
             (And, Some(true), _) | (Or, Some(false), _) => Some(both(self.when(left, value), self.when(right, value))),
             (And | Or, Some(_), _) => either(),
+            (And | Or, None, _) => Some(both(self.unless(expr, Some(op == Or))?, vec![Branch::unknown()])),
             (Eq | NotEq | Lt | LtEq | Gt | GtEq, None, _) => self.operands(left, right).and_then(|_| either()),
             // `IS TRUE`, `IS NOT FALSE` and the like, which `ANY`, `ALL` and `NOT IN` become.
             (IsDistinctFrom | IsNotDistinctFrom, Some(value), Some(ScalarValue::Boolean(tested))) => {
@@ -238,20 +257,61 @@ impl<'a> Reader<'a> {
                     return Some(self.when(left, *tested));
                 }
                 // Nested tests would double the work at each level.
-                let inner = Self { depth: self.depth + MAX_DEPTH / 4, ..self };
-                let others = [Some(true), Some(false), None].into_iter().filter(|other| other != tested);
-                self.any(others.flat_map(|other| inner.when(left, other)).collect())
+                Self { depth: self.depth + MAX_DEPTH / 4, ..self }.unless(left, *tested)
             }
             (_, Some(value), _) => self.comparison(left, if value { op } else { op.negate()? }, right),
             _ => None,
         }
     }
 
+    /// The cases in which `expr` does not have this value.
+    fn unless(mut self, expr: &Expr, value: Option<bool>) -> Option<Vec<Branch>> {
+        self.depth += 1;
+        if self.depth > MAX_DEPTH {
+            return None;
+        }
+        // `NOT IN` over rows asks whether a conjunction of equalities is not false.
+        if let Some(pair) = expr.downcast_ref::<BinaryExpr>()
+            && matches!((pair.op(), value), (Operator::And, Some(false)) | (Operator::Or, Some(true)))
+        {
+            let cases = |part: &Expr| self.unless(part, value).unwrap_or_else(|| vec![Branch::unknown()]);
+            return Some(both(cases(pair.left()), cases(pair.right())));
+        }
+        // Each level reads its operands twice.
+        self.depth += MAX_DEPTH / 8;
+        let others = [Some(true), Some(false), None].into_iter().filter(|other| *other != value);
+        self.any(others.flat_map(|other| self.when(expr, other)).collect())
+    }
+
+    /// The cases of a condition that implies this one.
+    fn within(self, implied: &Expr) -> Vec<Branch> {
+        both(self.when(implied, Some(true)), vec![Branch::unknown()])
+    }
+
+    /// A comparison in which an operand reads both sides.
+    fn mixed(self, left: &Expr, op: Operator, right: &Expr) -> Option<Vec<Branch>> {
+        if let Some(band) = bands::of(self, left, op, right).or_else(|| bands::of(self, right, op.swap()?, left)) {
+            return Some(vec![Branch { dimensions: vec![band], ..Branch::unknown() }]);
+        }
+        let dimensions = match op {
+            Operator::Lt | Operator::LtEq => linear::dimensions(self, left, right),
+            Operator::Gt | Operator::GtEq => linear::dimensions(self, right, left),
+            Operator::Eq => {
+                let orders = [(left, right), (right, left)];
+                if let Some(range) = orders.iter().find_map(|(a, b)| patterns::implied_by_equality(self, a, b)) {
+                    return Some(self.within(&range));
+                }
+                orders.iter().flat_map(|(small, large)| linear::dimensions(self, small, large)).collect()
+            }
+            _ => return None,
+        };
+        Some(vec![Branch::unknown().and(&Branch { dimensions, ..Branch::default() })])
+    }
+
     fn comparison(self, left: &Expr, op: Operator, right: &Expr) -> Option<Vec<Branch>> {
         use Operator::{Eq, Gt, GtEq, IsNotDistinctFrom, Lt, LtEq, NotEq};
         let Some(Operands { build, probe, swapped, .. }) = self.operands(left, right) else {
-            let band = bands::of(self, left, op, right).or_else(|| bands::of(self, right, op.swap()?, left));
-            return Some(vec![Branch { dimensions: vec![band.filter(|_| self.ranges)?], ..Branch::unknown() }]);
+            return if self.ranges { self.mixed(left, op, right) } else { None };
         };
         let branch = match op {
             Eq | IsNotDistinctFrom => {
@@ -292,6 +352,15 @@ fn both(mut left: Vec<Branch>, mut right: Vec<Branch>) -> Vec<Branch> {
 
 pub(super) fn binary(left: &Expr, op: Operator, right: &Expr) -> Expr {
     Arc::new(BinaryExpr::new(Arc::clone(left), op, Arc::clone(right)))
+}
+
+/// The name and the arguments, if it calls a function.
+pub(super) fn call(expr: &Expr) -> Option<(&str, &[Expr])> {
+    expr.downcast_ref::<ScalarFunctionExpr>().map(|call| (call.name(), call.args()))
+}
+
+pub(super) fn literal(expr: &Expr) -> Option<&ScalarValue> {
+    expr.downcast_ref::<Literal>().map(Literal::value)
 }
 
 /// The filter of a join that has none.

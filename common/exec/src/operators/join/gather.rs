@@ -1,14 +1,12 @@
 //! Copies chosen rows of a join's inputs into a batch.
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
+use ancho_core::ipc::string_views::{allocated_bytes, compact_if};
 use arrow::{
-    array::{
-        Array, ArrayRef, AsArray, BooleanArray, GenericByteViewArray, RecordBatch, RecordBatchOptions, UInt32Array,
-        new_null_array,
-    },
+    array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array},
     buffer::BooleanBuffer,
     compute::{concat, take},
-    datatypes::{ByteViewType, DataType, Field, Schema, SchemaRef},
+    datatypes::{Field, Schema, SchemaRef},
 };
 use datafusion::{
     common::{JoinSide, JoinType, cast::as_boolean_array},
@@ -17,6 +15,11 @@ use datafusion::{
 };
 
 use super::spec::Spec;
+
+/// Output may refer to so many bytes of its input's strings, if the consumer [allows that](Spec::shares_strings).
+const SHARED_BYTES: usize = 8 << 20;
+/// Smaller batches are concatenated, which would list the same buffers many times.
+const MIN_SHARING_ROWS: usize = 1024;
 
 /// Some rows of one input.
 #[derive(Clone, Copy)]
@@ -51,9 +54,10 @@ pub(super) struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    /// Rows for the join's output. They do not keep the strings of other rows alive.
+    /// Rows for the join's output.
     pub(super) fn output(&self, spec: &Spec) -> Result<RecordBatch> {
-        self.batch(&spec.schema, &spec.columns, compact)
+        let shares = self.rows >= MIN_SHARING_ROWS && spec.shares_strings.load(Relaxed);
+        self.batch(&spec.schema, &spec.columns, if shares { shared } else { detached })
     }
 
     /// `finish` is applied to each column that was copied.
@@ -134,20 +138,11 @@ pub(super) fn holds(condition: &ArrayRef) -> Result<BooleanBuffer> {
 }
 
 /// The same values, in new buffers if they are views that use less than half of theirs.
-pub(super) fn compact(array: ArrayRef) -> ArrayRef {
-    match array.data_type() {
-        DataType::Utf8View if is_sparse(array.as_string_view()) => Arc::new(array.as_string_view().gc()),
-        DataType::BinaryView if is_sparse(array.as_binary_view()) => Arc::new(array.as_binary_view().gc()),
-        _ => array,
-    }
+pub(super) fn detached(array: ArrayRef) -> ArrayRef {
+    let allocated = allocated_bytes(array.as_ref());
+    compact_if(array, &|used| allocated > 2 * used)
 }
 
-fn is_sparse<T: ByteViewType>(views: &GenericByteViewArray<T>) -> bool {
-    let held = buffer_bytes(views);
-    held > 0 && held > 2 * views.total_buffer_bytes_used()
-}
-
-/// The memory that views keep alive.
-pub(super) fn buffer_bytes<T: ByteViewType>(views: &GenericByteViewArray<T>) -> usize {
-    views.data_buffers().iter().map(|buffer| buffer.capacity().max(buffer.len())).sum()
+fn shared(array: ArrayRef) -> ArrayRef {
+    if allocated_bytes(array.as_ref()) <= SHARED_BYTES { array } else { detached(array) }
 }

@@ -10,11 +10,15 @@ mod bands;
 mod build;
 mod codes;
 mod conditions;
+mod derived;
 mod dynamic_filter;
 mod gather;
+mod linear;
 mod ordinals;
 mod output;
+mod patterns;
 mod probe;
+mod recursion;
 mod run;
 mod search;
 #[cfg(test)]
@@ -24,10 +28,11 @@ mod spilled;
 mod table;
 #[cfg(test)]
 mod tests;
+mod unequal;
 
 use std::{
     fmt::{self, Debug, Formatter},
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
 };
 
 use datafusion::{
@@ -37,6 +42,7 @@ use datafusion::{
         ExecutionPlan, ExecutionPlanProperties,
         joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode},
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
+        recursive_query::RecursiveQueryExec,
         stream::RecordBatchStreamAdapter,
     },
 };
@@ -49,6 +55,7 @@ use parking_lot::Mutex;
 
 use self::{
     dynamic_filter::Publisher,
+    recursion::Recursion,
     run::{BuildSide, Join, Metrics},
     spec::Spec,
 };
@@ -64,6 +71,9 @@ const ASOF_JOIN: &str = "ancho_asof_join";
 pub(super) const RULES: &[&str] = &[HASH_JOIN, SPILLING_JOIN, RANGE_JOIN, OR_JOIN];
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    if node.is::<RecursiveQueryExec>() && switches.is_on(HASH_JOIN) {
+        return Some(Arc::new(Recursion(Arc::clone(node))));
+    }
     Some(Arc::new(match node.downcast_ref::<HashJoinExec>() {
         Some(join) => HashJoin::of(join, switches)?,
         None => HashJoin::of_loops(node.downcast_ref::<NestedLoopJoinExec>()?, switches)?,
@@ -146,6 +156,10 @@ impl HashJoin {
         let mut shared = self.shared.lock();
         let (build, takers) = match shared.take() {
             Some(started) => started,
+            None if self.spec.can_keep_build() => {
+                let start = || self.start_build(join, 0, streams);
+                (recursion::kept_or(&join.context, &self.build, &self.probe, start)?, streams)
+            }
             None => (self.start_build(join, 0, streams)?, streams),
         };
         if takers > 1 {
@@ -158,6 +172,11 @@ impl HashJoin {
 impl Operator for HashJoin {
     fn input_read_in_steps(&self) -> Option<&Arc<dyn ExecutionPlan>> {
         self.spec.has_short_steps().then_some(&self.probe)
+    }
+
+    fn share_strings(&self) -> Option<&Arc<dyn ExecutionPlan>> {
+        self.spec.shares_strings.store(true, Relaxed);
+        Some(&self.probe)
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

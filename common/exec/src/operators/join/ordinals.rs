@@ -2,9 +2,9 @@
 use std::{cmp::Ordering, slice};
 
 use ancho_kernels::points::{Entry, sort_step};
+use ancho_semantics::functions::vectorized::order_codes::{append_numbers, common_prefix, first_word, is_number};
 use arrow::{
-    array::{Array, ArrayRef, AsArray},
-    datatypes::{ArrowNativeType, DataType, Decimal128Type},
+    array::{Array, ArrayRef},
     row::{RowConverter, Rows, SortField},
 };
 use datafusion::{common::internal_datafusion_err, error::Result};
@@ -77,10 +77,7 @@ impl Ranks {
             turn.yield_if_due().await;
         }
         let bytes = |row: u32| values.row(row as usize).data();
-        let mut common = sorted.first().map_or_else(Vec::new, |(_, row)| bytes(*row).to_vec());
-        for (_, row) in &sorted {
-            common.truncate(common.iter().zip(bytes(*row)).take_while(|(a, b)| a == b).count());
-        }
+        let common = common_prefix(sorted.iter().map(|(_, row)| bytes(*row))).to_vec();
         sorted.iter_mut().for_each(|(key, row)| *key = prefix(&bytes(*row)[common.len()..]));
         let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| bytes(a.1).cmp(bytes(b.1)));
         let mut open = Vec::from_iter(std::iter::once(0..sorted.len()));
@@ -110,30 +107,14 @@ impl Ranks {
 }
 
 fn prefix(bytes: &[u8]) -> i64 {
-    let mut first = [0; 8];
-    first.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
-    i64::from_be_bytes(first) ^ i64::MIN
+    first_word(bytes).cast_signed() ^ i64::MIN
 }
 
 /// `None` for types whose bits do not give their order.
 fn numbers(values: &ArrayRef) -> Option<Vec<i128>> {
-    fn each<T: ArrowNativeType>(values: &ArrayRef, convert: impl Fn(T) -> i128) -> Vec<i128> {
-        values.to_data().buffer::<T>(0)[..values.len()].iter().map(|value| convert(*value)).collect()
-    }
-    use DataType::{Date32, Date64, Decimal32, Decimal64, Duration, Int32, Int64, Time32, Time64, Timestamp};
-    Some(match values.data_type() {
-        DataType::Int8 => each::<i8>(values, i128::from),
-        DataType::Int16 => each::<i16>(values, i128::from),
-        Int32 | Date32 | Time32(_) | Decimal32(..) => each::<i32>(values, i128::from),
-        Int64 | Date64 | Time64(_) | Timestamp(..) | Duration(_) | Decimal64(..) => each::<i64>(values, i128::from),
-        DataType::UInt8 => each::<u8>(values, i128::from),
-        DataType::UInt16 => each::<u16>(values, i128::from),
-        DataType::UInt32 => each::<u32>(values, i128::from),
-        DataType::UInt64 => each(values, |bits: i64| (bits ^ i64::MIN).into()),
-        // The total order of IEEE 754, in which Arrow compares.
-        DataType::Float32 => each(values, |bits: i32| (bits ^ ((bits >> 31) & i32::MAX)).into()),
-        DataType::Float64 => each(values, |bits: i64| (bits ^ ((bits >> 63) & i64::MAX)).into()),
-        DataType::Decimal128(..) => values.as_primitive::<Decimal128Type>().values().to_vec(),
-        _ => return None,
+    is_number(values.data_type()).then(|| {
+        let mut numbers = Vec::new();
+        append_numbers(values.as_ref(), &mut numbers, |value| value);
+        numbers
     })
 }

@@ -34,6 +34,8 @@ pub(super) struct Probe<'a> {
     open: Vec<u32>,
     /// Pairs that the filter has tested since the batch began.
     tested: usize,
+    /// Whether the index for `<>` has been tried on the batch.
+    has_begun: bool,
 }
 
 /// Row numbers of both sides, ordered by those of the probe side.
@@ -56,6 +58,7 @@ impl<'a> Probe<'a> {
             scan: None,
             open: Vec::new(),
             tested: 0,
+            has_begun: false,
         }
     }
 
@@ -75,7 +78,7 @@ impl<'a> Probe<'a> {
             self.matched.clear();
             self.matched.resize(batch.num_rows(), false);
         }
-        (self.batch, self.row, self.tested) = (batch, 0, 0);
+        (self.batch, self.row, self.tested, self.has_begun) = (batch, 0, 0, false);
         Ok(())
     }
 
@@ -109,7 +112,11 @@ impl<'a> Probe<'a> {
     pub(super) fn step(&mut self, limit: usize) -> Result<Option<RecordBatch>> {
         let (spec, from) = (self.spec, self.row);
         let decides = self.complete && spec.tracks_probe();
-        if spec.returns_pairs() || spec.filter.is_some() {
+        if !spec.returns_pairs() && spec.filter.is_none() {
+            self.mark_by_keys();
+        } else if decides && spec.filter.is_none() && self.build.table.is_unique() {
+            return self.padded_rows();
+        } else if !self.mark_unequal() {
             let mut pairs = if let Some(mut scan) = self.scan.take() {
                 let pairs = self.searched_pairs(&mut scan, limit)?;
                 self.scan = Some(scan);
@@ -125,14 +132,42 @@ impl<'a> Probe<'a> {
                 }
                 return (!pairs.probe.is_empty()).then(|| self.sources(&pairs).output(spec)).transpose();
             }
-        } else {
-            self.mark_by_keys();
         }
         if !(decides && self.is_done()) {
             return Ok(None);
         }
         let matched = BooleanBuffer::collect_bool(self.matched.len(), |row| self.matched[row]);
         unpaired(spec, JoinSide::Right, &self.batch, 0, &matched)
+    }
+
+    /// The whole batch of an outer join in which each row has its candidate as the only match, or none.
+    fn padded_rows(&mut self) -> Result<Option<RecordBatch>> {
+        self.row = self.candidates.len();
+        if self.spec.tracks_build() {
+            self.candidates.iter().filter(|row| **row != NONE).for_each(|row| self.build.set_matched(*row));
+        }
+        let partners = with_nulls(self.candidates.clone());
+        let (build, probe) = (Rows::at(&self.build.batch, &partners), Rows::All(&self.batch));
+        Sources { build, probe, mark: None, rows: self.row }.output(self.spec).map(Some)
+    }
+
+    /// Does the whole batch, if the filter is an indexed `<>` whose operand raises no error.
+    fn mark_unequal(&mut self) -> bool {
+        let (Some(unequal), Some(conditions)) = (&self.build.unequal, &self.spec.conditions) else { return false };
+        // After an error, steps have moved the candidates along their chains.
+        if std::mem::replace(&mut self.has_begun, true) {
+            return false;
+        }
+        let Ok(values) = unequal.look_up(conditions, &self.batch, &mut self.scratch) else { return false };
+        for (row, (first, value)) in self.candidates.iter().zip(values).enumerate() {
+            match self.matched.get_mut(row) {
+                _ if *first == NONE || value == NONE => {}
+                Some(matched) => *matched = unequal.has_match(*first, value),
+                None => unequal.mark(self.build, *first, value),
+            }
+        }
+        self.row = self.candidates.len();
+        true
     }
 
     /// Pairs that pass the filter. Those of an ASOF join come all at once, in the last step.
@@ -191,26 +226,13 @@ impl<'a> Probe<'a> {
         if !self.spec.returns_pairs() && self.spec.tracks_probe() && self.matched[self.row] {
             self.candidates[self.row] = NONE;
         }
-        let expected = limit.min(self.candidates.len());
-        let (mut build, mut probe, mut budget) = (Vec::with_capacity(expected), Vec::with_capacity(expected), limit);
-        while let Some(skipped) = self.candidates[self.row..].iter().position(|first| *first != NONE) {
-            self.row += skipped;
-            let mut next = self.candidates[self.row];
-            while next != NONE {
-                if budget == 0 {
-                    self.candidates[self.row] = next;
-                    return Pairs::new(build, probe);
-                }
-                budget -= 1;
-                if !(skips_build && self.build.is_matched(next)) {
-                    build.push(next);
-                    probe.push(self.row as u32);
-                }
-                next = self.build.table.next(next);
+        let (mut build, mut probe) = self.build.table.pairs(&mut self.candidates, &mut self.row, limit);
+        if skips_build {
+            let open = positions(&build, |_, row| !self.build.is_matched(row));
+            if open.len() < build.len() {
+                (build, probe) = open.iter().map(|at| (build[*at as usize], probe[*at as usize])).unzip();
             }
-            self.row += 1;
         }
-        self.row = self.candidates.len();
         Pairs::new(build, probe)
     }
 
@@ -289,8 +311,13 @@ impl Pairs {
         }
         probe.extend(unmatched);
         build.resize(probe.len(), NONE);
-        let nulls = NullBuffer::new(BooleanBuffer::collect_bool(build.len(), |at| build[at] != NONE));
-        build.iter_mut().filter(|row| **row == NONE).for_each(|row| *row = 0);
-        Self { build: UInt32Array::new(build.into(), Some(nulls)), probe: probe.into() }
+        Self { build: with_nulls(build), probe: probe.into() }
     }
+}
+
+/// The rows with NULL in place of [`NONE`].
+fn with_nulls(mut rows: Vec<u32>) -> UInt32Array {
+    let nulls = NullBuffer::new(BooleanBuffer::collect_bool(rows.len(), |at| rows[at] != NONE));
+    rows.iter_mut().for_each(|row| *row = if *row == NONE { 0 } else { *row });
+    UInt32Array::new(rows.into(), Some(nulls).filter(|nulls| nulls.null_count() > 0))
 }

@@ -190,7 +190,7 @@ impl Join {
                     }
                 }
                 drop(input);
-                match side.leave(seen, None) {
+                match spec.tracks_build().then(|| side.leave(seen, None)).flatten() {
                     Some(all) => self.emit_build(build, all.seen, output).await,
                     None => Ok(()),
                 }

@@ -148,10 +148,12 @@ fn exclude(groups: &mut [u32], live: &BooleanBuffer) {
     (!live).set_indices().for_each(|row| groups[row] = NONE);
 }
 
-/// The values by which an ASOF join chooses among these build rows.
-pub(super) fn asof_values(conditions: &Conditions, batch: &RecordBatch) -> Result<ArrayRef> {
+/// One side's operand of the first inequality, such as that of an ASOF join.
+pub(super) fn compared_values(conditions: &Conditions, side: JoinSide, batch: &RecordBatch) -> Result<ArrayRef> {
     let (branch, all) = (&conditions.branches[0], BooleanBuffer::new_set(batch.num_rows()));
-    Side::new(&conditions.filter, branch, JoinSide::Left, batch, all)?.values(&branch.dimensions[0].build, true)
+    let Dimension { build, bounds } = &branch.dimensions[0];
+    let operand = if side == JoinSide::Left { build } else { &bounds[0].probe };
+    Side::new(&conditions.filter, branch, side, batch, all)?.values(operand, true)
 }
 
 /// What a branch computes of the build side, in chunks.

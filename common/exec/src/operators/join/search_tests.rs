@@ -1,7 +1,7 @@
 //! Compares range, OR and ASOF joins with nested loops over the same filter, in memory and spilled.
 use std::sync::Arc;
 
-use ancho_semantics::asof;
+use ancho_semantics::{asof, functions::like};
 use arrow::{
     array::{ArrayRef, Decimal128Array, Float64Array, Int64Array, RecordBatch, StringViewArray, UInt32Array},
     compute::take_record_batch,
@@ -20,6 +20,7 @@ use datafusion::{
     },
     prelude::SessionContext,
 };
+use futures::{FutureExt, StreamExt};
 
 use super::{
     HashJoin, Operator, Switches,
@@ -27,11 +28,12 @@ use super::{
     gather::holds,
     tests::{AMPLE, KINDS, Outcome, nested_loops, run, spilled},
 };
+use crate::operators::spill::testing::context;
 
 const WIDTH: usize = 8;
 
 /// Columns of the build side begin with `b`, those of the probe side with `p`. With whether the indexes decide alone.
-const FILTERS: [(&str, bool); 24] = [
+const FILTERS: [(&str, bool); 38] = [
     ("bx < px", true),
     ("px >= bx AND px <= bx + 3", true),
     ("bx > px AND bx < px + 4", true),
@@ -56,6 +58,20 @@ const FILTERS: [(&str, bool); 24] = [
     ("NOT (bx <= px OR by <> py)", true),
     ("(bx = px) IS NOT FALSE", true),
     ("bd = pd OR be = pe", true),
+    ("(bx = px AND by = py) IS NOT FALSE", true),
+    ("(bx = px AND by = py) IS NULL", false),
+    ("ancho_like(bs, ps)", false),
+    ("ancho_like(ps, left(bs, 22) || '%_')", false),
+    ("starts_with(bs, left(ps, 24))", false),
+    ("left(ps, bx + 30) = bs", false),
+    ("abs(bx - px) <= by", false),
+    ("bx + px = 3", false),
+    ("(bx - px) / 4 = py", false),
+    ("bf - pf >= 0.25 AND 2 * (pf - bf) >= -1.5", false),
+    ("abs(bx - px) + abs(by - py) <= 4", false),
+    ("(bx - px) * (bx - px) + (by - py) * (by - py) <= 25", false),
+    ("sqrt(power(bf - pf, 2.0) + power(by - pf, 2.0)) <= bx / 4", false),
+    ("greatest(bx, px) <= least(by, py)", false),
 ];
 
 /// A row number, a key of two values, and random values, of which one in eight is NULL. The batch is a slice.
@@ -107,6 +123,7 @@ impl Inputs {
         let pairs = RecordBatch::try_new(Arc::new(schema), [left.columns(), right.columns()].concat()).unwrap();
         let context = SessionContext::new();
         context.register_udf(Arc::unwrap_or_clone(asof::function(asof::NEAREST)));
+        context.register_udf(Arc::unwrap_or_clone(like::function(false)));
         Self { build, probe, pairs, context }
     }
 
@@ -187,7 +204,15 @@ async fn either_side_may_be_empty() {
 async fn semi_joins_test_no_pairs_for_inequality_or_nulls() {
     let inputs = Inputs::new(2, 100, 10);
     for kind in &KINDS[4..] {
-        for (sql, keyed) in [("bx <> px", true), ("bk <> pk", false), ("(bx > px) IS NULL", false), ("true", false)] {
+        for (sql, keyed) in [
+            ("bx <> px", true),
+            ("bk <> pk", false),
+            ("bk <> pk", true),
+            ("ps <> bs", true),
+            ("bx <> px AND by > 0", true),
+            ("(bx > px) IS NULL", false),
+            ("true", false),
+        ] {
             assert_eq!(inputs.check(*kind, sql, keyed, AMPLE).await, 0, "{kind} on {sql}");
         }
     }
@@ -220,12 +245,51 @@ async fn an_asof_join_takes_the_nearest_row_that_passes() {
             let mut expected = inputs.expected(JoinType::Right, &format!("{inequality} AND {rest}"), keyed);
             expected.sort_by_key(|pair| (pair[1], pair[0].map(|row| -sign * (row * 37 % 101))));
             expected.dedup_by_key(|pair| pair[1]);
-            let join = inputs.join(JoinType::Right, &format!("{rest} AND ancho_asof({inequality})"), keyed, 1);
+            let (kind, searched) = if op.len() == 1 { (JoinType::Full, ", bi") } else { (JoinType::Right, "") };
+            let is_left_over = |row: &i64| kind == JoinType::Full && expected.iter().all(|pair| pair[0] != Some(*row));
+            let left_over: Vec<Outcome> = (0..100).filter(is_left_over).map(|row| vec![Some(row), None]).collect();
+            let join =
+                inputs.join(kind, &format!("{rest} AND ancho_asof({inequality}{searched})"), keyed, op.len() % 2 + 1);
             let mut found = run(&join, memory).await.unwrap();
-            found.sort_by_key(|pair| pair[1]);
-            assert_eq!(found, expected, "{op}, keyed: {keyed}, memory: {memory}");
+            found.sort_by_key(|pair| (pair[1], pair[0]));
+            assert_eq!(found, [left_over, expected].concat(), "{op}, keyed: {keyed}, memory: {memory}");
             assert_eq!(spilled(&join), memory < AMPLE);
         }
+    }
+}
+
+/// Each join would test hundreds of millions of pairs without returning a row, and its inputs never wait.
+#[tokio::test]
+async fn searches_count_their_memory_and_can_be_cancelled() {
+    const ROWS: usize = 5000;
+    let (inputs, build, probe) = (Inputs::new(5, 10, 10), rows("b", 1, ROWS), rows("p", 2, 1000));
+    let repeated = |rows: &RecordBatch, times: usize| -> Arc<dyn ExecutionPlan> {
+        MemorySourceConfig::try_new_exec(&[vec![rows.clone(); times]], rows.schema(), None).unwrap()
+    };
+    let mut without_index = 0;
+    for (kind, sql, keyed) in [
+        (JoinType::Inner, "true", true),
+        (JoinType::Inner, "bx < px", true),
+        (JoinType::LeftAnti, "bx < px", false),
+        (JoinType::RightSemi, "bk = pk OR by = py", false),
+        (JoinType::Left, "abs(bx - px) < by", false),
+        (JoinType::Inner, "ancho_like(bs, left(ps, 3) || '%')", false),
+        (JoinType::Right, "ancho_asof(bx < px)", false),
+    ] {
+        let mut join = inputs.join(kind, &format!("({sql}) AND bi * pi = -1"), keyed, 1);
+        (join.build, join.probe) = (repeated(&build, 1), repeated(&probe, 100));
+        let context = context(AMPLE, 1 << 16);
+        let mut stream = join.execute(0, Arc::clone(&context)).unwrap();
+        let probed = || join.metrics().sum_by_name("input_rows").unwrap().as_usize();
+        while probed() == 0 {
+            assert!(stream.next().now_or_never().is_none(), "{sql}");
+        }
+        assert!(probed() < 30_000, "{sql}");
+        let reserved = context.memory_pool().reserved();
+        assert!(reserved >= without_index + 8 * ROWS, "{sql}: {reserved} and {without_index}");
+        without_index = if sql == "true" { reserved } else { without_index };
+        drop(stream);
+        assert_eq!(context.memory_pool().reserved(), 0, "{sql}");
     }
 }
 

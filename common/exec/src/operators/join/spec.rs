@@ -1,5 +1,5 @@
 //! What a join computes, as read from its plan node.
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicBool};
 
 use ancho_semantics::asof;
 use arrow::{
@@ -11,6 +11,7 @@ use datafusion::{
     common::{JoinSide, JoinType, NullEquality, utils::normalize_float_zero},
     error::Result,
     physical_expr::{PhysicalExpr, expressions::Column},
+    physical_expr_common::physical_expr::is_volatile,
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
         joins::{
@@ -49,6 +50,8 @@ pub(super) struct Spec {
     pub(super) ordered: bool,
     /// Whether it may also rely on the matches of a probe row having the order of the build side.
     pub(super) matches_ordered: bool,
+    /// The consumer copies the strings that it keeps, so the output need not have its own.
+    pub(super) shares_strings: Arc<AtomicBool>,
     pub(super) spills: bool,
     /// Into how many parts spilled rows are split at a time.
     pub(super) parts: usize,
@@ -80,7 +83,22 @@ impl Spec {
             parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
             ..Self::without_keys(join, *join.join_type(), join.projection.as_deref(), switches)
         };
-        spec.with_conditions(switches)
+        spec.with_keys_from_probe().with_conditions(switches)
+    }
+
+    /// An inner join's integer keys are the same on both sides, and the build side then need not keep them.
+    fn with_keys_from_probe(mut self) -> Self {
+        for (build, probe) in self.build_keys.iter().zip(&self.probe_keys) {
+            if let (Some(build), Some(probe)) = (build.downcast_ref::<Column>(), probe.downcast_ref::<Column>())
+                && self.kind == JoinType::Inner
+                && self.build_schema.field(build.index()).data_type().is_integer()
+            {
+                let copies =
+                    self.columns.iter_mut().filter(|own| own.side == JoinSide::Left && own.index == build.index());
+                copies.for_each(|own| *own = ColumnIndex { index: probe.index(), side: JoinSide::Right });
+            }
+        }
+        self
     }
 
     /// `None` unless an index can replace the loops.
@@ -116,6 +134,7 @@ impl Spec {
             columns,
             ordered: false,
             matches_ordered: false,
+            shares_strings: Arc::default(),
             spills: switches.is_on(SPILLING_JOIN),
             parts: 1,
         }
@@ -125,7 +144,7 @@ impl Spec {
     fn with_conditions(mut self, switches: &Switches) -> Option<Self> {
         let conditions = match &self.filter {
             Some(filter) if asof::is_marked(filter) => {
-                let conditions = Conditions::of_asof(filter).filter(|_| self.kind == JoinType::Right)?;
+                let conditions = Conditions::of_asof(filter).filter(|_| asof::searches_left(self.kind, filter))?;
                 self.filter = Some(conditions.filter.clone());
                 Some(conditions)
             }
@@ -159,6 +178,11 @@ impl Spec {
         self.filter.is_none()
             && self.probe_keys.iter().all(is_plain)
             && self.schema.fields().iter().all(|field| !field.data_type().is_nested())
+    }
+
+    /// Whether a build side could serve another run over the same rows.
+    pub(super) fn can_keep_build(&self) -> bool {
+        !self.tracks_build() && !self.build_keys.iter().any(is_volatile)
     }
 
     pub(super) fn returns_pairs(&self) -> bool {

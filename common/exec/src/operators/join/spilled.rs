@@ -24,7 +24,7 @@ use super::{
     output::{Output, Turn},
     probe::Probe,
     run::{Join, Seen},
-    search::asof_values,
+    search::compared_values,
     spec::{Spec, evaluate},
 };
 use crate::operators::{
@@ -161,7 +161,10 @@ impl Join {
     async fn nearest_first(&self, conditions: &Arc<Conditions>, build: &Spilled) -> Result<Spilled> {
         const NAME: &str = "__ancho_nearest";
         let (plain, conditions) = (&self.spec.build_schema, Arc::clone(conditions));
-        let (width, values) = (plain.fields().len(), asof_values(&conditions, &RecordBatch::new_empty(plain.clone()))?);
+        let (width, values) = (
+            plain.fields().len(),
+            compared_values(&conditions, JoinSide::Left, &RecordBatch::new_empty(plain.clone()))?,
+        );
         let schema = with_field(plain, Field::new(NAME, values.data_type().clone(), true));
         let descending = conditions.branches[0].dimensions[0].bounds[0].is_upper;
         let key = PhysicalSortExpr::new(Arc::new(Column::new(NAME, width)), SortOptions::new(descending, false));
@@ -169,7 +172,7 @@ impl Join {
         let rows = build.read()?.map(move |batch| {
             let batch = batch?;
             let mut columns = batch.columns().to_vec();
-            columns.push(asof_values(&conditions, &batch)?);
+            columns.push(compared_values(&conditions, JoinSide::Left, &batch)?);
             batch_of(&target, columns, batch.num_rows())
         });
         let mut sorted = self.sort(Box::pin(RecordBatchStreamAdapter::new(schema, rows)), LexOrdering::from([key]))?;

@@ -1,6 +1,6 @@
 //! The index over a build side's keys. It finds the first row with a key; rows with equal keys are chained in their order.
-use ancho_kernels::code_index::CodeIndex;
 pub(super) use ancho_kernels::code_index::NONE;
+use ancho_kernels::code_index::{CodeIndex, follow};
 use arrow::{
     array::{Array, ArrayRef, UInt32Array, make_comparator},
     buffer::BooleanBuffer,
@@ -73,13 +73,14 @@ impl Table {
         let keys = packing.map_or_else(|| Keys::Values(columns.clone()), Keys::Integers);
         let mut table = Self { keys, nulls_match, index, rows, next: Vec::new(), is_empty: true };
         let mut scratch = Scratch::default();
-        for pass in usize::from(!table.index.needs_two_passes())..2 {
+        let announcements = table.index.announcements();
+        for pass in 0..=announcements {
             for start in (0..rows).step_by(CHUNK_ROWS) {
                 let count = CHUNK_ROWS.min(rows - start);
                 let chunk: Vec<ArrayRef> = columns.iter().map(|column| column.slice(start, count)).collect();
                 table.encode(&chunk, count, &mut scratch)?;
-                if pass == 0 {
-                    table.index.announce(&scratch.codes);
+                if pass < announcements {
+                    table.index.announce(pass, &scratch.codes);
                 } else {
                     table.insert(&chunk, start as u32, &mut scratch.codes)?;
                 }
@@ -166,6 +167,11 @@ impl Table {
     /// The next row with the same key, or [`NONE`].
     pub(super) fn next(&self, row: u32) -> u32 {
         self.next.get(row as usize).copied().unwrap_or(NONE)
+    }
+
+    /// As [`follow`], unless the table [is unique](Self::is_unique).
+    pub(super) fn pairs(&self, candidates: &mut [u32], row: &mut usize, limit: usize) -> (Vec<u32>, Vec<u32>) {
+        follow(&self.next, candidates, row, limit)
     }
 
     /// For each row, the first one of its chain.

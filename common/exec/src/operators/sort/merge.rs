@@ -51,17 +51,7 @@ impl Operator for Merge {
             let buffer = &mut distributed.worker_connection_buffer_budget_bytes;
             *buffer = BUFFER_BYTES.min(*buffer);
         }
-        let separate = TaskContext::new(
-            context.task_id(),
-            context.session_id(),
-            config,
-            context.scalar_functions().clone(),
-            context.higher_order_functions().clone(),
-            context.aggregate_functions().clone(),
-            context.window_functions().clone(),
-            context.runtime_env(),
-        );
-        self.0.execute(partition, Arc::new(separate))
+        self.0.execute(partition, crate::operators::with_config(&context, config))
     }
 
     fn implementation(&self) -> Option<(&'static str, bool)> {

@@ -5,30 +5,21 @@ use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::SchemaRef,
 };
-use datafusion::{
-    common::hash_utils::{RandomState, create_hashes},
-    error::Result,
-    execution::TaskContext,
-    physical_plan::metrics::SpillMetrics,
-};
+use datafusion::{error::Result, execution::TaskContext, physical_plan::metrics::SpillMetrics};
 
-use super::{Spilled, Writer, gather, used_bytes};
+use super::{Spilled, Splitter, Writer, gather, used_bytes};
 
 /// Input is held until it has this many bytes, so that the batches of a partition are not tiny.
 const BUFFER_BYTES: usize = 2 << 20;
 /// Or this many batches, each of which may keep larger buffers alive.
 const BUFFER_BATCHES: usize = 64;
-/// Differs from the seeds of shuffles, joins and aggregates.
-const SEED: u64 = 0x5851_f42d_4c95_7f2d;
-/// 2^64 divided by the golden ratio.
-const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Rows with equal keys, NULLs included, go to the same partition, in their input order. Two partitioners agree if their
 /// `parts`, `level` and key types are equal.
 #[derive(Debug)]
 pub(in crate::operators) struct Partitioner {
     schema: SchemaRef,
-    seed: u64,
+    splitter: Splitter,
     batch_rows: usize,
     writers: Vec<Writer>,
     held: Vec<RecordBatch>,
@@ -50,7 +41,7 @@ impl Partitioner {
         Ok(Self {
             writers: writers.collect::<Result<_>>()?,
             schema,
-            seed: SEED.wrapping_add(u64::from(level).wrapping_mul(SPREAD)),
+            splitter: Splitter::new(parts, level),
             batch_rows: context.session_config().batch_size(),
             held: Vec::new(),
             held_bytes: 0,
@@ -63,12 +54,10 @@ impl Partitioner {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let mut hashes = vec![0; batch.num_rows()];
-        create_hashes(keys, &RandomState::with_seed(self.seed), &mut hashes)?;
-        let parts = self.rows.len() as u64;
-        for (row, hash) in hashes.into_iter().enumerate() {
-            let mixed = (hash ^ (hash >> 32) ^ self.seed).wrapping_mul(SPREAD) >> 32;
-            self.rows[((mixed * parts) >> 32) as usize].push((self.held.len(), row));
+        self.splitter.split(keys, batch.num_rows())?;
+        let index = self.held.len();
+        for (part, rows) in self.rows.iter_mut().enumerate() {
+            rows.extend(self.splitter.rows_of(part).iter().map(|row| (index, *row as usize)));
         }
         self.held.push(batch.clone());
         self.held_bytes += used_bytes(batch) + batch.num_rows() * size_of::<(usize, usize)>();
@@ -76,6 +65,12 @@ impl Partitioner {
             self.flush()?;
         }
         Ok(())
+    }
+
+    /// For rows that a [`Splitter`] of the same level has assigned to `part`.
+    pub(in crate::operators) fn push_to(&mut self, part: usize, batch: &RecordBatch) -> Result<()> {
+        self.flush()?;
+        self.writers[part].push(batch)
     }
 
     /// One entry for each partition, empty ones included.
