@@ -9,8 +9,8 @@ pub(crate) use limit::{configure, fit};
 use mimalloc::MiMalloc;
 use pool::{Class, POOL, SMALLEST};
 
-/// mimalloc puts blocks up to this size into shared pages of up to 4 MiB, which stay resident until their last block is freed.
-const LARGEST_SHARED: usize = 512 << 10;
+/// mimalloc puts blocks up to this size into shared pages of up to 512 KiB, which stay resident until their last block is freed.
+const LARGEST_SHARED: usize = 64 << 10;
 /// It suits nearly every request, and is the only one that mimalloc gives large blocks without adding to their size.
 const BUFFER_ALIGN: usize = 4096;
 
@@ -89,6 +89,16 @@ unsafe impl GlobalAlloc for Allocator {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    // SAFETY: the signature is that of mimalloc.h.
+    unsafe extern "C" {
+        safe fn mi_good_size(size: usize) -> usize;
+    }
+
+    #[test]
+    fn the_linked_mimalloc_has_no_large_pages() {
+        assert!(mi_good_size(260 << 10) < 320 << 10, "only shared pages have size classes");
+    }
 
     #[test]
     fn the_purge_delay_is_set_and_blocks_keep_their_contents() {
