@@ -6,7 +6,12 @@ use ancho_core::{
     ipc::{self, string_views},
     limits::{memory::process_memory, too_large},
 };
-use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef, ipc::writer::IpcWriteOptions};
+use arrow::{
+    array::RecordBatch,
+    compute::concat_batches,
+    datatypes::SchemaRef,
+    ipc::{MessageHeader, root_as_message, writer::IpcWriteOptions},
+};
 use arrow_flight::{
     FlightData, SchemaAsIpc,
     decode::{DecodedPayload, FlightDataDecoder},
@@ -116,8 +121,8 @@ fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> R
 /// The rows of a stream as they come, once their schema is here.
 async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchStream> {
     let real = Arc::new(OnceLock::new());
-    let (first, noted) = (strings_as_binary(first, &real), Arc::clone(&real));
-    let mut decoder = decoder(first, rest.map_ok(move |message| strings_as_binary(message, &noted)).boxed());
+    let (first, noted) = (schema_to_decode(first, &real)?, Arc::clone(&real));
+    let mut decoder = decoder(first, rest.map(move |message| Ok(schema_to_decode(message?, &noted)?)).boxed());
     let schema = loop {
         match decoder.next().await {
             Some(message) => match message.map_err(unreadable)?.payload {
@@ -128,7 +133,7 @@ async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchSt
             None => return Err(Error::invalid("no rows were sent, not even their schema")),
         }
     };
-    let (columns, real) = (schema.fields().clone(), real.get().cloned());
+    let real = real.get().filter(|real| real.fields() != schema.fields()).cloned();
     let schema = real.clone().unwrap_or(schema);
     let batches = decoder.filter_map(move |message| {
         std::future::ready(match message.map(|m| m.payload) {
@@ -136,9 +141,6 @@ async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchSt
                 Some(real) => string_views::checked(&batch, real).map_err(|error| unreadable(error.into()).into()),
                 None => Ok(batch),
             }),
-            Ok(DecodedPayload::Schema(next)) if *next.fields() != columns => {
-                Some(Err(Error::invalid("the schema of the rows changed during the ingestion").into()))
-            }
             Ok(_) => None,
             Err(error) => Some(Err(unreadable(error).into())),
         })
@@ -146,15 +148,18 @@ async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchSt
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
 }
 
-/// Replaces a schema by its form [`string_views::as_binary`], and notes the `real` one. A changed schema stays as it is.
-fn strings_as_binary(message: FlightData, real: &OnceLock<SchemaRef>) -> FlightData {
-    let Ok(schema) = ipc::read_schema(&message.data_header).map(Arc::new) else { return message };
-    match string_views::as_binary(&schema) {
-        Some(binary) if real.get_or_init(|| Arc::clone(&schema)).fields() == schema.fields() => {
-            SchemaAsIpc::new(&binary, &IpcWriteOptions::default()).into()
-        }
-        _ => message,
+/// Replaces a schema by its form [`string_views::as_binary`], and notes the `real` one, which must not change.
+fn schema_to_decode(message: FlightData, real: &OnceLock<SchemaRef>) -> Result<FlightData> {
+    if !root_as_message(&message.data_header).is_ok_and(|header| header.header_type() == MessageHeader::Schema) {
+        return Ok(message);
     }
+    let schema = ipc::read_schema(&message.data_header);
+    let schema = Arc::new(schema.map_err(|e| Error::invalid(format!("the schema of the rows cannot be read: {e}")))?);
+    if real.get_or_init(|| Arc::clone(&schema)).fields() != schema.fields() {
+        return Err(Error::invalid("the schema of the rows changed during the ingestion"));
+    }
+    let binary = string_views::as_binary(&schema);
+    Ok(binary.map_or(message, |binary| SchemaAsIpc::new(&binary, &IpcWriteOptions::default()).into()))
 }
 
 fn updated(rows: i64) -> (Bytes, i64) {
@@ -218,5 +223,29 @@ fn unreadable(error: FlightError) -> Error {
     match error {
         FlightError::Tonic(status) => not_received(*status),
         other => Error::invalid(format!("bound parameters cannot be read: {other}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{DataType, Field, Schema};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_schema_may_be_repeated_but_not_changed() {
+        let message = |kind: &DataType| -> FlightData {
+            let schema = Schema::new(vec![Field::new("a", kind.clone(), true)]);
+            SchemaAsIpc::new(&schema, &IpcWriteOptions::default()).into()
+        };
+        let kinds = [DataType::Utf8View, DataType::BinaryView, DataType::Int64];
+        for first in &kinds {
+            for second in &kinds {
+                let mut rows = rows(message(first), stream::iter([Ok(message(second))]).boxed()).await.unwrap();
+                assert_eq!(rows.schema().field(0).data_type(), first);
+                let refusal = rows.next().await.map(|batch| Error::from(batch.unwrap_err()).kind);
+                assert_eq!(refusal, (first != second).then_some(ErrorKind::Invalid), "{first} to {second}");
+            }
+        }
     }
 }
