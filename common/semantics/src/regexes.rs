@@ -30,9 +30,7 @@ pub(crate) fn replace(texts: &StringViewArray, pattern: &str, replacement: &str,
     static GROUP: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"\\{1,2}(\d+)").ok());
     let replacement = GROUP.as_ref()?.replace_all(replacement, "$${$1}");
     let (regex, limit) = (compiled(pattern, &flags.replace('g', ""))?, usize::from(!flags.contains('g')));
-    let head = head_of(pattern).filter(|_| flags.is_empty() && replacement == "${1}");
-    let mut last = head.and_then(after_any_text).and_then(|(literal, rest)| Some((literal, FirstGroup::new(&rest)?)));
-    let mut head = head.and_then(FirstGroup::new);
+    let mut head = head_of(pattern).filter(|_| flags.is_empty() && replacement == "${1}").and_then(FirstGroup::new);
     let mut results = StringViewBuilder::with_capacity(texts.len());
     for text in texts {
         let Some(text) = text else {
@@ -40,15 +38,7 @@ pub(crate) fn replace(texts: &StringViewArray, pattern: &str, replacement: &str,
             continue;
         };
         match head.as_mut().filter(|_| !text.contains('\n')) {
-            Some(head) => {
-                let found = match &mut last {
-                    Some((literal, rest)) => {
-                        text.rfind(*literal).and_then(|at| rest.find(&text[at..]).or_else(|| head.find(text)))
-                    }
-                    None => head.find(text),
-                };
-                results.append_value(found.unwrap_or(text));
-            }
+            Some(head) => results.append_value(head.find(text).unwrap_or(text)),
             None => results.append_value(regex.replacen(text, limit, &*replacement)),
         }
     }
@@ -67,15 +57,6 @@ impl FirstGroup {
         self.1.captures_read(&mut self.0, text)?;
         Some(self.0.get(1).map_or("", |(start, end)| &text[start..end]))
     }
-}
-
-/// Of a head that has literal text after `^.*`: that text, and the pattern from there on. A match at the last place of the
-/// text is the one that `.*` prefers, and needs no backtracking.
-fn after_any_text(head: &str) -> Option<(&str, String)> {
-    let rest = head.strip_prefix("^.*")?;
-    let length = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || b"/=:_-,;@%&# ".contains(byte)).count();
-    let length = length.checked_sub(usize::from(rest[length..].starts_with(['*', '?', '+', '{'])))?;
-    (length > 0).then(|| (&rest[..length], format!("^{rest}")))
 }
 
 /// Of a pattern that covers a whole line and ends with `.*`, the part before that. Finding groups is slow for each byte.
