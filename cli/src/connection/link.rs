@@ -164,6 +164,7 @@ fn endpoint(url: &str, ca: Option<&Path>) -> Result<Endpoint> {
     let endpoint = rpc::plain_endpoint(&http_form(url, ca.is_some())?)
         .map_err(|e| Error::invalid(format!("`{url}` is not an address: {e}")))?
         .connect_timeout(CONNECT_TIMEOUT)
+        .max_frame_size(rpc::MAX_FRAME)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true);
