@@ -49,6 +49,11 @@ ifeq ($(TEST_PROFILE),gate)
 TEST_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
 endif
 build-tests test test-crate test-full test-ignored nightly docs: export RUSTC_WORKSPACE_WRAPPER = $(TEST_COMPILER)
+# Direct calls, and code that fits huge pages (docs/decisions/0010-quick-profile-and-features.md). This is how `cargo clippy --`
+# passes flags: unlike RUSTFLAGS, they reach only the workspace's crates.
+ifeq ($(shell uname -sm),Linux x86_64)
+export CLIPPY_ARGS = -Crelocation-model=static__CLIPPY_HACKERY__-Clink-arg=-Wl,-z,max-page-size=0x200000
+endif
 
 DEMO_ARGS ?=
 TEST_ARGS ?=

@@ -30,8 +30,22 @@ thread_local! {
 /// The peaks of this process's memory at some time.
 struct Peaks([u64; 2]);
 
+/// Touches each huge page of this binary. Otherwise a first call into one would count as 2 MiB of growth.
+fn map_code() {
+    let (binary, memory) = (env::current_exe().unwrap(), File::open("/proc/self/mem").unwrap());
+    let maps = fs::read_to_string("/proc/self/maps").unwrap();
+    for line in maps.lines().filter(|line| line.ends_with(binary.to_str().unwrap())) {
+        let mut bounds = line.split(['-', ' ']).map(|address| u64::from_str_radix(address, 16).unwrap());
+        for address in (bounds.next().unwrap()..bounds.next().unwrap()).step_by(2 << 20) {
+            let _ = memory.read_exact_at(&mut [0], address);
+        }
+    }
+}
+
 impl Peaks {
     fn now() -> Self {
+        static MAPPED: Once = Once::new();
+        MAPPED.call_once(map_code);
         let status = fs::read_to_string("/proc/self/status").expect("memory is measured through /proc");
         Self(MEMORY_LIMITS_MIB.map(|(name, _)| {
             let kib = status.split_once(name).and_then(|(_, rest)| rest.split_whitespace().next());
