@@ -64,7 +64,9 @@ pub fn rows<'a>(changes: impl Iterator<Item = &'a Change>) -> BTreeSet<Operation
         if change.overwrite {
             rows.clear();
         }
-        rows.retain(|row| !change.deletes.contains(row));
+        for row in &change.deletes {
+            rows.remove(row);
+        }
         rows.extend(&change.adds);
     }
     rows

@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch, StringViewArray};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::util::display::{ArrayFormatter, FormatOptions};
 use cayenne::{
     CayenneTable, Partition, PartitionIdentity, PartitionOptions, PinnedVersion, Replaced, ScanRequest, WriteMode,
     WriteOptions, scan,
@@ -226,8 +227,19 @@ pub fn sessions(
 pub async fn answer(session: &SessionContext, sql: &str) -> Result<Vec<String>, String> {
     let frame = session.sql(sql).await.map_err(|e| e.to_string())?;
     let batches = frame.collect().await.map_err(|e| e.to_string())?;
-    let text = arrow::util::pretty::pretty_format_batches(&batches).unwrap().to_string();
-    let mut rows: Vec<String> = text.lines().skip(3).map(str::to_owned).filter(|line| line.starts_with('|')).collect();
+    let options = FormatOptions::default().with_null("NULL");
+    let mut rows = Vec::new();
+    for batch in &batches {
+        let mut lines = vec![String::new(); batch.num_rows()];
+        for column in batch.columns() {
+            let formatter = ArrayFormatter::try_new(column.as_ref(), &options).unwrap();
+            for (row, line) in lines.iter_mut().enumerate() {
+                line.push('|');
+                formatter.value(row).write(line).unwrap();
+            }
+        }
+        rows.append(&mut lines);
+    }
     rows.sort();
     Ok(rows)
 }
