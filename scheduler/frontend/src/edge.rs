@@ -24,7 +24,8 @@ use ancho_core::error::{Error, Result};
 use arrow::{
     array::{
         Array, ArrayRef, AsArray, FixedSizeListArray, GenericListArray, GenericListViewArray, MapArray,
-        OffsetSizeTrait, RecordBatch, RecordBatchOptions, StructArray, UInt64Array, UnionArray,
+        OffsetSizeTrait, RecordBatch, RecordBatchOptions, StringArray, StringViewArray, StructArray, UInt64Array,
+        UnionArray,
     },
     buffer::{OffsetBuffer, ScalarBuffer},
     compute::{CastOptions, cast_with_options, take},
@@ -150,6 +151,7 @@ fn edge_array(array: &ArrayRef, target: &DataType) -> Result<ArrayRef, ArrowErro
         return Ok(Arc::clone(array));
     }
     match (array.data_type(), target) {
+        (DataType::Utf8View, DataType::Utf8) => Ok(Arc::new(edge_strings(array.as_string_view())?)),
         (DataType::Dictionary(..), _) => {
             let dictionary = array.as_any_dictionary();
             // Values first taken, then converted: a value that no row uses costs nothing, views are not copied twice.
@@ -176,6 +178,27 @@ fn edge_array(array: &ArrayRef, target: &DataType) -> Result<ArrayRef, ArrowErro
         (from, to) if edge_type(from) == *to => strict_cast(array, to),
         (from, to) => Err(ArrowError::CastError(format!("{from} does not become {to}"))),
     }
+}
+
+/// Arrow's cast calls `memcpy` for each string. This copies a short one with its whole view, in two stores.
+fn edge_strings(strings: &StringViewArray) -> Result<StringArray, ArrowError> {
+    const INLINE: usize = 12;
+    let (views, nulls) = (strings.views(), strings.nulls());
+    let most: usize = views.iter().map(|view| *view as u32 as usize).sum();
+    i32::try_from(most).map_err(|_| ArrowError::OffsetOverflowError(most))?;
+    let (mut bytes, mut offsets, mut end) = (vec![0_u8; most + INLINE], vec![0_i32; views.len() + 1], 0);
+    for (row, (view, offset)) in views.iter().zip(&mut offsets[1..]).enumerate() {
+        let length = if nulls.is_some_and(|nulls| nulls.is_null(row)) { 0 } else { *view as u32 as usize };
+        if length <= INLINE {
+            bytes[end..end + INLINE].copy_from_slice(&view.to_le_bytes()[4..]);
+        } else {
+            bytes[end..end + length].copy_from_slice(strings.value(row).as_bytes());
+        }
+        end += length;
+        *offset = end as i32;
+    }
+    bytes.truncate(end);
+    StringArray::try_new(OffsetBuffer::new(offsets.into()), bytes.into(), nulls.cloned())
 }
 
 /// A cast in which a value that does not fit is an error instead of NULL.

@@ -218,3 +218,19 @@ fn what_does_not_convert_is_an_error() {
     assert!(announced_schema(&other, true).field(0).is_nullable());
     assert!(views().as_string_view().is_null(1));
 }
+
+#[test]
+fn string_views_keep_their_values_in_every_slice() {
+    use arrow::array::{AsArray, BooleanArray, StringViewArray};
+    let texts = ["", "ä", "twelve bytes", "hidden by a NULL", "thirteen bytes", "öö", "x"];
+    let hidden = BooleanArray::from(vec![false, false, false, true, false, true, false]);
+    let views = arrow::compute::nullif(&StringViewArray::from_iter_values(texts), &hidden).unwrap();
+    let batch = arrow::array::RecordBatch::try_from_iter([("s", views)]).unwrap();
+    for start in 0..=texts.len() {
+        for rows in 0..=texts.len() - start {
+            let slice = batch.slice(start, rows);
+            let sent = crate::edge::edge_batch(&slice, &crate::edge::edge_schema(&slice.schema())).unwrap();
+            assert!(sent.column(0).as_string::<i32>().iter().eq(slice.column(0).as_string_view().iter()));
+        }
+    }
+}
