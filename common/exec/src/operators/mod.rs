@@ -39,6 +39,11 @@ trait Operator: Debug + Send + Sync {
     /// Its rule's name, and whether it can spill. `None` if it only configures DataFusion's implementation.
     fn implementation(&self) -> Option<(&'static str, bool)>;
 
+    /// Lets its batches keep the strings of other rows alive. Returns an input of which the same then holds.
+    fn share_strings(&self) -> Option<&Arc<dyn ExecutionPlan>> {
+        None
+    }
+
     /// An input whose batches it processes in bounded steps, returning to the runtime between them.
     fn input_read_in_steps(&self) -> Option<&Arc<dyn ExecutionPlan>> {
         None
@@ -48,10 +53,27 @@ trait Operator: Debug + Send + Sync {
 /// Tells a node that its consumer does not need small batches to stay responsive.
 pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
+/// The same task with another configuration, by which an operator reaches those below it.
+fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
+    Arc::new(TaskContext::new(
+        context.task_id(),
+        context.session_id(),
+        config,
+        context.scalar_functions().clone(),
+        context.higher_order_functions().clone(),
+        context.aggregate_functions().clone(),
+        context.window_functions().clone(),
+        context.runtime_env(),
+    ))
+}
+
 /// The implementation for a node, if there is one of ours.
 fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
-    per_value::operator(node, switches)
-        .or_else(|| aggregate::operator(node, switches))
+    per_value::operator(node, switches).or_else(|| operator_by_kind(node, switches))
+}
+
+fn operator_by_kind(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    aggregate::operator(node, switches)
         .or_else(|| join::operator(node, switches))
         .or_else(|| window::operator(node, switches))
         .or_else(|| sort::operator(node, switches))

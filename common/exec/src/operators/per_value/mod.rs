@@ -1,6 +1,6 @@
 //! Evaluates costly expressions of one column once for each distinct value.
 //!
-//! A projection, filter or aggregate runs as a copy of itself in which such expressions are wrapped.
+//! A projection, filter, aggregate, sort or window runs as a copy of itself in which such expressions are wrapped.
 //!
 //! * `rewrite` finds the expressions.
 //! * `memo` remembers their results, and steps aside when that does not pay.
@@ -14,19 +14,21 @@ use std::sync::Arc;
 use datafusion::{
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
+    physical_expr::{LexOrdering, PhysicalSortExpr},
     physical_plan::{
-        ExecutionPlan,
+        ExecutionPlan, ExecutionPlanProperties,
         aggregates::{AggregateExec, AggregateInputMode, PhysicalGroupBy},
         filter::{FilterExec, FilterExecBuilder},
         metrics::MetricsSet,
         projection::{ProjectionExec, ProjectionExpr},
+        sorts::sort::SortExec,
         stream::RecordBatchStreamAdapter,
     },
 };
 use futures::{StreamExt, stream};
 
 use self::{memo::Shared, rewrite::Rewriter};
-use super::{Operator, Switches, operator_for};
+use super::{Operator, Switches, operator_by_kind};
 
 pub(super) const RULE: &str = "ancho_once_per_value";
 
@@ -37,11 +39,15 @@ pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Op
         of_projection(projection)
     } else if let Some(filter) = node.downcast_ref::<FilterExec>() {
         of_filter(filter)
+    } else if let Some(sort) = node.downcast_ref::<SortExec>() {
+        of_sort(sort)
+    } else if matches!(node.name(), "WindowAggExec" | "BoundedWindowAggExec") {
+        of_window(node)
     } else {
         of_aggregate(node.downcast_ref::<AggregateExec>()?)
     };
     let (copy, shared) = copy.filter(|(copy, _)| copy.schema() == node.schema())?;
-    let inner = operator_for(&copy, &Switches::without(|name| name == RULE || !switches.is_on(name)));
+    let inner = operator_by_kind(&copy, switches);
     Some(Arc::new(OncePerValue { copy, inner, shared }))
 }
 
@@ -62,6 +68,25 @@ fn of_filter(node: &FilterExec) -> Rewritten {
     let predicate = rewriter.rewrite(node.predicate());
     let shared = rewriter.finish()?;
     Some((Arc::new(FilterExecBuilder::from(node).with_predicate(predicate).build().ok()?), shared))
+}
+
+/// A copy would neither update the scans' filter for a limit, nor know the order of its input.
+fn of_sort(node: &SortExec) -> Rewritten {
+    if node.fetch().is_some() || node.input().output_ordering().is_some() {
+        return None;
+    }
+    let mut rewriter = Rewriter::new(node.input().schema());
+    let keys: Vec<_> =
+        node.expr().iter().map(|key| PhysicalSortExpr::new(rewriter.rewrite(&key.expr), key.options)).collect();
+    let shared = rewriter.finish()?;
+    let copy = SortExec::new(LexOrdering::new(keys)?, Arc::clone(node.input()));
+    Some((Arc::new(copy.with_preserve_partitioning(node.preserve_partitioning())), shared))
+}
+
+fn of_window(node: &Arc<dyn ExecutionPlan>) -> Rewritten {
+    let mut rewriter = Rewriter::new(node.children().first()?.schema());
+    let copy = super::window::with_arguments(node, &mut |argument| rewriter.rewrite(argument))?;
+    Some((copy, rewriter.finish()?))
 }
 
 fn of_aggregate(node: &AggregateExec) -> Rewritten {
