@@ -26,8 +26,6 @@ pub const NAME: &str = "ancho_like";
 
 /// Direct matching may take the product of both lengths. Beyond this, a regular expression is worth its cost.
 const MAX_STEPS: usize = 1 << 20;
-/// So it is for a longer string whose case must be folded letter by letter.
-const MAX_FOLDED_BYTES: usize = 4096;
 
 #[must_use]
 pub fn function(ignores_case: bool) -> Arc<ScalarUDF> {
@@ -65,13 +63,6 @@ struct VaryingLike {
     signature: Signature,
 }
 
-impl VaryingLike {
-    fn is_worth_compiling(&self, text: &str, pattern: &str) -> bool {
-        text.len().saturating_mul(pattern.len()) > MAX_STEPS
-            || (self.ignores_case && text.len() > MAX_FOLDED_BYTES && !text.is_ascii())
-    }
-}
-
 impl ScalarUDFImpl for VaryingLike {
     fn name(&self) -> &str {
         if self.ignores_case { "ancho_ilike" } else { NAME }
@@ -101,7 +92,7 @@ impl ScalarUDFImpl for VaryingLike {
             let rows = (row.min(texts.len() - 1), row.min(patterns.len() - 1));
             matches.append_option(match text_at(texts, rows.0).zip(text_at(patterns, rows.1)) {
                 None => None,
-                Some((text, pattern)) if self.is_worth_compiling(text, pattern) => {
+                Some((text, pattern)) if text.len().saturating_mul(pattern.len()) > MAX_STEPS => {
                     let kernel = if self.ignores_case { comparison::ilike } else { comparison::like };
                     Some(kernel(&texts.slice(rows.0, 1), &patterns.slice(rows.1, 1))?.value(0))
                 }
