@@ -10,6 +10,9 @@ use datafusion::execution::{SessionState, SessionStateBuilder};
 
 use super::rules;
 
+/// The switch of the plan cache, which is above the optimizer.
+pub(crate) const REUSE_PHYSICAL_PLANS: &str = "ancho_reuse_physical_plans";
+
 /// Whether the session's statement has left the optional rule of this name on.
 pub(crate) fn is_enabled(session: &SessionState, name: &str) -> bool {
     session.config().get_extension::<DisabledRules>().is_none_or(|disabled| !disabled.contains(name))

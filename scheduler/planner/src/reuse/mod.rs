@@ -13,7 +13,7 @@ pub mod basis;
 mod bind;
 mod inspect;
 pub(crate) mod memo;
-pub(crate) mod physical;
+mod physical;
 
 use std::sync::Arc;
 

@@ -16,12 +16,11 @@ use url::Url;
 use crate::{
     catalog::table::AnchoTable,
     distribute::{guard, topology::Topology},
-    optimizer::hints::is_enabled,
+    optimizer::hints::{REUSE_PHYSICAL_PLANS, is_enabled},
     reads::ReadSet,
     statistics::Generations,
 };
 
-pub(crate) const NAME: &str = "ancho_reuse_physical_plans";
 /// Estimated memory of a scan for each of its partitions, and for each column of its table.
 const SCAN_ITEM_BYTES: usize = 320;
 
@@ -69,7 +68,7 @@ impl PhysicalPlan {
 fn cluster(session: &SessionState) -> Option<(Arc<Topology>, Vec<Url>)> {
     let config = session.config();
     let topology = config.get_extension::<Topology>()?;
-    let is_ordinary = is_enabled(session, NAME)
+    let is_ordinary = is_enabled(session, REUSE_PHYSICAL_PLANS)
         && config.get_extension::<ReadSet>().is_none()
         && topology.staged.is_empty()
         && topology.of_other_releases().is_empty();
