@@ -91,7 +91,7 @@ impl StatementContext {
         Ok(())
     }
 
-    /// Authorizes a statement that is only planned, on the state that it is planned on.
+    /// Authorizes a statement on the state that it is planned on, and on no later one.
     pub(crate) fn admit_prepared(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
         if !self.is_authenticated() {
             return Ok(());
@@ -101,12 +101,13 @@ impl StatementContext {
         self.authorize(statement, state)
     }
 
-    /// Lets in a query whose plan is cached, and that names these tables and views.
-    pub(crate) fn admit_cached(&self, reads: &[TableName]) {
-        if self.is_authenticated() {
-            let needs = reads.iter().map(|name| Need::Table(Privilege::Select, name.clone())).collect();
-            *self.permit.lock() = Permit { needs, ..Permit::default() };
+    /// Authorizes a query whose plan is cached, and that names these tables and views in `state`.
+    pub(crate) fn authorize_cached(&self, reads: &[TableName], state: &ClusterState) -> Result<()> {
+        if !self.is_authenticated() {
+            return Ok(());
         }
+        let needs: Vec<_> = reads.iter().map(|name| Need::Table(Privilege::Select, name.clone())).collect();
+        self.check(&needs, state)
     }
 
     /// Authorizes bulk ingestion into a table that exists in `state`.

@@ -71,15 +71,23 @@ impl QueryPlan {
 }
 
 impl StatementContext {
-    /// What an earlier call made of a query, on whatever state. It is authorized on the state that it is used with.
+    /// What an earlier call made of a query, on whatever state. Use it through [`Self::usable`].
     pub(super) fn cached(&self, call: Call<'_>) -> Option<Query> {
         let get = |values: Option<&RecordBatch>| self.plans.get::<QueryPlan>(Key::of(self.scope(), call.sql, values)?);
         let query = get(call.parameters)
             .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))?;
-        let Logical::Reusable(plan) = &query.plan.logical else { return None };
-        self.admit_cached(plan.named());
         self.request.notices.add_all(&query.notices);
         Some(query)
+    }
+
+    /// The query of an earlier call, authorized on `state`. `None` if it is outdated: its names may mean other tables
+    /// now, so its privileges say nothing either.
+    pub(super) fn usable(&self, known: Option<&Query>, state: &ClusterState) -> Result<Option<Query>> {
+        let Some(query) = known.filter(|query| query.basis.holds_on(state)) else { return Ok(None) };
+        if let Logical::Reusable(plan) = &query.plan.logical {
+            self.authorize_cached(plan.named(), state)?;
+        }
+        Ok(Some(Arc::clone(query)))
     }
 
     /// Plans a query from its syntax tree, and caches what can be reused.
@@ -117,6 +125,10 @@ impl StatementContext {
         };
         let plan = QueryPlan { logical, schema, wanted, is_open, key: Key::of(self.scope(), call.sql, values) };
         let query = Arc::new(Entry { basis, notices: self.request.notices.all(), plan });
+        // An outdated entry for these values would be found first, and nothing replaces it if the new plan is generic.
+        if let Some(key) = call.parameters.and_then(|row| Key::of(self.scope(), call.sql, Some(row))) {
+            self.plans.take::<QueryPlan>(key);
+        }
         self.cache(&query);
         self.for_values(attempt, call, &query).await
     }

@@ -36,7 +36,7 @@ impl StatementContext {
         let call = Call { sql, parameters };
         let cached = self.cached(call);
         let state = self.state().await?;
-        if let Some(mut query) = cached.filter(|query| query.basis.holds_on(&state)) {
+        if let Some(mut query) = self.usable(cached.as_ref(), &state)? {
             // An attempt also checks that its transaction can go on.
             if query.plan.to_bind(call).is_some() || self.transaction().is_some() {
                 query = self.for_values(&self.announcing(&state)?, call, &query).await?;

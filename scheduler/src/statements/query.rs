@@ -60,10 +60,15 @@ impl StatementContext {
     /// `known` is the plan of an earlier call, if there is one.
     async fn rows(&self, call: Call<'_>, known: Option<&Query>, parsed: Option<&DfStatement>) -> Result<QueryStream> {
         self.attempts(|state, mut attempt| async move {
-            let query = if let Some(query) = known.filter(|query| query.basis.holds_on(&state)) {
-                self.for_values(&attempt, call, query).await?
+            let query = if let Some(query) = self.usable(known, &state)? {
+                self.for_values(&attempt, call, &query).await?
             } else {
+                // A cached plan must have the names of its own state, where one may be shadowed by now.
+                let parsed = parsed.filter(|_| !self.scope().depends_on_state());
                 let reparsed = parsed.is_none().then(|| self.parse(call.sql, &state)).transpose()?;
+                if let Some(statement) = &reparsed {
+                    self.admit_prepared(statement, &state)?;
+                }
                 let ((Some(statement), _) | (None, Some(Statement::Query(statement)))) = (parsed, &reparsed) else {
                     return Err(Error::internal("a cached statement is no query").into());
                 };

@@ -164,6 +164,17 @@ async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) 
     Ok(())
 }
 
+async fn a_generic_plan_replaces_those_for_single_values(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let sql = "SELECT count(*) FROM simplified WHERE k > $1";
+    // With a join, the query is optimized for each value.
+    for (view, rows) in [("SELECT t.k FROM t JOIN u ON t.k = u.k", 2), ("SELECT k FROM t", 3)] {
+        client.update(&format!("CREATE OR REPLACE VIEW simplified AS {view}")).await?;
+        assert_eq!(bound(client, sql, Some(2)).await?, rows, "{view}");
+        assert_eq!(measured(cluster, bound(client, sql, Some(2))).await?, [rows, 0, 1], "{view}");
+    }
+    Ok(())
+}
+
 async fn definitions_are_seen(client: &Client) -> anyhow::Result<()> {
     let (all, unused) = ("SELECT * FROM d", "WITH unused AS (SELECT * FROM d) SELECT 1");
     client.update("CREATE TABLE d AS SELECT 1 AS a").await?;
@@ -259,6 +270,7 @@ fn repeated_queries_reuse_their_plans_and_are_never_stale() {
         types_and_former_versions_stay_right(&cluster, &client).await?;
         transactions_use_plans_on_their_own_rows(&cluster, &client).await?;
         parameters_are_bound_by_each_run(&cluster, &client).await?;
+        a_generic_plan_replaces_those_for_single_values(&cluster, &client).await?;
         runs_of_a_physical_plan_share_no_state(&cluster, &client).await?;
         large_results_keep_their_strings(&client).await?;
         definitions_are_seen(&client).await?;

@@ -127,6 +127,23 @@ async fn expect(client: &Client, allowed: &[&str], denied: &[&str]) -> Result<()
     Ok(())
 }
 
+/// A query is authorized for the tables that it names now, not for those of its cached plan.
+async fn a_shadowed_table_has_no_say(cluster: &Guarded) -> Result<()> {
+    let bob = cluster.user("bob", &["SELECT ON notes"]).await?;
+    cluster.admin.update("CREATE SCHEMA near").await?;
+    bob.update("SET search_path = near, public").await?;
+    assert_eq!(column(&bob, "SELECT v FROM notes").await?, ["public"]);
+    for change in [
+        "CREATE TABLE near.notes AS SELECT 'near' AS v",
+        "GRANT SELECT ON near.notes TO bob",
+        "REVOKE SELECT ON notes FROM bob",
+    ] {
+        cluster.admin.update(change).await?;
+    }
+    assert_eq!(column(&bob, "SELECT v FROM notes").await?, ["near"]);
+    Ok(())
+}
+
 #[test]
 fn a_user_reads_and_sees_only_what_was_granted() {
     run(async {
@@ -165,6 +182,7 @@ fn a_user_reads_and_sees_only_what_was_granted() {
         expect(&ann, &[], &["SELECT v FROM notes"]).await?;
         assert_eq!(inside.query("SELECT v FROM notes").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
         inside.roll_back().await?;
+        a_shadowed_table_has_no_say(&cluster).await?;
 
         let audited = cluster.audited()?;
         for record in ["admin ddl ok", "admin user ok", "admin grant ok", "ann statement denied", "ann ddl denied"] {
