@@ -187,7 +187,7 @@ fn has_plain_groups(aggregate: &Aggregate) -> bool {
 }
 
 /// The index of the column that an expression is, under any alias.
-fn index_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
+pub(super) fn index_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     schema.maybe_index_of_column(unaliased(expr).try_as_col()?)
 }
 

@@ -3,15 +3,14 @@
 //! DataFusion does so only for filters, and misses those that have become join keys. Inner joins can be reordered.
 use std::sync::Arc;
 
-use ancho_common::workarounds::logical::unaliased;
 use ancho_semantics::asof::is_asof;
 use datafusion::{
     common::{JoinType, NullEquality},
     error::Result,
-    logical_expr::{Expr, Join, LogicalPlan},
+    logical_expr::{Join, LogicalPlan},
 };
 
-use super::rewrite_candidates;
+use super::{lineage::index_of, rewrite_candidates};
 use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// The rule. It runs before joins are ordered.
@@ -41,7 +40,7 @@ fn simplified(original: &Join) -> Option<LogicalPlan> {
     let (mut join, mut changed) = (original.clone(), false);
     for (left, right) in &original.on {
         for (key, input) in [(left, &mut join.left), (right, &mut join.right)] {
-            if let Some(new) = position(key, input).and_then(|column| without_padding(input, column)) {
+            if let Some(new) = index_of(key, input.schema()).and_then(|column| without_padding(input, column)) {
                 *input = new;
                 changed = true;
             }
@@ -50,15 +49,12 @@ fn simplified(original: &Join) -> Option<LogicalPlan> {
     changed.then_some(LogicalPlan::Join(join))
 }
 
-fn position(expr: &Expr, input: &LogicalPlan) -> Option<usize> {
-    input.schema().maybe_index_of_column(unaliased(expr).try_as_col()?)
-}
-
 /// The plan without the rows in which an outer join has padded this column; `None` if there is no such join.
 fn without_padding(plan: &LogicalPlan, column: usize) -> Option<Arc<LogicalPlan>> {
     Some(Arc::new(match plan {
         LogicalPlan::Projection(projection) => {
-            let input = without_padding(&projection.input, position(projection.expr.get(column)?, &projection.input)?)?;
+            let below = index_of(projection.expr.get(column)?, projection.input.schema())?;
+            let input = without_padding(&projection.input, below)?;
             let mut projection = projection.clone();
             projection.input = input;
             LogicalPlan::Projection(projection)
