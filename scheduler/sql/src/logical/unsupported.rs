@@ -7,10 +7,12 @@ use std::sync::Arc;
 use ancho_core::error::{Error, Result};
 use datafusion::{
     arrow::datatypes::DataType,
+    catalog::cte_worktable::CteWorkTable,
     common::{
         JoinConstraint, JoinType,
         tree_node::{TreeNode, TreeNodeRecursion},
     },
+    datasource::source_as_provider,
     logical_expr::{Expr, LogicalPlan, expr::InSubquery},
     optimizer::{Optimizer, OptimizerContext, optimize_projections::OptimizeProjections},
 };
@@ -20,9 +22,12 @@ use datafusion::{
 /// # Errors
 /// `Unsupported`, with what to write instead.
 pub fn check(plan: &LogicalPlan) -> Result<()> {
-    let mut found = None;
+    let (mut found, mut recursions) = (None, Vec::new());
     plan.apply_with_subqueries(|node| {
-        found = merged_column(node);
+        if let LogicalPlan::RecursiveQuery(query) = node {
+            recursions.push(query.name.clone());
+        }
+        found = merged_column(node).or_else(|| stray_work_table(node, &recursions));
         for expr in node.expressions() {
             expr.apply(|e| {
                 found = found.take().or_else(|| among_intervals(e));
@@ -60,6 +65,15 @@ fn merged_column(node: &LogicalPlan) -> Option<&'static str> {
         "USING and NATURAL are not offered for a RIGHT or FULL join, of whose sides the columns cannot be told: write ON \
          a.k = b.k, and coalesce(a.k, b.k) for the merged column",
     )
+}
+
+/// A query that reads itself only in subqueries of expressions is planned as a plain union, so nothing fills its work table.
+fn stray_work_table(node: &LogicalPlan, recursions: &[String]) -> Option<&'static str> {
+    let LogicalPlan::TableScan(scan) = node else { return None };
+    let provider = source_as_provider(&scan.source).ok()?;
+    let name = provider.downcast_ref::<CteWorkTable>()?.name();
+    (!recursions.iter().any(|known| known == name))
+        .then_some("a recursive query cannot refer to itself in IN, EXISTS or a scalar subquery: join it in FROM")
 }
 
 /// Intervals would be compared month by month, then day by day: 24 hours are no day.
