@@ -119,7 +119,7 @@ impl Chunk {
         *self.row_bytes.get_or_init(|| match (self.data_type.primitive_width(), &self.form) {
             (Some(width), _) => width,
             (_, Form::Text(text)) => VIEW_BYTES + text.decoded_bytes(self.len).div_ceil(self.len.max(1)),
-            (_, Form::Coded { dictionary, .. }) => dictionary.value_bytes,
+            (_, Form::Coded { codes, dictionary, .. }) => dictionary.row_bytes(codes, self.len),
             _ => self.bytes / self.len.max(1),
         })
     }

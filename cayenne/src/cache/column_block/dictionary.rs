@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ancho_kernels::integers::{Integers, Selection};
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, UInt32Array, new_null_array};
 use arrow::buffer::NullBuffer;
-use arrow::compute::take;
+use arrow::compute::{kernels, take};
 use arrow::datatypes::DataType;
 use datafusion::error::Result;
 use parking_lot::Mutex;
@@ -16,6 +16,8 @@ use super::chunk::{Chunk, compacted, integers_of, valid_of};
 const SHARED_BYTES_PER_ROW: usize = 256;
 /// Decoding one row's string takes about as long as decoding so many in order.
 const VALUES_PER_ROW: usize = 4;
+/// Copies of values up to this length fit a batch, however often they repeat.
+const SHORT_BYTES: i64 = 256;
 
 enum Values {
     Decoded(ArrayRef),
@@ -31,7 +33,9 @@ pub(crate) struct Dictionary {
     /// A bit for each value, if one is NULL.
     pub(super) valid: Option<Vec<u64>>,
     /// The mean size of a decoded value.
-    pub(super) value_bytes: usize,
+    value_bytes: usize,
+    /// See [`copied_lengths`].
+    lengths: Option<Arc<[i64]>>,
     values: Mutex<Values>,
     bytes: usize,
 }
@@ -40,26 +44,33 @@ impl Dictionary {
     pub(super) fn of(values: ArrayRef) -> Self {
         let len = values.len();
         let integers = integers_of(&values).map(|(all, _)| all.values(&Selection::Range(0..len)));
+        let lengths = copied_lengths(values.data_type(), len, &|| {
+            Some(integers_of(&kernels::length::length(values.as_ref()).ok()?)?.0)
+        });
+        let tables = usize::from(integers.is_some()) + usize::from(lengths.is_some());
         Self {
             data_type: values.data_type().clone(),
             len,
-            bytes: values.get_array_memory_size() + integers.as_ref().map_or(0, |_| 8 * len),
+            bytes: values.get_array_memory_size() + tables * 8 * len,
             integers: integers.map(Arc::from),
             valid: valid_of(&values),
             value_bytes: values.get_buffer_memory_size() / len.max(1),
+            lengths,
             values: Mutex::new(Values::Decoded(values)),
         }
     }
 
     /// Of at most [`BLOCK_ROWS`](super::BLOCK_ROWS) compressed strings.
     pub(super) fn of_text(text: Chunk) -> Self {
+        let lengths = copied_lengths(&text.data_type, text.len(), &|| text.text_lengths().cloned());
         Self {
             data_type: text.data_type.clone(),
             len: text.len(),
-            bytes: text.bytes().max(text.row_bytes() * text.len()),
+            bytes: text.bytes().max(text.row_bytes() * text.len()) + lengths.as_ref().map_or(0, |all| 8 * all.len()),
             integers: None,
             valid: text.valid.clone(),
             value_bytes: text.row_bytes(),
+            lengths,
             values: Mutex::new(Values::Compressed(Arc::new(text), 0)),
         }
     }
@@ -67,6 +78,13 @@ impl Dictionary {
     /// The size of the larger form, since the cache weighs it only once.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The mean size of the decoded rows that have these codes. Most of them may have the one long value.
+    pub(super) fn row_bytes(&self, codes: &Integers, rows: usize) -> usize {
+        let Some(lengths) = &self.lengths else { return self.value_bytes };
+        let copied: i64 = codes.clone().looked_up(Arc::clone(lengths)).values(&Selection::Range(0..rows)).iter().sum();
+        self.value_bytes.max(copied as usize / rows.max(1))
     }
 
     /// Decodes them for good.
@@ -114,4 +132,12 @@ impl Dictionary {
         let is_shared = all.get_buffer_memory_size() <= SHARED_BYTES_PER_ROW * rows.count();
         Ok(if is_shared { values } else { compacted(values) })
     }
+}
+
+/// The length of each value, if one is long and the type has no views, so that each row gets a copy.
+fn copied_lengths(data_type: &DataType, len: usize, lengths: &dyn Fn() -> Option<Integers>) -> Option<Arc<[i64]>> {
+    matches!(data_type, DataType::Utf8 | DataType::LargeUtf8 | DataType::Binary | DataType::LargeBinary)
+        .then_some(())?;
+    let lengths = lengths()?.values(&Selection::Range(0..len));
+    lengths.iter().any(|length| *length > SHORT_BYTES).then(|| Arc::from(lengths))
 }

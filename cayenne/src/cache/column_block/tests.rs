@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use ancho_kernels::filter::Filter;
+use ancho_kernels::integers::Integers;
 use ancho_kernels::masks::{full_words, positions};
-use arrow::array::{AsArray, BooleanArray, Float64Array, Int64Array, StringViewArray, UInt16Array};
+use arrow::array::{AsArray, BooleanArray, Float64Array, Int64Array, StringArray, StringViewArray, UInt16Array};
 use arrow::compute::{cast, nullif, take};
 use arrow::datatypes::{Field, Int64Type, TimeUnit};
 use vortex::array::VortexSessionExecute;
@@ -119,4 +120,22 @@ fn a_dictionary_stays_compressed_until_many_rows_need_it() {
     assert!(dictionary.compressed_for(0).is_some());
     check(chunk, &expected);
     assert!(dictionary.compressed_for(0).is_none());
+}
+
+#[test]
+fn a_long_value_of_a_dictionary_counts_for_each_row_that_copies_it() {
+    let session = write_session();
+    let compressor = BtrBlocksCompressorBuilder::from_session(session).build();
+    let text = |n: i64| if n == 0 { "x".repeat(30_000) } else { format!("value number {n}") };
+    let values = StringArray::from_iter_values((0..2000).map(text));
+    for data_type in [DataType::Utf8, DataType::Binary] {
+        let (values, field) = (cast(&values, &data_type).unwrap(), Field::new("a", data_type, true));
+        let plain = session.arrow().from_arrow_array(values, &field).unwrap();
+        for array in [compressor.compress(&plain, &mut session.create_execution_ctx()).unwrap(), plain] {
+            let dictionary = Arc::new(Dictionary::new(array, &field).unwrap());
+            let repeating = |code| Chunk::of_codes(Integers::sequence(code, 0), Arc::clone(&dictionary), ROWS, None, 0);
+            assert_eq!(repeating(0).row_bytes(), 30_000);
+            assert!(repeating(1).row_bytes() < 1000);
+        }
+    }
 }
