@@ -222,7 +222,7 @@ fn not_received(status: tonic::Status) -> Error {
 fn unreadable(error: FlightError) -> Error {
     match error {
         FlightError::Tonic(status) => not_received(*status),
-        other => Error::invalid(format!("bound parameters cannot be read: {other}")),
+        other => Error::invalid(format!("the rows or parameters that were sent cannot be read: {other}")),
     }
 }
 
@@ -247,5 +247,12 @@ mod tests {
                 assert_eq!(refusal, (first != second).then_some(ErrorKind::Invalid), "{first} to {second}");
             }
         }
+    }
+
+    #[tokio::test]
+    async fn unreadable_rows_are_called_rows() {
+        let junk = FlightData { data_header: Bytes::from_static(b"junk"), ..FlightData::default() };
+        let error = rows(junk, stream::empty().boxed()).await.map(drop).unwrap_err();
+        assert!(error.kind == ErrorKind::Invalid && error.message.contains("the rows"), "{error}");
     }
 }
