@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::encode::strings::INLINE;
 use crate::integers::{At, Integers, Selection, TILE};
 use crate::lanes::Bytes;
 
@@ -11,8 +12,6 @@ const TOKEN: usize = 16;
 const WINDOW: usize = 256 + 8;
 /// In FSST, the next byte stands for itself.
 const ESCAPE: u8 = 255;
-/// An Arrow view holds a string of at most this many bytes itself.
-const INLINE_BYTES: usize = 12;
 
 /// The second halves are for escaped bytes.
 struct Symbols {
@@ -111,7 +110,7 @@ impl CompressedText {
             view(bytes, start - length, length)
         }));
         text.truncate(total);
-        Some(if lengths.iter().any(|length| *length as u32 as usize > INLINE_BYTES) { text } else { Vec::new() })
+        Some(if lengths.iter().any(|length| *length as u32 as usize > INLINE) { text } else { Vec::new() })
     }
 
     /// Where the codes of the rows are.
@@ -131,16 +130,16 @@ fn sum(lengths: &[i64]) -> usize {
 
 #[inline(always)]
 fn view(text: &[u8], start: usize, length: usize) -> u128 {
-    static KEPT: [u128; INLINE_BYTES + 2] = {
-        let (mut masks, mut length) = ([0xFFFF_FFFF_u128; INLINE_BYTES + 2], 0);
-        while length <= INLINE_BYTES {
+    static KEPT: [u128; INLINE + 2] = {
+        let (mut masks, mut length) = ([0xFFFF_FFFF_u128; INLINE + 2], 0);
+        while length <= INLINE {
             masks[length] = (1 << (8 * length)) - 1;
             length += 1;
         }
         masks
     };
-    let head = u128::from_le_bytes(text[start..start + 16].as_chunks().0[0]) & KEPT[length.min(INLINE_BYTES + 1)];
-    let place = std::hint::select_unpredictable(length > INLINE_BYTES, (start as u64) << 32, 0);
+    let head = u128::from_le_bytes(text[start..start + 16].as_chunks().0[0]) & KEPT[length.min(INLINE + 1)];
+    let place = std::hint::select_unpredictable(length > INLINE, (start as u64) << 32, 0);
     (u128::from(place) << 64) | (head << 32) | length as u128
 }
 

@@ -9,6 +9,7 @@ mod tests;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::code_index::bounds;
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
 use crate::lanes::{Bytes, Lanes, Output, Stored, append_wide, by_width, ones};
@@ -450,16 +451,6 @@ fn passing(values: &[i64], filter: Filter<'_>) -> Vec<u64> {
     let mut words = full_words(values.len());
     filter.keep(Lanes::of(values), &mut words);
     words
-}
-
-fn bounds(values: &[i64]) -> (i64, i64) {
-    vectorized!({
-        let (mut min, mut max) = (i64::MAX, i64::MIN);
-        for value in values {
-            (min, max) = (min.min(*value), max.max(*value));
-        }
-        (min, max)
-    })
 }
 
 #[inline(always)]

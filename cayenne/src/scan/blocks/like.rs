@@ -1,11 +1,10 @@
 //! `LIKE` and `ILIKE` for patterns of literal text and `%`, by substring search. Arrow compiles a regular expression for each batch.
 
+use ancho_kernels::encode::strings::INLINE;
 use arrow::array::{Array, ByteView, StringViewArray};
 use arrow::buffer::{BooleanBuffer, Buffer};
 use memchr::memmem::{Finder, find};
 
-/// A view holds a string of at most this many bytes itself.
-const INLINE_BYTES: usize = 12;
 /// Shorter text occurs too often to be worth locating in whole buffers.
 const MIN_RARE_BYTES: usize = 3;
 /// The only other characters that fold to ASCII letters: the Kelvin sign and the long s.
@@ -48,7 +47,7 @@ impl Like {
         let (views, shortest, mut is_known) = (strings.views(), longest.map_or(0, |part| part.needle().len()), true);
         let passing = BooleanBuffer::collect_bool(strings.len(), |row| {
             let (view, length) = (ByteView::from(views[row]), views[row] as u32 as usize);
-            let matches = if length > INLINE_BYTES {
+            let matches = if length > INLINE {
                 places.as_mut().is_none_or(|places| places.may_contain(view))
                     && strings.is_valid(row)
                     && self.matches(&buffers[view.buffer_index as usize][view.offset as usize..][..length])
