@@ -15,6 +15,7 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, ScalarValue},
+    execution::memory_pool::MemoryReservation,
     logical_expr::AggregateUDF,
     physical_expr::{PhysicalExpr, expressions::Literal},
     physical_plan::{WindowExpr, windows::WindowUDFExpr},
@@ -81,6 +82,7 @@ impl Framed {
         parts: &[Vec<Range<usize>>],
         frames: Range<usize>,
         dropped: &Range<usize>,
+        memory: &MemoryReservation,
     ) -> Result<ArrayRef> {
         let (carried, expands) = (self.kernel.carried(), self.expands());
         let shift = |rows: &Range<usize>, part: usize| {
@@ -102,7 +104,7 @@ impl Framed {
             parts = shifted.iter().map(Vec::as_slice).collect();
         }
         let carry = if expands { shift(dropped, 0) } else { 0..0 };
-        self.kernel.evaluate(&arguments, &Frames { parts, carry, wanted })
+        self.kernel.evaluate(&arguments, &Frames { parts, carry, wanted, memory })
     }
 }
 

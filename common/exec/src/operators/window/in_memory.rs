@@ -5,13 +5,18 @@ use arrow::{
     array::{Array, ArrayRef, Float64Array, RecordBatch, UInt64Array},
     compute::{concat, take},
 };
-use datafusion::{error::Result, physical_plan::WindowExpr};
+use datafusion::{
+    error::Result,
+    execution::memory_pool::{MemoryConsumer, MemoryReservation},
+    physical_plan::WindowExpr,
+};
 
 use super::{
-    Execution,
+    Batches, Execution,
     framed::Framed,
     frames::{Bound, Frame},
     functions::{Counted, Function},
+    partitions::{holding, slices},
     ranking::Counter,
     two_passes::bucket,
 };
@@ -21,14 +26,15 @@ use crate::operators::spill::Timer;
 const LARGE_PARTITION_ROWS: usize = 256;
 
 /// The output for `batch`. `ends` are the ends of its partitions, none of which is empty.
-pub(super) async fn evaluate(execution: Arc<Execution>, batch: RecordBatch, ends: Vec<usize>) -> Result<RecordBatch> {
+pub(super) async fn evaluate(execution: Arc<Execution>, batch: RecordBatch, ends: Vec<usize>) -> Result<Batches> {
+    let memory = MemoryConsumer::new("WindowResults").register(execution.context.memory_pool());
     let mut timer = Timer::start(&execution.compute);
     let edges = [vec![0], ends].concat();
     let mut values = Vec::new();
     for (position, window) in execution.exprs.iter().enumerate() {
         timer.yield_if_due().await;
         let at_once = match execution.vectorized.get(position) {
-            Some(function) => function.lock().evaluate(window.as_ref(), &batch, &edges)?,
+            Some(function) => function.lock().evaluate(window.as_ref(), &batch, &edges, &memory)?,
             None => None,
         };
         if let Some(column) = at_once {
@@ -43,7 +49,7 @@ pub(super) async fn evaluate(execution: Arc<Execution>, batch: RecordBatch, ends
         let arrays: Vec<&dyn Array> = pieces.iter().map(|piece| piece.as_ref()).collect();
         values.push(concat(&arrays)?);
     }
-    execution.output(&batch, values)
+    Ok(holding(slices(execution.output(&batch, values)?, execution.batch_size()), memory))
 }
 
 /// The ways to compute a function for all partitions at once.
@@ -53,7 +59,13 @@ pub(super) struct Vectorized {
 }
 
 impl Vectorized {
-    fn evaluate(&mut self, window: &dyn WindowExpr, batch: &RecordBatch, edges: &[usize]) -> Result<Option<ArrayRef>> {
+    fn evaluate(
+        &mut self,
+        window: &dyn WindowExpr,
+        batch: &RecordBatch,
+        edges: &[usize],
+        memory: &MemoryReservation,
+    ) -> Result<Option<ArrayRef>> {
         // Each row with the start and the size of its partition.
         let rows =
             edges.windows(2).flat_map(|ends| (ends[0]..ends[1]).map(move |row| (row, ends[0], ends[1] - ends[0])));
@@ -86,14 +98,14 @@ impl Vectorized {
                 let mut numbers = Vec::with_capacity(batch.num_rows());
                 partitions.iter().zip(0_u64..).for_each(|(rows, number)| numbers.resize(rows.end, number));
                 take(
-                    &framed.evaluate(batch, &[partitions], 0..edges.len() - 1, &(0..0))?,
+                    &framed.evaluate(batch, &[partitions], 0..edges.len() - 1, &(0..0), memory)?,
                     &UInt64Array::from(numbers),
                     None,
                 )?
             }
             (_, Some(framed)) => {
                 let parts = framed.frame.parts(batch, edges)?;
-                framed.evaluate(batch, &parts, 0..batch.num_rows(), &(0..0))?
+                framed.evaluate(batch, &parts, 0..batch.num_rows(), &(0..0), memory)?
             }
             (_, None) => return Ok(None),
         };

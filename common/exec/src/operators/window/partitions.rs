@@ -64,7 +64,7 @@ impl Cutter {
         }
         let ends = starts[1..].iter().map(|start| start - first).collect();
         let inner = in_memory::evaluate(Arc::clone(&self.execution), batch.slice(first, last - first), ends);
-        Ok(closed.chain(stream::once(inner)).boxed())
+        Ok(closed.chain(stream::once(inner).try_flatten()).boxed())
     }
 
     fn extend(&mut self, rows: &RecordBatch) -> Result<()> {
@@ -150,12 +150,12 @@ impl Partition {
                 holding(two_passes::stream(execution, Source::Memory(batches), rows), memory)
             }
             held => {
-                let (size, is_long) = (execution.batch_size(), execution.is_long(rows));
+                let is_long = execution.is_long(rows);
                 // The reservation lasts as long as the work, also if that is cancelled.
                 let whole = offload(is_long, async move {
                     let batch = concat_batches(&execution.input_schema, &batches)?;
                     drop(batches);
-                    Ok(holding(slices(in_memory::evaluate(execution, batch, vec![rows]).await?, size), held))
+                    Ok(holding(in_memory::evaluate(execution, batch, vec![rows]).await?, held))
                 });
                 stream::once(whole).try_flatten().boxed()
             }
@@ -169,7 +169,7 @@ pub(super) fn slices(batch: RecordBatch, size: usize) -> Batches {
 }
 
 /// Keeps a reservation until the batches have been read.
-fn holding(batches: Batches, memory: impl Send + 'static) -> Batches {
+pub(super) fn holding(batches: Batches, memory: impl Send + 'static) -> Batches {
     let held = batches.map(move |batch| {
         let _ = &memory;
         batch

@@ -99,6 +99,7 @@ struct Sliding {
     /// So many of the held rows have been returned. After the first output it is at least 1, which shows whether the next
     /// row starts a partition.
     done: usize,
+    /// Includes the last results until more rows are read.
     memory: MemoryReservation,
 }
 
@@ -175,7 +176,9 @@ impl Sliding {
             timer.yield_if_due().await;
             values.push(match column {
                 Column::Counted(counter) => Arc::new(UInt64Array::from(counter.next(&input, &starts)?)),
-                Column::Framed(framed, frame) => framed.evaluate(&batch, &frames[*frame], wanted.clone(), &dropped)?,
+                Column::Framed(framed, frame) => {
+                    framed.evaluate(&batch, &frames[*frame], wanted.clone(), &dropped, &self.memory)?
+                }
             });
         }
         self.held.push(compact(&batch.slice(dropped.end, rows - dropped.end))?);

@@ -95,6 +95,16 @@ async fn what_cannot_spill_is_out_of_memory() {
 }
 
 #[tokio::test]
+async fn large_results_count_towards_the_pool() {
+    let texts = "string_agg(repeat(o::TEXT, 2000), '-') OVER (PARTITION BY p ORDER BY o ROWS 40 PRECEDING)";
+    for functions in [texts.to_owned(), format!("cume_dist() OVER ORDERED, {texts}")] {
+        assert_eq!(check(&functions, AMPLE).await.unwrap(), 0);
+        let error = check(&functions, 500_000).await.unwrap_err();
+        assert!(matches!(error, DataFusionError::ResourcesExhausted(_)), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn ranks_need_no_memory() {
     let functions = "row_number() OVER ORDERED, rank() OVER ORDERED, dense_rank() OVER ORDERED";
     assert_eq!(check(functions, 0).await.unwrap(), 0);

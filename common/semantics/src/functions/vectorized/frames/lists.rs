@@ -15,6 +15,8 @@ use crate::functions::vectorized::{accumulator::as_type, progress::Progress};
 
 /// The limit on the size of values is meant for a batch of so many rows.
 const BATCH_ROWS: usize = 8192;
+/// Results up to this size are no more than what every operator holds outside of the pool.
+const UNCOUNTED_BYTES: usize = 4 << 20;
 
 /// The rows whose values are collected.
 pub(super) struct Items<'a> {
@@ -28,16 +30,19 @@ impl Items<'_> {
     /// Gives `add` the rows of each frame, if the results are not too large. `sizes` has the bytes that each row adds.
     /// Returns which frames have rows.
     fn collect(&self, function: &str, sizes: &[usize], add: &mut dyn FnMut(&[u32])) -> Result<NullBuffer> {
-        let (mut filled, mut total, mut progress) = (Vec::new(), 0, Progress::default());
+        let (mut filled, mut progress) = (Vec::new(), Progress::default());
+        let (mut total, mut capacity) = (0_usize, UNCOUNTED_BYTES);
         let mut checked = |rows: &[u32]| -> Result<()> {
-            let bytes = rows.iter().map(|row| sizes[*row as usize]).sum::<usize>() as u64;
+            let bytes = rows.iter().map(|row| sizes[*row as usize]).sum::<usize>();
             let copies = rows.len().min(BATCH_ROWS);
-            memory::check(function, bytes * copies as u64, copies)?;
-            total += bytes;
-            filled.push(!rows.is_empty());
-            if total > memory::process_memory() / 2 {
-                memory::check(function, total, filled.len())?;
+            memory::check(function, bytes as u64 * copies as u64, copies)?;
+            total += bytes + size_of_val(rows);
+            // The buffers double as they grow.
+            while total > capacity {
+                self.frames.memory.try_grow(capacity)?;
+                capacity *= 2;
             }
+            filled.push(!rows.is_empty());
             add(rows);
             progress.add(1 + rows.len())
         };

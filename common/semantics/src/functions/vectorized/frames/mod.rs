@@ -20,6 +20,7 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, ScalarValue},
+    execution::memory_pool::MemoryReservation,
     logical_expr::AggregateUDF,
     physical_expr::{
         PhysicalExpr,
@@ -48,6 +49,8 @@ pub struct Frames<'a> {
     pub carry: Range<usize>,
     /// The rows of the arguments that pass the `FILTER`.
     pub wanted: Option<NullBuffer>,
+    /// Grows by results that may be far larger than the arguments.
+    pub memory: &'a MemoryReservation,
 }
 
 /// Computes one function for consecutive chunks of rows.
