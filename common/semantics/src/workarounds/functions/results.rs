@@ -173,9 +173,16 @@ fn percentile(values: &[f64], fraction: f64) -> Option<f64> {
     let mut values: Vec<f64> = values.iter().map(|value| if value.is_nan() { value.abs() } else { *value }).collect();
     let (_, &mut lower, above) = values.select_nth_unstable_by(position as usize, f64::total_cmp);
     Some(match above.iter().copied().min_by(f64::total_cmp) {
-        Some(upper) if position.fract() > 0.0 => lower + (upper - lower) * position.fract(),
+        Some(upper) if position.fract() > 0.0 => interpolate(lower, upper, position.fract()),
         _ => lower,
     })
+}
+
+/// The value between two neighbours, given the weight of the second, which is above 0 and below 1.
+pub(crate) fn interpolate(lower: f64, upper: f64, weight: f64) -> f64 {
+    // Only the first form is exact for equal values, and only the second is right for infinite or distant ones.
+    let distance = upper - lower;
+    if distance.is_finite() { lower + distance * weight } else { lower * (1.0 - weight) + upper * weight }
 }
 
 #[cfg(test)]

@@ -12,9 +12,12 @@ use super::{
     Frames, Valid,
     rows::{NO_ROW, or_null},
 };
-use crate::functions::{
-    ordered::{canonical, quantile_rank},
-    vectorized::{accumulator::as_type, moments::floats, order::Order},
+use crate::{
+    functions::{
+        ordered::{canonical, quantile_rank},
+        vectorized::{accumulator::as_type, moments::floats, order::Order},
+    },
+    workarounds::functions::interpolate,
 };
 
 pub(super) enum Statistic {
@@ -48,7 +51,7 @@ impl Statistic {
                     let position = fraction * f64::from(count - 1);
                     let at = |step: u32| numbers[tree.nth(position as u32 + step) as usize];
                     let lower = at(0);
-                    Some(if position.fract() > 0.0 { lower + (at(1) - lower) * position.fract() } else { lower })
+                    Some(if position.fract() > 0.0 { interpolate(lower, at(1), position.fract()) } else { lower })
                 })?;
                 as_type(&(Arc::new(Float64Array::from(results)) as ArrayRef), values.data_type())
             }
