@@ -8,7 +8,7 @@ use arrow::error::ArrowError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 
 use super::sizes::{SPLIT_ROWS, detached, limit, row_bytes};
-use crate::cache::column_block::BLOCK_ROWS;
+use crate::cache::column_block::{BLOCK_ROWS, ZONE_ROWS};
 use crate::error::{Error, Place, Result};
 
 /// What a file needs for each column to be begun: the block that is filled.
@@ -74,10 +74,28 @@ pub(crate) fn reserve_rewriting(
 }
 
 /// Lets the reservation of a file follow the bytes that it has taken in. Answers whether there is room; if not, the file is to end.
-/// It stops at half as much again as [`open_file_bytes`].
-pub(crate) fn follow(reservation: &MemoryReservation, usual_bytes: usize, raw_bytes: u64) -> bool {
-    let held = usize::try_from(raw_bytes).unwrap_or(usize::MAX).min(usual_bytes + usual_bytes / 2);
-    held <= reservation.size() || reservation.try_resize(held).is_ok()
+pub(crate) fn follow(reservation: &MemoryReservation, budget: Budget, raw_bytes: u64, rows: u64) -> bool {
+    let raw = usize::try_from(raw_bytes).unwrap_or(usize::MAX);
+    // However long its values are, a zone is collected whole, and copied as it is encoded.
+    let zone = raw.min(raw / rows.max(1) as usize * ZONE_ROWS);
+    let held = raw.min(budget.ordinary).max(zone.saturating_mul(2));
+    held <= reservation.size() || (held <= budget.most && reservation.try_resize(held).is_ok())
+}
+
+/// How far the reservation of an open file may grow.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    /// Unless its values are long: half as much again as [`open_file_bytes`].
+    ordinary: usize,
+    /// With long values: a quarter of the pool, so that the query that feeds it can go on.
+    most: usize,
+}
+
+impl Budget {
+    pub(crate) fn new(pool: &dyn MemoryPool, usual_bytes: usize) -> Self {
+        let ordinary = usual_bytes + usual_bytes / 2;
+        Self { ordinary, most: ordinary.max(limit(pool) / 4) }
+    }
 }
 
 fn columns(schema: &Schema) -> usize {

@@ -22,7 +22,7 @@ use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
 use vortex::layout::layouts::struct_::StructLayoutEncoding;
 
 use super::checked::{BlockSums, read_back};
-use super::encoder_memory;
+use super::encoder_memory::{self, Budget};
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
 use super::record::{FileRecord, Storage};
@@ -74,9 +74,7 @@ pub(crate) struct DataFileWriter {
     /// None in memory, where the limit on a partition's size would not cover them.
     statistics: Option<StatisticsBuilder>,
     /// Of the encoder's buffers; goes with them.
-    memory: Option<MemoryReservation>,
-    /// What they usually take.
-    usual_bytes: usize,
+    memory: Option<(MemoryReservation, Budget)>,
     /// The pool has no room for more of them.
     short_of_memory: bool,
 }
@@ -98,6 +96,11 @@ impl DataFileWriter {
             .from_arrow_schema(&integers.schema(&schema.stored))
             .map_err(|source| vortex_error(context, "prepare", &name, source))?;
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &context.place, &schema.logical)).transpose()?;
+        let usual_bytes = encoder_memory::open_file_bytes(
+            &schema.logical,
+            options.compression == Compression::Btrblocks
+                && !matches!(encoding, DeltaEncoding::Plain | DeltaEncoding::Light),
+        );
         let index = Collector::new(context, schema, file, pool)?;
         let statistics = (!context.in_memory()).then(|| StatisticsBuilder::new(schema, file));
         context.step(Step::CreateFile)?;
@@ -169,12 +172,7 @@ impl DataFileWriter {
             summary: SummaryBuilder::new(&schema.logical),
             index,
             statistics,
-            memory,
-            usual_bytes: encoder_memory::open_file_bytes(
-                &schema.logical,
-                options.compression == Compression::Btrblocks
-                    && !matches!(encoding, DeltaEncoding::Plain | DeltaEncoding::Light),
-            ),
+            memory: memory.zip(pool.map(|pool| Budget::new(pool.as_ref(), usual_bytes))),
             short_of_memory: false,
         })
     }
@@ -206,8 +204,8 @@ impl DataFileWriter {
             statistics.push(&batch);
         }
         self.raw_bytes += slice_bytes(&batch);
-        if let Some(memory) = &self.memory {
-            self.short_of_memory = !encoder_memory::follow(memory, self.usual_bytes, self.raw_bytes);
+        if let Some((memory, budget)) = &self.memory {
+            self.short_of_memory = !encoder_memory::follow(memory, *budget, self.raw_bytes, self.rows());
         }
         let batch = self.integers.convert(self.schema.to_stored(batch)?)?;
         let batch = encoder_memory::with_own_booleans(batch)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use cayenne::{Partition, PartitionOptions, ScanRequest, WriteMode, scan};
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
@@ -20,6 +21,24 @@ async fn a_file_ends_when_the_pool_has_no_room_for_its_rows() {
         let partition = Partition::create(dir.path(), identity(), numbers_schema(), options).unwrap();
         put(&partition, WriteMode::Append, &batches).await;
         assert_eq!((partition.summary().files == 1, partition.summary().rows, pool.reserved()), (one_file, 160_000, 0));
+    }
+}
+
+#[tokio::test]
+async fn a_zone_of_long_values_is_charged_and_leaves_most_of_the_pool() {
+    let batch = |first: usize| {
+        let values = StringViewArray::from_iter_values((first..first + 50).map(|n| format!("{n:020000}")));
+        RecordBatch::try_from_iter([("v", Arc::new(values) as ArrayRef)]).unwrap()
+    };
+    let batches: Vec<_> = (0..12).map(|n| batch(n * 50)).collect();
+    // Each batch has 1 MB, which counts twice.
+    for (bytes, files) in [(28 << 20, 3), (128 << 20, 1)] {
+        let dir = TempDir::new().unwrap();
+        let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(bytes));
+        let options = PartitionOptions { memory_pool: Some(Arc::clone(&pool)), ..PartitionOptions::default() };
+        let partition = Partition::create(dir.path(), identity(), batches[0].schema(), options).unwrap();
+        put(&partition, WriteMode::Append, &batches).await;
+        assert_eq!((partition.summary().files, partition.summary().rows, pool.reserved()), (files, 600, 0));
     }
 }
 
