@@ -75,7 +75,9 @@ impl StatementContext {
     pub(super) fn cached(&self, call: Call<'_>) -> Option<Query> {
         let get = |values: Option<&RecordBatch>| self.plans.get::<QueryPlan>(Key::of(self.scope(), call.sql, values)?);
         let query = get(call.parameters)
-            .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))?;
+            .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))
+            // Only these know what to authorize.
+            .filter(|query| matches!(query.plan.logical, Logical::Reusable(_)))?;
         self.request.notices.add_all(&query.notices);
         Some(query)
     }
