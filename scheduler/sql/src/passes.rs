@@ -2,8 +2,8 @@
 //!
 //! Three more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and `ast::wildcards` and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
-//! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` runs after planning has
-//! failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
+//! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
+//! run after planning has failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
 use ancho_core::{
     error::{Condition, Result},
     walk::Shared,
@@ -28,7 +28,8 @@ use datafusion::{
 use crate::{
     ast::{
         booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
-        inner_values, join_using, named_windows, output_names, row_values, shorthands, time_forms, wildcards,
+        inner_values, join_using, named_windows, outer_tables, output_names, row_values, shorthands, time_forms,
+        wildcards,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
@@ -169,7 +170,22 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 ///
 /// # Errors
 /// The statement is wrong.
-pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    let copy = match &mut statement {
+        Statement::Statement(sql) => outer_tables::are_used(sql).then(|| sql.clone()),
+        _ => None,
+    };
+    match (plan_with_any_names(session, statement).await, copy) {
+        (Err(error), Some(mut sql)) if error.sqlstate() == Condition::UnknownColumn.sqlstate() => {
+            outer_tables::qualify(&mut sql);
+            // The first error has the names as they were written.
+            Box::pin(plan_with_any_names(session, Statement::Statement(sql))).await.map_err(|_| error)
+        }
+        (planned, _) => planned,
+    }
+}
+
+async fn plan_with_any_names(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
     let copy = match &statement {
         Statement::Statement(sql) if output_names::are_used(sql) => Some(sql.clone()),
         _ => None,

@@ -15,6 +15,8 @@ pub mod inner_values;
 pub mod join_using;
 pub mod key_groups;
 pub mod named_windows;
+#[doc(hidden)]
+pub mod outer_tables;
 pub(crate) mod output_names;
 pub mod parameters_in_values;
 pub mod row_values;
