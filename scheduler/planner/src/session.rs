@@ -162,6 +162,7 @@ impl Sessions {
     ) -> Result<SessionState> {
         let mut planners = SessionStateDefaults::default_expr_planners();
         planners.insert(0, ancho_sql::ast::array_strings::expr_planner());
+        planners.insert(0, ancho_sql::ast::outer_tables::expr_planner());
         let mut base = rules::session_builder(colocate)
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
@@ -186,6 +187,7 @@ impl Sessions {
         for function in functions::all().into_iter().chain(functions()) {
             base.register_udf(function)?;
         }
+        ancho_semantics::workarounds::functions::local_series::register(&mut base);
         base.register_udtf(ancho_sql::parse::as_of::AT_SNAPSHOT, Arc::new(AtSnapshot));
         for function in [TimeTravel::Version, TimeTravel::Time] {
             base.register_udtf(function.name(), Arc::new(function));

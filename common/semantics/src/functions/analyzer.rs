@@ -41,6 +41,7 @@ pub fn typed() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     vec![
         Arc::new(EachNode("ancho_normalize_strings", dialect::spellings::analyze)),
         Arc::new(EachNode("exact_timestamp_comparisons", dialect::time::comparisons::analyze)),
+        Arc::new(EachNode("ancho_local_sums", dialect::time::local_sums::analyze)),
         Arc::new(EachNode("ancho_day_numbers", dialect::time::days::analyze)),
         Arc::new(EachNode("choose_intervals_by_length", dialect::time::interval_choices::analyze)),
         Arc::new(EachNode("ancho_fence_arguments", workarounds::functions::fence_arguments)),

@@ -86,6 +86,61 @@ fn views_schemas_and_temporary_tables_resolve_names() {
     });
 }
 
+/// The values are PostgreSQL's. DuckDB takes the earlier of two equal local times.
+#[test]
+fn days_can_be_added_across_changes_of_the_offset() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let steps = [
+            Runs("SET TIME ZONE 'Europe/Berlin'"),
+            Runs("CREATE TABLE z (k INT, t TIMESTAMPTZ NOT NULL) PARTITION BY (bucket(2, k))"),
+            Runs(
+                "INSERT INTO z VALUES (1, '2024-03-30 02:30:00'), (2, '2024-03-30 12:00:00'), (3, '2024-10-26 02:30:00')",
+            ),
+            Runs("INSERT INTO z VALUES (4, '2024-10-27 02:45:00+02:00'), (5, '2024-10-28 02:30:00')"),
+            Gives(
+                "SELECT to_unixtime(t + INTERVAL '1 day') FROM z WHERE k < 4 ORDER BY k",
+                "1711848600,1711879200,1729992600",
+            ),
+            Gives(
+                "SELECT to_unixtime(t - (k - 4) * INTERVAL '1 day') FROM z WHERE k > 3 ORDER BY k",
+                "1729989900,1729992600",
+            ),
+            Gives(
+                "SELECT to_unixtime(INTERVAL '1 month 2 days 1 hour' + TIMESTAMPTZ '2024-01-31 02:30:00')",
+                "1709346600",
+            ),
+            Gives("SELECT to_unixtime(TIMESTAMPTZ '2024-05-31 02:30:00' - INTERVAL '2 months')", "1711848600"),
+            Gives("SELECT k FROM z WHERE t + INTERVAL '1 day' < '2024-03-31 12:00:00'", "1"),
+            Gives("SELECT count(*) FROM z a JOIN z b ON b.t BETWEEN a.t AND a.t + INTERVAL '1 day'", "8"),
+            Gives(
+                "SELECT count(*) OVER (ORDER BY t RANGE BETWEEN CURRENT ROW AND INTERVAL '1 day' FOLLOWING) FROM \
+                 z ORDER BY k",
+                "2,1,2,2,1",
+            ),
+            Gives("SELECT count(*) OVER (ORDER BY t RANGE INTERVAL '1 day' PRECEDING) FROM z ORDER BY k", "1,2,1,1,1"),
+            Gives(
+                "SELECT to_unixtime(d) FROM generate_series(TIMESTAMPTZ '2024-03-30 02:30:00', TIMESTAMPTZ \
+                 '2024-04-01 03:30:00', INTERVAL '1 day') s(d) ORDER BY d",
+                "1711762200,1711848600,1711935000",
+            ),
+            Gives(
+                "SELECT count(*) FROM z JOIN generate_series(TIMESTAMPTZ '2024-10-28 02:30:00', TIMESTAMPTZ \
+                 '2024-10-01 00:00:00', INTERVAL '-1 day') s(d) ON d = t",
+                "2",
+            ),
+            Gives(
+                "SELECT cardinality(generate_series(t, t + INTERVAL '80 hours', INTERVAL '1 day')) FROM z",
+                "4,4,4,4,4",
+            ),
+            Gives("SELECT cardinality(range(t, t + INTERVAL '3 days', INTERVAL '1 day')) FROM z WHERE k = 3", "3"),
+        ];
+        check(&cluster.client()?, &steps).await?;
+        cluster.stop().await
+    });
+}
+
 mod full {
     use std::time::Duration;
 

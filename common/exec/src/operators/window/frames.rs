@@ -1,6 +1,10 @@
 //! Finds the frames of all rows of a batch, in one pass for each bound.
 use std::{ops::Range, sync::Arc};
 
+use ancho_core::calendar::{
+    instants::{nanoseconds, ticks},
+    offsets::{add_in_zone, changing_zone},
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
     compute::{
@@ -79,9 +83,7 @@ impl Bound {
 /// An interval in the unit of a date or timestamp, if that is the same whole number at all times.
 fn fixed_length(key: &DataType, days: i32, nanos: i64) -> Option<i128> {
     let unit = match key {
-        DataType::Timestamp(_, Some(zone)) if days != 0 && !zone.starts_with(['+', '-']) && &**zone != "UTC" => {
-            return None;
-        }
+        _ if days != 0 && changing_zone(key).is_some() => return None,
         DataType::Date32 => DAY_NANOS,
         DataType::Timestamp(TimeUnit::Second, _) => 1_000_000_000,
         DataType::Timestamp(TimeUnit::Millisecond, _) => 1_000_000,
@@ -112,6 +114,14 @@ fn numbers(keys: &ArrayRef) -> Result<Vec<i128>> {
 
 /// The [`numbers`] of the keys plus or minus an offset. One that overflows lies beyond all keys.
 fn moved(keys: &ArrayRef, offset: &ScalarValue, subtracts: bool) -> Result<Vec<i128>> {
+    if let (Some(zone), ScalarValue::IntervalMonthDayNano(Some(span))) = (changing_zone(keys.data_type()), offset) {
+        let ((keys, tick), sign) = (ticks(keys)?, if subtracts { -1 } else { 1 });
+        let target = |key: &i64| match add_in_zone(&zone, nanoseconds(*key, tick), *span, sign) {
+            Ok(instant) => instant.div_euclid(tick.into()),
+            Err(_) => i128::from(sign) * i128::MAX,
+        };
+        return Ok(keys.values().iter().map(target).collect());
+    }
     let scalar = offset.to_scalar()?;
     let outcome = if subtracts { sub(keys, &scalar) } else { add(keys, &scalar) };
     let half = keys.len() / 2;

@@ -5,6 +5,7 @@
 //! * [`truncation`] is `date_trunc` and `date_bin` for such values.
 //! * [`zones`] is `AT TIME ZONE`; `to_char` and `template` are `to_char`.
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
+//! * `local_sums` adds days and months in a zone whose offset changes.
 //! * `day_parameters` adds a parameter to a date.
 mod bound;
 pub(crate) mod comparisons;
@@ -17,6 +18,7 @@ mod expressions;
 pub mod extract;
 pub(crate) mod interval_choices;
 pub mod intervals;
+pub(crate) mod local_sums;
 mod template;
 mod to_char;
 pub mod untyped;
@@ -46,6 +48,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     single
         .into_iter()
         .chain(intervals::functions())
+        .chain(local_sums::functions())
         .chain(interval_choices::functions())
         .chain(to_char::functions())
         .collect()

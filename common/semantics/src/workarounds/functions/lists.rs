@@ -20,7 +20,7 @@ use datafusion::{
     },
 };
 
-use super::patched::Patch;
+use super::{local_series, patched::Patch};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
@@ -77,6 +77,7 @@ impl Patch for NullLists {
 }
 
 /// A series of dates with a step like `1 month -1 day` is empty. DataFusion 56 refuses it (apache/datafusion#25520).
+/// Series of timestamps may be [`local_series`].
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct DateSteps;
 
@@ -89,7 +90,7 @@ impl Patch for DateSteps {
         {
             return exec_err!("the months and days in the step of {} must have the same sign", builtin.name());
         }
-        builtin.inner().invoke_with_args(args)
+        local_series::lists(builtin.name(), &args).unwrap_or_else(|| builtin.inner().invoke_with_args(args))
     }
 }
 

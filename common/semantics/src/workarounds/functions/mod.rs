@@ -6,6 +6,8 @@ mod clauses;
 mod conditional;
 mod identity;
 mod lists;
+#[doc(hidden)]
+pub mod local_series;
 mod namesakes;
 mod null_slots;
 mod numeric;

@@ -1,0 +1,124 @@
+//! Adds days and months to timestamps in a zone whose offset changes.
+//!
+//! Arrow fails if the local time of the result is skipped or occurs twice. No upstream report is known.
+use std::sync::Arc;
+
+use ancho_core::{
+    calendar::{
+        instants::{nanoseconds, on_arrays, ticks, to_ticks},
+        offsets::{add_in_zone, changing_zone},
+    },
+    expressions::{changed, columns_of},
+};
+use arrow::{
+    array::Int64Array,
+    compute::cast,
+    datatypes::{DataType, Field, FieldRef},
+};
+use datafusion::{
+    common::{DFSchema, Result, ScalarValue, internal_err, tree_node::Transformed, utils::take_function_args},
+    logical_expr::{
+        BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs,
+        ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    },
+};
+
+use super::intervals::to_intervals;
+
+/// The rule. It runs after type coercion.
+pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let schema = columns_of(&node)?;
+    changed(node, |expr| match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::Plus | Operator::Minus), right })
+            if moves_local_time(&left, &right, &schema) =>
+        {
+            Transformed::yes(function(if op == Operator::Plus { 1 } else { -1 }).call(vec![*left, *right]))
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus, right })
+            if moves_local_time(&right, &left, &schema) =>
+        {
+            Transformed::yes(function(1).call(vec![*right, *left]))
+        }
+        other => Transformed::no(other),
+    })
+}
+
+fn moves_local_time(time: &Expr, interval: &Expr, schema: &DFSchema) -> bool {
+    // Hours stay with the operator, which joins and scans know.
+    if let Some(ScalarValue::IntervalMonthDayNano(Some(span))) = interval.as_literal()
+        && (span.months, span.days) == (0, 0)
+    {
+        return false;
+    }
+    // The type of a long sum is slow to find, so its last term is asked first.
+    let mut last = interval;
+    while let Expr::BinaryExpr(BinaryExpr { op: Operator::Plus | Operator::Minus, right, .. }) = last {
+        last = right;
+    }
+    let is_interval = |expr: &Expr| matches!(expr.get_type(schema), Ok(DataType::Interval(_)));
+    is_interval(last) && time.get_type(schema).is_ok_and(|time| changing_zone(&time).is_some()) && is_interval(interval)
+}
+
+/// The functions that the rule calls.
+pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
+    [1, -1].map(function)
+}
+
+fn function(sign: i64) -> Arc<ScalarUDF> {
+    Arc::new(ScalarUDF::from(LocalSum { sign, signature: Signature::any(2, Volatility::Immutable) }))
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct LocalSum {
+    sign: i64,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for LocalSum {
+    fn name(&self) -> &str {
+        if self.sign > 0 { "ancho_add_in_zone" } else { "ancho_subtract_in_zone" }
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, operands: &[DataType]) -> Result<DataType> {
+        Ok(operands[0].clone())
+    }
+
+    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
+        let is_nullable = arguments.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name(), arguments.arg_fields[0].data_type().clone(), is_nullable)))
+    }
+
+    fn is_strict(&self) -> bool {
+        true
+    }
+
+    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        on_arrays(&arguments.args, |operands| {
+            let [times, intervals] = take_function_args(self.name(), operands)?;
+            let Some(zone) = changing_zone(times.data_type()) else {
+                return internal_err!("{} takes a timestamp in a named zone", self.name());
+            };
+            let ((ticks, tick), intervals) = (ticks(times)?, to_intervals(intervals)?);
+            let sums = ticks.iter().zip(&intervals).map(|(time, interval)| {
+                let Some((time, interval)) = time.zip(interval) else { return Ok(None) };
+                to_ticks(add_in_zone(&zone, nanoseconds(time, tick), interval, self.sign)?, tick).map(Some)
+            });
+            Ok(cast(&sums.collect::<Result<Int64Array>>()?, times.data_type())?)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::{Fails, still_wrong};
+
+    #[tokio::test]
+    async fn canary_a_skipped_time_is_out_of_range() {
+        let query = "SELECT (TIMESTAMP '2024-03-30 02:30:00' AT TIME ZONE 'Europe/Berlin') + INTERVAL '1 day'";
+        still_wrong(&[query], &["2024-03-31T03:30:00+02:00"], Fails("out of range")).await;
+    }
+}
