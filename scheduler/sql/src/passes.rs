@@ -5,7 +5,7 @@
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
 //! run after planning has failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
 use ancho_core::{
-    error::{Condition, Result},
+    error::{Condition, Error, Result},
     walk::Shared,
 };
 use ancho_semantics::{
@@ -172,35 +172,35 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 /// The statement is wrong.
 pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let copy = match &mut statement {
-        Statement::Statement(sql) => outer_tables::are_used(sql).then(|| sql.clone()),
-        _ => None,
-    };
-    match (plan_with_any_names(session, statement).await, copy) {
-        (Err(error), Some(mut sql)) if error.sqlstate() == Condition::UnknownColumn.sqlstate() => {
-            outer_tables::qualify(&mut sql);
-            // The first error has the names as they were written.
-            Box::pin(plan_with_any_names(session, Statement::Statement(sql))).await.map_err(|_| error)
-        }
-        (planned, _) => planned,
-    }
-}
-
-async fn plan_with_any_names(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
-    let copy = match &statement {
-        Statement::Statement(sql) if output_names::are_used(sql) => Some(sql.clone()),
+        Statement::Statement(sql) => (output_names::are_used(sql) || outer_tables::are_used(sql)).then(|| sql.clone()),
         _ => None,
     };
     match (plan_as_written(session, statement).await, copy) {
-        (Err(error), Some(sql)) if error.sqlstate() == Condition::UnknownColumn.sqlstate() => {
-            Box::pin(plan_with_output_names(session, sql)).await
+        (Err(error), Some(sql)) if is_unknown_column(&error) => {
+            Box::pin(plan_with_other_names(session, sql, error)).await
         }
         (planned, _) => planned,
     }
 }
 
-async fn plan_with_output_names(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
-    output_names::rewrite(&mut sql)?;
-    output_names::sort_by_all(plan_as_written(session, Statement::Statement(sql)).await?)
+fn is_unknown_column(error: &Error) -> bool {
+    error.sqlstate() == Condition::UnknownColumn.sqlstate()
+}
+
+async fn plan_with_other_names(session: &SessionState, mut sql: Box<Sql>, mut error: Error) -> Result<LogicalPlan> {
+    if output_names::are_used(&sql) {
+        output_names::rewrite(&mut sql)?;
+        match plan_as_written(session, Statement::Statement(sql.clone())).await {
+            Err(next) if is_unknown_column(&next) => error = next,
+            planned => return output_names::sort_by_all(planned?),
+        }
+    }
+    if !outer_tables::are_used(&mut sql) {
+        return Err(error);
+    }
+    outer_tables::qualify(&mut sql);
+    // The earlier error has the names as they were written.
+    output_names::sort_by_all(plan_as_written(session, Statement::Statement(sql)).await.map_err(|_| error)?)
 }
 
 async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
