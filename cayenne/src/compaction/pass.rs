@@ -269,6 +269,7 @@ impl Partition {
                     settled: entry.sequence < generation,
                     busy: held.contains(&entry.file.id),
                     in_tail: entry.file.in_tail,
+                    full: entry.file.fills_budget,
                 }
             })
             .collect()

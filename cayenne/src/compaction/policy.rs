@@ -37,6 +37,8 @@ pub(crate) struct FileFacts {
     pub(crate) busy: bool,
     /// Whether it is a small write in the metastore.
     pub(crate) in_tail: bool,
+    /// Whether a rewrite would end it at the same size, however small that is.
+    pub(crate) full: bool,
 }
 
 impl FileFacts {
@@ -135,7 +137,7 @@ impl Policy<'_> {
     }
 
     fn small(&self, file: &FileFacts) -> bool {
-        file.bytes < (self.table.target_bytes / 4).max(1)
+        !file.full && file.bytes < (self.table.target_bytes / 4).max(1)
     }
 
     /// A file that no compaction has seen and that is better for one.
@@ -299,6 +301,7 @@ mod tests {
             settled: false,
             busy: false,
             in_tail: false,
+            full: false,
         }
     }
 
@@ -408,6 +411,7 @@ mod tests {
                 settled,
                 busy: busy == 0,
                 in_tail: !settled && bytes < 1 << 14,
+                full: false,
             })
     }
 

@@ -34,6 +34,8 @@ pub(crate) struct DataFile {
     pub(crate) sha256: [u8; 32],
     /// Of bytes that were found to have that hash. After a restart the first read loads them.
     pub(crate) sums: Mutex<Option<BlockSums>>,
+    /// As [`FileRecord::fills_budget`]. It is not stored, since the memory may be another after a restart.
+    pub(crate) fills_budget: bool,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
     /// Owned by the views that show the file: they are several times the summary, and replaced files stay for minutes.
@@ -59,6 +61,7 @@ impl DataFile {
             resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
             sha256: record.sha256,
             sums: Mutex::new(record.sums.clone()),
+            fills_budget: record.fills_budget,
             summary: record.summary.clone(),
             statistics: Mutex::default(),
         })

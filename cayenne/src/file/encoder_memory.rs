@@ -73,28 +73,37 @@ pub(crate) fn reserve_rewriting(
     Ok(reservation)
 }
 
-/// Lets the reservation of a file follow the bytes that it has taken in. Answers whether there is room; if not, the file is to end.
-pub(crate) fn follow(reservation: &MemoryReservation, budget: Budget, raw_bytes: u64, rows: u64) -> bool {
-    let raw = usize::try_from(raw_bytes).unwrap_or(usize::MAX);
-    // However long its values are, a zone is collected whole, and copied as it is encoded.
-    let zone = raw.min(raw / rows.max(1) as usize * ZONE_ROWS);
-    let held = raw.min(budget.ordinary).max(zone.saturating_mul(2));
-    held <= reservation.size() || (held <= budget.most && reservation.try_resize(held).is_ok())
-}
-
-/// How far the reservation of an open file may grow.
+/// What one open file may hold.
 #[derive(Clone, Copy)]
 pub(crate) struct Budget {
     /// Unless its values are long: half as much again as [`open_file_bytes`].
     ordinary: usize,
-    /// With long values: a quarter of the pool, so that the query that feeds it can go on.
+    /// With long values: a quarter of the pool of queries, which feed the file and will read its zones.
     most: usize,
 }
 
 impl Budget {
-    pub(crate) fn new(pool: &dyn MemoryPool, usual_bytes: usize) -> Self {
+    pub(crate) fn new(pool: Option<&dyn MemoryPool>, usual_bytes: usize) -> Self {
         let ordinary = usual_bytes + usual_bytes / 2;
-        Self { ordinary, most: ordinary.max(limit(pool) / 4) }
+        Self { ordinary, most: ordinary.max(pool.map_or(usize::MAX, limit) / 4) }
+    }
+
+    /// Whether a file that has taken in so much must end, however much memory is free.
+    pub(crate) fn is_exceeded(self, raw_bytes: u64, rows: u64) -> bool {
+        self.held(raw_bytes, rows) > self.most
+    }
+
+    /// Lets the reservation follow what the file has taken in. Answers whether there is room; if not, the file is to end.
+    pub(crate) fn follow(self, reservation: &MemoryReservation, raw_bytes: u64, rows: u64) -> bool {
+        let held = self.held(raw_bytes, rows).min(self.most);
+        held <= reservation.size() || reservation.try_resize(held).is_ok()
+    }
+
+    fn held(self, raw_bytes: u64, rows: u64) -> usize {
+        let raw = usize::try_from(raw_bytes).unwrap_or(usize::MAX);
+        // However long its values are, a zone is collected whole, and copied as it is encoded.
+        let zone = raw.min(raw / rows.max(1) as usize * ZONE_ROWS);
+        raw.min(self.ordinary).max(zone.saturating_mul(2))
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct FileRecord {
     pub(crate) sha256: [u8; 32],
     /// Of a file that was just read back.
     pub(crate) sums: Option<super::checked::BlockSums>,
+    /// When it is new: its values are so long that it could take no more rows.
+    pub(crate) fills_budget: bool,
     pub(crate) storage: Storage,
     /// Of all rows that the file holds.
     pub(crate) summary: DataSummary,

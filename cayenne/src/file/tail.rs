@@ -57,6 +57,7 @@ pub(crate) async fn encode(
     summary.update(rows);
     let record = FileRecord {
         sums: None,
+        fills_budget: false,
         schema_id: schema.id,
         path,
         sha256: Sha256::digest(&bytes).into(),

@@ -74,7 +74,8 @@ pub(crate) struct DataFileWriter {
     /// None in memory, where the limit on a partition's size would not cover them.
     statistics: Option<StatisticsBuilder>,
     /// Of the encoder's buffers; goes with them.
-    memory: Option<(MemoryReservation, Budget)>,
+    memory: Option<MemoryReservation>,
+    budget: Budget,
     /// The pool has no room for more of them.
     short_of_memory: bool,
 }
@@ -172,7 +173,8 @@ impl DataFileWriter {
             summary: SummaryBuilder::new(&schema.logical),
             index,
             statistics,
-            memory: memory.zip(pool.map(|pool| Budget::new(pool.as_ref(), usual_bytes))),
+            memory,
+            budget: Budget::new(context.options.memory_pool.as_deref(), usual_bytes),
             short_of_memory: false,
         })
     }
@@ -180,7 +182,7 @@ impl DataFileWriter {
     /// Whether the file has reached its size.
     pub(crate) fn is_full(&self) -> bool {
         let target = self.target_bytes;
-        if self.rows() >= MAX_ROWS || self.short_of_memory {
+        if self.rows() >= MAX_ROWS || self.short_of_memory || self.budget.is_exceeded(self.raw_bytes, self.rows()) {
             return true;
         }
         self.written.load(Ordering::Relaxed) >= target || self.raw_bytes >= target.saturating_mul(MAX_RAW_FACTOR)
@@ -204,8 +206,8 @@ impl DataFileWriter {
             statistics.push(&batch);
         }
         self.raw_bytes += slice_bytes(&batch);
-        if let Some((memory, budget)) = &self.memory {
-            self.short_of_memory = !encoder_memory::follow(memory, *budget, self.raw_bytes, self.rows());
+        if let Some(memory) = &self.memory {
+            self.short_of_memory = !self.budget.follow(memory, self.raw_bytes, self.rows());
         }
         let batch = self.integers.convert(self.schema.to_stored(batch)?)?;
         let batch = encoder_memory::with_own_booleans(batch)
@@ -257,6 +259,7 @@ impl DataFileWriter {
             path: self.name.clone(),
             sha256: digest.sha256,
             sums: None,
+            fills_budget: self.budget.is_exceeded(self.raw_bytes, rows),
             storage: self.resident.as_ref().map_or(Storage::File, |file| Storage::Memory(file.finish())),
             summary: summary.finish(digest.bytes),
             added: None,

@@ -234,6 +234,7 @@ pub(super) fn record_of(
     let columns = columns_of(&file.statistics, schema)?;
     Ok(FileRecord {
         sums: None,
+        fills_budget: false,
         schema_id: schema.id,
         path: file.name(),
         sha256: file.sha256.0,

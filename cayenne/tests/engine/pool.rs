@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
-use cayenne::{Partition, PartitionOptions, ScanRequest, WriteMode, scan};
+use cayenne::{CompactionOptions, CompactionResources, Partition, PartitionOptions, ScanRequest, WriteMode, scan};
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
 use futures::TryStreamExt;
@@ -40,6 +40,20 @@ async fn a_zone_of_long_values_is_charged_and_leaves_most_of_the_pool() {
         put(&partition, WriteMode::Append, &batches).await;
         assert_eq!((partition.summary().files, partition.summary().rows, pool.reserved()), (files, 600, 0));
     }
+
+    let (dir, resources) = (TempDir::new().unwrap(), CompactionResources::new(64 << 20, None).unwrap());
+    let options = PartitionOptions {
+        memory_pool: Some(Arc::new(GreedyMemoryPool::new(28 << 20))),
+        compaction: CompactionOptions { trigger_files: 2, ..CompactionOptions::default() },
+        ..PartitionOptions::default()
+    };
+    let partition = Partition::create(dir.path(), identity(), batches[0].schema(), options).unwrap();
+    for batch in batches.chunks(1) {
+        put(&partition, WriteMode::Append, batch).await;
+    }
+    assert!(partition.compact(&resources).await.unwrap().passes > 0);
+    assert!((2..=4).contains(&partition.summary().files), "{:?}", partition.summary().files);
+    assert_eq!((partition.compact(&resources).await.unwrap().passes, partition.summary().rows), (0, 600));
 }
 
 #[tokio::test]
