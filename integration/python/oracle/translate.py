@@ -36,7 +36,7 @@ WORDS = {
         r"\b(TINYINT|SMALLINT|BIGINT|INTEGER)\s+UNSIGNED\b": r"U\1",
         r"\bINT\s+UNSIGNED\b": "UINTEGER",
         r"\bLEFT\s+(SEMI|ANTI)\s+JOIN\b": r"\1 JOIN",
-        r"\)\s*((?:IGNORE|RESPECT)\s+NULLS)\b": r" \1)",
+        r"\)\s*((?:IGNORE|RESPECT)\s+NULLS)\b(?!\s*\))": r" \1)",
     },
     "postgres": {
         r"\bDOUBLE\b(?!\s+PRECISION)": "DOUBLE PRECISION",

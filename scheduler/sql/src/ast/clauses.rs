@@ -19,9 +19,9 @@ use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{
         BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-        FunctionArguments, GroupByExpr, GroupByWithModifier, JoinOperator, ObjectName, PipeOperator, Query, Select,
-        SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, TypedString, VisitorMut,
-        WildcardAdditionalOptions,
+        FunctionArguments, GroupByExpr, GroupByWithModifier, JoinOperator, NullTreatment, ObjectName, PipeOperator,
+        Query, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins,
+        TypedString, VisitorMut, WildcardAdditionalOptions,
     },
 };
 
@@ -290,8 +290,25 @@ fn is_same(a: &Expr, b: &Expr) -> bool {
     }
 }
 
+/// In `lag(upper(s) IGNORE NULLS)`, the parser gives the clause to the call that the last argument ends with.
+fn take_null_treatment(arguments: &mut [FunctionArg]) -> Option<NullTreatment> {
+    let FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)) = arguments.last_mut()? else { return None };
+    let mut last = argument;
+    while let Expr::BinaryOp { right: operand, .. } | Expr::UnaryOp { expr: operand, .. } = last {
+        last = operand;
+    }
+    let Expr::Function(call @ Function { over: None, .. }) = last else { return None };
+    let name = folded(call.name.0.last()?.as_ident()?);
+    call.null_treatment.take_if(|_| !TREAT_NULLS.contains(&name.as_str()))
+}
+
 fn of_arguments(call: &mut Function, name: &str) -> Result<()> {
     let FunctionArguments::List(list) = &mut call.args else { return Ok(()) };
+    if TREAT_NULLS.contains(&name)
+        && let Some(nulls) = take_null_treatment(&mut list.args)
+    {
+        list.clauses.insert(0, FunctionArgumentClause::IgnoreOrRespectNulls(nulls));
+    }
     let (mut treats_nulls, mut has_other_order) = (call.null_treatment.is_some(), false);
     for clause in &list.clauses {
         match (clause, list.args.as_slice()) {
