@@ -135,6 +135,12 @@ fn days_can_be_added_across_changes_of_the_offset() {
                 "4,4,4,4,4",
             ),
             Gives("SELECT cardinality(range(t, t + INTERVAL '3 days', INTERVAL '1 day')) FROM z WHERE k = 3", "3"),
+            Fails("SELECT approx_distinct(k) OVER (ORDER BY t RANGE INTERVAL '1 day' PRECEDING) FROM z", "in hours"),
+            Gives(
+                "SELECT approx_distinct(k) OVER (ORDER BY t RANGE INTERVAL '1 day' PRECEDING) FROM z WHERE k < 5 \
+                 ORDER BY k",
+                "1,2,1,1",
+            ),
         ];
         check(&cluster.client()?, &steps).await?;
         cluster.stop().await

@@ -1,9 +1,12 @@
 //! Finds the frames of all rows of a batch, in one pass for each bound.
 use std::{ops::Range, sync::Arc};
 
-use ancho_core::calendar::{
-    instants::{nanoseconds, ticks},
-    offsets::{add_in_zone, changing_zone},
+use ancho_core::{
+    calendar::{
+        instants::{nanoseconds, ticks},
+        offsets::{add_in_zone, changing_zone},
+    },
+    error::Error,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch},
@@ -163,6 +166,34 @@ impl Frame {
         let frame = window.get_window_frame();
         let (start, end) = (Bound::of(&frame.start_bound, window, input)?, Bound::of(&frame.end_bound, window, input)?);
         Some(Self::new(start, end, window.order_by()))
+    }
+
+    /// The offsets that move a local time in a zone whose offset changes, and whether each is subtracted.
+    pub(super) fn local_offsets(&self, input: &Schema) -> Vec<(&ScalarValue, bool)> {
+        let is_local =
+            |key: &&PhysicalSortExpr| key.expr.data_type(input).is_ok_and(|time| changing_zone(&time).is_some());
+        let Some(key) = self.order.first().filter(is_local) else { return Vec::new() };
+        let offsets = [&self.start, &self.end].into_iter().filter_map(|bound| match bound {
+            Bound::Offset { offset, precedes } => Some((offset, *precedes != key.options.descending)),
+            _ => None,
+        });
+        offsets.collect()
+    }
+
+    /// Fails where DataFusion would misplace a bound: it takes a skipped or repeated local time for an overflow.
+    pub(super) fn check_local_times(&self, batch: &RecordBatch) -> Result<()> {
+        for (offset, subtracts) in self.local_offsets(batch.schema_ref()) {
+            let (keys, offset) =
+                (self.order[0].expr.evaluate(batch)?.into_array(batch.num_rows())?, offset.to_scalar()?);
+            let targets = if subtracts { sub(&keys, &offset) } else { add(&keys, &offset) };
+            targets.map_err(|_| {
+                Error::unsupported(
+                    "with this window function, a RANGE frame cannot end at a local time that is skipped or repeated; \
+                     give its offset in hours",
+                )
+            })?;
+        }
+        Ok(())
     }
 
     /// The frame of each row. `edges` are the starts of the batch's partitions, and its length.

@@ -41,6 +41,9 @@ pub(super) async fn evaluate(execution: Arc<Execution>, batch: RecordBatch, ends
             values.push(column);
             continue;
         }
+        if let Some(frame) = Frame::of(window.as_ref(), batch.schema_ref()) {
+            frame.check_local_times(&batch)?;
+        }
         let mut pieces = Vec::new();
         for ends in edges.windows(2) {
             pieces.push(window.evaluate(&batch.slice(ends[0], ends[1] - ends[0]))?);

@@ -44,7 +44,7 @@ use futures::{TryStreamExt, stream::BoxStream};
 use parking_lot::Mutex;
 
 pub(super) use self::arguments::with_arguments;
-use self::{framed::Framed, functions::Function, in_memory::Vectorized};
+use self::{framed::Framed, frames::Frame, functions::Function, in_memory::Vectorized};
 use super::{Operator, Switches};
 
 const PARTITIONS: &str = "ancho_window_partitions";
@@ -95,13 +95,19 @@ impl Window {
             if window.input_order_mode != InputOrderMode::Sorted {
                 return None;
             }
+            let schema = window.input().schema();
+            let moves_local_time = |expr: &Arc<dyn WindowExpr>| {
+                Frame::of(expr.as_ref(), &schema).is_some_and(|frame| !frame.local_offsets(&schema).is_empty())
+            };
             let method = if window.window_expr().iter().all(ranks) {
                 Method::Ranking
-            } else if running::Functions::of(window.window_expr(), &window.input().schema()).is_some() {
+            } else if running::Functions::of(window.window_expr(), &schema).is_some() {
                 Method::Running
-            } else {
-                sliding::Functions::of(window.window_expr(), &window.input().schema())?;
+            } else if uses_frames && sliding::Functions::of(window.window_expr(), &schema).is_some() {
                 Method::Sliding
+            } else {
+                // DataFusion's own operator would not check such frames.
+                window.window_expr().iter().any(moves_local_time).then_some(Method::Partitions)?
             };
             (window.input(), window.window_expr(), window.partition_by_sort_keys(), method)
         };
