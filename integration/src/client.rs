@@ -14,6 +14,7 @@ use arrow::{
 };
 use arrow_flight::{
     Action, FlightData, FlightDescriptor, HandshakeRequest,
+    decode::FlightRecordBatchStream,
     encode::FlightDataEncoderBuilder,
     error::FlightError,
     sql::{
@@ -242,6 +243,18 @@ impl Client {
             }
         }
         Ok(Answer { schema: Arc::new(schema), batches })
+    }
+
+    /// Starts a query, whose rows come as they are read.
+    ///
+    /// # Errors
+    /// The server's error or a broken connection.
+    #[doc(hidden)]
+    pub async fn stream(&self, sql: &str) -> Result<FlightRecordBatchStream> {
+        let mut client = self.inner.clone();
+        let info = client.execute(sql.to_owned(), self.transaction.clone()).await?;
+        let ticket = info.endpoint.into_iter().find_map(|endpoint| endpoint.ticket);
+        Ok(client.do_get(ticket.ok_or_else(|| Failure::local(Error::internal("no ticket came")))?).await?)
     }
 
     /// Runs an update and gives the number of rows that the server reports.

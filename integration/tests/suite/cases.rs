@@ -18,13 +18,11 @@ use ancho_integration::{
     gate, run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
-use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::{TryStreamExt, future::join_all};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
 };
-use tonic::transport::Channel;
 
 /// Names of tables that are names of files, folders and devices elsewhere, or differ in little.
 fn odd_names() -> Vec<String> {
@@ -316,10 +314,7 @@ fn k26_a_query_that_runs_outlasts_the_drain_of_its_executor() {
         client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
         cluster.kill_executor(1).and_then(|()| cluster.start_executor(1))?;
         // The answer is too long for all buffers: it stands still for as long as nobody reads on.
-        let mut reader =
-            FlightSqlServiceClient::new(Channel::from_shared(client.url().replace("grpc", "http"))?.connect().await?);
-        let long = reader.execute("SELECT k, repeat('x', 1000) FROM t, range(0, 30)".into(), None).await?;
-        let mut batches = reader.do_get(long.endpoint[0].ticket.clone().context("a ticket")?).await?;
+        let mut batches = client.stream("SELECT k, repeat('x', 1000) FROM t, range(0, 30)").await?;
         let mut rows = batches.try_next().await?.context("a batch")?.num_rows();
 
         let log = cluster.log("executor-2")?;

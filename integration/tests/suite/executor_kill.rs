@@ -20,7 +20,7 @@ use ancho_integration::{
     gate, run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
-use futures::future::join_all;
+use futures::{TryStreamExt, future::join_all};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -189,6 +189,23 @@ fn a_partition_without_owner_is_named() {
             cluster.wait_executors_ready().await?;
             check_all(&client, &expected).await?;
         }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_loss_after_the_first_rows_names_the_partition() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client, _) = start().await?;
+        // Too long for all buffers, so both executors are still sending.
+        let mut batches = client.stream("SELECT id, repeat(text, 500) FROM k_rows").await?;
+        batches.try_next().await?.context("a batch")?;
+        cluster.kill_executor(0)?;
+        let outcome = batches.try_for_each(async |_| Ok(())).await.map_err(Failure::from);
+        let failure = outcome.err().context("all rows came")?;
+        check_failure("the long answer", &failure)?;
+        ensure!(failure.error.message.contains("table k_rows: partition"), "{failure}");
         cluster.stop().await
     });
 }

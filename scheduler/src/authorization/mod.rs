@@ -92,7 +92,7 @@ impl StatementContext {
     }
 
     /// Authorizes a statement on the state that it is planned on, and on no later one.
-    pub(crate) fn admit_prepared(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
+    pub(crate) fn admit_in_state(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
         if !self.is_authenticated() {
             return Ok(());
         }

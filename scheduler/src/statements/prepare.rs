@@ -45,7 +45,7 @@ impl StatementContext {
             return Ok(PreparedStatement { schema, parameters, kind: StatementKind::Query });
         }
         let statement = self.parse(sql, &state)?;
-        self.admit_prepared(&statement, &state)?;
+        self.admit_in_state(&statement, &state)?;
         let kind = statement.kind();
         let attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());

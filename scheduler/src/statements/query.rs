@@ -12,7 +12,7 @@ use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
     prelude::SessionContext, sql::parser::Statement as DfStatement,
 };
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     caching::{Call, Logical, Query},
@@ -67,7 +67,7 @@ impl StatementContext {
                 let parsed = parsed.filter(|_| !self.scope().depends_on_state());
                 let reparsed = parsed.is_none().then(|| self.parse(call.sql, &state)).transpose()?;
                 if let Some(statement) = &reparsed {
-                    self.admit_prepared(statement, &state)?;
+                    self.admit_in_state(statement, &state)?;
                 }
                 let ((Some(statement), _) | (None, Some(Statement::Query(statement)))) = (parsed, &reparsed) else {
                     return Err(Error::internal("a cached statement is no query").into());
@@ -93,7 +93,7 @@ impl StatementContext {
                 Err(error) => Err(error),
             };
             match stream {
-                Ok(stream) => Ok(QueryStream { schema: Arc::clone(&query.plan.schema), stream }),
+                Ok(rows) => Ok(QueryStream { schema: Arc::clone(&query.plan.schema), stream: blaming(rows, attempt) }),
                 Err(error) => Err(attempt.blame(error).await),
             }
         })
@@ -141,6 +141,16 @@ async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBa
     }
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
+}
+
+/// An error after the first rows also names the partition whose executor was lost.
+fn blaming(rows: SendableRecordBatchStream, attempt: Attempt) -> SendableRecordBatchStream {
+    let (schema, attempt) = (rows.schema(), Arc::new(attempt));
+    let rows = rows.or_else(move |error| {
+        let attempt = Arc::clone(&attempt);
+        async move { Err(attempt.blame(Error::from(error).into()).await.error.into()) }
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, rows))
 }
 
 #[cfg(test)]
