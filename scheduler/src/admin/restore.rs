@@ -3,7 +3,7 @@ mod moved;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use ancho_common::{
@@ -12,7 +12,7 @@ use ancho_common::{
     error::{Error, Result},
     identity::Role,
     ids::PartitionId,
-    recovery::Inventory,
+    recovery::{Inventory, Seen},
     release::ClusterVersion,
     rpc,
     snapshot::{SnapshotLocation, SnapshotStore},
@@ -33,6 +33,8 @@ use crate::{context::StatementContext, snapshot::journals};
 
 /// How long an executor may take to list its partitions.
 const INVENTORY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long an executor that has just joined may take to record the state, and the pause before it is asked again.
+const CATCH_UP: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(100));
 /// Most bytes of the catalog and the inventories, which travel in one Raft entry.
 const MAX_RESTORE_BYTES: usize = MAX_MESSAGE_BYTES / 2;
 /// The folder below `runtime.state.location` that the cluster writes to.
@@ -252,7 +254,7 @@ async fn take_inventories(
         urls.extend(catalog.executors().map(|executor| executor.url.clone()));
     }
     let (mut inventories, mut unreached) = (BTreeMap::new(), BTreeMap::new());
-    for (url, answer) in join_all(urls.into_iter().map(ask)).await {
+    for (url, answer) in join_all(urls.into_iter().map(|url| ask_when_current(state, url))).await {
         match answer {
             Ok(inventory) => {
                 inventories.insert(inventory.executor.clone(), Inventory { url, ..inventory });
@@ -265,17 +267,32 @@ async fn take_inventories(
     (inventories.into_values().collect(), unreached)
 }
 
-async fn ask(url: String) -> (String, Result<Inventory>) {
+/// An executor that moved to the current timeline after its inventory would refuse the restored state.
+async fn ask_when_current(state: &ClusterState, url: String) -> (String, Result<Inventory>) {
+    let lags = |inventory: &Inventory| {
+        state.live_executors().any(|executor| executor.id == inventory.executor)
+            && inventory.seen.as_ref().map(Seen::timeline) != Some(state.history().current())
+    };
+    let deadline = Instant::now() + CATCH_UP.0;
+    loop {
+        let answer = ask(&url).await;
+        if !answer.as_ref().is_ok_and(lags) || Instant::now() >= deadline {
+            return (url, answer);
+        }
+        tokio::time::sleep(CATCH_UP.1).await;
+    }
+}
+
+async fn ask(url: &str) -> Result<Inventory> {
     let call = async {
-        let channel = rpc::channel(&url)?;
+        let channel = rpc::channel(url)?;
         let mut client = RecoveryClient::new(channel).max_decoding_message_size(MAX_RESTORE_BYTES);
         let reply = client.inventory(InventoryRequest {}).await.map_err(Error::from)?.into_inner();
         serde_json::from_slice::<Inventory>(&reply.inventory)
             .map_err(|e| Error::unsupported(format!("its inventory cannot be read by this release: {e}")))
     };
     let late = |_| Err(Error::unavailable(format!("it did not answer within {INVENTORY_TIMEOUT:?}")));
-    let answer = tokio::time::timeout(INVENTORY_TIMEOUT, call).await.unwrap_or_else(late);
-    (url, answer)
+    tokio::time::timeout(INVENTORY_TIMEOUT, call).await.unwrap_or_else(late)
 }
 
 fn check_size(restore: &Restore) -> Result<()> {
