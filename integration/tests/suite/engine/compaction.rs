@@ -32,16 +32,13 @@ fn a_table_of_small_writes_is_compacted_beside_its_readers_and_writers() {
             )
             .await?;
         let done = AtomicBool::new(false);
-        try_join(write(&client, &done), read(&client, &done)).await?;
+        try_join(write(&cluster, &client, &done), read(&client, &done)).await?;
         check(&client).await?;
 
-        let passes = || cluster.executors().iter().map(|e| e.host().compaction_stats().done.passes).sum::<u64>();
-        let rewritten = || async { Ok((passes() > 2).then_some(())) };
-        wait_until("files are rewritten", Duration::from_secs(60), rewritten).await?;
         let versions = versions(&cluster);
-        let before = passes();
+        let before = passes(&cluster);
         client.update("OPTIMIZE TABLE c").await?;
-        ensure!(passes() >= before, "passes do not go back");
+        ensure!(passes(&cluster) >= before, "passes do not go back");
         check(&client).await?;
         for executor in cluster.executors() {
             let stats = executor.host().compaction_stats();
@@ -54,6 +51,10 @@ fn a_table_of_small_writes_is_compacted_beside_its_readers_and_writers() {
     });
 }
 
+fn passes(cluster: &Cluster) -> u64 {
+    cluster.executors().iter().map(|e| e.host().compaction_stats().done.passes).sum()
+}
+
 /// Version and committed version of each partition.
 fn versions(cluster: &Cluster) -> Vec<(u64, Option<u64>, u64)> {
     let infos = cluster.executors().iter().flat_map(|e| e.partitions());
@@ -63,7 +64,8 @@ fn versions(cluster: &Cluster) -> Vec<(u64, Option<u64>, u64)> {
 }
 
 /// Adds pairs of rows whose values add up to zero, changes them so that they still do, and deletes every tenth pair.
-async fn write(client: &Client, done: &AtomicBool) -> anyhow::Result<()> {
+async fn write(cluster: &Cluster, client: &Client, done: &AtomicBool) -> anyhow::Result<()> {
+    let mut before = 0;
     for i in 0..WRITES {
         client.update(&format!("INSERT INTO c VALUES ({i}, {i}), ({}, -{i})", i + 1000)).await?;
         if i % 5 == 4 {
@@ -71,6 +73,11 @@ async fn write(client: &Client, done: &AtomicBool) -> anyhow::Result<()> {
         }
         if i % 10 == 9 {
             ensure!(client.update(&format!("DELETE FROM c WHERE k % 1000 = {}", i - 3)).await? == 2);
+        }
+        // Passes are a second apart, so a fast writer would end before the first.
+        if i % 20 == 19 {
+            let rewritten = || async move { Ok(Some(passes(cluster)).filter(|now| *now > before)) };
+            before = wait_until("files are rewritten", Duration::from_secs(60), rewritten).await?;
         }
     }
     done.store(true, Ordering::Relaxed);
