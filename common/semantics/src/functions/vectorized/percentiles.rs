@@ -17,9 +17,8 @@ use super::{
 use crate::workarounds::functions::interpolate;
 
 pub(super) fn state(call: &Call) -> Box<dyn State> {
-    match (&call.columns[0].1, call.original.name()) {
-        (DataType::Float64, "median") => Percentiles::<Float64Type>::boxed(call, |a, b, _| (a + b) / 2.0),
-        (DataType::Float64, _) => Percentiles::<Float64Type>::boxed(call, interpolate),
+    match call.columns[0].1 {
+        DataType::Float64 => Percentiles::<Float64Type>::boxed(call, interpolate),
         _ => Percentiles::<Decimal128Type>::boxed(call, |a, b, _| i128::midpoint(a, b)),
     }
 }

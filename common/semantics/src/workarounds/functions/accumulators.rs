@@ -13,6 +13,7 @@ use datafusion::{
         array_agg::array_agg_udaf,
         bit_and_or_xor::bit_xor_udaf,
         correlation::corr_udaf,
+        median::median_udaf,
         percentile_cont::percentile_cont_udaf,
         regr::{regr_count_udaf, regr_r2_udaf},
         stddev::stddev_pop_udaf,
@@ -41,6 +42,7 @@ pub(super) fn aggregates() -> Vec<Arc<AggregateUDF>> {
         (stddev_pop_udaf(), Fix::NotFinite),
         (regr_r2_udaf(), Fix::PerfectFit),
         (percentile_cont_udaf(), Fix::Percentile),
+        (median_udaf(), Fix::Median),
     ]
     .into_iter()
     .map(|(builtin, fix)| Patched { builtin, fix }.function())
@@ -72,6 +74,8 @@ enum Fix {
     PerfectFit,
     /// The weight of the interpolation is cut to six digits.
     Percentile,
+    /// The sum of the two middle floats may overflow.
+    Median,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -91,6 +95,10 @@ impl Patched {
             Fix::NotFinite => Some(Correction::NotFinite),
             Fix::PerfectFit => Some(Correction::PerfectFit),
             Fix::Percentile => Correction::percentile(args)?,
+            Fix::Median => {
+                let of_floats = args.expr_fields.first().is_some_and(|values| values.data_type().is_floating());
+                of_floats.then_some(Correction::Percentile { fraction: 0.5, is_distinct: args.is_distinct })
+            }
             Fix::StableMoments => Some(Correction::Correlation),
             Fix::Ordering | Fix::Irreversible | Fix::Xor => None,
         })

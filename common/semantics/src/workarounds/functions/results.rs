@@ -193,6 +193,7 @@ mod tests {
     async fn canary_the_results_are_wrong() {
         for (call, right, wrong) in [
             ("percentile_cont(0.95) WITHIN GROUP (ORDER BY k)", "38.5", "38.49999"),
+            ("median(CAST('1.7e308' AS DOUBLE)) < CAST('inf' AS DOUBLE)", "true", "false"),
             ("var_pop(CAST('NaN' AS DOUBLE)) FILTER (WHERE k = 10)", "NaN", "0.0"),
             ("corr(CAST('NaN' AS DOUBLE), k)", "NaN", "NULL"),
             ("regr_r2(1, k)", "1.0", "NULL"),

@@ -104,6 +104,7 @@ impl Aggregate<'_> {
             (_, [Method::List]) => return Some(Rows::boxed(Choice::List, self.ignores_nulls, self.is_distinct)),
             (_, [Method::Text]) => Choice::Text(constant?.try_as_str()?.unwrap_or_default().to_owned()),
             ("min" | "max" | "bool_and" | "bool_or", _) | (_, [Method::ByKey]) => Choice::Extreme(order),
+            ("median", _) if value.is_floating() => Choice::Ranked(Statistic::Continuous(0.5), order),
             ("median", _) => Choice::Ranked(Statistic::Median(Box::new(self.plain(&types)?)), order),
             ("percentile_cont", _) => Choice::Ranked(Statistic::Continuous(fraction()?), order),
             (_, [Method::Quantile]) => Choice::Ranked(Statistic::Discrete(fraction()?), order),
