@@ -124,13 +124,11 @@ pub fn rewrite_expressions(
     if search != TreeNodeRecursion::Stop {
         return Ok(Transformed::no(node));
     }
-    let (schema, names) = (columns_of(&node)?, NamePreserver::new(&node));
-    node.map_expressions(|expr| {
+    let schema = columns_of(&node)?;
+    map_keeping_names(node, |expr| {
         if !contains(&expr)? {
             return Ok(Transformed::no(expr));
         }
-        let name = names.save(&expr);
-        let Transformed { data, transformed, .. } = rewrite(expr, &schema)?;
-        Ok(if transformed { Transformed::yes(name.restore(data)) } else { Transformed::no(data) })
+        rewrite(expr, &schema).map(|done| Transformed::new_transformed(done.data, done.transformed))
     })
 }

@@ -112,6 +112,7 @@ fn days_can_be_added_across_changes_of_the_offset() {
                 "1709346600",
             ),
             Gives("SELECT to_unixtime(TIMESTAMPTZ '2024-05-31 02:30:00' - INTERVAL '2 months')", "1711848600"),
+            Gives("SELECT count(*) FROM z GROUP BY ROLLUP (t + INTERVAL '1 day') ORDER BY 1", "1,1,1,1,1,5"),
             Gives("SELECT k FROM z WHERE t + INTERVAL '1 day' < '2024-03-31 12:00:00'", "1"),
             Gives("SELECT count(*) FROM z a JOIN z b ON b.t BETWEEN a.t AND a.t + INTERVAL '1 day'", "8"),
             Gives(

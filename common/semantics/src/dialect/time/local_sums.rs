@@ -8,7 +8,7 @@ use ancho_core::{
         instants::{nanoseconds, on_arrays, ticks, to_ticks},
         offsets::{add_in_zone, changing_zone},
     },
-    expressions::{changed, columns_of},
+    expressions::rewrite_expressions,
 };
 use arrow::{
     array::Int64Array,
@@ -16,7 +16,11 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::{
-    common::{DFSchema, Result, ScalarValue, internal_err, tree_node::Transformed, utils::take_function_args},
+    common::{
+        DFSchema, Result, ScalarValue, internal_err,
+        tree_node::{Transformed, TreeNode},
+        utils::take_function_args,
+    },
     logical_expr::{
         BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs,
         ScalarUDF, ScalarUDFImpl, Signature, Volatility,
@@ -27,20 +31,23 @@ use super::intervals::to_intervals;
 
 /// The rule. It runs after type coercion.
 pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let schema = columns_of(&node)?;
-    changed(node, |expr| match expr {
+    let is_sum =
+        |expr: &Expr| matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::Plus | Operator::Minus, .. }));
+    rewrite_expressions(node, is_sum, |expr, schema| expr.transform_up(|part| Ok(in_zone(part, schema))))
+}
+
+fn in_zone(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    match expr {
         Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::Plus | Operator::Minus), right })
-            if moves_local_time(&left, &right, &schema) =>
+            if moves_local_time(&left, &right, schema) =>
         {
             Transformed::yes(function(if op == Operator::Plus { 1 } else { -1 }).call(vec![*left, *right]))
         }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus, right })
-            if moves_local_time(&right, &left, &schema) =>
-        {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus, right }) if moves_local_time(&right, &left, schema) => {
             Transformed::yes(function(1).call(vec![*right, *left]))
         }
         other => Transformed::no(other),
-    })
+    }
 }
 
 fn moves_local_time(time: &Expr, interval: &Expr, schema: &DFSchema) -> bool {
