@@ -47,6 +47,9 @@ fn former_versions_are_read_as_they_were() {
         let both = "SELECT a.k FROM h FOR VERSION AS OF 1 a LEFT JOIN h FOR VERSION AS OF 3 AS b ON a.k = b.k \
                     WHERE b.k IS NULL AND a.k < 93";
         holds(&client, both, &["91", "92"]).await?;
+        let totals =
+            "SELECT (SELECT sum(v) FROM h FOR VERSION AS OF 1) AS a, (SELECT sum(v) FROM h FOR VERSION AS OF 2) AS b";
+        holds(&client, totals, &["100 150"]).await?;
 
         // The times of versions are listed, and lead back to them.
         let listed = "SELECT version FROM system.versions WHERE table_name = 'h'";

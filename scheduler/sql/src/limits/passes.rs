@@ -2,7 +2,10 @@
 use std::{cell::Cell, sync::Arc};
 
 use ancho_core::limits::{sketches, unnest, watch::checkpoint};
-use ancho_semantics::functions::{broadcast, weight::Weight};
+use ancho_semantics::{
+    functions::{broadcast, weight::Weight},
+    workarounds::table_calls,
+};
 use datafusion::{
     common::tree_node::Transformed,
     config::ConfigOptions,
@@ -83,10 +86,14 @@ impl RelationPlanner for Checked<()> {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
         checkpoint()?;
+        let arguments = table_calls::arguments_of(&relation);
         HANDED_BACK.set(true);
         let plan = context.plan(relation);
         HANDED_BACK.set(false);
-        let plan = plan?;
+        let plan = match arguments {
+            Some(arguments) => table_calls::named_after(plan?, &arguments)?,
+            None => plan?,
+        };
         size::check_columns(&plan)?;
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
