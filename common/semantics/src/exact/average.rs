@@ -26,9 +26,9 @@ use datafusion::{
 };
 
 use super::{
+    checked_groups,
     checked_total::{self, State},
     decimals::{check_precision, explained, scale},
-    group_totals::CountsAndTotals,
     narrow_decimals::widened,
     quotient::{Division, narrowed},
 };
@@ -148,15 +148,19 @@ impl AggregateUDFImpl for ExactAverage {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
-        let is_unsafe = matches!(self.inner(args.expr_fields), Ok(Some(inner)) if inner.unsafe_total().is_some());
-        !is_unsafe && self.inner.groups_accumulator_supported(args)
+        self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
         let Some(inner) = self.inner(args.expr_fields)? else { return self.inner.create_groups_accumulator(args) };
         let result = args.return_type().clone();
-        let totals: Box<dyn GroupsAccumulator> = match CountsAndTotals::of(inner.input[0].data_type()) {
-            Some(totals) => Box::new(totals),
+        let total = match inner.input[0].data_type() {
+            // For speed only.
+            DataType::Decimal128(..=25, scale) => Some(DataType::Decimal128(38, *scale)),
+            _ => inner.unsafe_total(),
+        };
+        let totals = match total {
+            Some(total) => checked_groups::accumulator(&total, State::CountAndTotal),
             None => self.inner.create_groups_accumulator(inner.args(args))?,
         };
         Ok(Box::new(Average { totals, result }))

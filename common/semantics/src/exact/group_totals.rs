@@ -1,15 +1,9 @@
 //! The inner loops of `sum` and `avg` by group, for values of any size.
-use std::sync::Arc;
-
 use arrow::{
-    array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, UInt64Array},
+    array::{Array, BooleanArray},
     buffer::NullBuffer,
-    datatypes::{DataType, Decimal128Type, UInt64Type},
 };
-use datafusion::{
-    error::Result,
-    logical_expr::{EmitTo, GroupsAccumulator},
-};
+use datafusion::logical_expr::EmitTo;
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::nulls::filtered_null_mask;
 
 /// The rows that are not NULL and pass the filter; `None` for all.
@@ -38,7 +32,7 @@ pub(super) fn add<N: Copy + Into<i128>>(
 }
 
 /// Adds the number of kept rows of each group.
-fn count(counts: &mut [u64], groups: &[usize], kept: Option<&NullBuffer>) {
+pub(super) fn count(counts: &mut [u64], groups: &[usize], kept: Option<&NullBuffer>) {
     match kept {
         Some(kept) => kept.valid_indices().for_each(|row| counts[groups[row]] += 1),
         None => groups.iter().for_each(|group| counts[*group] += 1),
@@ -80,73 +74,6 @@ impl Seen {
 
     pub(super) fn size(&self) -> usize {
         self.flags.capacity()
-    }
-}
-
-/// The partial state of DataFusion's `avg`, for decimals so narrow that their total cannot overflow 128 bits.
-pub(super) struct CountsAndTotals {
-    total_type: DataType,
-    counts: Vec<u64>,
-    totals: Vec<i128>,
-}
-
-impl CountsAndTotals {
-    /// `None` if DataFusion adds values of this type in another width.
-    pub(super) fn of(input: &DataType) -> Option<Self> {
-        let DataType::Decimal128(..=25, scale) = input else { return None };
-        Some(Self { total_type: DataType::Decimal128(38, *scale), counts: Vec::new(), totals: Vec::new() })
-    }
-
-    fn add_totals(&mut self, values: &ArrayRef, groups: &[usize], kept: Option<&NullBuffer>, group_count: usize) {
-        self.counts.resize(group_count, 0);
-        self.totals.resize(group_count, 0);
-        add(&mut self.totals, &values.as_primitive::<Decimal128Type>().values()[..], groups, kept);
-    }
-}
-
-impl GroupsAccumulator for CountsAndTotals {
-    fn update_batch(
-        &mut self,
-        values: &[ArrayRef],
-        groups: &[usize],
-        filter: Option<&BooleanArray>,
-        group_count: usize,
-    ) -> Result<()> {
-        let kept = kept_rows(values[0].as_ref(), filter);
-        self.add_totals(&values[0], groups, kept.as_ref(), group_count);
-        count(&mut self.counts, groups, kept.as_ref());
-        Ok(())
-    }
-
-    fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], group_count: usize) -> Result<()> {
-        self.add_totals(&states[1], groups, kept_rows(states[1].as_ref(), None).as_ref(), group_count);
-        for (count, group) in states[0].as_primitive::<UInt64Type>().iter().zip(groups) {
-            self.counts[*group] += count.unwrap_or(0);
-        }
-        Ok(())
-    }
-
-    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        let (counts, totals) = (emit_to.take_needed(&mut self.counts), emit_to.take_needed(&mut self.totals));
-        let nulls = counts.contains(&0).then(|| counts.iter().map(|count| *count > 0).collect::<NullBuffer>());
-        let totals = Decimal128Array::new(totals.into(), nulls.clone()).with_data_type(self.total_type.clone());
-        Ok(vec![Arc::new(UInt64Array::new(counts.into(), nulls)), Arc::new(totals)])
-    }
-
-    fn convert_to_state(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
-        let kept = kept_rows(values[0].as_ref(), filter);
-        let values = values[0].as_primitive::<Decimal128Type>().values().clone();
-        let counts = UInt64Array::new(vec![1_u64; values.len()].into(), kept.clone());
-        Ok(vec![Arc::new(counts), Arc::new(Decimal128Array::new(values, kept).with_data_type(self.total_type.clone()))])
-    }
-
-    /// The totals. `avg` divides the state instead.
-    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        Ok(self.state(emit_to)?.swap_remove(1))
-    }
-
-    fn size(&self) -> usize {
-        self.counts.capacity() * size_of::<u64>() + self.totals.capacity() * size_of::<i128>()
     }
 }
 

@@ -25,6 +25,7 @@
 #[doc(hidden)]
 pub mod average;
 pub mod case;
+mod checked_groups;
 mod checked_total;
 mod date_kernels;
 pub(crate) mod decimal_functions;

@@ -31,6 +31,7 @@ use datafusion::{
 };
 
 use super::{
+    checked_groups,
     checked_total::{self, State},
     group_totals::{self, Seen, kept_rows},
     kernels::excess_bits,
@@ -125,11 +126,14 @@ impl AggregateUDFImpl for CheckedSum {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
-        !checked_total::applies_to(args.return_type()) && self.inner.groups_accumulator_supported(args)
+        self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
         let total = args.return_field.data_type();
+        if checked_total::applies_to(total) {
+            return Ok(checked_groups::accumulator(total, State::Total));
+        }
         // Narrow decimals are added here for speed only.
         if can_overflow(total) || matches!(total, DataType::Decimal128(..)) {
             return Ok(Box::new(ExactGroups::new(total.clone())));
