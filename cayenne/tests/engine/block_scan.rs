@@ -22,6 +22,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionContext;
 use futures::TryStreamExt;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
 use tempfile::TempDir;
 
 use crate::harness::*;
@@ -249,6 +250,8 @@ async fn a_file_beyond_both_caches_is_read_once_per_scan() {
         assert!(concat_batches(&plan.schema(), &run(Arc::clone(&plan)).await).unwrap().columns() == rows.columns());
         assert!(metric(&plan, "bytes_read") < metric(&plan, "bytes_total") * 11 / 10);
         assert_eq!(metric(&plan, "blocks_cached") > 0, is_repeated);
+        // Nothing can be dropped from a tmpfs.
+        assert!(metric(&plan, "reads_ahead") > 0 || fstatfs(&file).unwrap().filesystem_type() == TMPFS_MAGIC);
     }
 }
 

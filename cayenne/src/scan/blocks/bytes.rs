@@ -269,6 +269,7 @@ impl FileBytes {
                 reads.push(Started { range, unread, end_row: rows.end, task: None, bytes });
             }
         }
+        self.scan.counts.reads_ahead.add(reads.len());
         for mut read in reads {
             self.count(&read.range);
             read.task = Some(medium.start(read.range.clone()));

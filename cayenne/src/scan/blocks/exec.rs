@@ -59,6 +59,7 @@ pub(super) struct Counts {
     pub(super) chunks_read: Count,
     pub(super) bytes_read: Count,
     pub(super) reads: Count,
+    pub(super) reads_ahead: Count,
 }
 
 impl Counts {
@@ -73,6 +74,7 @@ impl Counts {
             chunks_read: counter("blocks_decoded"),
             bytes_read: counter("bytes_read"),
             reads: counter("reads"),
+            reads_ahead: counter("reads_ahead"),
         }
     }
 }

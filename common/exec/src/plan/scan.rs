@@ -486,7 +486,8 @@ impl CayenneScanExec {
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
-const READING: [&str; 18] = [
+const READING: [&str; 19] = [
+    "reads_ahead",
     "blocks_cached",
     "blocks_decoded",
     "zones_total",
