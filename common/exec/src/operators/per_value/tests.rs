@@ -49,6 +49,7 @@ async fn expressions_of_one_column_reuse_their_results_wherever_they_stand() {
         ("SELECT id FROM t WHERE split_part(s, '/', 4) = '2' OR id < 9", true),
         ("SELECT reverse(s) AS k, count(*) FROM t GROUP BY k ORDER BY k", true),
         ("SELECT max(md5(s)), count(*) FILTER (WHERE s ~ '[12]/3') FROM t", true),
+        ("SELECT count(*) FROM t a JOIN t b ON lower(a.s) = b.s", true),
         // Only the rows of a branch reach its expression.
         ("SELECT CASE WHEN id % 4 > 0 THEN 6 / CAST(split_part(s, '/', 4) AS INT) ELSE id END FROM t", true),
         ("SELECT strftime(t, '%F'), strftime(t, '%d %H'), strftime(t, '%-M'), date_trunc('week', t) FROM t", true),
