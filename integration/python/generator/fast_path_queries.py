@@ -255,6 +255,19 @@ def _under_inequality(scope: Scope) -> Query:
     return Query(Select(_items("a.id", Expr(subquery, (other,), domain=Domain(Kind.STRING))), rows))
 
 
+def _quantified(scope: Scope) -> Query:
+    """`ANY` and `ALL` as a condition and as a value, over sets that may be empty or have NULLs."""
+
+    def test() -> str:
+        own, member = scope.pick("xx", "kx", "xe", "de", "ff", "xf", "ss")
+        rows = f"[b.id < [0|3|9]|b.{member} IS [|NOT |NOT ]NULL|b.{member} IS NOT NULL AND b.j = 1]"
+        comparison = f"[{_INEQUALITY}|{_INEQUALITY}|=|<>] [ANY|ALL]"
+        return _text(scope, f"([||NOT ]a.{own} {comparison} (SELECT b.{member} FROM {{}} WHERE {rows}))")
+
+    value, where = (condition(test(), _table(scope, "b", 1, 2)) for _ in range(2))
+    return Query(Select(_items("a.id", value), _table(scope, "a", 0, 1), where if scope.chance(0.6) else None))
+
+
 def _star(scope: Scope) -> Query:
     """Few keys of the large table meet dimensions, often in a range of days."""
     joins = "{0} [||LEFT |RIGHT ]JOIN {1} ON a.j = b.id [|LEFT ]JOIN {2} ON [a.j|b.j] = c.id"
@@ -312,4 +325,5 @@ SHAPES: tuple[tuple[Callable[[Scope], Query], Check], ...] = (
     (_strings, Check.FAST_PATHS_OFF),
     (_functions, Check.FAST_PATHS_OFF),
     (_filters, Check.OPERATORS_OFF),
+    (_quantified, Check.FAST_PATHS_OFF),
 )

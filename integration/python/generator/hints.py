@@ -36,6 +36,7 @@ _FAST_PATHS = (
     "running_aggregates",
     "aggregate_below_joins",
     "plan_anti_joins",
+    "simplify_quantifiers",
     "time_ranges",
     "once_per_value",
     "drop_unused_columns",

@@ -32,7 +32,8 @@ use crate::{
         wildcards,
     },
     decorrelate::{
-        self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
+        self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
+        values,
     },
     limits,
     logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
@@ -55,6 +56,9 @@ pub enum Pass {
 }
 
 const DUPLICATE_COLUMNS: &str = "duplicate_columns";
+/// The only pass that a plan does not need, and that `disable_rules` takes.
+#[doc(hidden)]
+pub const SIMPLIFY_QUANTIFIERS: &str = "ancho_simplify_quantifiers";
 
 /// All passes, in order.
 pub const PASSES: &[(&str, Pass)] = &[
@@ -94,6 +98,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("misplaced_aggregates", Pass::Plan(|plan| misplaced::check(&plan).map(|()| plan))),
     ("subquery_order", Pass::Plan(|plan| Ok(subquery_order::drop_unobserved(plan)?))),
     ("time_parameters", Pass::Plan(|plan| Ok(parameters::points_in_time(plan)?))),
+    (SIMPLIFY_QUANTIFIERS, Pass::Plan(|plan| Ok(quantifiers::simplify(plan)?))),
     ("widen_timestamps", Pass::Plan(|plan| Ok(widen(plan)?))),
     // Before decorrelation, which relies on types.
     ("unify_numbers", Pass::Plan(|plan| Ok(unify_numbers(plan)?))),
@@ -218,5 +223,17 @@ async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Re
 /// # Errors
 /// It is beyond a limit, or has a form that is not supported.
 pub fn run_on_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
-    PASSES.iter().try_fold(plan, |plan, (_, pass)| if let Pass::Plan(run) = pass { run(plan) } else { Ok(plan) })
+    run_enabled_on_plan(plan, &|_| true)
+}
+
+/// The same, with an optional pass only if it `is_enabled`.
+///
+/// # Errors
+/// As [`run_on_plan`].
+#[doc(hidden)]
+pub fn run_enabled_on_plan(plan: LogicalPlan, is_enabled: &dyn Fn(&str) -> bool) -> Result<LogicalPlan> {
+    PASSES.iter().try_fold(plan, |plan, (name, pass)| match pass {
+        Pass::Plan(run) if *name != SIMPLIFY_QUANTIFIERS || is_enabled(name) => run(plan),
+        _ => Ok(plan),
+    })
 }

@@ -8,14 +8,16 @@ use ancho_common::{
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
 use ancho_control::state::NewTable;
-use ancho_planner::catalog::{
-    definition::{new_table, stored_schema, with_storable_types},
-    files, table_name, time_zone,
+use ancho_planner::{
+    catalog::{
+        definition::{new_table, stored_schema, with_storable_types},
+        files, table_name, time_zone,
+    },
+    optimizer::rules,
 };
 use ancho_sql::{
     ast::{duplicate_columns, parameters_in_values},
     logical::{parameters::bind, result_types},
-    passes,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -71,7 +73,7 @@ pub async fn create_request(
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };
-    let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
+    let input = bind(rules::rewrite(create.input.as_ref().clone(), session)?, parameters)?;
     let text_types =
         if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
     let input = result_types::resolve(input, session)?;

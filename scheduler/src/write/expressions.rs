@@ -5,13 +5,11 @@ use ancho_common::{
     error::{Error, Result},
     workarounds::logical::simplify_expressions,
 };
-use ancho_planner::catalog::{files, time_zone};
-use ancho_sql::{
-    ast::parameters_in_values,
-    logical::parameters::bind,
-    parse::parse_query,
-    passes::{self, of_query},
+use ancho_planner::{
+    catalog::{files, time_zone},
+    optimizer::rules,
 };
+use ancho_sql::{ast::parameters_in_values, logical::parameters::bind, parse::parse_query, passes::of_query};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::{Field, Schema, SchemaRef},
@@ -72,7 +70,7 @@ async fn plan_reading(
         error.message = error.message.replace(&format!("\"{INPUT}\"."), "");
         error
     })?;
-    bind(passes::run_on_plan(plan)?, parameters)
+    bind(rules::rewrite(plan, &session)?, parameters)
 }
 
 /// The rows as a table.

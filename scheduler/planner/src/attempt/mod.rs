@@ -21,7 +21,6 @@ use ancho_common::{
 use ancho_sql::{
     ast::duplicate_columns,
     logical::{parameters::bind, result_types},
-    passes,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -179,7 +178,7 @@ impl Attempt {
     pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
         let _span = Span::child("analyze");
         parameters_in_values::rewrite(&mut statement, parameters);
-        bind(passes::run_on_plan(files::plan(&self.session, statement).await?)?, parameters)
+        bind(rules::rewrite(files::plan(&self.session, statement).await?, &self.session)?, parameters)
     }
 
     /// Columns of the plan's rows: those after type coercion, which decides for instance what a `UNION` of two integer

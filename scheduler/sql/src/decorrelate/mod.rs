@@ -7,6 +7,7 @@ pub mod exists_in;
 pub mod grouped_subqueries;
 pub mod limits;
 pub mod on_subqueries;
+pub(crate) mod quantifiers;
 pub mod single_row;
 pub mod sort_subqueries;
 pub mod values;

@@ -120,6 +120,15 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     rules.collect()
 }
 
+/// Runs the SQL rewrites over a plan of the SQL planner.
+///
+/// # Errors
+/// It is beyond a limit, or has a form that is not supported.
+#[doc(hidden)]
+pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_common::error::Result<LogicalPlan> {
+    ancho_sql::passes::run_enabled_on_plan(plan, &|name| is_enabled(session, name))
+}
+
 /// The enabled rules of the cost-based phase.
 pub(super) fn cost(session: &SessionState, exchanges: &Exchanges) -> Vec<Arc<dyn cost::Rule>> {
     let rules = all().filter_map(|entry| match entry.step {

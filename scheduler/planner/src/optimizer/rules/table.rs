@@ -57,6 +57,10 @@ use crate::{
 /// The phases by name, each with its rules.
 #[rustfmt::skip]
 pub static PHASES: &[(&str, &[Entry])] = &[
+    ("rewrites", &[
+        optional("ancho_simplify_quantifiers", Part,
+            "Compares with the minimum or maximum of a subquery under `ANY` or `ALL`, or tests it by `IN`"),
+    ]),
     ("sharing", &[
         cost_based("ancho_share_subplans", Part,
             "Runs a repeated `WITH` query or subquery once, and holds its result in the scheduler"),

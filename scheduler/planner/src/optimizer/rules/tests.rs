@@ -46,7 +46,7 @@ fn rules_have_the_names_of_their_rows() {
 
 #[test]
 fn parts_have_the_names_that_their_steps_ask_for() {
-    let mut asked = vec![shared::NAME, join_selection::NAME, hot_keys::NAME];
+    let mut asked = vec![ancho_sql::passes::SIMPLIFY_QUANTIFIERS, shared::NAME, join_selection::NAME, hot_keys::NAME];
     asked.extend([stages::COLOCATE_BROADCASTS, stages::CACHE_SMALL_TABLES, stages::PRUNE_TASKS, stages::SIZE_STAGES]);
     asked.extend([join_filters::INDEX_JOINS, hints::REUSE_PHYSICAL_PLANS]);
     asked.extend(operators::rule_names());
