@@ -74,8 +74,8 @@ async fn write(cluster: &Cluster, client: &Client, done: &AtomicBool) -> anyhow:
         if i % 10 == 9 {
             ensure!(client.update(&format!("DELETE FROM c WHERE k % 1000 = {}", i - 3)).await? == 2);
         }
-        // Passes are a second apart, so a fast writer would end before the first.
-        if i % 20 == 19 {
+        // Passes are a second apart, so a fast writer would end before the first. An update leaves nothing to merge.
+        if i % 20 == 18 {
             let rewritten = || async move { Ok(Some(passes(cluster)).filter(|now| *now > before)) };
             before = wait_until("files are rewritten", Duration::from_secs(60), rewritten).await?;
         }
