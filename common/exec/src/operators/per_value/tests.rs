@@ -66,6 +66,8 @@ async fn expressions_of_one_column_reuse_their_results_wherever_they_stand() {
         };
         assert_eq!(rows(&replaced).await, rows(&plain).await, "{sql}");
         assert_eq!(reuses(&replaced), expected, "{sql}");
+        // DataFusion's join keeps its build side.
+        drop(plain);
         assert_eq!(session.runtime_env().memory_pool.reserved(), 0, "{sql}");
     }
 }
