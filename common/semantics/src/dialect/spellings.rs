@@ -134,6 +134,13 @@ fn interval(text: &str) -> Option<String> {
         .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
 }
 
+/// The spelling that Arrow reads of a date or timestamp, if it is another one.
+#[doc(hidden)]
+#[must_use]
+pub fn respell_time(text: &str) -> Option<String> {
+    Kind::Time.normalize(text)
+}
+
 /// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
 #[must_use]
 pub fn interval_with_time(text: &str) -> Option<String> {

@@ -6,12 +6,12 @@ use ancho_core::{
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_semantics::dialect::{
-    spellings::interval_with_time,
+    spellings::{interval_with_time, respell_time},
     time::{distant::is_distant, untyped, zones},
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,
-    UnaryOperator, Value, ValueWithSpan,
+    TableFactor, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut,
 };
 
 use crate::syntax::function;
@@ -21,10 +21,50 @@ const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"
 
 /// Rewrites them.
 pub(crate) fn rewrite(query: &mut impl Walk) {
-    let _: ControlFlow<()> = walk_expressions_mut(query, |expr| {
+    let _ = query.walk_mut(&mut Forms);
+}
+
+struct Forms;
+
+impl VisitorMut for Forms {
+    type Break = ();
+
+    /// The arguments of a table function are folded before the analyzer can respell them.
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        let arguments = match factor {
+            TableFactor::Table { args: Some(list), .. } => &mut list.args,
+            TableFactor::Function { args, .. } => args,
+            _ => return ControlFlow::Continue(()),
+        };
+        arguments.iter_mut().try_for_each(|argument| match argument {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => walk_expressions_mut(expr, |part| {
+                respell(part);
+                ControlFlow::Continue(())
+            }),
+            _ => ControlFlow::Continue(()),
+        })
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         rewrite_one(expr);
         ControlFlow::Continue(())
-    });
+    }
+}
+
+fn respell(expr: &mut Expr) {
+    let (data_type, literal) = match expr {
+        Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
+        Expr::Cast { expr: operand, data_type, .. } => match operand.as_mut() {
+            Expr::Value(value) => (data_type, value),
+            _ => return,
+        },
+        _ => return,
+    };
+    if matches!(data_type, DataType::Date | DataType::Timestamp(..))
+        && let Some(text) = string_of(literal).and_then(respell_time)
+    {
+        literal.value = Value::SingleQuotedString(text);
+    }
 }
 
 fn rewrite_one(expr: &mut Expr) {
