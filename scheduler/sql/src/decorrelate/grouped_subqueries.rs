@@ -1,4 +1,4 @@
-//! Correlated scalar subqueries among the keys and arguments of aggregates.
+//! Correlated scalar subqueries among the keys and arguments of aggregates, and in `DISTINCT ON`.
 //!
 //! The engine plans them in projections and filters. In a `GROUP BY` it refuses them, and so does it in an aggregate's argument
 //! once a rule has moved the argument. So they are computed in a projection below the aggregate, for each row as SQL has it.
@@ -10,7 +10,10 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
     error::Result,
-    logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Projection},
+    logical_expr::{
+        Aggregate, Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, Projection,
+        expr_rewriter::NamePreserver,
+    },
 };
 
 /// The plan with such subqueries below their aggregates. Grouping sets stay as they are.
@@ -20,6 +23,9 @@ use datafusion::{
 pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Aggregate(aggregate) if concerned(&aggregate) => computed_below(aggregate).map(Transformed::yes),
+        LogicalPlan::Distinct(Distinct::On(ref distinct)) if node.expressions().iter().any(has_correlated) => {
+            below_distinct(distinct.clone()).map(Transformed::yes)
+        }
         other => Ok(Transformed::no(other)),
     })
     .data()
@@ -27,8 +33,11 @@ pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
 
 fn concerned(aggregate: &Aggregate) -> bool {
     let mut all = aggregate.group_expr.iter().chain(&aggregate.aggr_expr);
-    all.clone().all(|expr| !matches!(expr, Expr::GroupingSet(_)))
-        && all.any(|expr| expr.exists(|e| Ok(is_correlated(e))).unwrap_or(false))
+    all.clone().all(|expr| !matches!(expr, Expr::GroupingSet(_))) && all.any(has_correlated)
+}
+
+fn has_correlated(expr: &Expr) -> bool {
+    expr.exists(|e| Ok(is_correlated(e))).unwrap_or(false)
 }
 
 fn is_correlated(expr: &Expr) -> bool {
@@ -42,11 +51,7 @@ fn computed_below(aggregate: Aggregate) -> Result<LogicalPlan> {
         exprs.into_iter().map(|expr| column_for_each(expr, &mut found)).collect()
     };
     let (group_expr, aggr_expr) = (replaced(group_expr)?, replaced(aggr_expr)?);
-    let columns = input.schema().iter().map(Expr::from);
-    let computed = found.into_iter().enumerate().map(|(position, subquery)| subquery.alias(name(position)));
-    let computed: Vec<Expr> = columns.chain(computed).collect();
-    let below = LogicalPlanBuilder::from(Arc::unwrap_or_clone(input)).project(computed)?.build()?;
-    let aggregate = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(below), group_expr, aggr_expr)?);
+    let aggregate = LogicalPlan::Aggregate(Aggregate::try_new(with_columns(input, found)?, group_expr, aggr_expr)?);
     // Whoever reads the aggregate knows its columns by the names that the subqueries gave them.
     let named = aggregate.schema().iter().zip(schema.iter()).map(|((table, field), (known_table, known))| {
         let column = Expr::from((table, field));
@@ -58,6 +63,28 @@ fn computed_below(aggregate: Aggregate) -> Result<LogicalPlan> {
     });
     let named = named.collect();
     Ok(LogicalPlan::Projection(Projection::try_new(named, Arc::new(aggregate))?))
+}
+
+fn below_distinct(distinct: DistinctOn) -> Result<LogicalPlan> {
+    let DistinctOn { mut on_expr, mut select_expr, mut sort_expr, input, .. } = distinct;
+    let mut found = Vec::new();
+    for key in on_expr.iter_mut().chain(sort_expr.iter_mut().flatten().map(|key| &mut key.expr)) {
+        *key = column_for_each(key.clone().unalias(), &mut found)?;
+    }
+    for column in &mut select_expr {
+        let name = NamePreserver::new_for_projection().save(column);
+        *column = name.restore(column_for_each(column.clone(), &mut found)?);
+    }
+    let distinct = DistinctOn::try_new(on_expr, select_expr, sort_expr, with_columns(input, found)?)?;
+    Ok(LogicalPlan::Distinct(Distinct::On(distinct)))
+}
+
+/// The input with a column for each subquery.
+fn with_columns(input: Arc<LogicalPlan>, found: Vec<Expr>) -> Result<Arc<LogicalPlan>> {
+    let columns = input.schema().iter().map(Expr::from);
+    let computed = found.into_iter().enumerate().map(|(position, subquery)| subquery.alias(name(position)));
+    let computed: Vec<Expr> = columns.chain(computed).collect();
+    LogicalPlanBuilder::from(input).project(computed)?.build().map(Arc::new)
 }
 
 /// An expression with a column in place of each such subquery. Equal ones are computed once.
