@@ -3,7 +3,8 @@
 //! Three more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and `ast::wildcards` and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
-//! run after planning has failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
+//! run after planning has failed on an unknown column, and most of `ast::subquery_names` after other failures.
+//! `ast::key_groups` is called by the planner, which knows the tables' keys.
 use ancho_core::{
     error::{Condition, Error, Result},
     walk::Shared,
@@ -28,8 +29,8 @@ use datafusion::{
 use crate::{
     ast::{
         booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
-        inner_values, join_using, named_windows, outer_tables, output_names, row_values, shorthands, time_forms,
-        wildcards,
+        inner_values, join_using, named_windows, outer_tables, output_names, row_values, shorthands, subquery_names,
+        time_forms, wildcards,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
@@ -81,6 +82,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(&mut Shared(query))))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(&mut Shared(query))))),
+    ("unnested_subqueries", Pass::Bound(|sql, _| done(|| subquery_names::number_unnested(sql)))),
     ("join_using", Pass::Bound(join_using::separate)),
     ("case_in_values", Pass::Bound(|sql, _| done(|| case_in_values::rewrite(sql)))),
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
@@ -177,12 +179,19 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 /// The statement is wrong.
 pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let copy = match &mut statement {
-        Statement::Statement(sql) => (output_names::are_used(sql) || outer_tables::are_used(sql)).then(|| sql.clone()),
+        Statement::Statement(sql) => {
+            (output_names::are_used(sql) || outer_tables::are_used(sql) || subquery_names::may_clash(sql))
+                .then(|| sql.clone())
+        }
         _ => None,
     };
     match (plan_as_written(session, statement).await, copy) {
         (Err(error), Some(sql)) if is_unknown_column(&error) => {
             Box::pin(plan_with_other_names(session, sql, error)).await
+        }
+        (Err(error), Some(mut sql)) if subquery_names::may_clash(&sql) => {
+            subquery_names::number_all(&mut sql);
+            Box::pin(plan_as_written(session, Statement::Statement(sql))).await.map_err(|_| error)
         }
         (planned, _) => planned,
     }

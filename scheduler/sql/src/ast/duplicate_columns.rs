@@ -146,6 +146,15 @@ impl PlannedName {
         impl VisitorMut for Plain {
             type Break = ();
 
+            fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+                if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr
+                    && matches!(**right, Expr::Subquery(_))
+                {
+                    **right = named("");
+                }
+                ControlFlow::Continue(())
+            }
+
             fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
                 let plain = match expr {
                     Expr::Cast { expr, .. } | Expr::Nested(expr) => expr.as_ref().clone(),

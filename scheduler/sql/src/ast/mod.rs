@@ -22,5 +22,6 @@ pub mod parameters_in_values;
 pub mod row_values;
 pub mod sampling;
 pub(crate) mod shorthands;
+pub(crate) mod subquery_names;
 pub mod time_forms;
 pub(crate) mod wildcards;
