@@ -12,7 +12,7 @@ pub struct Args {
     /// Directory that was given to `ancho up`
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// End the processes at once, without letting them finish
+    /// End the processes immediately, without letting them finish
     #[arg(long)]
     kill: bool,
 }

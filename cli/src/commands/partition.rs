@@ -18,7 +18,7 @@ use crate::{
 /// What to do with partitions.
 #[derive(Debug, Subcommand)]
 pub enum PartitionCommand {
-    /// Read partitions again, and name what is damaged
+    /// Read partitions again, and name what is corrupt
     Verify(VerifyArgs),
     /// Give up a partition that nobody can serve: it goes back to its journal or the newest snapshot, or becomes empty
     Recover(RecoverArgs),
@@ -43,7 +43,7 @@ pub struct RecoverArgs {
     /// Id of the partition, as in system.partitions
     #[arg(value_name = "ID")]
     partition: u64,
-    /// Its rows are given up for good, also if the executor that has them comes back
+    /// Its rows are discarded permanently, also if the executor that has them comes back
     #[arg(long, required = true)]
     accept_loss: bool,
     /// Take nothing from a journal or snapshot

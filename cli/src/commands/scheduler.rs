@@ -78,7 +78,7 @@ pub struct Args {
     /// The same for an executor that was stopped in order
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration)]
     restart_grace: Duration,
-    /// Most partitions that are placed or moved unasked in one round
+    /// Most partitions that are placed or moved automatically in one round
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..))]
     moves_per_round: u16,
     /// Partitions that an executor copies from others at a time

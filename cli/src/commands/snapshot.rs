@@ -30,7 +30,7 @@ pub enum SnapshotCommand {
     Unpin(TableArgs),
     /// Put the rows of a snapshot in the place of those that the table has now
     Restore(SnapshotArgs),
-    /// Read the newest snapshot again; the next one uploads anew what is found damaged
+    /// Read the newest snapshot again; the next one replaces what is found corrupt
     Verify(TableArgs),
     /// Publish where another cluster did, which cannot from then on; its snapshots stay
     TakeOver(TableArgs),
