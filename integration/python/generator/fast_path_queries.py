@@ -259,7 +259,7 @@ def _quantified(scope: Scope) -> Query:
     """`ANY` and `ALL` as a condition and as a value, over sets that may be empty or have NULLs."""
 
     def test() -> str:
-        own, member = scope.pick("xx", "kx", "xe", "de", "ff", "xf", "ss")
+        own, member = scope.pick("x x", "k x", "x e", "d e", "f f", "x f", "s s").split()
         rows = f"[b.id < [0|3|9]|b.{member} IS [|NOT |NOT ]NULL|b.{member} IS NOT NULL AND b.j = 1]"
         comparison = f"[{_INEQUALITY}|{_INEQUALITY}|=|<>] [ANY|ALL]"
         return _text(scope, f"([||NOT ]a.{own} {comparison} (SELECT b.{member} FROM {{}} WHERE {rows}))")
