@@ -57,21 +57,24 @@ fn subqueries(node: &impl Walk) -> BTreeSet<String> {
     found
 }
 
-/// The subqueries in calls of `unnest`, if there are several calls. One that names its own column keeps that name.
+/// The subqueries in calls of `unnest`, if there are several calls. A column without an alias keeps its name if it is
+/// just a call, or if only one call has subqueries.
 fn unnested(select: &Select) -> BTreeSet<String> {
-    let (mut calls, mut found) = (0, BTreeSet::new());
+    let mut calls = Vec::new();
     for item in &select.projection {
         let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { continue };
-        let names_column = matches!(item, SelectItem::UnnamedExpr(_)) && is_unnest(expr);
         let _: ControlFlow<()> = walk_expressions(expr, |part| {
-            if is_unnest(part) {
-                calls += 1;
-                found.extend(subqueries(part).into_iter().filter(|_| !names_column));
-            }
+            calls.extend(is_unnest(part).then(|| (item, subqueries(part))));
             ControlFlow::Continue(())
         });
     }
-    if calls > 1 { found } else { BTreeSet::new() }
+    if calls.len() < 2 {
+        return BTreeSet::new();
+    }
+    calls.retain(|(_, found)| !found.is_empty());
+    let is_alone = calls.len() == 1;
+    calls.retain(|(item, _)| !matches!(item, SelectItem::UnnamedExpr(expr) if is_alone || is_unnest(expr)));
+    calls.into_iter().flat_map(|(_, found)| found).collect()
 }
 
 /// Numbers the chosen subqueries of each `SELECT`, and their copies in its `ORDER BY`.
@@ -126,5 +129,21 @@ impl VisitorMut for Numbering {
             *expr = function(named_cast::NAME, vec![expr.clone(), name]);
         }
         ControlFlow::Continue(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::parse_query;
+
+    #[test]
+    fn a_single_subquery_is_numbered_only_under_an_alias() {
+        for (alias, is_numbered) in [("", false), ("AS a", true)] {
+            let query = parse_query(&format!("SELECT unnest([(SELECT 1)]) + unnest([2]) {alias}")).unwrap();
+            let mut statement = Statement::Query(query);
+            number_unnested(&mut statement);
+            assert_eq!(statement.to_string().contains(named_cast::NAME), is_numbered);
+        }
     }
 }
