@@ -3,7 +3,7 @@
 //! Three more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and `ast::wildcards` and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
-//! run after planning has failed on an unknown column, and most of `ast::subquery_names` after other failures.
+//! run after planning has failed on an unknown column, and `ast::subquery_names` gives a second plan where names may clash.
 //! `ast::key_groups` is called by the planner, which knows the tables' keys.
 use ancho_core::{
     error::{Condition, Error, Result},
@@ -82,7 +82,6 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(&mut Shared(query))))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(&mut Shared(query))))),
-    ("unnested_subqueries", Pass::Bound(|sql, _| done(|| subquery_names::number_unnested(sql)))),
     ("join_using", Pass::Bound(join_using::separate)),
     ("case_in_values", Pass::Bound(|sql, _| done(|| case_in_values::rewrite(sql)))),
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
@@ -177,21 +176,23 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 ///
 /// # Errors
 /// The statement is wrong.
-pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
-    let copy = match &mut statement {
-        Statement::Statement(sql) => {
-            (output_names::are_used(sql) || outer_tables::are_used(sql) || subquery_names::may_clash(sql))
-                .then(|| sql.clone())
-        }
-        _ => None,
-    };
-    match (plan_as_written(session, statement).await, copy) {
+pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    let Statement::Statement(sql) = statement else { return plan_as_written(session, statement).await };
+    let numbered = subquery_names::with_numbered_unnests(&sql);
+    let written = plan_with_fallbacks(session, sql).await;
+    let Some(numbered) = numbered else { return written };
+    match (Box::pin(plan_with_fallbacks(session, numbered)).await, written) {
+        (Ok(plan), Ok(written)) => subquery_names::named_like(plan, &written),
+        (Err(_), Err(error)) => Err(error),
+        (planned, _) => planned,
+    }
+}
+
+async fn plan_with_fallbacks(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
+    let copy = (output_names::are_used(&sql) || outer_tables::are_used(&mut sql)).then(|| sql.clone());
+    match (plan_with_unique_names(session, sql).await, copy) {
         (Err(error), Some(sql)) if is_unknown_column(&error) => {
             Box::pin(plan_with_other_names(session, sql, error)).await
-        }
-        (Err(error), Some(mut sql)) if subquery_names::may_clash(&sql) => {
-            subquery_names::number_all(&mut sql);
-            Box::pin(plan_as_written(session, Statement::Statement(sql))).await.map_err(|_| error)
         }
         (planned, _) => planned,
     }
@@ -204,7 +205,7 @@ fn is_unknown_column(error: &Error) -> bool {
 async fn plan_with_other_names(session: &SessionState, mut sql: Box<Sql>, mut error: Error) -> Result<LogicalPlan> {
     if output_names::are_used(&sql) {
         output_names::rewrite(&mut sql)?;
-        match plan_as_written(session, Statement::Statement(sql.clone())).await {
+        match plan_with_unique_names(session, sql.clone()).await {
             Err(next) if is_unknown_column(&next) => error = next,
             planned => return output_names::sort_by_all(planned?),
         }
@@ -214,7 +215,19 @@ async fn plan_with_other_names(session: &SessionState, mut sql: Box<Sql>, mut er
     }
     outer_tables::qualify(&mut sql);
     // The earlier error has the names as they were written.
-    output_names::sort_by_all(plan_as_written(session, Statement::Statement(sql)).await.map_err(|_| error)?)
+    output_names::sort_by_all(plan_with_unique_names(session, sql).await.map_err(|_| error)?)
+}
+
+async fn plan_with_unique_names(session: &SessionState, sql: Box<Sql>) -> Result<LogicalPlan> {
+    let copy = subquery_names::may_clash(&sql).then(|| sql.clone());
+    match (plan_as_written(session, Statement::Statement(sql)).await, copy) {
+        (Err(error), Some(mut sql)) if !is_unknown_column(&error) => {
+            subquery_names::number_all(&mut sql);
+            let planned = Box::pin(plan_as_written(session, Statement::Statement(sql))).await;
+            planned.map_err(|next| if is_unknown_column(&next) { next } else { error })
+        }
+        (planned, _) => planned,
+    }
 }
 
 async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {

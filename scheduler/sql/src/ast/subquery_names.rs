@@ -1,26 +1,32 @@
 //! Numbers subqueries in the planner's names, as [`casts`](super::casts) does for casts.
 //!
 //! DataFusion names `x IN (…)` just `IN`, and a scalar subquery after its column. It refuses aggregates, windows and group
-//! keys that differ in nothing else, and gives such calls of `unnest` the same values. A number also shows in the name
-//! of a result column, so it is added only where needed.
+//! keys that differ in nothing else, and gives such calls of `unnest` the same values. There, the type of a literal such as
+//! `DATE '…'` is lost too.
 use std::{collections::BTreeSet, mem, ops::ControlFlow};
 
 use ancho_core::{
     dialect::folded,
+    error::Result,
     walk::{Walk, walk_expressions},
 };
 use ancho_semantics::exact::named_cast;
-use datafusion::logical_expr::sqlparser::ast::{
-    Expr, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, VisitorMut,
+use datafusion::logical_expr::{
+    self, LogicalPlan, Projection,
+    sqlparser::ast::{Expr, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, VisitorMut},
 };
 
 use crate::syntax::function;
 
 /// Whether there are several subqueries in expressions.
 pub(crate) fn may_clash(statement: &Statement) -> bool {
+    has_several(statement, is_subquery)
+}
+
+fn has_several(statement: &Statement, is_counted: fn(&Expr) -> bool) -> bool {
     let mut count = 0;
     let second = walk_expressions(statement, |part| {
-        count += usize::from(is_subquery(part));
+        count += usize::from(is_counted(part));
         if count > 1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     second.is_break()
@@ -28,12 +34,29 @@ pub(crate) fn may_clash(statement: &Statement) -> bool {
 
 /// For a statement that could not be planned.
 pub(crate) fn number_all(statement: &mut Statement) {
-    let _ = statement.walk_mut(&mut Selects(subqueries));
+    let _ = statement.walk_mut(&mut Selects(|select| texts(select, is_subquery)));
 }
 
-/// For every statement, since these clashes raise no error.
-pub(crate) fn number_unnested(statement: &mut Statement) {
-    let _ = statement.walk_mut(&mut Selects(unnested));
+/// A numbered copy, if calls of `unnest` may clash. They raise no error.
+pub(crate) fn with_numbered_unnests(statement: &Statement) -> Option<Box<Statement>> {
+    let mut copy = has_several(statement, is_unnest).then(|| Box::new(statement.clone()))?;
+    let _ = copy.as_mut().walk_mut(&mut Selects(unnested));
+    (*copy != *statement).then_some(copy)
+}
+
+/// Takes the numbers out of the result's names.
+pub(crate) fn named_like(plan: LogicalPlan, written: &LogicalPlan) -> Result<LogicalPlan> {
+    let (columns, names) = (plan.schema().columns(), written.schema().columns());
+    if columns == names {
+        return Ok(plan);
+    }
+    let columns = columns.into_iter().map(logical_expr::Expr::Column).zip(names);
+    let renamed = columns.map(|(column, like)| column.alias_qualified(like.relation, like.name)).collect();
+    Ok(LogicalPlan::Projection(Projection::try_new(renamed, plan.into())?))
+}
+
+fn has_partial_name(expr: &Expr) -> bool {
+    is_subquery(expr) || matches!(expr, Expr::TypedString(_))
 }
 
 fn is_subquery(expr: &Expr) -> bool {
@@ -48,33 +71,29 @@ fn is_unnest(expr: &Expr) -> bool {
     call.name.0.last().and_then(|part| part.as_ident()).is_some_and(|name| folded(name) == "unnest")
 }
 
-fn subqueries(node: &impl Walk) -> BTreeSet<String> {
+fn texts(node: &impl Walk, is_wanted: fn(&Expr) -> bool) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let _: ControlFlow<()> = walk_expressions(node, |part| {
-        found.extend(is_subquery(part).then(|| part.to_string()));
+        found.extend(is_wanted(part).then(|| part.to_string()));
         ControlFlow::Continue(())
     });
     found
 }
 
-/// The subqueries in calls of `unnest`, if there are several calls. A column without an alias keeps its name if it is
-/// just a call, or if only one call has subqueries.
+/// The subqueries and typed literals in calls of `unnest`, if there are several calls.
 fn unnested(select: &Select) -> BTreeSet<String> {
     let mut calls = Vec::new();
     for item in &select.projection {
         let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { continue };
         let _: ControlFlow<()> = walk_expressions(expr, |part| {
-            calls.extend(is_unnest(part).then(|| (item, subqueries(part))));
+            calls.extend(is_unnest(part).then(|| texts(part, has_partial_name)));
             ControlFlow::Continue(())
         });
     }
     if calls.len() < 2 {
         return BTreeSet::new();
     }
-    calls.retain(|(_, found)| !found.is_empty());
-    let is_alone = calls.len() == 1;
-    calls.retain(|(item, _)| !matches!(item, SelectItem::UnnamedExpr(expr) if is_alone || is_unnest(expr)));
-    calls.into_iter().flat_map(|(_, found)| found).collect()
+    calls.into_iter().flatten().collect()
 }
 
 /// Numbers the chosen subqueries of each `SELECT`, and their copies in its `ORDER BY`.
@@ -114,12 +133,12 @@ impl VisitorMut for Numbering {
     type Break = ();
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        self.depth += usize::from(is_subquery(expr));
+        self.depth += usize::from(has_partial_name(expr));
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if !is_subquery(expr) {
+        if !has_partial_name(expr) {
             return ControlFlow::Continue(());
         }
         self.depth -= 1;
@@ -129,21 +148,5 @@ impl VisitorMut for Numbering {
             *expr = function(named_cast::NAME, vec![expr.clone(), name]);
         }
         ControlFlow::Continue(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::parse::parse_query;
-
-    #[test]
-    fn a_single_subquery_is_numbered_only_under_an_alias() {
-        for (alias, is_numbered) in [("", false), ("AS a", true)] {
-            let query = parse_query(&format!("SELECT unnest([(SELECT 1)]) + unnest([2]) {alias}")).unwrap();
-            let mut statement = Statement::Query(query);
-            number_unnested(&mut statement);
-            assert_eq!(statement.to_string().contains(named_cast::NAME), is_numbered);
-        }
     }
 }
