@@ -60,6 +60,7 @@ pub fn main() -> ExitCode {
     let cli = Cli::parse();
     if let Command::Executor(args) = &cli.command {
         allocator::fit(args.memory());
+        allocator::prefault(args.memory(), args.data_dir.clone());
     }
     match on_large_stack(move || run(cli)) {
         Ok(()) => ExitCode::SUCCESS,

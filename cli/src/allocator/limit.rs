@@ -20,7 +20,7 @@ const PURGE_DELAY_MS: c_long = 5000;
 /// The delay of a process whose resident memory is watched.
 const WATCHED_DELAY_MS: c_long = 30_000;
 /// Below this `--memory`, shared and huge pages would soon outweigh the used ones.
-const SMALL_MEMORY: u64 = 512 << 20;
+pub(super) const SMALL_MEMORY: u64 = 512 << 20;
 /// Resident memory may exceed the limit by this much before a purge. The program's code is part of it.
 const SLACK: u64 = 64 << 20;
 /// Resident memory is read after this many bytes of new buffers, and by time for the sake of small blocks.
@@ -36,7 +36,6 @@ static IS_TIGHT: AtomicBool = AtomicBool::new(false);
 unsafe extern "C" {
     safe fn mi_collect(force: bool);
     safe fn mi_option_set_default(option: c_int, value: c_long);
-    #[cfg(test)]
     safe fn mi_option_get(option: c_int) -> c_long;
 }
 
@@ -65,6 +64,17 @@ pub(crate) fn fit(memory: u64) {
     };
     // Without the thread the executor works as well, only with more memory.
     let _ = thread::Builder::new().name("ancho-allocator".into()).spawn(watch);
+}
+
+/// Frees a block whose pages stay resident until they have been used again, unless memory is tight.
+pub(super) fn free_without_purge(block: Vec<u8>) {
+    // No check may change the delay meanwhile.
+    let (_limit, delay) = (LIMIT.lock(), purge_delay());
+    if !is_tight() {
+        mi_option_set_default(PURGE_DELAY, -1);
+        drop(block);
+        mi_option_set_default(PURGE_DELAY, delay);
+    }
 }
 
 /// Whether a buffer that the pool does not keep must return to the system at once.
@@ -114,7 +124,6 @@ fn set_tight(tight: bool) {
     let _ = nix::sys::prctl::set_thp_disable(tight);
 }
 
-#[cfg(test)]
 pub(super) fn purge_delay() -> c_long {
     mi_option_get(PURGE_DELAY)
 }

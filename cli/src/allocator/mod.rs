@@ -2,12 +2,14 @@
 #![expect(unsafe_code, reason = "an allocator is unsafe to implement, and mimalloc has no safe way to set an option")]
 mod limit;
 mod pool;
+mod prefault;
 
 use std::alloc::{GlobalAlloc, Layout};
 
 pub(crate) use limit::{configure, fit};
 use mimalloc::MiMalloc;
 use pool::{Class, POOL, SMALLEST};
+pub(crate) use prefault::prefault;
 
 /// mimalloc puts blocks up to this size into shared pages of up to 512 KiB, which stay resident until their last block is freed.
 const LARGEST_SHARED: usize = 64 << 10;

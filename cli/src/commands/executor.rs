@@ -28,7 +28,7 @@ pub struct Args {
     scheduler_address: Vec<String>,
     /// Directory of its own: identity and partitions
     #[arg(long, value_name = "DIR", env = "ANCHO_DATA_DIR")]
-    data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Address to listen on
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", env = "ANCHO_BIND")]
     bind: IpAddr,

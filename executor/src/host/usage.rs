@@ -1,6 +1,8 @@
 //! Bytes on disk, by what they are for.
 use std::{fs, path::Path};
 
+use ancho_common::machine::directory_bytes;
+
 use super::PartitionHost;
 
 /// Bytes of the partitions' directories.
@@ -17,12 +19,12 @@ pub(crate) struct DirBytes {
 impl PartitionHost {
     /// Measures the directories. Blocks; what vanishes meanwhile does not count.
     pub(crate) fn dir_bytes(&self) -> DirBytes {
-        let mut bytes = DirBytes { aside: tree(&self.aside), ..DirBytes::default() };
+        let mut bytes = DirBytes { aside: directory_bytes(&self.aside), ..DirBytes::default() };
         for partition in entries(&self.dir) {
             for entry in entries(&partition.path()) {
                 let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
                 if is_dir {
-                    bytes.data += tree(&entry.path());
+                    bytes.data += directory_bytes(&entry.path());
                 } else {
                     bytes.metastore += entry.metadata().map_or(0, |meta| meta.len());
                 }
@@ -34,13 +36,4 @@ impl PartitionHost {
 
 fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> {
     fs::read_dir(dir).into_iter().flatten().flatten()
-}
-
-fn tree(dir: &Path) -> u64 {
-    entries(dir)
-        .map(|entry| match entry.file_type() {
-            Ok(kind) if kind.is_dir() => tree(&entry.path()),
-            _ => entry.metadata().map_or(0, |meta| meta.len()),
-        })
-        .sum()
 }

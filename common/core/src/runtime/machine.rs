@@ -95,6 +95,17 @@ pub fn spill_limit(dir: &Path) -> u64 {
     size.ok().filter(|size| *size > 0).unwrap_or(u64::MAX)
 }
 
+/// The bytes of the files below a directory. Blocks; what cannot be read does not count.
+#[doc(hidden)]
+#[must_use]
+pub fn directory_bytes(dir: &Path) -> u64 {
+    let bytes = |entry: fs::DirEntry| match entry.file_type() {
+        Ok(kind) if kind.is_dir() => directory_bytes(&entry.path()),
+        _ => entry.metadata().map_or(0, |meta| meta.len()),
+    };
+    fs::read_dir(dir).into_iter().flatten().flatten().map(bytes).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
