@@ -7,7 +7,11 @@ use std::{
 };
 
 use ancho_common::{machine::DefaultMemory, rpc::node_url, tls::Port};
-use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions, placement::PlacementPolicy};
+use ancho_scheduler::{
+    Scheduler, SchedulerOptions,
+    node::StartOptions,
+    placement::{PlacementPolicy, growth::GrowthPolicy},
+};
 
 use super::{
     admission::AdmissionArgs,
@@ -49,6 +53,9 @@ pub struct Args {
     /// URL at which the others reach the internal service; needed when listening on all addresses
     #[arg(long, value_name = "URL", env = "ANCHO_ADVERTISE_URL")]
     advertise_url: Option<String>,
+    /// URL at which clients reach Flight SQL, for results with several endpoints; by default its port on the advertised host
+    #[arg(long, value_name = "URL", env = "ANCHO_ADVERTISE_FLIGHT_URL")]
+    advertise_flight_url: Option<String>,
     /// Longest time that a query waits for a partition without a loaded owner
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     partition_wait: Duration,
@@ -87,6 +94,12 @@ pub struct Args {
     /// Replicas of new tables and datasets without that option, up to the number of executors; the leader's value counts
     #[arg(long, value_name = "N", default_value_t = 1, env = "ANCHO_DEFAULT_REPLICAS")]
     default_replicas: usize,
+    /// Rows above which a table without PARTITION BY is partitioned automatically; give all schedulers the same
+    #[arg(long, value_name = "N", default_value_t = GrowthPolicy::default().rows, env = "ANCHO_SPREAD_ROWS", value_parser = clap::value_parser!(u64).range(1..))]
+    spread_rows: u64,
+    /// Size above which such a table is partitioned; its partitions are split at 64 times this
+    #[arg(long, value_name = "SIZE", default_value = "32MiB", env = "ANCHO_SPREAD_SIZE", value_parser = bytes)]
+    spread_size: u64,
     /// Scheduled refreshes of datasets that run at a time; the leader's value counts
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
     refresh_concurrency: u16,
@@ -131,8 +144,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.restrict_local_files = args.restrict_local_files;
     let secrets = [&args.tls.tls_dir, &args.client_tls.tls_key, &args.auth.admin_password_file];
     more.private_files = secrets.into_iter().flatten().cloned().collect();
+    more.advertise_flight_url = args.advertise_flight_url.clone();
     more.audit_log = args.audit_log.clone();
     more.default_replicas = args.default_replicas;
+    more.growth = GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size };
     more.auth = args.auth.options()?;
     args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;

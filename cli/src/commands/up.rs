@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use crate::{
     local::{self, ClusterFile, StartFailure, UpOptions},
     output::{Reported, program},
-    values::duration,
+    values::{bytes, duration},
 };
 
 /// What to start.
@@ -38,6 +38,12 @@ pub struct Args {
     /// Directory with files that COPY and the read_* functions may use; repeatable. Applies to the schedulers that this call starts
     #[arg(long, value_name = "DIR")]
     local_files: Vec<PathBuf>,
+    /// Rows above which a table without PARTITION BY is partitioned. Applies to the schedulers that this call starts
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    spread_rows: Option<u64>,
+    /// The same as a size
+    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    spread_size: Option<u64>,
     /// Binary for the processes that this call starts; by default the one last given here or to `ancho upgrade`, or else this one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
@@ -70,9 +76,13 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         let dir = fs::canonicalize(dir).with_context(|| format!("--local-files {}", dir.display()))?;
         scheduler_flags.push(format!("--local-files={}", dir.display()));
     }
+    scheduler_flags.extend(args.spread_rows.map(|rows| format!("--spread-rows={rows}")));
+    scheduler_flags.extend(args.spread_size.map(|bytes| format!("--spread-size={bytes}")));
     let started = local::up_with(&options, args.secure, &scheduler_flags, &[], &tell).await.map_err(report)?;
-    if !scheduler_flags.is_empty() && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name)) {
-        bail!("--local-files does not apply to schedulers that were running: stop the cluster with `ancho down` first");
+    if let Some((flag, _)) = scheduler_flags.first().and_then(|flag| flag.split_once('='))
+        && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name))
+    {
+        bail!("{flag} does not apply to schedulers that were running: stop the cluster with `ancho down` first");
     }
     let mut out = std::io::stdout().lock();
     let shown = args.data_dir.display();

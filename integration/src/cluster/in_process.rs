@@ -7,7 +7,7 @@ use std::{
 };
 
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
-use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions};
+use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, node::StartOptions};
 use anyhow::Context;
 use futures::future::try_join_all;
 use tempfile::TempDir;
@@ -23,6 +23,7 @@ pub struct ClusterBuilder {
     version_retention: Option<Duration>,
     memory_bytes: u64,
     disk_reserve_bytes: Option<u64>,
+    more: StartOptions,
 }
 
 impl Default for ClusterBuilder {
@@ -34,11 +35,20 @@ impl Default for ClusterBuilder {
             version_retention: None,
             memory_bytes: 0,
             disk_reserve_bytes: None,
+            more: StartOptions::default(),
         }
     }
 }
 
 impl ClusterBuilder {
+    /// As the schedulers' `--spread-rows`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spread_rows(mut self, rows: u64) -> Self {
+        self.more.growth.rows = rows;
+        self
+    }
+
     /// Number of schedulers: 1, 3 or 5.
     #[must_use]
     pub fn schedulers(mut self, n: usize) -> Self {
@@ -103,7 +113,7 @@ impl ClusterBuilder {
     pub async fn start(self) -> anyhow::Result<Cluster> {
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
         let options = self.scheduler_options(dir.path())?;
-        let schedulers = start_schedulers(&options).await?;
+        let schedulers = start_schedulers(&options, &self.more).await?;
         let urls: Vec<String> = options.iter().map(|o| format!("http://{}", o.internal)).collect();
         let template = ExecutorOptions {
             streams: u32::try_from(self.options.streams)?,
@@ -112,8 +122,16 @@ impl ClusterBuilder {
             ..ExecutorOptions::new(dir.path(), urls)
         };
         let version_retention = self.version_retention;
-        let mut cluster =
-            Cluster { options, schedulers, executors: Vec::new(), template, version_retention, started: 0, dir };
+        let mut cluster = Cluster {
+            options,
+            more: self.more,
+            schedulers,
+            executors: Vec::new(),
+            template,
+            version_retention,
+            started: 0,
+            dir,
+        };
         for _ in 0..self.options.executors {
             cluster.start_executor().await?;
         }
@@ -152,6 +170,7 @@ impl ClusterBuilder {
 /// A running cluster. Its folder goes with it.
 pub struct Cluster {
     options: Vec<SchedulerOptions>,
+    more: StartOptions,
     schedulers: Vec<SchedulerHandle>,
     executors: Vec<ExecutorHandle>,
     template: ExecutorOptions,
@@ -243,7 +262,7 @@ impl Cluster {
         for options in &mut self.options {
             options.streams = Some(streams);
         }
-        self.schedulers = start_schedulers(&self.options).await?;
+        self.schedulers = start_schedulers(&self.options, &self.more).await?;
         self.wait_ready().await
     }
 
@@ -274,9 +293,9 @@ fn flight_url(options: &SchedulerOptions) -> String {
 }
 
 /// Together: the members of a group that forms wait for one another.
-async fn start_schedulers(options: &[SchedulerOptions]) -> anyhow::Result<Vec<SchedulerHandle>> {
+async fn start_schedulers(options: &[SchedulerOptions], more: &StartOptions) -> anyhow::Result<Vec<SchedulerHandle>> {
     let starts = options.iter().map(|options| async {
-        let started = Scheduler::start(options.clone()).await;
+        let started = Scheduler::start_with(options.clone(), more.clone()).await;
         started.with_context(|| format!("start scheduler {:?}", options.node_id))
     });
     try_join_all(starts).await

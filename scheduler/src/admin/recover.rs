@@ -6,8 +6,11 @@ use ancho_common::{
     durability::DURABILITY,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
+    partition::PartitionSpec,
     plan::snapshot_scan::{SnapshotPart, SnapshotSource},
+    release::ClusterVersion,
     snapshot::{names, policy::OPTIONS},
+    table_options::SPREAD,
 };
 use ancho_control::{
     raft::submit::propose,
@@ -118,14 +121,29 @@ async fn substitute(
         .extend(state.snapshots.published.get(&table.id).into_iter().flatten().map(|s| (s.table_version, Some(s.id))));
     versions.sort_by_key(|(version, _)| *version);
     for (version, snapshot) in versions.into_iter().rev() {
+        // Its keys then mean other rows, so all are loaded, and the new partition is found among them.
+        let has_former_layout = version < state.layout_since(table.id);
+        if has_former_layout && table.partition_spec.is_numbered() {
+            return Err(Error::unsupported(format!(
+                "the store has table {} only in a former layout, which does not tell the rows of this partition; \
+                 recover it with --empty, then use RESTORE TABLE",
+                table.name
+            )));
+        }
         let loaded = async {
             let Some(id) = snapshot else {
-                let Some(rows) = backed_up(state, table, lost) else { return Ok(None) };
+                let Some(rows) = backed_up(state, table, (!has_former_layout).then_some(lost)).map(Arc::new) else {
+                    return Ok(None);
+                };
                 return Box::pin(load(engine, table, lost, rows, version, None)).await.map(Some);
             };
             let all = engine.publisher().contents(state, table, id).await?;
-            let Some(part) = all.set.partitions.iter().find(|part| part.key == lost.key) else { return Ok(None) };
-            load(engine, table, lost, all.rows.only(part.partition), version, snapshot).await.map(Some)
+            let rows = match all.set.partitions.iter().find(|part| part.key == lost.key) {
+                _ if has_former_layout => all.rows,
+                Some(part) => Arc::new(all.rows.only(part.partition)),
+                None => return Ok(None),
+            };
+            load(engine, table, lost, rows, version, snapshot).await.map(Some)
         };
         match loaded.await {
             Ok(None) => break,
@@ -140,21 +158,25 @@ async fn substitute(
     damage.map_or(Ok(None), Err)
 }
 
-/// The rows that the asynchronous journal has of a partition.
-fn backed_up(state: &ClusterState, table: &Table, lost: &Partition) -> Option<PublishedTable> {
+/// The rows that the asynchronous journals have of a table, or of only one partition.
+fn backed_up(state: &ClusterState, table: &Table, only: Option<&Partition>) -> Option<PublishedTable> {
     let backup = state.backup(table.id)?;
-    let stored = backup.partition(&lost.key)?;
-    let journal = stored.journal.as_ref()?;
-    let replay = replayed(journal, &names::journal(&state.cluster_id, stored.id));
-    let manifest = journal.checkpoint.manifest.clone();
+    let (mut parts, mut replays) = (Vec::new(), BTreeMap::new());
+    for stored in backup.partitions.values().filter(|stored| only.is_none_or(|only| only.key == stored.key)) {
+        let Some(journal) = &stored.journal else { continue };
+        replays.insert(stored.id, replayed(journal, &names::journal(&state.cluster_id, stored.id)));
+        let manifest = journal.checkpoint.manifest.clone();
+        parts.push(SnapshotPart { partition: stored.id, version: stored.version, rows: stored.rows, manifest });
+    }
+    let first = replays.values().next()?;
     let source = SnapshotSource {
         table: table.name.to_string(),
-        location: replay.location.clone(),
-        folder: replay.folder.clone(),
+        location: first.location.clone(),
+        folder: first.folder.clone(),
         schema: Arc::clone(&backup.schema.0),
-        parts: vec![SnapshotPart { partition: stored.id, version: stored.version, rows: stored.rows, manifest }],
+        parts,
     };
-    Some(PublishedTable::of_journals(source, Arc::new(BTreeMap::from([(stored.id, replay)]))))
+    Some(PublishedTable::of_journals(source, Arc::new(replays)))
 }
 
 /// Loads the rows that a partition had at a version of its table.
@@ -162,11 +184,11 @@ async fn load(
     engine: &StatementContext,
     table: &Table,
     lost: &Partition,
-    rows: PublishedTable,
+    rows: Arc<PublishedTable>,
     version: u64,
     snapshot: Option<Uuid>,
 ) -> Result<Substitute> {
-    let (rows, changes) = (Arc::new(rows), changes_since(table, version));
+    let changes = changes_since(table, version);
     let planning = engine.attempt(&engine.node().state(), PlanOptions::default())?;
     let plan = &Box::pin(fitted(planning.session(), rows, table, &changes)).await?;
     let mut params = table.params.clone();
@@ -174,19 +196,32 @@ async fn load(
     // Rows that predate a constraint are better than none.
     params.remove(ancho_control::state::CONSTRAINTS);
     params.insert(DURABILITY.to_owned(), table.durability().as_str().to_owned());
-    let alike = new_table(
-        table.name.recovered(),
-        Arc::clone(&table.schema.0),
-        table.partition_spec.expressions.clone(),
-        table.primary_key.clone(),
-        params,
-    )?;
+    if engine.node().state().cluster_version() >= ClusterVersion::V3 {
+        params.insert(SPREAD.to_owned(), "off".to_owned());
+    }
+    let alike =
+        new_table(table.name.recovered(), Arc::clone(&table.schema.0), Vec::new(), table.primary_key.clone(), params)?;
     let partitions = vec![NewPartition { key: lost.key.clone(), owners: Vec::new() }];
-    let load = engine.begin_load(NewTable { partitions, or_replace: true, ..alike }).await?;
+    let load = engine
+        .begin_load(NewTable { partition_spec: substitute_spec(table, lost), partitions, or_replace: true, ..alike })
+        .await?;
     let id = load.id();
     let written = engine.attempts(|state, attempt| async move {
         let table = loadable(&state, id)?;
         engine.writer().write(&attempt, &state, &table, plan.clone(), WriteKind::Fill, &Caller::default()).await
     });
-    Ok(Substitute { table: id, snapshot, rows: load.run(written).await? })
+    load.run(written).await?;
+    let state = engine.node().linearizable().await?;
+    let rows = loadable(&state, id)?.partition(&lost.key).map_or(0, |partition| partition.rows);
+    Ok(Substitute { table: id, snapshot, rows })
+}
+
+/// A partitioning that gives the rows of a lost partition its key.
+fn substitute_spec(table: &Table, lost: &Partition) -> PartitionSpec {
+    if !table.partition_spec.is_numbered() {
+        return table.partition_spec.clone();
+    }
+    // A partition expression has to read a column.
+    let (column, number) = (table.schema.0.field(0).name().replace('"', "\"\""), &lost.key);
+    PartitionSpec::new(vec![format!("CASE WHEN \"{column}\" IS NULL THEN {number} ELSE {number} END")])
 }

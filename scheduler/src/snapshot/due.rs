@@ -45,7 +45,8 @@ impl Due {
             .filter(|table| table.load.is_none())
             .filter_map(|table| {
                 let policy = table.snapshot_policy().ok()?;
-                let trigger = policy.automatic.filter(|_| !would_overwrite_its_source(state, table))?;
+                let trigger = policy.automatic.or(has_only_a_new_layout(state, table).then_some(Trigger::Commits(1)));
+                let trigger = trigger.filter(|_| !would_overwrite_its_source(state, table))?;
                 Some((table.id, (table.as_ref(), policy, trigger)))
             })
             .collect();
@@ -65,6 +66,8 @@ impl Due {
                 state.snapshots.newest(id).filter(|newest| !newest.damaged).map_or(0, |newest| newest.table_version);
             let missing = table.version.saturating_sub(published);
             let is_due = match trigger {
+                // The last one names partitions that are gone.
+                _ if (1..state.layout_since(id)).contains(&published) && !self.running.contains(&id) => true,
                 // Or its commit and its end would each get a snapshot.
                 Trigger::RefreshComplete if policy.always && refreshes.is_some_and(|all| all.run.is_some()) => false,
                 Trigger::RefreshComplete => {
@@ -104,6 +107,12 @@ impl Due {
             watch.not_before = if made { now } else { now + pause };
         }
     }
+}
+
+/// Whether the newest snapshot has the table's rows, but not its partitions. Another one then publishes no new row.
+fn has_only_a_new_layout(state: &ClusterState, table: &Table) -> bool {
+    state.layout_since(table.id) == table.version
+        && state.snapshots.newest(table.id).is_some_and(|newest| newest.table_version + 1 == table.version)
 }
 
 /// Whether a mirror's own snapshots would go to the location that it reads, where another cluster publishes.

@@ -88,7 +88,7 @@ fn definition(table: &Table, states_local: bool) -> Result<String> {
     if !options.is_empty() {
         text += &format!("\nWITH ({})", options.join(", "));
     }
-    if !table.partition_spec.expressions.is_empty() {
+    if !table.partition_spec.declared().is_empty() {
         text += &format!("\nPARTITION BY ({})", table.partition_spec.expressions.join(", "));
     }
     let cluster_by = TableOptions::parse(&table.params).cluster_by;

@@ -138,6 +138,9 @@ impl DatasetSpec {
     /// The oldest cluster version at which every scheduler understands it.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
+        if self.acceleration.params.contains_key(crate::table::table_options::SPREAD) {
+            return ClusterVersion::V3;
+        }
         if self.is_new_style() { self.source.since().max(ClusterVersion::V2) } else { self.source.since() }
     }
 

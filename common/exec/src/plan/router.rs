@@ -1,6 +1,9 @@
 //! The sending side of a write: splits rows by partition key, finds or asks for the owner of each key, and streams each
 //! part to its owner. Names of rows to delete go to the owner of the partition that the row was read from. Every row
 //! and every name is counted on both sides; a difference fails the write.
+#[doc(hidden)]
+pub mod chunks;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, HashMap, HashSet},
@@ -25,7 +28,10 @@ use arrow::{
     buffer::Buffer,
     compute::take_record_batch,
     datatypes::UInt64Type,
-    ipc::writer::StreamWriter,
+    ipc::{
+        CompressionType,
+        writer::{IpcWriteOptions, StreamWriter},
+    },
 };
 use async_trait::async_trait;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
@@ -33,8 +39,9 @@ use http::HeaderMap;
 use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, metadata::MetadataMap};
+use url::{Host, Url};
 
-use super::{channels::Channels, packed_row_ids::packed, write::WriteTarget};
+use super::{channels::Channels, packed_row_ids::packed, round_robin::RoundRobin, write::WriteTarget};
 
 pub use ancho_core::partition::route::Route;
 
@@ -43,6 +50,12 @@ pub use ancho_core::partition::route::Route;
 pub trait PartitionAssigner: Debug + Send + Sync {
     /// The routes of these keys, in their order; missing partitions are created and placed.
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>>;
+
+    /// The same for a write. `StaleRoute` if its table has another layout by now.
+    #[doc(hidden)]
+    async fn ensure_for(&self, target: &WriteTarget, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+        self.ensure(target.table_id, keys).await
+    }
 
     /// The route of a partition that rows were read from, if this assigner knows the table.
     async fn locate(&self, _table: TableId, _partition: PartitionId) -> Result<Option<Route>> {
@@ -128,6 +141,8 @@ struct Connection {
 pub struct RowRouter {
     target: Arc<WriteTarget>,
     partitioner: Arc<Partitioner>,
+    /// Takes the partitioner's place for numbered partitions.
+    round_robin: Option<RoundRobin>,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
     /// What errors call this node.
@@ -169,6 +184,7 @@ impl RowRouter {
         let sources = target.routes.iter().map(|r| (r.partition, r.clone())).collect();
         Self {
             partitioner,
+            round_robin: RoundRobin::of(&target.partition_spec),
             assigner,
             channels,
             caller: "this node".to_owned(),
@@ -216,7 +232,10 @@ impl RowRouter {
     /// As [`push`](Self::push), for rows whose JSON and UUID values have been through [`text_types::normalized`].
     #[doc(hidden)]
     pub async fn push_normalized(&mut self, batch: &RecordBatch) -> Result<()> {
-        let parts = self.partitioner.split(batch)?;
+        let parts = match &mut self.round_robin {
+            Some(round_robin) => round_robin.split(batch),
+            None => self.partitioner.split(batch)?,
+        };
         for (key, _) in &parts {
             if !self.routes.contains_key(key) && self.deferred.seen.insert(key.clone()) {
                 self.deferred.keys.push(key.clone());
@@ -240,7 +259,7 @@ impl RowRouter {
             return Ok(());
         }
         let Deferred { batches, keys, .. } = std::mem::take(&mut self.deferred);
-        for route in self.assigner.ensure(self.target.table_id, &keys).await? {
+        for route in self.assigner.ensure_for(&self.target, &keys).await? {
             self.routes.insert(route.key.clone(), route);
         }
         for batch in batches {
@@ -393,7 +412,8 @@ impl RowRouter {
             Content::Deletes => sent.deletes += held.rows as u64,
         }
         let route = sent.route.clone();
-        for (rows, ipc) in encode(&held.batches)? {
+        let compresses = self.unsent.is_none() && is_on_other_host(&self.caller, &route.url);
+        for (rows, ipc) in encode(&held.batches, compresses)? {
             if rows == 1 && ipc.len() > LARGEST_ROW {
                 return Err(Error::invalid(format!(
                     "table {}: a row has {} MiB, and one may have {} MiB; nothing was written: split its values",
@@ -504,15 +524,37 @@ async fn ended(call: JoinHandle<Result<StageReply>>) -> Result<StageReply> {
 /// Largest encoded message; a batch above it is halved until it fits or has one row.
 const MAX_MESSAGE: usize = 32 << 20;
 
+/// The sizes in memory at which a batch is compressed. The limits on messages and rows count uncompressed bytes.
+const COMPRESSED_BYTES: std::ops::Range<usize> = (16 << 10)..MAX_MESSAGE / 2;
+
+/// A caller whose name is no URL, as a scheduler's, knows only loopback addresses to be its own.
+fn is_on_other_host(caller: &str, owner: &str) -> bool {
+    let host = |url: &str| Some(Url::parse(url).ok()?.host()?.to_owned());
+    match (host(caller), host(owner)) {
+        (_, None) => false,
+        (Some(caller), Some(owner)) => caller != owner,
+        (None, Some(Host::Domain(name))) => name != "localhost",
+        (None, Some(Host::Ipv4(address))) => !address.is_loopback(),
+        (None, Some(Host::Ipv6(address))) => !address.is_loopback(),
+    }
+}
+
 /// Messages with their numbers of rows.
-fn encode(batches: &[RecordBatch]) -> Result<Vec<(usize, Vec<u8>)>> {
+fn encode(batches: &[RecordBatch], compresses: bool) -> Result<Vec<(usize, Vec<u8>)>> {
     let failed = |e: arrow::error::ArrowError| Error::internal(format!("rows cannot be encoded: {e}"));
     let Some(first) = batches.first() else { return Ok(Vec::new()) };
     let mut pending = vec![arrow::compute::concat_batches(&first.schema(), batches).map_err(failed)?];
     let mut out = Vec::new();
     while let Some(batch) = pending.pop() {
         let mut bytes = Vec::with_capacity(batch.columns().iter().map(encoded_bytes).sum::<usize>() + 1024);
-        let mut writer = StreamWriter::try_new(&mut bytes, &batch.schema()).map_err(failed)?;
+        // The estimate leaves out the strings of nested views.
+        let size = |c: &ArrayRef| {
+            if c.to_data().child_data().is_empty() { encoded_bytes(c) } else { c.get_array_memory_size() }
+        };
+        let pays = compresses && COMPRESSED_BYTES.contains(&batch.columns().iter().map(size).sum::<usize>());
+        let options = IpcWriteOptions::default().try_with_compression(pays.then_some(CompressionType::LZ4_FRAME));
+        let options = options.map_err(failed)?;
+        let mut writer = StreamWriter::try_new_with_options(&mut bytes, &batch.schema(), options).map_err(failed)?;
         writer.write(&batch).and_then(|()| writer.finish()).map_err(failed)?;
         drop(writer);
         if bytes.len() > MAX_MESSAGE && batch.num_rows() > 1 {
@@ -607,10 +649,29 @@ mod tests {
         let part = take_record_batch(&whole, &UInt32Array::from(vec![1, 2, 3])).unwrap();
         let own = own_texts(&part, true).unwrap();
         assert_eq!(own, part);
-        let messages = |batch| encode(std::slice::from_ref(batch)).unwrap();
+        let messages = |batch| encode(std::slice::from_ref(batch), false).unwrap();
         let (shared, compact) = (messages(&part), messages(&own));
         assert_eq!((compact[0].0, shared[0].0), (3, 3));
         assert!(compact[0].1.len() * 10 < shared[0].1.len(), "{} of {}", compact[0].1.len(), shared[0].1.len());
+    }
+
+    #[test]
+    fn rows_are_compressed_for_other_hosts_and_tell_their_full_size() {
+        for (caller, owner, expected) in [
+            ("http://a:1", "http://a:2", false),
+            ("http://a:1", "http://b:1", true),
+            ("scheduler 1", "http://b:1", true),
+            ("scheduler 1", "http://127.0.0.1:1", false),
+            ("scheduler 1", "https://[::1]:1", false),
+        ] {
+            assert_eq!(is_on_other_host(caller, owner), expected, "{caller} to {owner}");
+        }
+        for (length, shrinks) in [(100_000, true), (MAX_MESSAGE / 2, false)] {
+            let column: ArrayRef = Arc::new(StringViewArray::from_iter_values(["x".repeat(length)]));
+            let (_, message) = encode(&[RecordBatch::try_from_iter([("s", column)]).unwrap()], true).unwrap().remove(0);
+            assert_eq!(message.len() < length, shrinks);
+            assert!((length..length + 2000).contains(&ancho_core::ipc::expanded_size(&message)));
+        }
     }
 
     #[test]

@@ -66,6 +66,29 @@ fn rows_users_and_constraints_are_kept_before_and_after_finalizing() {
     });
 }
 
+#[test]
+fn a_stored_table_spreads_only_after_finalizing() {
+    with_fixture(|fixture| {
+        fixture.ancho(&["up", "--spread-rows", "1000"])?;
+        fixture.sql("CREATE TABLE loaded AS SELECT * FROM indexed")?;
+        fails_with(fixture.sql("ALTER TABLE loaded SET (spread = 'off')"), "version 3")?;
+        let rows = fixture.sql("SELECT * FROM indexed ORDER BY k")?;
+        let have = |partitions: &str| {
+            let sql = "SELECT DISTINCT partitions FROM system.tables WHERE table_name IN ('indexed', 'loaded')";
+            fixture.sql(sql).map(|found| found.lines().eq(["partitions", partitions]))
+        };
+        ensure!(have("1")?);
+        finalize(fixture)?;
+        let started = std::time::Instant::now();
+        while !have("16")? {
+            ensure!(started.elapsed().as_secs() < 60, "{}", fixture.sql("SELECT * FROM system.relayouts")?);
+            std::thread::sleep(std::time::Duration::from_millis(300));
+        }
+        ensure!(fixture.sql("SELECT * FROM indexed ORDER BY k")? == rows);
+        Ok(())
+    });
+}
+
 mod full {
     use std::time::{Duration, Instant};
 

@@ -125,6 +125,16 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(ordered.data()?)
 }
 
+/// The rows and stored bytes of a table of files. Rows that were not counted are guessed.
+#[doc(hidden)]
+#[must_use]
+pub fn rows_and_bytes(table: &dyn TableProvider) -> Option<(u64, u64)> {
+    const BYTES_PER_ROW: u64 = 100;
+    let files = &table.downcast_ref::<FileTable>()?.files;
+    let rows = files.iter().map(|file| file.rows().unwrap_or_else(|| file.bytes() / BYTES_PER_ROW));
+    Some((rows.fold(0, u64::saturating_add), files.iter().map(|file| file.bytes()).fold(0, u64::saturating_add)))
+}
+
 /// The label of a failed load in metrics, if a file is at fault. One that was overwritten is read by a retry, which lists
 /// the files again.
 #[must_use]

@@ -133,6 +133,7 @@ impl Table {
     /// The columns go by other names everywhere else too.
     fn rename_column(&mut self, name: &str, to: &str) {
         self.primary_key.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
+        self.partition_spec.rename_column(name, to);
         let naming_columns = [TIME_COLUMN, SORT_COLUMNS, CLUSTER_BY].into_iter().filter_map(OptionSpec::find);
         for option in naming_columns.flat_map(|option| option.names) {
             if let Some(list) = self.params.get_mut(*option) {

@@ -86,6 +86,11 @@ impl Table {
                 return Err(expired(&format!(", and for at most the last {KEEP_COMMITS} changes of columns")));
             }
             table.schema = next.before.clone();
+            for later in self.alterations.iter().rev().take_while(|alteration| alteration.version > version) {
+                if let ancho_core::alter::ColumnChange::Rename { name, to } = &later.change {
+                    table.partition_spec.rename_column(to, name);
+                }
+            }
         }
         let columns = vec![ColumnSummary::default(); table.schema.0.fields().len()];
         let logged = LazyCell::new(|| log.after(self, version));

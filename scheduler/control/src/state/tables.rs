@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ancho_core::{
     error::{Condition, Error},
     ids::{ExecutorId, PartitionId, TableId},
-    partition::{PartitionKey, Partitioner},
+    partition::{PartitionKey, PartitionSpec, Partitioner},
     spec::{SNAPSHOT_MODE, settings::TIME_COLUMN},
     storable::{is_key_type, is_time_type},
 };
@@ -356,6 +356,34 @@ impl ClusterState {
         Ok(Outcome::Partitions { partitions })
     }
 
+    pub(super) fn lay_out_empty(
+        &mut self,
+        id: TableId,
+        schema_version: u64,
+        spec: PartitionSpec,
+        partitions: Vec<NewPartition>,
+    ) -> Applied {
+        let table = Arc::clone(self.existing_table(id)?);
+        for partition in &partitions {
+            check_key(&table.name, &spec.expressions, &partition.key)?;
+        }
+        if table.schema_version != schema_version
+            || table.partitions.values().any(|partition| partition.version > 0)
+            || self.relayout(id).is_some_and(|job| job.is_active())
+        {
+            return Ok(Outcome::Done);
+        }
+        for partition in table.partitions.keys() {
+            self.drop_if_empty(id, *partition);
+        }
+        if let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) {
+            table.partition_spec = spec;
+            // Plans and writes of the former layout start again.
+            table.schema_version += 1;
+        }
+        self.ensure_partitions(id, partitions).map(|_| Outcome::Done)
+    }
+
     pub(super) fn drop_empty_partitions(&mut self, table: TableId, partitions: &[PartitionId]) -> Applied {
         for id in partitions {
             self.drop_if_empty(table, *id);
@@ -472,7 +500,7 @@ impl ClusterState {
         Ok(Outcome::Partitions { partitions: partitions.into_iter().collect() })
     }
 
-    fn add_partition(&mut self, table: &mut Table, new: NewPartition) -> PartitionId {
+    pub(super) fn add_partition(&mut self, table: &mut Table, new: NewPartition) -> PartitionId {
         self.next_partition += 1;
         let id = PartitionId(self.next_partition);
         let partition = Partition::empty(id, new.key, self.known_owners(new.owners), &table.schema);
@@ -492,6 +520,10 @@ impl ClusterState {
     }
 
     pub(super) fn remove_table(&mut self, id: TableId) {
+        self.forget_relayout(id);
+        for former in self.former_layouts(id) {
+            self.release_layout(former.id);
+        }
         if let Some(table) = self.tables.remove(&id) {
             for (id, partition) in &table.partitions {
                 self.forget_loaded_by(&partition.owners, *id);

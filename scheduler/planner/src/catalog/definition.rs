@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     convert::{storable_type, without_null_types},
-    error::Result,
+    error::{Error, Result},
     partition::{PartitionSpec, Partitioner},
     schema::with_small_lists,
     storable,
@@ -28,6 +28,12 @@ pub fn new_table(
 ) -> Result<NewTable> {
     storable::check(&schema)?;
     let partition_spec = PartitionSpec::new(partition_by);
+    if partition_spec.auto_layout().is_some() {
+        return Err(Error::invalid(format!(
+            "table {name}: `{}` is an automatic layout, which cannot be declared; leave it out, or use bucket(n, column)",
+            partition_spec.expressions[0]
+        )));
+    }
     partition_spec.expressions.iter().try_for_each(|sql| ancho_sql::limits::admit_partitioning(sql))?;
     let partitioner = Partitioner::try_new(Arc::clone(&schema), &partition_spec)?;
     let keys = partitioner.enumerated_keys().unwrap_or_default();

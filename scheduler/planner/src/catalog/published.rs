@@ -50,6 +50,13 @@ impl PublishedTable {
         Self::of_journals(source, Arc::clone(&self.journals))
     }
 
+    /// Rows of all its parts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rows(&self) -> u64 {
+        self.source.parts.iter().map(|part| part.rows).sum()
+    }
+
     fn plan_scan(&self, session: &dyn Session, projection: Option<&Vec<usize>>) -> Result<Arc<dyn ExecutionPlan>> {
         let streams = session.config().target_partitions();
         if let Some(topology) = session.config().get_extension::<Topology>() {

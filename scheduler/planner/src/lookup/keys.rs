@@ -96,7 +96,8 @@ impl KeyedScan {
             Some((kind, names, columns, covered))
         })?;
         let returned = scan.projection.clone().unwrap_or_else(|| (0..schema.fields().len()).collect());
-        let is_routed = partitioner.source_columns().iter().all(|column| names.contains(column));
+        let is_routed = !partitioner.spec().is_numbered()
+            && partitioner.source_columns().iter().all(|column| names.contains(column));
         let keyed = Self {
             table: table.id,
             shape: Shape::new(schema, &columns, &returned)?,

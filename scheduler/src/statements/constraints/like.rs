@@ -86,7 +86,7 @@ fn definition(table: &Table, included: &[&str]) -> Result<CreateTable> {
     if included.contains(&KEYS) && !indexes.is_empty() {
         sql += &format!(" WITH ({INDEXES} = {})", literal(&index_list(&indexes)));
     }
-    if included.contains(&STORAGE) && !table.partition_spec.expressions.is_empty() {
+    if included.contains(&STORAGE) && !table.partition_spec.declared().is_empty() {
         sql += &format!(" PARTITION BY ({})", table.partition_spec.expressions.join(", "));
     }
     if let DfStatement::Statement(parsed) = parse_with(&sql, |parser| Ok(parser.parse_statement()?))?

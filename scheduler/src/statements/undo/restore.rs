@@ -7,7 +7,8 @@ use ancho_common::{
     durability::{DURABILITY, REPLICAS},
     error::{Error, Result},
     table_options::{
-        CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, cold::is_of_cold_tier, is_of_snapshots, undo::UNDO_RETENTION,
+        CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, SPREAD, cold::is_of_cold_tier, is_of_snapshots,
+        undo::UNDO_RETENTION,
     },
 };
 use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only, undo::Point};
@@ -176,7 +177,8 @@ fn definition(past: &Past, name: TableName, is_admin: bool) -> Result<NewTable> 
                     key.iter_mut().filter(|column| *column == to).for_each(|column| column.clone_from(name));
                 }
             }
-            let kept = [[REPLICAS, DURABILITY, UNDO_RETENTION].as_slice(), CONFLICT_DETECTION.as_slice()].concat();
+            let kept =
+                [[REPLICAS, DURABILITY, UNDO_RETENTION, SPREAD].as_slice(), CONFLICT_DETECTION.as_slice()].concat();
             params.retain(|name, _| kept.contains(&name.as_str()) || is_of_snapshots(name) || is_of_cold_tier(name));
             (&table.partition_spec, key, params)
         }
@@ -187,7 +189,7 @@ fn definition(past: &Past, name: TableName, is_admin: bool) -> Result<NewTable> 
     if !is_admin || past.table.as_ref().is_none_or(|table| table.dataset.is_some()) {
         params.retain(|name, _| !is_of_snapshots(name) && !is_of_cold_tier(name) && name != DURABILITY);
     }
-    new_table(name, alter::visible(&schema), partitioning.expressions.clone(), key, params)
+    new_table(name, alter::visible(&schema), partitioning.declared().to_vec(), key, params)
 }
 
 /// Former rows with the columns of a table, following `changes`. A column that was added since has the value that it was

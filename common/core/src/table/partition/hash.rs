@@ -111,6 +111,19 @@ pub fn buckets(version: u32, values: &ArrayRef, buckets: u32) -> Result<Int32Arr
     Ok(hashes.into_iter().map(|h| h.map_or(0, bucket)).collect::<Vec<i32>>().into())
 }
 
+/// Bucket of each row of several columns: XXH64 over each column's hash (0 for NULL, little-endian), seeded with the
+/// result for the columns before it.
+pub(super) fn row_buckets(version: u32, columns: &[&ArrayRef], buckets: u32) -> Result<Int32Array> {
+    let mut combined = vec![0_u64; columns.first().map_or(0, |column| column.len())];
+    for column in columns {
+        for (all, own) in combined.iter_mut().zip(hashes(version, column)?) {
+            *all = xxh64(&own.unwrap_or(0).to_le_bytes(), *all);
+        }
+    }
+    let bucket = |hash: u64| i32::try_from(hash % u64::from(buckets.max(1))).unwrap_or(0);
+    Ok(Int32Array::from_iter_values(combined.into_iter().map(bucket)))
+}
+
 macro_rules! numbers {
     ($values:expr, $type:ty, $class:expr, $map:expr) => {{
         let values = &$values;

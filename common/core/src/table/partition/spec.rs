@@ -10,12 +10,13 @@ use datafusion::{
     common::{Column, DFSchema, tree_node::TreeNode},
     logical_expr::{Expr, Volatility, simplify::SimplifyContext},
     optimizer::simplify_expressions::ExprSimplifier,
-    physical_expr::PhysicalExpr,
+    physical_expr::{PhysicalExpr, utils::collect_columns},
     prelude::SessionContext,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
+    auto::{AutoLayout, SpreadBy},
     functions, hash,
     key::{self, PartitionKey},
 };
@@ -71,7 +72,17 @@ pub struct PartitionExpr {
     pub column: Option<usize>,
     /// Type of its values.
     pub data_type: DataType,
-    physical: Arc<dyn PhysicalExpr>,
+    values: Values,
+}
+
+/// Where the values of a partition expression come from.
+#[derive(Debug, Clone)]
+enum Values {
+    Sql(Arc<dyn PhysicalExpr>),
+    /// The hash of these columns.
+    Hash(Vec<usize>),
+    /// The sender chooses them.
+    Numbered,
 }
 
 /// A partition spec checked against a schema; computes keys and splits rows.
@@ -92,6 +103,10 @@ impl Partitioner {
     /// Names the expression and what is wrong: syntax, an unknown column, a function whose value changes between
     /// calls, no column at all, or a type that cannot be a partition value.
     pub fn try_new(schema: SchemaRef, spec: &PartitionSpec) -> Result<Self> {
+        if let Some(layout) = spec.auto_layout() {
+            let expressions = vec![PartitionExpr::automatic(&schema, &layout, &spec.expressions[0])?];
+            return Ok(Self { schema, spec: spec.clone(), expressions });
+        }
         let context = SessionContext::new();
         for function in crate::values::limits::bounded::with_checks(functions::all().into_iter().collect()) {
             context.register_udf(function.as_ref().clone());
@@ -210,9 +225,14 @@ impl Partitioner {
     pub fn source_columns(&self) -> Vec<String> {
         let mut names: Vec<String> = Vec::new();
         for expr in &self.expressions {
-            for column in datafusion::physical_expr::utils::collect_columns(&expr.physical) {
-                if !names.iter().any(|n| n == column.name()) {
-                    names.push(column.name().to_owned());
+            let columns = match &expr.values {
+                Values::Sql(physical) => collect_columns(physical).iter().map(|column| column.index()).collect(),
+                Values::Hash(columns) => columns.clone(),
+                Values::Numbered => Vec::new(),
+            };
+            for name in columns.into_iter().map(|column| self.schema.field(column).name()) {
+                if !names.contains(name) {
+                    names.push(name.clone());
                 }
             }
         }
@@ -252,7 +272,19 @@ impl PartitionExpr {
             return Err(Error::invalid(format!("its type {data_type} cannot be a partition value; use {advice}")));
         }
         let column = (columns.len() == 1).then(|| columns[0]);
-        Ok(Self { sql: sql.to_owned(), kind, column, data_type, physical })
+        Ok(Self { sql: sql.to_owned(), kind, column, data_type, values: Values::Sql(physical) })
+    }
+
+    fn automatic(schema: &SchemaRef, layout: &AutoLayout, sql: &str) -> Result<Self> {
+        let (column, values) = match &layout.by {
+            SpreadBy::Runs(_) => (None, Values::Numbered),
+            SpreadBy::Hash(names) => {
+                let index = |name: &String| schema.index_of(name).map_err(|e| Error::invalid(format!("{sql}: {e}")));
+                let columns = names.iter().map(index).collect::<Result<Vec<_>>>()?;
+                ((columns.len() == 1).then(|| columns[0]), Values::Hash(columns))
+            }
+        };
+        Ok(Self { sql: sql.to_owned(), kind: Kind::Bucket(layout.count), column, data_type: DataType::Int32, values })
     }
 
     fn evaluate(&self, batch: &RecordBatch, hash_version: u32) -> Result<ArrayRef> {
@@ -260,8 +292,17 @@ impl PartitionExpr {
         if let (Kind::Bucket(n), Some(column)) = (&self.kind, self.column) {
             return Ok(Arc::new(hash::buckets(hash_version, batch.column(column), *n)?));
         }
-        let value = self.physical.evaluate(batch).and_then(|v| v.into_array(batch.num_rows()));
-        value.map_err(|e| Error::from(e).context(&format!("partition expression `{}`", self.sql)))
+        match (&self.values, &self.kind) {
+            (Values::Sql(physical), _) => {
+                let value = physical.evaluate(batch).and_then(|v| v.into_array(batch.num_rows()));
+                value.map_err(|e| Error::from(e).context(&format!("partition expression `{}`", self.sql)))
+            }
+            (Values::Hash(columns), Kind::Bucket(n)) => {
+                let columns: Vec<&ArrayRef> = columns.iter().map(|column| batch.column(*column)).collect();
+                Ok(Arc::new(hash::row_buckets(hash_version, &columns, *n)?))
+            }
+            _ => Err(Error::internal("the values of a row do not tell its numbered partition")),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use arrow::{
 
 use super::{
     key::{self, PartitionKey},
-    spec::Partitioner,
+    spec::{Kind, Partitioner},
 };
 use crate::runtime::error::{Error, Result};
 
@@ -28,8 +28,8 @@ impl Partitioner {
             return Ok(vec![(PartitionKey::default(), batch.clone())]);
         }
         let values = self.evaluate(batch)?;
-        let groups = if let (Some((n, _)), [buckets]) = (self.single_bucket(), values.as_slice()) {
-            group_buckets(buckets, n)?
+        let groups = if let (Kind::Bucket(n), [buckets]) = (&self.expressions()[0].kind, values.as_slice()) {
+            group_buckets(buckets, *n)?
         } else {
             group_rows(&values)?
         };

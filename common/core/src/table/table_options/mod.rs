@@ -49,6 +49,9 @@ pub const SORT_COLUMNS: &str = "sort_columns";
 pub const SORT_COLUMNS_ORIGIN: &str = "cayenne_sort_columns_origin";
 /// The option that `CLUSTER BY` sets.
 pub const CLUSTER_BY: &str = "cayenne_cluster_by";
+/// The option that keeps a table from getting an automatic layout.
+#[doc(hidden)]
+pub const SPREAD: &str = "spread";
 /// The option that sets the size of data files.
 pub const TARGET_FILE_SIZE: &str = "cayenne_target_file_size_mb";
 /// The option that says how deletes and compaction interact.
@@ -167,6 +170,10 @@ table_options! {
     maintained_aggregates: Option<String> = None, "none";
     MAINTAINED_AGGREGATES, General, Allowed,
     Checked("`'count(*), sum(a) WHERE b > 0 GROUP BY c'`", |text| aggregates::parse_views(text).map(drop));
+
+    /// whether a table without `PARTITION BY` [is partitioned automatically](tables.md#automatic-partitioning); `off` keeps its current layout
+    spreads: bool = true, "`auto`";
+    SPREAD, Storage, Allowed, Words(&[("auto", true), ("off", false)]);
 
     /// compaction sorts rows by these columns
     sort_columns: Vec<String> = Vec::new(), "none";

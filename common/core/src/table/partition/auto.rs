@@ -1,0 +1,135 @@
+//! Automatic layouts: how a table without `PARTITION BY` is partitioned once it is large.
+//!
+//! A layout is stored as the only expression of the table's spec. Reading it takes no SQL engine, so `apply` may do it.
+use super::{PartitionKey, PartitionSpec, hash::MAX_BUCKETS};
+
+const HASH: &str = "auto_bucket";
+const RUNS: &str = "auto_number";
+
+/// Partitions with the keys 0 to `count - 1`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AutoLayout {
+    pub count: u32,
+    pub by: SpreadBy,
+}
+
+/// What decides the partition of a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SpreadBy {
+    /// The hash of these columns. For one column that is `bucket(count, column)`.
+    Hash(Vec<String>),
+    /// None of its values: a sender fills the partitions in turn, with runs of at least so many rows.
+    Runs(u32),
+}
+
+impl AutoLayout {
+    /// Its stored form.
+    #[must_use]
+    pub fn spec(&self) -> PartitionSpec {
+        let count = self.count;
+        PartitionSpec::new(vec![match &self.by {
+            SpreadBy::Runs(rows) => format!("{RUNS}({count}, {rows})"),
+            SpreadBy::Hash(columns) => {
+                let quoted: Vec<_> =
+                    columns.iter().map(|name| serde_json::Value::from(name.as_str()).to_string()).collect();
+                format!("{HASH}({count}, {})", quoted.join(", "))
+            }
+        }])
+    }
+
+    /// The keys of all partitions.
+    #[must_use]
+    pub fn keys(&self) -> Vec<PartitionKey> {
+        (0..self.count).map(Self::key).collect()
+    }
+
+    /// The key of one partition.
+    #[must_use]
+    pub fn key(number: u32) -> PartitionKey {
+        PartitionKey(vec![Some(number.to_string())])
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (name, arguments) = text.strip_suffix(')')?.split_once('(')?;
+        let (count, rest) = arguments.split_once(", ")?;
+        let by = match name {
+            RUNS => SpreadBy::Runs(rest.parse().ok().filter(|rows| *rows > 0)?),
+            HASH if rest.starts_with('"') => SpreadBy::Hash(serde_json::from_str(&format!("[{rest}]")).ok()?),
+            _ => return None,
+        };
+        Some(Self { count: count.parse().ok().filter(|count| (1..=MAX_BUCKETS).contains(count))?, by })
+    }
+}
+
+impl PartitionSpec {
+    /// The layout, if the cluster chose it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn auto_layout(&self) -> Option<AutoLayout> {
+        let [only] = self.expressions.as_slice() else { return None };
+        AutoLayout::parse(only)
+    }
+
+    /// Whether any partition may hold any row.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_numbered(&self) -> bool {
+        matches!(self.auto_layout(), Some(AutoLayout { by: SpreadBy::Runs(_), .. }))
+    }
+
+    /// The expressions that the user wrote: none for an automatic layout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn declared(&self) -> &[String] {
+        if self.auto_layout().is_some() { &[] } else { &self.expressions }
+    }
+
+    /// Follows the renaming of a column. A column of a declared expression cannot be renamed.
+    #[doc(hidden)]
+    pub fn rename_column(&mut self, name: &str, to: &str) {
+        if let Some(AutoLayout { count, by: SpreadBy::Hash(mut columns) }) = self.auto_layout() {
+            columns.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
+            self.expressions = AutoLayout { count, by: SpreadBy::Hash(columns) }.spec().expressions;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+
+    use super::{super::Partitioner, *};
+
+    fn hashed(columns: &[&str]) -> AutoLayout {
+        AutoLayout { count: 16, by: SpreadBy::Hash(columns.iter().map(ToString::to_string).collect()) }
+    }
+
+    #[test]
+    fn stored_forms_are_read_back() {
+        for (layout, text) in [
+            (hashed(&["k"]), r#"auto_bucket(16, "k")"#),
+            (hashed(&["a\", (b)", "é"]), r#"auto_bucket(16, "a\", (b)", "é")"#),
+            (AutoLayout { count: 64, by: SpreadBy::Runs(8192) }, "auto_number(64, 8192)"),
+        ] {
+            assert_eq!(layout.spec().expressions, [text]);
+            assert!(layout.spec().declared().is_empty());
+            assert_eq!(layout.spec().auto_layout(), Some(layout));
+        }
+        for text in ["bucket(16, k)", "auto_number(0, 1)", "auto_number(4, 0)", "auto_bucket(4, )"] {
+            assert_eq!(PartitionSpec::new(vec![text.into()]).declared(), [text]);
+        }
+    }
+
+    #[test]
+    fn one_column_hashes_as_bucket_and_a_whole_key_by_all_its_columns() {
+        let column = |of: fn(i64) -> i64| Arc::new(Int64Array::from_iter_values((0..1600).map(of))) as ArrayRef;
+        let rows = RecordBatch::try_from_iter([("a", column(|i| i % 40)), ("b", column(|i| i / 40))]).unwrap();
+        let split = |spec: PartitionSpec| Partitioner::try_new(rows.schema(), &spec).unwrap().split(&rows).unwrap();
+        assert_eq!(split(hashed(&["b"]).spec()), split(PartitionSpec::new(vec!["bucket(16, b)".into()])));
+        // The stored format, computed with another implementation of XXH64.
+        let sizes: Vec<usize> = split(hashed(&["a", "b"]).spec()).iter().map(|(_, rows)| rows.num_rows()).collect();
+        assert_eq!(sizes, [107, 93, 100, 82, 93, 100, 116, 100, 117, 97, 110, 93, 97, 111, 99, 85]);
+    }
+}

@@ -1,0 +1,134 @@
+//! Snapshots, mirrors and accepted loss across a change of layout.
+use std::{fs, path::Path};
+
+use ancho_common::snapshot::SnapshotSet;
+use ancho_integration::{Failure, run, turns};
+
+use super::*;
+
+const SUMS: &str = "SELECT count(*), sum(k) FROM t";
+
+/// A table of the keys below 1,000, with a snapshot.
+async fn published(client: &Client, key: &str, store: &Path) -> anyhow::Result<()> {
+    let script = format!(
+        "CREATE TABLE t (k BIGINT {key}) WITH (snapshots_location = 'file://{}', durability = 'local');
+         INSERT INTO t SELECT * FROM range(0, 1000);
+         CREATE SNAPSHOT OF t",
+        store.display()
+    );
+    execute(client, &script).await
+}
+
+async fn grow(client: &Client) -> anyhow::Result<()> {
+    execute(client, "INSERT INTO t SELECT * FROM range(1000, 2000)").await?;
+    eventually(client, &about("t", "partitions"), "16").await
+}
+
+#[test]
+fn mirrors_and_restores_read_snapshots_of_any_layout() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let ((publishing, client), (reading, mirror)) = tokio::try_join!(start(1), start(1))?;
+        let store = tempfile::tempdir()?;
+        published(&client, "", store.path()).await?;
+        let newest = "SELECT snapshot_id FROM system.snapshots ORDER BY version DESC LIMIT 1";
+        let before = text(&client, newest).await?;
+        let spec = format!(
+            "datasets: [{{name: t, from: 'file://{}/', params: {{file_format: snapshot}}, \
+             acceleration: {{refresh_check_interval: 1s}}}}]",
+            store.path().display()
+        );
+        mirror.apply(&spec).await?;
+        let id = text(&mirror, &about("t", "table_id")).await?;
+        grow(&client).await?;
+        execute(&client, "CREATE SNAPSHOT OF t").await?;
+        eventually(&mirror, &about("t", "table_id, partitions"), &format!("{id} 16")).await?;
+        expect(&mirror, SUMS, "2000 1999000").await?;
+
+        // A mirror of an earlier release would fail on an automatic layout.
+        let after = text(&client, newest).await?;
+        let set = SnapshotSet::decode(&fs::read(store.path().join(format!("v1/dataset=t/sets/{after}.json")))?)?;
+        ensure!(set.partition_spec.expressions.is_empty() && set.partitions.len() == 16, "{set:?}");
+
+        let script = format!(
+            "RESTORE TABLE t FROM SNAPSHOT '{after}' AS u; RESTORE TABLE t FROM SNAPSHOT '{before}'; CREATE SNAPSHOT OF t"
+        );
+        execute(&client, &script).await?;
+        expect(&client, &about("u", "partitions, rows"), "16 2000").await?;
+        expect(&client, SUMS, "1000 499500").await?;
+        eventually(&mirror, SUMS, "1000 499500").await?;
+        tokio::try_join!(publishing.stop(), reading.stop()).map(drop)
+    });
+}
+
+#[test]
+fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let ((cluster, client), store) = (start(1).await?, tempfile::tempdir()?);
+        published(&client, "", store.path()).await?;
+        let script = "ALTER TABLE t SET (spread = 'off'); INSERT INTO t VALUES (1000); CREATE SNAPSHOT OF t;
+                      ALTER TABLE t SET (spread = 'auto')";
+        execute(&client, script).await?;
+        eventually(&client, "SELECT version, rows FROM system.snapshots", "1 1000; 2 1001; 3 1001").await?;
+        cluster.stop().await
+    });
+}
+
+/// Stops one of two executors, and accepts the loss of its partitions.
+async fn lose_half(cluster: &mut Cluster, client: &Client) -> anyhow::Result<Result<(), Failure>> {
+    cluster.stop_executor(1).await;
+    let lost = "FROM system.partitions WHERE table_name = 't' AND state <> 'served'";
+    eventually(client, &format!("SELECT count(*) {lost}"), "8").await?;
+    for id in text(client, &format!("SELECT partition_id {lost}")).await?.split("; ") {
+        if let Err(failure) =
+            client.action("ancho.recover", format!(r#"{{"partition": {id}, "accept_loss": true}}"#)).await
+        {
+            return Ok(Err(failure));
+        }
+    }
+    Ok(Ok(()))
+}
+
+#[test]
+fn a_lost_numbered_partition_gets_its_own_rows_back() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
+        published(&client, "", store.path()).await?;
+        grow(&client).await?;
+        execute(&client, "CREATE SNAPSHOT OF t; INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
+        lose_half(&mut cluster, &client).await??;
+        expect(&client, &format!("{SUMS} WHERE k < 2000"), "2000 1999000").await?;
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_of_a_former_layout_replaces_a_lost_bucket_but_no_numbered_partition() {
+        run(async {
+            let _turn = turns::shared().await?;
+            for key in ["PRIMARY KEY", ""] {
+                let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
+                published(&client, key, store.path()).await?;
+                grow(&client).await?;
+                execute(&client, "INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
+                let recovered = lose_half(&mut cluster, &client).await?;
+                if key.is_empty() {
+                    ensure!(
+                        recovered.as_ref().is_err_and(|e| e.to_string().contains("RESTORE TABLE")),
+                        "{recovered:?}"
+                    );
+                } else {
+                    recovered?;
+                    expect(&client, &format!("{SUMS} WHERE k < 1000"), "1000 499500").await?;
+                }
+                cluster.stop().await?;
+            }
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,194 @@
+//! When a table without `PARTITION BY` gets another automatic layout, and which. Pure.
+use ancho_core::{
+    partition::auto::{AutoLayout, SpreadBy},
+    release::ClusterVersion,
+    table_options::{TableOptions, cold::is_location},
+};
+
+use crate::state::{ClusterState, Table};
+
+const MIN_PARTITIONS: u32 = 16;
+const MAX_PARTITIONS: u32 = 4096;
+/// Each step copies the table, so the steps are large.
+const FACTOR: u32 = 4;
+/// The rows of a zone of a data file.
+const MAX_RUN_ROWS: u64 = 8192;
+
+/// An amount of data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Size {
+    pub rows: u64,
+    pub bytes: u64,
+}
+
+impl Size {
+    /// Of a table's committed rows.
+    #[must_use]
+    pub fn of(table: &Table) -> Self {
+        Self { rows: table.rows(), bytes: table.bytes() }
+    }
+}
+
+/// The most that a table holds in one partition. All other thresholds follow from these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct GrowthPolicy {
+    pub rows: u64,
+    pub bytes: u64,
+}
+
+impl Default for GrowthPolicy {
+    fn default() -> Self {
+        Self { rows: 1_000_000, bytes: 32 << 20 }
+    }
+}
+
+impl GrowthPolicy {
+    /// Whether this is too much for one partition. A few huge values are not worth more.
+    #[must_use]
+    pub fn is_exceeded(self, size: Size) -> bool {
+        size.rows > self.rows || (size.bytes > self.bytes && size.rows > self.rows / 1000)
+    }
+
+    /// The partitions for the first rows of a table that [`is_fresh`], if they need several.
+    #[must_use]
+    pub fn for_load(self, state: &ClusterState, table: &Table, size: Size) -> Option<u32> {
+        self.is_large(table, size).then(|| self.count(size, executors(state)))
+    }
+
+    /// The partitions that a table is to be copied into now: more, one, or as many by other columns.
+    #[must_use]
+    pub fn due(self, state: &ClusterState, table: &Table) -> Option<u32> {
+        let size = Size::of(table);
+        let count = match table.partition_spec.auto_layout() {
+            // Updates only add to the bytes, so these alone do not make a table large.
+            None if size.rows <= self.min_partition_rows() => return None,
+            None => self.for_load(state, table, size)?,
+            // An emptied table is usually filled again.
+            Some(_) if (1..self.rows / 64).contains(&size.rows) && size.bytes < self.bytes / 64 => 1,
+            Some(layout) => {
+                let count = self.count(size, executors(state));
+                let is_skewed = size.rows > self.min_partition_rows() && is_skewed(table, &layout);
+                (count > layout.count || is_skewed).then_some(count.max(layout.count))?
+            }
+        };
+        (is_automatic(state, table) && may_be_copied(table)).then_some(count)
+    }
+
+    fn is_large(self, table: &Table, size: Size) -> bool {
+        // A `UNIQUE` constraint makes each write search all partitions.
+        let has_unique = || table.constraints().is_ok_and(|constraints| constraints.unique().next().is_some());
+        self.is_exceeded(size) && (size.bytes > self.max_partition_bytes() || !has_unique())
+    }
+
+    fn count(self, size: Size, executors: u64) -> u32 {
+        let mut count = MIN_PARTITIONS;
+        while count < MAX_PARTITIONS
+            && size.rows / u64::from(count * FACTOR) >= self.min_partition_rows()
+            && (u64::from(count) < 2 * executors || size.bytes / u64::from(count) > self.max_partition_bytes())
+        {
+            count *= FACTOR;
+        }
+        count
+    }
+
+    fn min_partition_rows(self) -> u64 {
+        self.rows / u64::from(MIN_PARTITIONS)
+    }
+
+    fn max_partition_bytes(self) -> u64 {
+        self.bytes.saturating_mul(64)
+    }
+}
+
+fn executors(state: &ClusterState) -> u64 {
+    state.executors.values().filter(|executor| executor.may_take()).count() as u64
+}
+
+/// Whether the cluster chooses the table's layout.
+fn is_automatic(state: &ClusterState, table: &Table) -> bool {
+    state.cluster_version() >= ClusterVersion::V3
+        && table.partition_spec.declared().is_empty()
+        && !table.is_in_memory()
+        && !table.is_relayout_copy()
+        && table.name.outbox_owner().is_none()
+        && state.relayout(table.id).is_none_or(|job| !job.is_active())
+        && TableOptions::parse(&table.params).spreads
+}
+
+/// Whether the table can get an automatic layout without a copy: its one partition never held rows.
+#[must_use]
+pub fn is_fresh(state: &ClusterState, table: &Table) -> bool {
+    table.partition_spec.expressions.is_empty()
+        && table.partitions.values().all(|partition| partition.version == 0)
+        && is_automatic(state, table)
+}
+
+/// A copy would read all cold files back.
+fn may_be_copied(table: &Table) -> bool {
+    table.load.is_none() && !table.name.is_temporary() && !table.params.keys().any(|name| is_location(name))
+}
+
+/// Whether another part of the key would spread the rows much better.
+fn is_skewed(table: &Table, layout: &AutoLayout) -> bool {
+    let rows = || table.partitions.values().map(|partition| partition.rows).collect::<Vec<_>>();
+    matches!(&layout.by, SpreadBy::Hash(columns) if *columns != table.primary_key)
+        && !is_within(&rows(), layout.count, 200)
+}
+
+/// The key columns to try, in order. A key of one column leaves no choice.
+#[must_use]
+pub fn candidates(table: &Table) -> &[String] {
+    if table.primary_key.len() > 1 { &table.primary_key } else { &[] }
+}
+
+/// Whether a column suits that puts so many rows into each of `count` buckets. Empty buckets may be left out.
+#[must_use]
+pub fn is_even(rows: &[u64], count: u32) -> bool {
+    is_within(rows, count, 125)
+}
+
+/// Whether no bucket has more than a percentage of the mean, beyond what chance explains.
+fn is_within(rows: &[u64], count: u32, percent: u64) -> bool {
+    let mean = rows.iter().sum::<u64>() / u64::from(count);
+    rows.iter().all(|rows| *rows <= mean * percent / 100 + 8 * mean.isqrt())
+}
+
+/// The layout for about so many rows. `even` is the first of the [`candidates`] that [`is_even`].
+#[must_use]
+pub fn layout(table: &Table, count: u32, rows: u64, even: Option<&String>) -> AutoLayout {
+    let by = match even {
+        Some(column) => SpreadBy::Hash(vec![column.clone()]),
+        None if table.primary_key.is_empty() => {
+            SpreadBy::Runs((rows / u64::from(8 * count)).min(MAX_RUN_ROWS).next_power_of_two() as u32)
+        }
+        None => SpreadBy::Hash(table.primary_key.clone()),
+    };
+    AutoLayout { count, by }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_multiply_for_size_and_for_executors_but_keep_enough_rows() {
+        for (rows, bytes, executors, count) in [
+            (2_000_000, 1 << 20, 1, 16),
+            (60_000_000, 32 << 30, 8, 16),
+            (60_000_000, 33 << 30, 1, 64),
+            (60_000_000, 1 << 30, 9, 64),
+            (60_000_000, 1 << 30, 33, 256),
+            (3_999_999, 1 << 40, 100, 16),
+            (u64::MAX, u64::MAX, 1, 4096),
+        ] {
+            assert_eq!(GrowthPolicy::default().count(Size { rows, bytes }, executors), count, "{rows} {bytes}");
+        }
+    }
+
+    #[test]
+    fn a_column_with_few_values_or_a_hot_one_is_uneven() {
+        assert!(is_even(&[4096; 16], 16));
+        assert!(!is_even(&[8192; 8], 16));
+        assert!(!is_even(&[[4000; 15].as_slice(), &[8000]].concat(), 16));
+    }
+}
