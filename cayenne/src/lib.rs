@@ -116,6 +116,8 @@ pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};
 pub use scan::by_join::index_keys_hint;
+#[doc(hidden)]
+pub use scan::compare::rows_only_in;
 pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
 #[doc(hidden)]

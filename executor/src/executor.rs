@@ -14,6 +14,7 @@ use ancho_common::{
     trace::Traced,
 };
 use ancho_proto::v1 as proto;
+use datafusion_distributed::Worker;
 use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -38,7 +39,7 @@ use crate::{
     server,
     session::{DiskGauge, Lease, Session, SessionLinks, SessionStatus},
     statistics::StatisticsService,
-    worker::{cluster_worker, stable_scan::StableScanService},
+    worker::{cluster_worker, forward::ForwardService, stable_scan::StableScanService},
 };
 
 /// How long a stop waits for senders and running requests.
@@ -184,9 +185,13 @@ impl Executor {
             zone = options.zone.as_deref().unwrap_or(""),
             "executor started"
         );
-        let routes = routes(&running, &resources, &data_dir)?;
+        let (routes, worker) = routes(&running, &resources, &data_dir)?;
         let routes = routes.add_service(RecoveryService::server(Arc::clone(&running.host), &data_dir));
-        let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
+        let serving = server::serve(listener, routes, running.stop_server.clone());
+        let serving = tokio::spawn(async move {
+            let _worker = worker;
+            serving.await
+        });
         let parts = duties::Parts {
             host: Arc::clone(&running.host),
             assignments,
@@ -206,8 +211,8 @@ impl Executor {
     }
 }
 
-/// Everything the server offers.
-fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Result<Routes> {
+/// Everything the server offers, and its worker, to which tasks hold only a weak reference.
+fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Result<(Routes, Arc<Worker>)> {
     let host = Arc::clone(&running.host) as Arc<dyn ScanHost>;
     let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
     let runtime = resources.of_queries()?;
@@ -223,15 +228,19 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
     running.host.serve_holds(&calls);
+    running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());
+    let forwarded =
+        ForwardService::server(&running.url, Arc::clone(running.host.cluster()), Arc::clone(&runtime.memory_pool));
+    let forwarded = OnCompute::new(forwarded, compute.clone()).tracked_by(running.task_calls.clone());
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
-    let tasks = OnCompute::new(worker.into_worker_server(), compute);
+    let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
-    let routes = routes.add_service(Traced(reads));
-    Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
+    let routes = routes.add_service(Traced(reads)).add_service(forwarded);
+    Ok((routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans), worker))
 }
 
 fn hello(options: &ExecutorOptions, data_dir: &DataDir, incarnation: &str, url: &str) -> proto::Hello {

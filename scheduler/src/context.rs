@@ -7,6 +7,7 @@ use ancho_common::{
     release::ClusterVersion,
 };
 use ancho_control::{
+    placement::growth::GrowthPolicy,
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Table},
 };
@@ -46,6 +47,7 @@ use crate::{
     working_columns::WorkingColumns,
     write::{
         load::{Begun, TableLoad},
+        open_work::OpenWork,
         serializable::Reads,
         transaction::{Transaction, Transactions},
     },
@@ -150,6 +152,10 @@ impl Engine {
         }
     }
 
+    pub(crate) fn set_growth(&mut self, policy: GrowthPolicy) {
+        self.writer.growth = policy;
+    }
+
     /// The context of a request's statement, outside of any transaction.
     pub(crate) fn for_request(self: &Arc<Self>, request: &RequestContext) -> StatementContext {
         StatementContext {
@@ -201,6 +207,19 @@ impl Engine {
     /// What the nodes say of their disks.
     pub(crate) async fn disks(&self) -> Vec<ancho_planner::catalog::disks::DiskReport> {
         crate::disks::gather(&self.node, &self.channels).await
+    }
+
+    pub(crate) fn peers(&self) -> Peers {
+        Peers::new(self.node.clone(), self.channels.clone())
+    }
+
+    /// What is under way on a table, on all schedulers.
+    pub(crate) async fn open_work(&self, table: ancho_common::ids::TableId) -> OpenWork {
+        OpenWork::gather(&self.writer, &self.transactions, table).await
+    }
+
+    pub(crate) fn channels(&self) -> &Channels {
+        &self.channels
     }
 
     /// The replicated state behind this engine.

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 
 const SCHEDULER: &str = "scheduler";
-const EXECUTOR: &str = "executor";
+pub(crate) const EXECUTOR: &str = "executor";
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_secs(2);

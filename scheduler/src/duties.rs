@@ -12,9 +12,9 @@ use crate::{
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{mirroring, refresher, reloading, retention, streams},
-    disks, health,
+    disks, health, relayout,
     snapshot::{self, automatic, backups, history, journals},
-    temporary,
+    spreading, temporary,
     write::abandoned,
 };
 
@@ -45,6 +45,9 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading("abandoned_schemas", node, temporary::expire);
     duties.leading("abandoned_writes", engine.writer(), abandoned::run);
     duties.leading("abandoned_columns", cluster, StatementContext::sweep_working_columns);
+    duties.leading(relayout::DUTY, parts, |p| relayout::run(p.cluster, p.compute));
+    duties.leading("former_layouts", node, relayout::release_former);
+    duties.leading(spreading::DUTY, parts, |p| spreading::run(p.cluster, p.compute));
     duties.leading("disk_space", parts, |p| disks::record(p.node, p.channels));
 
     duties.leading(automatic::DUTY, parts, |p| automatic::run(p.node, p.engine.publisher().clone()));
@@ -57,7 +60,9 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.always("startup_refresh", parts, |p| refresher::announce(p.node, p.started));
     duties.leading(refresher::DUTY, parts, |p| refresher::run(p.cluster, p.compute, p.refresh_concurrency));
     duties.leading(streams::DUTY, parts, |p| streams::run(p.cluster, p.compute));
-    duties.leading("change_stream_lag", cluster, refresher::lag::record);
+    duties.leading("change_stream_assignment", parts, |p| streams::assignment::run(p.node, p.engine.peers()));
+    duties.always(streams::following::DUTY, parts, |p| streams::following::run(p.cluster, p.compute));
+    duties.always("change_stream_lag", cluster, refresher::lag::record);
     duties.leading(mirroring::DUTY, parts, |p| mirroring::run(p.node, p.cluster, p.compute));
     duties.leading(reloading::DUTY, parts, |p| reloading::run(p.cluster, p.compute, p.absence));
     duties.leading(retention::DUTY, parts, |p| retention::run(p.cluster, p.compute));

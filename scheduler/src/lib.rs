@@ -4,12 +4,14 @@
 //!
 //! * [`node`] – the process, started and stopped in order
 //! * `duties` – the list of its background work
+//! * `spreading` – automatic partitioning of tables that have grown
 //! * `service` – what the front ends call
 //! * `short` – look-ups and small inserts, without planning each
 //! * `admin` – admin actions
 //! * `authorization` – what a user may do
 //! * `statements` – SQL statements
 //! * [`authentication`] – passwords, tokens, API keys and JWTs
+//! * `relayout` – gives a table other partitions while it is in use
 //! * `datasets` – tables that are loaded from a source
 //! * `context` – what all of these run on
 //! * `files` – the files that SQL names
@@ -49,11 +51,13 @@ mod permit;
 mod plan_cache;
 mod planning;
 mod queries;
+mod relayout;
 mod retry;
 mod scrub;
 mod service;
 mod short;
 mod snapshot;
+mod spreading;
 mod statements;
 mod temporary;
 mod version_pins;

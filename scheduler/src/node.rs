@@ -137,6 +137,12 @@ pub struct StartOptions {
     /// `replicas` of the tables that are created without that option while this scheduler leads.
     #[doc(hidden)]
     pub default_replicas: usize,
+    /// Where clients reach Flight SQL; by default its port on the advertised host.
+    #[doc(hidden)]
+    pub advertise_flight_url: Option<String>,
+    /// When a table without `PARTITION BY` gets partitions.
+    #[doc(hidden)]
+    pub growth: placement::growth::GrowthPolicy,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
@@ -160,6 +166,8 @@ impl Default for StartOptions {
             planning_timeout: DEFAULT_PLANNING_TIME,
             join: None,
             default_replicas: 1,
+            growth: placement::growth::GrowthPolicy::default(),
+            advertise_flight_url: None,
             refresh_concurrency: 4,
             auth: None,
             audit_log: None,
@@ -223,16 +231,19 @@ impl Scheduler {
             planning_timeout,
             join,
             default_replicas,
+            growth,
             refresh_concurrency,
             auth,
             audit_log,
             restrict_local_files,
             private_files,
+            advertise_flight_url,
         } = more;
         let most = ancho_common::durability::MAX_REPLICAS;
         if !(1..=most).contains(&default_replicas) {
             return Err(Error::invalid(format!("--default-replicas must be from 1 to {most}, not {default_replicas}")));
         }
+        advertise_flight_url.as_deref().map(check_flight_url).transpose()?;
         let audit = AuditLog::open(audit_log.as_deref())?;
         if options.metrics.is_some() {
             // Before any task starts: what is set without a recorder is lost.
@@ -303,11 +314,13 @@ impl Scheduler {
         );
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
         engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
+        engine.set_growth(growth);
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
         engine.working_columns.serve(&calls);
         crate::write::abandoned::serve(engine.writer(), &calls);
+        crate::write::open_work::OpenWork::serve(engine.writer().clone(), engine.transactions.clone(), &calls);
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
 
@@ -341,12 +354,14 @@ impl Scheduler {
         if let Some(auth) = auth {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
+        let peers = engine.peers();
         let frontends = Frontends::serve(
             Arc::new(SchedulerSql::new(engine, compute, admission, statement_timeout, planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
             extras,
         )
         .await?;
+        peers.announce(&calls, advertise_flight_url.unwrap_or_else(|| flight_url(&self_url, frontends.flight_addr)));
         tracing::info!(internal = %internal_url, flight = %frontends.flight_addr, "scheduler started");
         Ok(SchedulerHandle {
             node,
@@ -384,6 +399,22 @@ fn advertised(options: &SchedulerOptions, bound: SocketAddr) -> Result<String> {
         ))),
         None => Ok(format!("http://{bound}")),
     }
+}
+
+fn flight_url(internal: &Url, bound: SocketAddr) -> String {
+    let scheme = if ancho_common::tls::is_served_on(Port::Flight) { "grpc+tls" } else { "grpc+tcp" };
+    format!("{scheme}://{}:{}", internal.host_str().unwrap_or_default(), bound.port())
+}
+
+fn check_flight_url(text: &str) -> Result<()> {
+    if Url::parse(text)
+        .is_ok_and(|url| matches!(url.scheme(), "grpc" | "grpc+tcp" | "grpc+tls") && url.port().is_some())
+    {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "--advertise-flight-url must be grpc://HOST:PORT or grpc+tls://HOST:PORT, not {text:?}"
+    )))
 }
 
 fn raft_options(options: &SchedulerOptions, url: &str) -> RaftOptions {

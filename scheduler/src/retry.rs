@@ -51,7 +51,9 @@ where
             continue;
         }
         let error = failure.error;
-        if !passes(&error) || Instant::now() >= deadline {
+        // However long a statement has run, a move or a relayout does not fail it.
+        let is_rerouted = error.kind == ErrorKind::StaleRoute && retry.stale_routes == 0;
+        if !passes(&error) || (Instant::now() >= deadline && !is_rerouted) {
             return Err(surface(error));
         }
         tracing::debug!(%error, "trying a statement again");

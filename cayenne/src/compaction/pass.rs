@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use datafusion::error::DataFusionError;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -84,13 +85,27 @@ impl Partition {
         for _ in 0..options.max_levels {
             let pick = |files: &[FileFacts], table: TableFacts| match self.is_short_of_space() {
                 true => policy::pick_to_reclaim(files, self.inner.options.disk.room_for_rewrite(&self.inner.dir)),
-                false => policy::pick(files, table, &options),
+                false => policy::pick(&self.with_kept_busy(files), table, &options),
             };
             if !self.compact_once(resources, &mut report, pick).await? {
                 break;
             }
         }
         Ok(report)
+    }
+
+    /// Has [`compact`](Self::compact) merge only small files for a while, so that versions stay cheap to compare.
+    #[doc(hidden)]
+    pub fn keep_large_files(&self, time: Duration) {
+        *self.inner.large_files_kept.write() = Some(Instant::now() + time);
+    }
+
+    fn with_kept_busy(&self, files: &[FileFacts]) -> Vec<FileFacts> {
+        let keeps = self.inner.large_files_kept.read().is_some_and(|until| Instant::now() < until);
+        files
+            .iter()
+            .map(|file| FileFacts { busy: file.busy || (keeps && file.rows > BATCH_ROWS as u64), ..file.clone() })
+            .collect()
     }
 
     /// Rewrites all local files as one, whether or not it is worth it, and each cold file that has deleted rows.

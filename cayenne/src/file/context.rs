@@ -23,6 +23,8 @@ pub(crate) struct FileContext {
     pub(crate) tuning: RwLock<Arc<Tuning>>,
     pub(crate) delta_encoding: RwLock<DeltaEncoding>,
     pub(crate) vacuum: RwLock<Vacuum>,
+    /// Until then, compaction leaves large files alone.
+    pub(crate) large_files_kept: RwLock<Option<std::time::Instant>>,
     /// Of all data files in memory.
     pub(crate) resident_bytes: Arc<AtomicU64>,
     crashed: AtomicBool,
@@ -46,6 +48,7 @@ impl FileContext {
             tuning,
             delta_encoding: RwLock::default(),
             vacuum: RwLock::default(),
+            large_files_kept: RwLock::default(),
             resident_bytes,
             crashed: AtomicBool::new(false),
             lock,

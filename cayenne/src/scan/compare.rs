@@ -10,7 +10,7 @@ use std::sync::Arc;
 use arrow::record_batch::RecordBatch;
 use arrow::row::{RowConverter, SortField};
 use datafusion::error::Result as DFResult;
-use datafusion::execution::TaskContext;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use futures::StreamExt;
 use uuid::Uuid;
 
@@ -67,13 +67,7 @@ async fn digest(
     most: u64,
 ) -> Result<Digest> {
     let mut digest = Digest::default();
-    let (table, total, predicates) = (&pin.view().schema, files.len(), Predicates::split(&request.predicates));
-    let (files, pruning) = pruned_files(table, files, None, total, &predicates)?;
-    if files.is_empty() {
-        return Ok(digest);
-    }
-    let plan = blocks::plan(Mode::Encoded, pin, table, files, pruning, predicates, request)?;
-    let mut batches = plan.execute(0, Arc::new(TaskContext::default()))?;
+    let Some(mut batches) = read(pin, files, request)? else { return Ok(digest) };
     while digest.rows <= most {
         let Some(batch) = batches.next().await else { break };
         digest.add(&batch?, keys)?;
@@ -81,6 +75,33 @@ async fn digest(
         tokio::task::coop::consume_budget().await;
     }
     Ok(digest)
+}
+
+/// The rows of a version that another one does not have in the same file; `None` if there are none.
+///
+/// # Errors
+/// As [`scan`](crate::scan).
+pub fn rows_only_in(
+    pin: &PinnedVersion,
+    other: Option<&PinnedVersion>,
+    request: &ScanRequest,
+) -> Result<Option<SendableRecordBatchStream>> {
+    let files = only_in(pin, other.map(PinnedVersion::files).unwrap_or_default());
+    read(pin, files, &ScanRequest { streams: 1, ..request.clone() })
+}
+
+fn read(
+    pin: &PinnedVersion,
+    files: Vec<PinnedFile>,
+    request: &ScanRequest,
+) -> Result<Option<SendableRecordBatchStream>> {
+    let (table, total, predicates) = (&pin.view().schema, files.len(), Predicates::split(&request.predicates));
+    let (files, pruning) = pruned_files(table, files, None, total, &predicates)?;
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let plan = blocks::plan(Mode::Encoded, pin, table, files, pruning, predicates, request)?;
+    Ok(Some(plan.execute(0, Arc::new(TaskContext::default()))?))
 }
 
 /// The rows that a version shows and the files of another one do not.

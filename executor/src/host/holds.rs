@@ -24,7 +24,7 @@ impl PartitionHost {
     }
 
     /// Skips versions that are not here: their reader gets the error, if it comes.
-    fn lease_versions(&self, body: &[u8]) -> Result<Bytes> {
+    pub(super) fn lease_versions(&self, body: &[u8]) -> Result<Bytes> {
         let versions: Vec<(PartitionId, u64)> = decode(body)?;
         let pin = |(id, version): (PartitionId, u64)| self.slot(id)?.fit_partition().ok()?.pin(Some(version)).ok();
         let pins: Vec<_> = versions.into_iter().filter_map(pin).collect();

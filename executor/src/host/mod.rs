@@ -48,6 +48,7 @@ mod reconcile;
 mod rejoin;
 mod report;
 mod restore;
+mod row_changes;
 mod row_names;
 mod scan;
 mod scrub;

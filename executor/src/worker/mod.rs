@@ -1,4 +1,5 @@
 //! Runs tasks of distributed plans on this executor's partitions.
+pub(crate) mod forward;
 pub(crate) mod stable_scan;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use ancho_common::{
         router::{PartitionAssigner, Route},
         running::RunningQueries,
         session::{WorkerParts, worker_with_sources},
+        write::WriteTarget,
     },
 };
 use ancho_proto::v1::{EnsurePartitionsRequest, scheduler_client::SchedulerClient};
@@ -28,7 +30,7 @@ use crate::cluster::KnownCluster;
 pub fn query_worker(host: Arc<dyn ScanHost>, scheduler_urls: Vec<String>, runtime: Arc<RuntimeEnv>) -> Worker {
     let cluster = KnownCluster::default();
     cluster.set_schedulers(scheduler_urls);
-    cluster_worker(host, Arc::new(cluster), runtime, RunningQueries::default())
+    Arc::unwrap_or_clone(cluster_worker(host, Arc::new(cluster), runtime, RunningQueries::default()))
 }
 
 /// As [`query_worker`], with the schedulers that the session learns of.
@@ -37,11 +39,13 @@ pub(crate) fn cluster_worker(
     cluster: Arc<KnownCluster>,
     runtime: Arc<RuntimeEnv>,
     running: RunningQueries,
-) -> Worker {
+) -> Arc<Worker> {
     let channels = Channels::default();
     let assigner = Arc::new(SchedulerAssigner { cluster, channels: channels.clone() });
-    let parts = WorkerParts { host: Some(host), assigner, channels, runtime, running };
-    worker_with_sources(parts, Some(ancho_sources::READER))
+    let parts = WorkerParts { host: Some(host), assigner, channels: channels.clone(), runtime, running };
+    let worker = Arc::new(worker_with_sources(parts, Some(ancho_sources::READER)));
+    channels.set_own_worker(&worker);
+    worker
 }
 
 /// Asks the schedulers for partitions; any of them forwards to the leader.
@@ -54,6 +58,16 @@ struct SchedulerAssigner {
 #[async_trait]
 impl PartitionAssigner for SchedulerAssigner {
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+        self.ask(table, None, keys).await
+    }
+
+    async fn ensure_for(&self, target: &WriteTarget, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+        self.ask(target.table_id, Some(target.schema_version), keys).await
+    }
+}
+
+impl SchedulerAssigner {
+    async fn ask(&self, table: TableId, schema_version: Option<u64>, keys: &[PartitionKey]) -> Result<Vec<Route>> {
         let keys = keys
             .iter()
             .map(|key| serde_json::to_string(key).map_err(|e| Error::internal(e.to_string())))
@@ -62,7 +76,11 @@ impl PartitionAssigner for SchedulerAssigner {
         let mut last = Error::unavailable("no scheduler is known");
         for url in &self.cluster.schedulers() {
             let mut client = SchedulerClient::new(self.channels.get(url)?);
-            match client.ensure_partitions(request.clone()).await {
+            let mut request = tonic::Request::new(request.clone());
+            if let Some(version) = schema_version {
+                request.metadata_mut().insert(ancho_common::rpc::SCHEMA_VERSION, version.into());
+            }
+            match client.ensure_partitions(request).await {
                 Ok(reply) => return reply.into_inner().routes.iter().map(Route::from_proto).collect(),
                 // Creating partitions is idempotent by key, so another scheduler may be asked.
                 Err(status) => last = Error::from(status),

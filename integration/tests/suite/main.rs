@@ -13,12 +13,14 @@
 //! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
 //! * `snapshots` – tables in object stores
 //! * `transactions` – several statements that commit as one
+//! * `endpoints` – results that several schedulers serve
 //! * `short_paths` – look-ups and small writes, against the ordinary path
 //! * `many_partitions` – tables of thousands of partitions, and the limit on them
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `abandoned` – statements whose client is gone, or whose time is over
 //! * `limits` – generated SQL, and statements and values beyond the limits
 //! * `memory` – queries over more rows than fit in memory
+//! * `funnels` – constraints, `NOT IN` and `COPY … TO`, whose rows stay away from the scheduler
 //! * `fuzz` – mutated input for the parsers and decoders
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
@@ -36,6 +38,7 @@
 //! * `slt_format`, `corpus_format` – the readers of the corpus
 //! * `history` – the checker of transaction histories
 //! * `rolling` – rolling upgrades, graceful stops and `ancho upgrade`
+//! * `relayout` – tables that are repartitioned while they are in use
 //! * `scaling` – executors that join and leave while statements run
 //! * `shipping` – the archive, the Compose file and the Helm chart
 //! * `manual` – the examples of the README and the guides
@@ -52,6 +55,7 @@ mod crash_matrix;
 mod differential;
 mod disaster;
 mod duties;
+mod endpoints;
 mod engine;
 mod error_kinds;
 mod everyday;
@@ -60,9 +64,11 @@ mod far_timestamps;
 mod faults;
 mod files;
 mod flight_sql_adbc;
+mod funnels;
 mod fuzz;
 mod generated;
 mod golden;
+mod growth;
 mod history;
 mod leader_kill;
 mod limits;
@@ -77,6 +83,7 @@ mod optimizer;
 mod python;
 mod reference_pages;
 mod refresh;
+mod relayout;
 mod released;
 mod replacing;
 mod rolling;
@@ -87,6 +94,7 @@ mod short_paths;
 mod slow_executors;
 mod slt_format;
 mod snapshots;
+mod spreading;
 mod steering;
 mod tidy;
 mod transactions;

@@ -148,7 +148,7 @@ pub fn readiness(node: &RaftNode) -> Readiness {
     if state.live_executors().next().is_none() {
         reasons.push("no executor is up".to_owned());
     }
-    for table in state.tables.values() {
+    for table in state.tables.values().filter(|table| table.layout_owner().is_none()) {
         let waiting = table.partitions.values().filter(|p| p.version > 0 && state.serving_owner(p).is_none()).count();
         if waiting > 0 {
             reasons.push(format!("table {}: {waiting} partitions are not served", table.name));

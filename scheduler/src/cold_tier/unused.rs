@@ -59,5 +59,7 @@ pub(super) fn among(
 
 /// Also of a dropped table: after `UNDROP`, an owner that was down serves the copy that it still has.
 fn partition(state: &ClusterState, table: TableId, id: PartitionId) -> Option<&Partition> {
-    state.live_or_dropped(table)?.partitions.get(&id)
+    let own = state.live_or_dropped(table).and_then(|table| table.partitions.get(&id));
+    // A former layout has its cold files in the directory of its table.
+    own.or_else(|| Some(state.find_partition(id)?.1))
 }

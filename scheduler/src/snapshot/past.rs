@@ -7,7 +7,7 @@ use ancho_common::{
     ids::TableId,
     notice::Notices,
 };
-use ancho_control::state::{ClusterState, undo::Point};
+use ancho_control::state::{ClusterState, Table, undo::Point};
 use ancho_planner::catalog::past::{Lookup, Past, PastOpener, PastTables};
 use chrono::DateTime;
 use futures::future::BoxFuture;
@@ -48,6 +48,10 @@ impl PastOpener for Opener {
 impl Opener {
     async fn history(&self, state: &ClusterState, id: TableId, point: Point) -> Result<Past> {
         let table = state.live_or_dropped(id).ok_or_else(|| Error::internal("the history of an unknown table"))?;
+        // Messages call a former layout by the name of its table.
+        let owner = table.layout_owner().and_then(|owner| state.live_or_dropped(owner));
+        let renamed = owner.map(|owner| Arc::new(Table { name: owner.name.clone(), ..Table::clone(table) }));
+        let table = renamed.as_ref().unwrap_or(table);
         let found = table_at(state, table, point, now_ms()).await?;
         let version = found.stamp.version;
         if !found.is_exact {

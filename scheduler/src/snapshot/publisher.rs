@@ -1,6 +1,6 @@
 //! Makes a snapshot of a table.
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -313,6 +313,12 @@ impl Publisher {
             Some(newest) => sound_parts(store, newest).await?,
             None => HashMap::new(),
         };
+        // No set names what a relayout has uploaded, so it is built on only while the clean-up spares it.
+        let is_recent = state
+            .relayout(id)
+            .is_some_and(|job| Duration::from_millis(now_ms().saturating_sub(job.changed_ms)) < CLEAN_EVERY);
+        let swapped = former(state, table, location, folder)
+            .filter(|newest| is_recent && newest.table_version < state.layout_since(id));
         let (same, changed): (Vec<_>, Vec<_>) = table
             .partitions
             .values()
@@ -324,7 +330,9 @@ impl Publisher {
             routes(state, table)?.into_iter().map(|route| (route.partition, route)).collect();
         let location = serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))?;
         let calls = changed.into_iter().map(|partition| {
-            let request = request(table, partition, folder, &location, listed.get(&partition.id));
+            let before = listed.get(&partition.id).map(|part| &part.manifest);
+            let before = before.or_else(|| Some(&swapped?.partitions.get(&partition.id)?.manifest));
+            let request = request(table, partition, folder, &location, before);
             let route = by_id.get(&partition.id);
             async move {
                 let route = route.ok_or_else(|| Error::internal("a partition without a route"))?;
@@ -346,6 +354,40 @@ impl Publisher {
         }
         partitions.sort_by_key(|partition| partition.partition);
         Ok(Parts { table: Arc::clone(table), partitions, uploaded_bytes })
+    }
+
+    /// Uploads what is new in the copy of a relayout beside the newest snapshot of its table, so that failover has the new
+    /// partitions from the swap on.
+    pub(crate) async fn upload_copy(
+        &self,
+        state: &ClusterState,
+        id: TableId,
+        copy: TableId,
+        uploaded: &mut BTreeMap<PartitionId, SnapshotPart>,
+    ) -> Result<()> {
+        let (Some(newest), Some(table), Some(copy)) =
+            (state.snapshots.newest(id), state.tables.get(&id), state.tables.get(&copy))
+        else {
+            return Ok(());
+        };
+        if !table.snapshot_policy()?.creates
+            || former(state, table, &location_of(state, table)?, &newest.folder).is_none()
+        {
+            return Ok(());
+        }
+        let future = Table { id, name: table.name.clone(), ..Table::clone(copy) };
+        let location = serde_json::to_string(&newest.location).map_err(|e| Error::internal(e.to_string()))?;
+        let (routes, mut calls) = (routes(state, copy)?, Vec::new());
+        for (route, partition) in routes.iter().zip(copy.partitions.values()) {
+            let before = uploaded.get(&partition.id);
+            if partition.version > before.map_or(0, |part| part.version) {
+                let before = before.map(|part| &part.manifest);
+                calls.push(self.upload_part(route, request(&future, partition, &newest.folder, &location, before)?));
+            }
+        }
+        let done: Vec<_> = stream::iter(calls).buffer_unordered(UPLOADS).try_collect().await?;
+        uploaded.extend(done.iter().map(|(partition, _)| part_of(partition)));
+        Ok(())
     }
 
     async fn upload_part(&self, route: &Route, request: v1::UploadSnapshotRequest) -> Result<(SetPartition, u64)> {
@@ -398,7 +440,7 @@ fn request(
     partition: &Partition,
     folder: &str,
     location: &str,
-    former: Option<&SetPartition>,
+    former: Option<&StoredObject>,
 ) -> Result<v1::UploadSnapshotRequest> {
     let made_by = partition.commits.last().ok_or_else(|| Error::internal("a version that nothing made"))?;
     let place = (table.partition_spec.expressions.as_slice(), &partition.key);
@@ -410,7 +452,7 @@ fn request(
         version: partition.version,
         version_write_id: made_by.write_id.to_string(),
         manifest_key: names::manifest(folder, &table.name.to_string(), table.id, place, now_ms(), Uuid::now_v7()),
-        former_manifest: former.map(|part| (&part.manifest).into()),
+        former_manifest: former.map(Into::into),
     })
 }
 
@@ -419,7 +461,9 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
     let params = table.params.iter().filter(|(name, _)| !is_of_snapshots(name));
     // Another cluster that loads the snapshot has its own storage.
     let params = params.filter(|(name, _)| !ancho_common::table_options::cold::is_of_cold_tier(name));
-    let params = params.filter(|(name, _)| name.as_str() != ancho_control::state::CONSTRAINTS);
+    let params = params.filter(|(name, _)| {
+        ![ancho_control::state::CONSTRAINTS, ancho_common::table_options::SPREAD].contains(&name.as_str())
+    });
     SnapshotSet {
         format: FORMAT,
         id,
@@ -434,7 +478,11 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
         release: env!("CARGO_PKG_VERSION").to_owned(),
         schema: schema::to_hex(&ipc),
         schema_fingerprint: sha256_hex(&ipc),
-        partition_spec: table.partition_spec.clone(),
+        // Whoever loads the snapshot routes its rows anew, and an earlier release knows no automatic layout.
+        partition_spec: ancho_common::partition::PartitionSpec {
+            expressions: table.partition_spec.declared().to_vec(),
+            ..table.partition_spec
+        },
         primary_key: table.primary_key.clone(),
         params: params.map(|(name, value)| (name.clone(), value.clone())).collect(),
         rows: partitions.iter().map(|p| p.rows).sum(),

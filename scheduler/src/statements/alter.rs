@@ -1,5 +1,5 @@
 //! `ALTER TABLE`, `CREATE INDEX` and `DROP INDEX`. Each is one entry of the log and rewrites no row, except for a new
-//! constraint, a new column whose values differ by row, and `CLUSTER BY`.
+//! constraint, a new column whose values differ by row, `CLUSTER BY` and `PARTITION BY`.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -7,12 +7,13 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
     partition::Partitioner,
+    sql_text::Text,
     table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{
-    aggregates::check_filters, definition::stored_type, federation::check_stores_rows, object_name,
+    aggregates::check_filters, definition::stored_type, federation::check_stores_rows, names::Names, object_name,
 };
 use ancho_sql::parse::identity::ALTERATION;
 use datafusion::{
@@ -36,6 +37,7 @@ use super::{
         options,
     },
     ddl,
+    partition_by::PartitionBy,
 };
 use crate::{context::StatementContext, write::routes};
 
@@ -69,6 +71,7 @@ enum Operation {
     ChangeType(ColumnDef),
     SetOptions(Vec<SqlOption>),
     ClusterBy(Vec<ast::Expr>),
+    PartitionBy(PartitionBy),
     AddIndex(Vec<String>),
     /// A change of defaults, constraints or index names in one step.
     Edit(Edit),
@@ -112,7 +115,7 @@ impl AlterTable {
                 "of ALTER TABLE these forms are offered: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
                  ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT, ADD CHECK or UNIQUE, DROP CONSTRAINT …, \
                  ALTER COLUMN … ADD, SET, RESTART or DROP of an identity, ALTER COLUMN … DROP EXPRESSION, \
-                 CLUSTER BY (…), SET (option = value)",
+                 PARTITION BY (…), CLUSTER BY (…), SET (option = value)",
             )
         })?;
         Ok(Self { name, if_exists, operation })
@@ -151,6 +154,13 @@ impl AlterTable {
         Ok(Self { name: index.table_name, if_exists: false, operation })
     }
 
+    /// The forms with `PARTITION BY`, which sqlparser does not read.
+    pub(super) fn partition_by(text: &Text, names: &Names<'_>) -> Result<Option<Self>> {
+        let Some((mut name, if_exists, change)) = PartitionBy::parse(text)? else { return Ok(None) };
+        names.existing(&mut name)?;
+        Ok(Some(Self { name, if_exists, operation: Operation::PartitionBy(change) }))
+    }
+
     /// `DROP INDEX`.
     pub(super) fn drop_index(names: Vec<ObjectName>, if_exists: bool) -> Result<Self> {
         let Ok([name]) = <[ObjectName; 1]>::try_from(names) else {
@@ -187,6 +197,8 @@ impl AlterTable {
     pub(crate) fn adds_constraint(&self) -> bool {
         match &self.operation {
             Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => true,
+            // The keys of partitions are stored values too.
+            Operation::PartitionBy(PartitionBy::Set(_)) => true,
             Operation::AddColumn { column, .. } => column.options.iter().any(|option| {
                 matches!(
                     option.option,
@@ -251,6 +263,7 @@ impl AlterTable {
                     return Ok(0);
                 }
             }
+            Operation::PartitionBy(change) => Box::pin(change.run(engine, table, caller)).await?,
             Operation::ClusterBy(columns) => Box::pin(cluster_by(engine, &table.name, columns, caller)).await?,
             _ => return Err(Error::internal("this change of a table has one step")),
         }
@@ -270,6 +283,7 @@ impl AlterTable {
             Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => {
                 return Err(Error::internal("a new constraint takes several steps"));
             }
+            Operation::PartitionBy(_) => return Err(Error::internal("repartitioning a table takes several steps")),
             Operation::ClusterBy(_) => return Err(Error::internal("clustering a table takes several steps")),
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
             Operation::SetOptions(options) => return set_options(session, table, options),
@@ -296,7 +310,11 @@ impl Operation {
     fn has_steps(&self) -> bool {
         matches!(
             self,
-            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } | Self::ClusterBy(_) | Self::AddColumn { .. }
+            Self::AddConstraint(_)
+                | Self::AddUniqueIndex { .. }
+                | Self::ClusterBy(_)
+                | Self::PartitionBy(_)
+                | Self::AddColumn { .. }
         )
     }
 
@@ -368,7 +386,8 @@ pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Resul
 pub(super) fn check_change(state: &ClusterState, table: &Table, change: &ColumnChange) -> Result<()> {
     table.altered(change)?;
     let partitioner = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?;
-    if partitioner.source_columns().iter().any(|column| column == change.name()) {
+    let is_declared = table.partition_spec.auto_layout().is_none();
+    if is_declared && partitioner.source_columns().iter().any(|column| column == change.name()) {
         return Err(Error::invalid(format!(
             "table {} is partitioned by column {}, which stays as it is",
             table.name,

@@ -112,7 +112,7 @@ fn refuse_unsupported(create: &CreateTable) -> Result<()> {
 }
 
 /// `PARTITION BY (a, b)` parses as a tuple, `PARTITION BY (a)` and `PARTITION BY a` as expressions.
-fn expressions(expr: SqlExpr) -> Vec<String> {
+pub(super) fn expressions(expr: SqlExpr) -> Vec<String> {
     match expr {
         SqlExpr::Tuple(items) => items.iter().map(ToString::to_string).collect(),
         SqlExpr::Nested(inner) => expressions(*inner),

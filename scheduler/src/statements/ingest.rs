@@ -40,6 +40,10 @@ impl StatementContext {
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
             (true, WhereThere::Append, _) => {
                 self.admit_append(&name, &state)?;
+                let _layout = match state.table(&name).filter(|_| self.transaction().is_none()) {
+                    Some(table) => Some(Box::pin(self.writer().keep_layout(table.id)).await?),
+                    None => None,
+                };
                 self.append_rows(&name, ingest, caller).await.map_err(|mut error| {
                     self.hide_values(&mut error, &name, false);
                     error
@@ -112,8 +116,8 @@ impl StatementContext {
 fn check_layout(table: &Table, stated: &TableLayout) -> Result<()> {
     let unspaced = |list: &[String]| list.join(",").replace(' ', "");
     for (what, stated, actual) in [
-        ("partitioning", &stated.partition_by, &table.partition_spec.expressions),
-        ("primary key", &stated.primary_key, &table.primary_key),
+        ("partitioning", &stated.partition_by, table.partition_spec.declared()),
+        ("primary key", &stated.primary_key, table.primary_key.as_slice()),
     ] {
         if !stated.is_empty() && unspaced(stated) != unspaced(actual) {
             let has =

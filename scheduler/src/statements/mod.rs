@@ -17,6 +17,8 @@ pub(crate) mod grants;
 pub(crate) mod ingest;
 mod kill;
 mod names;
+mod partition_by;
+mod parts;
 pub(crate) mod prepare;
 mod query;
 mod serializable;

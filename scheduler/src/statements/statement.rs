@@ -128,6 +128,10 @@ impl Statement {
                 let mut name = simple(text, super::discard::dataset)?;
                 names.existing(&mut name).map(|()| Self::DiscardPending(name))
             }
+            Verb::Alter => match AlterTable::partition_by(text, names)? {
+                Some(alter) => Ok(Self::AlterTable(Box::new(alter))),
+                None => Self::parse_standard(text, names),
+            },
             Verb::AlterView => Ok(Self::Catalog(Box::new(CatalogStatement::alter_view(text, names)?))),
             Verb::Explain => users::refuse_explain(text).and_then(|()| Self::parse_standard(text, names)),
             _ => Self::parse_standard(text, names),

@@ -45,6 +45,14 @@ impl InProgress {
         targets.push(Arc::downgrade(target));
     }
 
+    /// The age of the oldest write to a table.
+    pub(super) fn oldest(&self, table: ancho_common::ids::TableId) -> Option<Duration> {
+        let targets = self.0.lock();
+        let writes = targets.iter().filter_map(Weak::upgrade).filter(|target| target.table_id == table);
+        let (seconds, nanos) = writes.map(|target| target.write_id).min()?.0.get_timestamp()?.to_unix();
+        Some(Duration::from_millis(ancho_common::clock::now_ms()).saturating_sub(Duration::new(seconds, nanos)))
+    }
+
     fn ids(&self) -> BTreeSet<WriteId> {
         self.0.lock().iter().filter_map(Weak::upgrade).map(|target| target.write_id).collect()
     }

@@ -5,7 +5,10 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     partition::PartitionKey,
-    plan::router::{PartitionAssigner, Route},
+    plan::{
+        router::{PartitionAssigner, Route},
+        write::WriteTarget,
+    },
 };
 use ancho_control::{raft::RaftNode, sessions::wait_until, state::ClusterState};
 use async_trait::async_trait;
@@ -32,6 +35,10 @@ impl PartitionAssigner for RaftAssigner {
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
         self.node.ensure_few_partitions(table, keys.to_vec()).await
     }
+
+    async fn ensure_for(&self, target: &WriteTarget, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+        self.node.ensure_few_partitions_at(target.table_id, Some(target.schema_version), keys.to_vec()).await
+    }
 }
 
 /// For the only sender of a write. It reads the local state, which is no older than the statement's; the commit checks the routes.
@@ -40,11 +47,19 @@ pub(super) struct LocalAssigner {
     pub(super) node: RaftNode,
     /// How long a partition that takes no writes is waited for.
     pub(super) wait: Duration,
+    /// That of the write.
+    pub(super) schema_version: u64,
 }
 
 /// The routes of those keys that have a partition.
-fn known_routes(state: &ClusterState, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+fn known_routes(
+    state: &ClusterState,
+    table: TableId,
+    schema_version: u64,
+    keys: &[PartitionKey],
+) -> Result<Vec<Route>> {
     let Some(table) = state.tables.get(&table) else { return Ok(Vec::new()) };
+    table.check_routed_at(schema_version)?;
     keys.iter()
         .filter_map(|key| table.partition(key))
         .map(|partition| writable_route(state, table, partition))
@@ -55,17 +70,21 @@ fn known_routes(state: &ClusterState, table: TableId, keys: &[PartitionKey]) -> 
 impl PartitionAssigner for LocalAssigner {
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
         let is_down = |error: &Error| error.kind == ErrorKind::Unavailable;
-        let mut known = known_routes(&self.node.state(), table, keys);
+        let mut known = known_routes(&self.node.state(), table, self.schema_version, keys);
         if !self.wait.is_zero() && known.as_ref().is_err_and(is_down) {
             let is_settled = |state: &ClusterState| {
-                known = known_routes(state, table, keys);
+                known = known_routes(state, table, self.schema_version, keys);
                 !known.as_ref().is_err_and(is_down)
             };
             // `known` says why the wait was in vain.
             let _ = wait_until(self.node.watch(), is_settled, Instant::now() + self.wait).await;
         }
         let known = known?;
-        if known.len() == keys.len() { Ok(known) } else { self.node.ensure_partitions(table, keys.to_vec()).await }
+        if known.len() == keys.len() {
+            Ok(known)
+        } else {
+            self.node.ensure_partitions_at(table, Some(self.schema_version), keys.to_vec()).await
+        }
     }
 
     async fn locate(&self, table: TableId, partition: PartitionId) -> Result<Option<Route>> {

@@ -53,14 +53,15 @@ impl Writer {
         let mut of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
         of_table.extend(entries.iter().map(|part| (part.table, &part.staged)));
         let unit = if commit.kind.fills() { Unit::Load } else { Unit::Statement };
+        let searched = keys.filter(|keys| keys.depend_on_table()).map(|_| target.table_id).into_iter().collect();
         // It may wait for a reservation, which a timeout or KILL must be able to end.
-        let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, unit).await) };
+        let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, searched, unit).await) };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
         for _ in 0..MOST_REBASES {
             if validation.is_needed() {
                 let state = Box::pin(validation.next_state()).await?;
                 let outdated = behind(&state, target, &parts);
-                let rebasing = self.rebase_write((target, sent), &mut parts, &outdated, keys);
+                let rebasing = self.rebase_write(&state, (target, sent), &mut parts, &outdated, keys);
                 Box::pin(validation.run(&state, rebasing)).await?;
             }
             let is_shared = commit.group.len() > 1;
@@ -135,7 +136,7 @@ impl Writer {
             };
             staged.reopen();
             if !validation.is_needed() {
-                self.rebase_write((target, sent), &mut parts, &outdated, keys).await?;
+                self.rebase_write(&self.node.state(), (target, sent), &mut parts, &outdated, keys).await?;
             }
         }
         Err(came_between(target))
@@ -143,22 +144,20 @@ impl Writer {
 
     async fn rebase_write(
         &self,
+        state: &ClusterState,
         (target, sent): (&WriteTarget, &BTreeMap<PartitionId, SentRows>),
         parts: &mut [StagedPart],
         outdated: &[CommittedPart],
         keys: Option<&WrittenKeys>,
     ) -> Result<()> {
-        if outdated.is_empty() {
-            return Ok(());
+        if !outdated.is_empty() {
+            if target.overwrite {
+                return Err(came_between(target));
+            }
+            self.rebase(target, sent, parts, outdated).await?;
         }
-        if target.overwrite {
-            return Err(came_between(target));
-        }
-        self.rebase(target, sent, parts, outdated).await?;
-        match keys {
-            Some(keys) => Box::pin(self.verify_rebased(target, sent, keys)).await,
-            None => Ok(()),
-        }
+        let Some(keys) = keys else { return Ok(()) };
+        Box::pin(self.verify_rebased(state, &[(target, sent)], outdated, keys)).await
     }
 
     /// Commits all that a transaction has staged. The `request` of a client is remembered.
@@ -187,7 +186,8 @@ impl Writer {
         }
         let parts = own.parts();
         let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
-        let mut validation = Box::pin(Validation::begin(self, &of_tables, Unit::Transaction)).await;
+        let searched = own.keys().iter().filter(|(_, keys)| keys.depend_on_table()).map(|(table, _)| *table).collect();
+        let mut validation = Box::pin(Validation::begin(self, &of_tables, searched, Unit::Transaction)).await;
         for _ in 0..MOST_ROUNDS {
             if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
                 drop(validation);
@@ -247,10 +247,15 @@ impl Writer {
         let state = validation.next_state().await?;
         let outdated: Vec<CommittedPart> =
             own.iter().flat_map(|write| behind(&state, &write.target, &write.parts)).collect();
-        validation.run(&state, self.rebase_transaction(own, &outdated)).await
+        validation.run(&state, self.rebase_transaction(&state, own, &outdated)).await
     }
 
-    async fn rebase_transaction(&self, own: &mut OwnWrites, outdated: &[CommittedPart]) -> Result<()> {
+    async fn rebase_transaction(
+        &self,
+        state: &ClusterState,
+        own: &mut OwnWrites,
+        outdated: &[CommittedPart],
+    ) -> Result<()> {
         for OwnWrite { target, sent, parts, .. } in own.iter_mut() {
             let mine: Vec<CommittedPart> =
                 outdated.iter().filter(|part| sent.contains_key(&part.partition)).copied().collect();
@@ -258,17 +263,19 @@ impl Writer {
                 self.rebase(target, sent, parts, &mine).await?;
             }
         }
-        for OwnWrite { target, sent, .. } in own.iter() {
-            let was_rebased = outdated.iter().any(|part| sent.contains_key(&part.partition));
-            if let Some(keys) = own.keys(target.table_id).filter(|_| was_rebased) {
-                // Its statements found no duplicate, so another write came first.
-                Box::pin(self.verify_rebased(target, sent, keys)).await.map_err(|error| match error.condition {
-                    Some(Condition::DuplicateKey) => Error::conflict(
-                        "a duplicate value violates a unique constraint; another write came first, and the transaction changed nothing",
-                    ),
-                    _ => error,
-                })?;
-            }
+        for (table, keys) in own.keys() {
+            let writes: Vec<_> = own
+                .iter()
+                .filter(|write| write.target.table_id == *table)
+                .map(|write| (write.target.as_ref(), &write.sent))
+                .collect();
+            // Its statements found no duplicate, so another write came first.
+            Box::pin(self.verify_rebased(state, &writes, outdated, keys)).await.map_err(|error| match error.condition {
+                Some(Condition::DuplicateKey) => Error::conflict(
+                    "a duplicate value violates a unique constraint; another write came first, and the transaction changed nothing",
+                ),
+                _ => error,
+            })?;
         }
         Ok(())
     }
@@ -286,6 +293,11 @@ impl Writer {
     /// Waits while partitions are about to change hands. When they have, the commit is refused and the statement runs again;
     /// when they stay, it goes through.
     async fn wait_for_hand_over(&self, partitions: &[PartitionId]) {
+        let state = self.node.linearizable().await.unwrap_or_else(|_| self.node.state());
+        let tables: BTreeSet<_> = partitions.iter().filter_map(|id| Some(state.find_partition(*id)?.0.id)).collect();
+        for table in tables {
+            self.wait_for_swap(&state, table).await;
+        }
         let open = |state: &ClusterState| !partitions.iter().any(|id| state.is_closing(*id));
         // Whatever comes of it, the log has the last word.
         let _ = wait_until(self.node.watch(), open, Instant::now() + HAND_OVER_PATIENCE).await;

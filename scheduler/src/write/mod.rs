@@ -10,12 +10,14 @@ mod calls;
 mod commit;
 mod constraints;
 pub(crate) mod expressions;
-pub(crate) mod fitting;
+mod first_load;
+mod forward;
 pub(crate) mod generated;
 pub(crate) mod keys;
 mod literal;
 pub mod load;
 mod new_partitions;
+pub(crate) mod open_work;
 pub mod optimize;
 pub(crate) mod outbox;
 mod owners;
@@ -27,7 +29,7 @@ mod small;
 mod staged;
 mod target;
 pub mod transaction;
-mod unique;
+pub(crate) mod unique;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -42,6 +44,7 @@ use ancho_common::{
     },
 };
 use ancho_control::{
+    placement::growth::{self, GrowthPolicy},
     raft::RaftNode,
     state::{ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading},
 };
@@ -65,8 +68,10 @@ use self::{
     staged::Staged,
     target::{based_on, target, target_with},
     transaction::OwnWrite,
-    unique::WrittenKeys,
+    unique::{Scope, WrittenKeys},
 };
+
+pub(crate) use ancho_common::plan::fitting;
 
 pub(super) use self::target::planned;
 pub(crate) use self::target::{check_takes_writes, in_columns, routes};
@@ -160,6 +165,7 @@ pub struct Writer {
     renews_checkpoints: bool,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
+    ingests: Arc<open_work::Ingests>,
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,
@@ -168,6 +174,8 @@ pub struct Writer {
     unpublished: Arc<Semaphore>,
     /// How long ingested rows wait for the owner of their partition.
     partition_wait: Duration,
+    /// When a table without `PARTITION BY` gets partitions.
+    pub(crate) growth: GrowthPolicy,
 }
 
 impl Writer {
@@ -182,11 +190,13 @@ impl Writer {
             renews_checkpoints: false,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
+            ingests: Arc::default(),
             streams: Arc::default(),
             sessions: None,
             partitioners: Partitioners::default(),
             unpublished: Arc::new(Semaphore::new(MOST_UNPUBLISHED)),
             partition_wait: Duration::ZERO,
+            growth: GrowthPolicy::default(),
         }
     }
 
@@ -233,18 +243,25 @@ impl Writer {
         if table.load.is_some() && !kind.fills() {
             return Err(still_loading(table).into());
         }
+        let mut laid_out = None;
+        if kind.form() == WriteForm::Rows && growth::is_fresh(state, table) {
+            laid_out =
+                caller.unless_gone(Box::pin(self.lay_out_for_plan(attempt, (state, table, kind), &input))).await?;
+        }
+        let (state, table) = laid_out.as_ref().map_or((state, table), |(state, table)| (&**state, &**table));
         let based_on = based_on(state, table, &input, kind)?;
         let new_target = || target(state, table, kind);
         let input = in_key_order(table, input)?;
         let sent = self.stage(attempt, (table, kind), input, new_target, Delivery::default(), caller).await?;
         let commit = |rows| Commit { based_on, ..Commit::new(kind, asked_by(caller, rows)) };
-        let touched: Vec<PartitionId> = sent.rows.keys().copied().collect();
+        let is_anywhere = sent.keys.as_ref().is_some_and(WrittenKeys::depend_on_table);
+        let touched: Option<Vec<PartitionId>> = (!is_anywhere).then(|| sent.rows.keys().copied().collect());
         match self.end(table, sent, commit, caller).await {
             // A key that it did not find may have been added since; run again, it finds it.
             Err(error)
                 if kind.form() == WriteForm::Changes
                     && error.condition == Some(Condition::DuplicateKey)
-                    && self.written_since(table, &touched).await? =>
+                    && self.written_since(table, touched.as_deref()).await? =>
             {
                 let text =
                     format!("table {}: another row has the key; other writes came between, run it again", table.name);
@@ -254,14 +271,14 @@ impl Writer {
         }
     }
 
-    /// Whether any of these partitions has a newer version than in this state of its table.
-    async fn written_since(&self, table: &Table, partitions: &[PartitionId]) -> Result<bool> {
+    /// Whether any of these partitions, or without a list any at all, has a newer version than in this state of its table.
+    async fn written_since(&self, table: &Table, partitions: Option<&[PartitionId]>) -> Result<bool> {
         let version = |table: &Table, id: &PartitionId| table.partitions.get(id).map_or(0, |p| p.version);
         let state = self.node.linearizable().await?;
-        Ok(state
-            .tables
-            .get(&table.id)
-            .is_some_and(|now| partitions.iter().any(|id| version(now, id) != version(table, id))))
+        Ok(state.tables.get(&table.id).is_some_and(|now| match partitions {
+            Some(partitions) => partitions.iter().any(|id| version(now, id) != version(table, id)),
+            None => now.version != table.version,
+        }))
     }
 
     /// As [`write`](Self::write), inside a transaction that has staged `own` so far: the rows are staged on top of it, and
@@ -297,6 +314,7 @@ impl Writer {
         // Rows of the snapshot's columns could not be committed any more, and their owners would refuse them.
         let since = match self.node.state().tables.get(&table.id) {
             Some(now) if now.schema_version == table.schema_version => return target(state, table, kind),
+            Some(now) if now.partition_spec != table.partition_spec => "it was repartitioned",
             Some(_) => "its columns were changed",
             None => "it was dropped",
         };
@@ -330,6 +348,11 @@ impl Writer {
         if table.load.is_some() && !kind.fills() {
             return Err(still_loading(table));
         }
+        let (laid_out, rows) = match kind.form() == WriteForm::Rows && growth::is_fresh(state, table) {
+            true => caller.unless_gone(Box::pin(self.lay_out_for_stream((state, table, kind), rows))).await?,
+            false => (None, rows),
+        };
+        let (state, table) = laid_out.as_ref().map_or((state, table), |(state, table)| (&**state, &**table));
         let delivery = Delivery { ahead: false, wait: self.partition_wait };
         let sent = self.stage_stream((table, kind), target(state, table, kind)?, rows, delivery, caller).await?;
         let commit = |rows| Commit::new(kind, asked_by(caller, rows));
@@ -388,7 +411,7 @@ impl Writer {
         };
         let mut parts = self.seal(target, sent, unsent, Some(&within)).await?;
         if let Some(keys) = keys {
-            Box::pin(self.verify_unique(table, target, &mut parts, keys)).await?;
+            Box::pin(self.verify_unique((table, own), target, &mut parts, keys)).await?;
         }
         Ok(parts)
     }
@@ -441,6 +464,10 @@ impl Writer {
             let sealing = async {
                 match &keys {
                     None => self.seal(target, &sent, unsent, None).await,
+                    Some(keys) if keys.scope == Scope::NewRows => {
+                        let parts = self.seal(target, &sent, unsent, None).await?;
+                        Box::pin(self.verify_new_rows((target, &sent), keys)).await.map(|()| parts)
+                    }
                     Some(keys) => {
                         self.seal_within((table, &StagedWrites::new()), target, (&sent, unsent), Some(keys)).await
                     }

@@ -61,13 +61,14 @@ impl Writer {
         let partitioner = self.partitioners.of(table)?;
         let (plan, fitting) = key_columns(table, &partitioner, rows)?;
         let mut batches = Box::pin(attempt.stream(plan)).await?;
+        let schema_version = Some(table.schema_version);
         let state = self.node.state();
         let table = state.tables.get(&table.id).map_or(table, Arc::as_ref);
         let mut missing = MissingKeys::default();
         while let Some(batch) = batches.try_next().await? {
             missing.add(table, &partitioner, &fitting.fit(&batch)?)?;
         }
-        self.node.ensure_partitions(table.id, missing.in_order).await?;
+        self.node.ensure_partitions_at(table.id, schema_version, missing.in_order).await?;
         Ok(())
     }
 

@@ -7,13 +7,18 @@ use ancho_common::{
     plan::{
         changes::WriteForm,
         router::{RowRouter, SentRows, UnsentRows},
+        row_checks::KeyList,
         small_batches::always_concatenated,
-        write::{WriteTarget, decode_sent},
+        write::{WriteTarget, decode_keys, decode_sent},
     },
 };
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
-use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
+use ancho_planner::{
+    attempt::Attempt,
+    refusal::PlanResult,
+    write::{is_sorted, without_final_sort},
+};
 use arrow::array::RecordBatch;
 use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
@@ -25,6 +30,7 @@ use super::{
     assigner::LocalAssigner,
     constraints::Guard,
     fitting::Fitting,
+    forward::{Chunk, Forwarding, pays_off},
     generated::input_schema,
     literal,
     outbox::{Entries, deleted_rows},
@@ -83,7 +89,9 @@ impl Writer {
             let target = new_target()?;
             let mut guard = Box::pin(self.guard(table, kind)).await?;
             let staged = Staged::new(self, &target);
-            let is_guarded = guard.is_some() && target.form != WriteForm::Deletes;
+            let version = self.node.state().cluster_version();
+            let is_guarded = target.form != WriteForm::Deletes
+                && guard.as_ref().is_some_and(|guard| is_sorted(&input) || !guard.can_delegate(table, version));
             // Rows that are returned are in this scheduler already.
             let passes_here = from_here || is_guarded || caller.returned().is_some();
             let rows = match literal::rows(attempt.session(), &input, &target) {
@@ -99,7 +107,10 @@ impl Writer {
                 let routing = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller);
                 Box::pin(routing).await.map_err(Into::into)
             } else {
-                Box::pin(self.send(attempt, staging(input.clone(), &target)?, table.id, caller)).await
+                let guard = guard.as_mut().filter(|_| target.form != WriteForm::Deletes);
+                let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();
+                let plan = staging(input.clone(), &target, Arc::new(checks))?;
+                Box::pin(self.send(attempt, plan, table, guard, caller)).await
             };
             let failure = match outcome {
                 Ok(routed) => return Ok(self.sent(target, staged, routed, guard)?),
@@ -144,7 +155,23 @@ impl Writer {
         let mut guard = Box::pin(self.guard(table, kind)).await?;
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
-        let outcome = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller).await;
+        let routing = async {
+            let mut rows = rows;
+            if pays_off(&self.node.state(), (table, kind), (&fitting, &rows.schema()), guard.as_ref()) {
+                let first = caller.unless_gone(Chunk::read(&mut rows)).await?;
+                if !first.is_last {
+                    let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();
+                    let forwarding =
+                        Forwarding { writer: self, table, target: &target, fitting: &fitting, checks, delivery };
+                    let sent = caller.unless_gone(Box::pin(forwarding.run(first, rows))).await?;
+                    guard.iter_mut().for_each(|guard| guard.admit_delegated(table, KeyList::TooMany));
+                    return Ok((sent, UnsentRows::new()));
+                }
+                rows = first.into_stream(rows.schema());
+            }
+            self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller).await
+        };
+        let outcome = routing.await;
         match outcome {
             Ok(routed) => self.sent(target, staged, routed, guard),
             Err(error) => {
@@ -179,10 +206,22 @@ impl Writer {
     }
 
     /// Lets the tasks of a plan send its rows.
-    async fn send(&self, attempt: &Attempt, plan: LogicalPlan, table: TableId, caller: &Caller) -> PlanResult<Routed> {
+    async fn send(
+        &self,
+        attempt: &Attempt,
+        plan: LogicalPlan,
+        table: &Table,
+        guard: Option<&mut Guard>,
+        caller: &Caller,
+    ) -> PlanResult<Routed> {
         match caller.unless_gone(Box::pin(run_staging(attempt, plan))).await {
-            Ok(sent) => Ok((sent, UnsentRows::new())),
-            Err(failure) => Err(self.unready_owner(table, &failure.error).map_or(failure, Into::into)),
+            Ok((sent, keys)) => {
+                if let Some(guard) = guard {
+                    guard.admit_delegated(table, keys);
+                }
+                Ok((sent, UnsentRows::new()))
+            }
+            Err(failure) => Err(self.unready_owner(table.id, &failure.error).map_or(failure, Into::into)),
         }
     }
 
@@ -198,7 +237,11 @@ impl Writer {
 
     /// The sender of rows that pass through this scheduler.
     pub(super) fn router(&self, table: &Table, target: &Arc<WriteTarget>, delivery: Delivery) -> Result<RowRouter> {
-        let assigner = Arc::new(LocalAssigner { node: self.node.clone(), wait: delivery.wait });
+        let assigner = Arc::new(LocalAssigner {
+            node: self.node.clone(),
+            wait: delivery.wait,
+            schema_version: target.schema_version,
+        });
         let router = RowRouter::new(Arc::clone(target), self.partitioners.of(table)?, assigner, self.channels.clone());
         Ok(router.called_by(scheduler_name(&self.node)))
     }
@@ -262,11 +305,12 @@ pub(super) fn stream_of(rows: RecordBatch) -> SendableRecordBatchStream {
 }
 
 /// Runs the plan of a write, whose tasks report as they go.
-async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
+async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<(BTreeMap<PartitionId, SentRows>, KeyList)> {
     let mut reports = attempt.stream(plan).await?;
     let mut sent: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
-    let mut rows = 0_u64;
+    let (mut rows, mut keys) = (0_u64, KeyList::default());
     while let Some(report) = reports.try_next().await? {
+        keys.append(decode_keys(&report)?);
         let report = decode_sent(&report)?;
         rows += report.iter().map(|part| part.rows).sum::<u64>();
         add_report(&mut sent, report)?;
@@ -277,7 +321,8 @@ async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMa
     if let Some(progress) = attempt.progress() {
         progress.committing();
     }
-    Ok(sent)
+    let is_complete = keys.rows().is_some_and(|listed| listed as u64 == rows);
+    Ok((sent, if is_complete { keys } else { KeyList::TooMany }))
 }
 
 /// Adds a sender's report to what was sent to each partition.

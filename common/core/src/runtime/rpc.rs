@@ -22,6 +22,9 @@ pub const MAX_HEADER_LIST: u32 = 256 * 1024;
 
 /// Metadata of a `Compact` call: the columns, joined by commas, that the owner must already be clustering by.
 pub const EXPECTED_CLUSTERING: &str = "ancho-clustering-bin";
+/// Metadata of `EnsurePartitions`: the schema version of the table at which the keys were computed.
+#[doc(hidden)]
+pub const SCHEMA_VERSION: &str = "ancho-schema-version";
 
 /// Flow-control windows: shuffles between two processes must not wait for acknowledgements.
 pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;

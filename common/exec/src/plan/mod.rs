@@ -12,6 +12,7 @@
 //! * [`join_filters`] – the keys of a join's build side filter the scans on its probe side
 //! * [`group_top_n`] – drops rows that cannot be among the first of their group
 //! * [`salt`] – an extra join key that spreads the rows of hot keys
+//! * [`exchange`] – fewer streams and bytes between stages
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
 //! * [`source_scan`] – the leaf of what reads a remote source
@@ -28,13 +29,23 @@
 //! * [`session`] – what every session has in common, on schedulers and executors
 pub mod aggregate_call;
 pub mod aggregate_scan;
+#[doc(hidden)]
+pub mod bucket_route;
 pub mod calls;
 pub mod changes;
 pub mod channels;
 pub mod codec;
 #[cfg(test)]
 mod deep_plans;
+#[doc(hidden)]
+pub mod exchange;
 pub mod file_scan;
+#[doc(hidden)]
+pub mod file_write;
+#[doc(hidden)]
+pub mod fitting;
+#[doc(hidden)]
+pub mod forward;
 pub mod group_top_n;
 pub mod host;
 pub mod join_filters;
@@ -46,9 +57,12 @@ pub mod pacing;
 mod packed_row_ids;
 pub mod profile;
 pub mod reports;
-#[doc(hidden)]
-pub mod result_strings;
+mod round_robin;
 pub mod router;
+#[doc(hidden)]
+pub mod row_changes;
+#[doc(hidden)]
+pub mod row_checks;
 pub mod running;
 pub mod salt;
 pub mod scan;

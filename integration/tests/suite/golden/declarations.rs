@@ -40,12 +40,14 @@ const FORMATS: &[(&str, &[&str])] = &[
             "common/core/src/store/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
             "common/exec/src/plan/profile",
+            "common/exec/src/plan/row_changes.rs",
             "scheduler/frontend/src/http/encoding.rs",
             "scheduler/frontend/src/http/error.rs",
             "scheduler/frontend/src/http/queries",
             "scheduler/frontend/src/http/typed.rs",
             "scheduler/planner/src/clustering",
             "scheduler/src/queries",
+            "scheduler/src/write/open_work.rs",
         ],
     ),
     (
@@ -53,6 +55,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         &[
             "common/core/src/runtime/identity.rs",
             "scheduler/frontend/src/flight/ticket.rs",
+            "scheduler/frontend/src/parts.rs",
             "scheduler/frontend/src/session",
             "scheduler/src/authentication",
         ],

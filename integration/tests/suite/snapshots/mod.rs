@@ -120,7 +120,7 @@ async fn contents(client: &Client, table: &str) -> anyhow::Result<String> {
 }
 
 /// Every file below a folder with its length.
-fn files(dir: &Path) -> anyhow::Result<BTreeMap<String, u64>> {
+pub(crate) fn files(dir: &Path) -> anyhow::Result<BTreeMap<String, u64>> {
     let mut found = BTreeMap::new();
     let mut open = vec![dir.to_owned()];
     while let Some(folder) = open.pop() {

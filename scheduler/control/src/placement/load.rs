@@ -42,7 +42,7 @@ impl Load {
                 held.partitions += partitions;
             }
         };
-        for table in state.tables.values() {
+        for table in state.tables.values().filter(|table| !table.is_former_layout()) {
             if table.partitions.len() > WEIGHED_SINGLY {
                 let average = table.bytes() / table.partitions.len() as u64;
                 for (owner, count) in table.partitions.owners() {
@@ -85,6 +85,11 @@ impl Load {
             held.weight = held.weight.saturating_add(LEAST_WEIGHT);
             held.partitions += 1;
         }
+    }
+
+    /// The executor that gets this bucket of a new table.
+    pub(super) fn in_turn(&self, bucket: u32) -> Option<ExecutorId> {
+        self.executors.keys().nth((bucket as usize).checked_rem(self.executors.len())?).cloned()
     }
 
     /// The executor with the fewest partitions of the table in hand; the first by id among equals.

@@ -6,12 +6,18 @@
 //! * [`replicas`] keeps partitions at their number of replicas, [`readers`] says which of them a query reads;
 //! * [`moves`] says which partitions should go from one executor to another.
 //!
-//! The order of wishes: partitions of one table are spread evenly over the live executors; tables with the same
+//! The order of wishes: partitions of one table are spread evenly over the live executors; tables with nesting
 //! buckets line up, so that joins on the bucketed column find both sides on one executor; executors hold the same
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
 mod default_replicas;
+#[doc(hidden)]
+pub mod groups;
+#[doc(hidden)]
+pub mod growth;
 mod load;
 pub mod moves;
+#[doc(hidden)]
+pub mod primaries;
 pub mod readers;
 pub mod replicas;
 mod shape;
@@ -32,8 +38,15 @@ use ancho_core::{
     partition::{PartitionKey, PartitionSpec},
 };
 
-use self::{load::Load, shape::Shape, spread::Spread};
-use crate::state::{ClusterState, Command, Liveness, NewPartition, Partition, Placement, Request, Table};
+use self::{
+    groups::{Bucketing, Groups, future_owners},
+    load::Load,
+    shape::Shape,
+    spread::Spread,
+};
+use crate::state::{
+    ClusterState, Command, Liveness, NewPartition, Partition, Placement, Request, Table, relayout::RelayoutChange,
+};
 
 /// Limits of one round of placement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -172,6 +185,12 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
                 stamp_partitions(state, Some(existing.id), &existing.partition_spec, existing.replicas(), partitions);
             }
         }
+        Command::Relayout(change) => stamp_relayout(state, change),
+        Command::LayOutEmpty { table, spec, partitions, .. } => {
+            if let Some(existing) = state.tables.get(table) {
+                stamp_partitions(state, None, spec, existing.replicas(), partitions);
+            }
+        }
         Command::AcceptLoss { partition, owners, .. } if owners.is_empty() => {
             if let Some((table, lost)) = state.find_partition(*partition) {
                 let keys = [lost.key.clone()];
@@ -181,6 +200,22 @@ fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: 
         }
         Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
             stamp_command(state, command, default_replicas);
+        }
+        _ => {}
+    }
+}
+
+fn stamp_relayout(state: &ClusterState, change: &mut RelayoutChange) {
+    match change {
+        RelayoutChange::Begin { table, partitions, .. } => {
+            if let Some((source, job)) = state.tables.get(table).zip(state.relayout(*table)) {
+                stamp_partitions(state, None, &job.spec, source.replicas(), partitions);
+            }
+        }
+        RelayoutChange::AddPartitions { table, schema_version, partitions } => {
+            if let Some(known) = state.tables.get(table).filter(|known| known.schema_version == *schema_version) {
+                stamp_partitions(state, Some(known.id), &known.partition_spec, known.replicas(), partitions);
+            }
         }
         _ => {}
     }
@@ -257,7 +292,8 @@ fn by_key<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Vec<&'a Partit
     partitions
 }
 
-/// Owner by key of the oldest other table with the same buckets, if every wanted key has a live owner there.
+/// Owner by key of the oldest other table with the same buckets, or else with nesting ones, if every wanted key has a live
+/// owner there.
 fn layout_to_follow<'a>(
     state: &'a ClusterState,
     table: Option<TableId>,
@@ -266,20 +302,32 @@ fn layout_to_follow<'a>(
     load: &Load,
     decided: &BTreeMap<PartitionId, ExecutorId>,
 ) -> Option<BTreeMap<PartitionKey, ExecutorId>> {
-    let shape = Shape::of(spec)?;
-    state
-        .tables
-        .values()
-        .filter(|other| table != Some(other.id) && Shape::of(&other.partition_spec).as_ref() == Some(&shape))
-        .find_map(|other| {
-            keys.clone()
-                .map(|key| {
-                    let partition = other.partition(key)?;
-                    let owner = decided.get(&partition.id).or_else(|| partition.owners.first())?;
-                    load.is_live(owner).then(|| (key.clone(), owner.clone()))
-                })
-                .collect::<Option<BTreeMap<PartitionKey, ExecutorId>>>()
-        })
+    let owner = |partition: &Partition| {
+        let owner = decided.get(&partition.id).or_else(|| future_owners(state, partition).next())?;
+        load.is_live(owner).then(|| owner.clone())
+    };
+    let layout = |owner_of: &dyn Fn(&PartitionKey) -> Option<ExecutorId>| {
+        keys.clone().map(|key| Some((key.clone(), owner_of(key)?))).collect::<Option<BTreeMap<_, _>>>()
+    };
+    let mut alike: Vec<&Table> = Shape::tables_like(state, spec).filter(|other| table != Some(other.id)).collect();
+    alike.sort_by_key(|other| other.is_hidden());
+    if let Some(found) = alike.iter().find_map(|other| layout(&|key| owner(other.partition(key)?))) {
+        return Some(found);
+    }
+    let bucketing = Bucketing::of(state, spec)?;
+    let mut others = Groups::all(state, bucketing).filter(|other| table != Some(other.table));
+    if !bucketing.is_composite {
+        return others.find_map(|other| layout(&|key| owner(other.member(key)?)));
+    }
+    // Its partitions come one by one, and follow its earlier ones unless those are scattered.
+    let mut known = Vec::new();
+    if let Some(own) = table.and_then(|id| state.tables.get(&id)) {
+        known.push(Groups::of(state, own, bucketing, bucketing)?);
+    }
+    known.extend(others.next());
+    layout(&|key| {
+        known.iter().find_map(|groups| owner(groups.member(key)?)).or_else(|| load.in_turn(bucketing.group(key)))
+    })
 }
 
 fn choose<'a>(

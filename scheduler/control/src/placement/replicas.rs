@@ -16,7 +16,8 @@ pub fn repair(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command>
     if !changes.is_empty() {
         return Some(Command::ChangeReplicas { changes });
     }
-    let moves = state.tables.values().flat_map(|table| rebuilds(state, table, policy));
+    let current = state.tables.values().filter(|table| !table.is_former_layout());
+    let moves = current.flat_map(|table| rebuilds(state, table, policy));
     let moves: Vec<NewMove> = moves.take(policy.max_placements).collect();
     (!moves.is_empty()).then_some(Command::StartMoves { moves })
 }

@@ -1,5 +1,5 @@
 //! Which tables line up: those whose partitions are the same set of buckets.
-use ancho_core::partition::{PartitionKey, PartitionSpec};
+use ancho_core::partition::{PartitionKey, PartitionSpec, auto::SpreadBy};
 
 use crate::state::{ClusterState, Table};
 
@@ -17,14 +17,24 @@ impl Shape {
         spec: &PartitionSpec,
     ) -> impl Iterator<Item = &'a Table> + use<'a> {
         let shape = Self::of(spec);
-        let tables = state.tables.values().map(|table| &**table);
+        let tables = state.tables.values().map(|table| &**table).filter(|table| !table.is_former_layout());
         tables.filter(move |table| shape.is_some() && Self::of(&table.partition_spec) == shape)
     }
     /// None for a table with another kind of expression or with none. An unpartitioned table has no shape: lining
     /// these up would put all of them on one executor.
     pub(super) fn of(spec: &PartitionSpec) -> Option<Self> {
-        let buckets: Vec<u32> = spec.expressions.iter().map(|e| bucket_count(e)).collect::<Option<_>>()?;
+        let buckets: Vec<u32> = bucket_counts(spec).into_iter().collect::<Option<_>>()?;
         (!buckets.is_empty()).then_some(Self { buckets, hash_version: spec.hash_version })
+    }
+}
+
+/// For each expression, its count if it is the bucket of one column.
+pub(super) fn bucket_counts(spec: &PartitionSpec) -> Vec<Option<u32>> {
+    match spec.auto_layout() {
+        Some(layout) => {
+            vec![matches!(&layout.by, SpreadBy::Hash(columns) if columns.len() == 1).then_some(layout.count)]
+        }
+        None => spec.expressions.iter().map(|expression| bucket_count(expression)).collect(),
     }
 }
 

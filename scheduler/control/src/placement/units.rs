@@ -1,10 +1,18 @@
-//! What moves as one: a partition, or the partitions of one bucket in tables that are bucketed alike and lie together, so
+//! What moves as one: a partition, or the partitions of one bucket or [group](super::groups) that lie together, so
 //! that joins on the bucketed column still find both sides on one executor.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_core::ids::{ExecutorId, PartitionId, TableId};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId, TableId},
+    partition::PartitionKey,
+};
 
-use super::{is_live, load::LEAST_WEIGHT, shape};
+use super::{
+    groups::{grouped_tables, is_automatic},
+    is_live,
+    load::LEAST_WEIGHT,
+    shape,
+};
 use crate::state::{ClusterState, Partition, Table};
 
 /// Tables that are spread together: all that are bucketed alike, all that are not partitioned, or a single one.
@@ -41,30 +49,53 @@ pub(super) struct Unit {
     pub(super) fixed: bool,
     /// Who has other replicas of its partitions, and so cannot take it.
     pub(super) peers: Vec<ExecutorId>,
+    position: Position,
+    /// It has a partition of an automatic layout.
+    is_automatic: bool,
 }
 
 /// One partition of a unit.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Part {
+    /// Its owner before the plan.
+    pub(super) from: ExecutorId,
     pub(super) partition: PartitionId,
     pub(super) epoch: u64,
     pub(super) bytes: u64,
 }
 
-/// Names a unit, and orders units: buckets by number.
-type UnitKey = (Family, Vec<(Option<u64>, Option<String>)>, ExecutorId, bool, Option<PartitionId>);
+/// Partitions of a family with the same position belong together. Buckets are ordered by number.
+pub(super) type Position = (Vec<(Option<u64>, Option<String>)>, Option<PartitionId>);
+
+/// Every partition with its family and its position there.
+pub(super) fn positions(state: &ClusterState) -> impl Iterator<Item = (&Table, &Partition, Family, Position)> {
+    let grouped = grouped_tables(state);
+    // A former layout is gone in minutes, so it moves only to empty an executor.
+    let counts = move |table: &Table| {
+        !table.is_former_layout() || table.partitions.owners().any(|(id, _)| is_draining(state, id))
+    };
+    state.tables.values().filter(move |table| counts(table)).flat_map(move |table| {
+        let bucketing = grouped.get(&table.id).copied();
+        let family = bucketing.map_or_else(|| Family::of(table), |b| Family::Buckets(vec![b.count], b.hash_version));
+        table.partitions.values().map(move |partition| {
+            let group = bucketing.map(|b| PartitionKey(vec![Some(b.group(&partition.key).to_string())]));
+            let alone = (!matches!(family, Family::Buckets(..))).then_some(partition.id);
+            (&**table, partition, family.clone(), (shape::sort_key(group.as_ref().unwrap_or(&partition.key)), alone))
+        })
+    })
+}
 
 /// All replicas of all partitions, as units in a fixed order.
 pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
-    let mut units: BTreeMap<UnitKey, Unit> = BTreeMap::new();
-    for table in state.tables.values() {
-        let family = Family::of(table);
-        for (partition, holder) in table.partitions.values().flat_map(|p| p.owners.iter().map(move |owner| (p, owner)))
-        {
+    let automatic: BTreeSet<TableId> = state.tables.values().filter(|t| is_automatic(t)).map(|t| t.id).collect();
+    let (mut units, mut waiting) = (BTreeMap::new(), BTreeSet::new());
+    for (table, partition, family, position) in positions(state) {
+        if matches!(family, Family::Buckets(..)) && state.is_in_relayout(table) {
+            waiting.insert(family.clone());
+        }
+        for holder in &partition.owners {
             let (owner, fixed) = standing(state, table, partition, holder);
-            // Only buckets of several tables belong together.
-            let alone = (!matches!(family, Family::Buckets(..))).then_some(partition.id);
-            let key = (family.clone(), shape::sort_key(&partition.key), owner.clone(), fixed, alone);
+            let key = (family.clone(), position.0.clone(), owner, fixed, position.1);
             let unit = units.entry(key).or_insert_with(|| Unit {
                 family: family.clone(),
                 owner: owner.clone(),
@@ -73,7 +104,10 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 parts: Vec::new(),
                 fixed,
                 peers: Vec::new(),
+                position: position.clone(),
+                is_automatic: false,
             });
+            unit.is_automatic |= automatic.contains(&table.id);
             for peer in partition.owners.iter().filter(|peer| *peer != holder) {
                 if !unit.peers.contains(peer) {
                     unit.peers.push(peer.clone());
@@ -81,14 +115,52 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
             }
             unit.weight = unit.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
             unit.disk_bytes = unit.disk_bytes.saturating_add(table.disk_bytes(partition));
-            unit.parts.push(Part { partition: partition.id, epoch: partition.epoch, bytes: partition.bytes });
+            unit.parts.push(Part {
+                from: owner.clone(),
+                partition: partition.id,
+                epoch: partition.epoch,
+                bytes: partition.bytes,
+            });
         }
     }
-    units.into_values().collect()
+    let mut units: Vec<Unit> = units.into_values().collect();
+    // Balancing around a table that cannot move would push its partners away from it.
+    for unit in units.iter_mut().filter(|unit| waiting.contains(&unit.family)) {
+        unit.fixed |= !is_draining(state, &unit.owner) && state.has_room(&unit.owner, 0);
+    }
+    units
+}
+
+/// Merges the units of each group of automatic layouts at the owner of the heaviest, since a table may get its layout
+/// while the others move. Replicas stay. Returns the disk space that this takes on each executor.
+pub(super) fn reunite(state: &ClusterState, units: &mut Vec<Unit>) -> BTreeMap<ExecutorId, u64> {
+    let mut received: BTreeMap<ExecutorId, u64> = BTreeMap::new();
+    for group in units.chunk_by_mut(|a, b| a.family == b.family && a.position == b.position) {
+        let mut strays: Vec<&mut Unit> =
+            group.iter_mut().filter(|u| u.is_automatic && !u.fixed && u.peers.is_empty()).collect();
+        let may_take = |unit: &Unit| state.executors.get(&unit.owner).is_some_and(|e| e.may_take());
+        strays.sort_by_key(|unit| (may_take(unit), unit.weight));
+        let Some(home) = strays.pop().filter(|unit| may_take(unit)) else { continue };
+        for stray in strays {
+            let bytes = stray.disk_bytes.saturating_add(received.get(&home.owner).copied().unwrap_or_default());
+            if state.has_room(&home.owner, bytes) {
+                received.insert(home.owner.clone(), bytes);
+                home.weight = home.weight.saturating_add(stray.weight);
+                home.disk_bytes = home.disk_bytes.saturating_add(stray.disk_bytes);
+                home.parts.append(&mut stray.parts);
+            }
+        }
+    }
+    units.retain(|unit| !unit.parts.is_empty());
+    received
+}
+
+fn is_draining(state: &ClusterState, id: &ExecutorId) -> bool {
+    state.executors.get(id).is_some_and(|executor| executor.draining)
 }
 
 /// Who has an owner's replica of a partition or is about to, and whether that is settled.
-fn standing<'a>(
+pub(super) fn standing<'a>(
     state: &'a ClusterState,
     table: &Table,
     partition: &Partition,
@@ -99,7 +171,9 @@ fn standing<'a>(
         Some(_) => (owner, true),
         None => {
             let hindered = state.executors.get(owner).is_some_and(|e| e.hindered.contains_key(&partition.id));
-            (owner, table.load.is_some() || hindered || !is_live(state, owner))
+            // A new owner would lack the versions that a relayout compares, or that are read from a former layout.
+            let stays = (state.is_in_relayout(table) || table.is_former_layout()) && !is_draining(state, owner);
+            (owner, table.load.is_some() || stays || hindered || !is_live(state, owner))
         }
     }
 }

@@ -20,7 +20,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::node::RaftNode;
 use crate::{
     archive::{self, Writer},
-    state::{ClusterState, Command, Table, WrittenRecord},
+    state::{
+        ClusterState, Command, Table, WrittenRecord,
+        relayout::{RelayoutChange, RelayoutStep},
+    },
 };
 
 /// How often the leader saves changes that no statement waits for.
@@ -91,6 +94,11 @@ impl Need {
             Command::CommitWrite { table, .. } if loading(table) => Self::BestEffort,
             // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
             Command::AbandonLoad { table, .. } => Self::IfKept(*table),
+            Command::Relayout(change)
+                if matches!(**change, RelayoutChange::Advance { step: RelayoutStep::Swap { .. }, .. }) =>
+            {
+                Self::BestEffort
+            }
             Command::CreateTable(_)
             | Command::ChangeObjects(_)
             | Command::DropTable { .. }

@@ -9,7 +9,9 @@ use ancho_core::{
 };
 
 use super::node::RaftNode;
-use crate::state::{ClusterState, Command, Liveness, NewPartition, Partition, Request, Table};
+use crate::state::{
+    ClusterState, Command, Liveness, NewPartition, Partition, Request, Table, relayout::RelayoutChange,
+};
 
 /// New partitions in one entry of the log, so that applying it holds up neither heartbeats nor other statements.
 const PER_ENTRY: usize = 500;
@@ -24,19 +26,38 @@ impl RaftNode {
     /// `NotFound`: the table is gone. `Unavailable`: a partition takes no writes, or the log cannot be reached. `Invalid`,
     /// before any is created: the table would have too many.
     pub async fn ensure_partitions(&self, table: TableId, keys: Vec<PartitionKey>) -> Result<Vec<Route>> {
+        self.ensure_partitions_at(table, None, keys).await
+    }
+
+    /// The same for keys that were computed at a `schema_version` of the table.
+    ///
+    /// # Errors
+    /// Also `StaleRoute` if it has another one: in another layout, the keys mean something else.
+    #[doc(hidden)]
+    pub async fn ensure_partitions_at(
+        &self,
+        table: TableId,
+        schema_version: Option<u64>,
+        keys: Vec<PartitionKey>,
+    ) -> Result<Vec<Route>> {
         let mut state = self.linearizable().await?;
-        let missing = missing_keys(table_of(&state, table)?, &keys);
+        let missing = missing_keys(table_of(&state, table, schema_version)?, &keys);
         for (entry, keys) in missing.chunks(PER_ENTRY).enumerate() {
             // Again for each entry: other writes create partitions meanwhile, and maybe the same.
-            let known = table_of(&state, table)?;
+            let known = table_of(&state, table, schema_version)?;
             let left = missing[entry * PER_ENTRY..].iter().filter(|key| known.partition(key).is_none()).count();
             check_new_partitions(&known.name.to_string(), known.partitions.len(), left)?;
             let partitions = keys.iter().map(|key| NewPartition { key: key.clone(), owners: Vec::new() }).collect();
-            let command = Command::EnsurePartitions { table, partitions };
+            let command = match schema_version.filter(|_| state.cluster_version() >= ClusterVersion::V3) {
+                Some(schema_version) => {
+                    Command::Relayout(Box::new(RelayoutChange::AddPartitions { table, schema_version, partitions }))
+                }
+                None => Command::EnsurePartitions { table, partitions },
+            };
             self.propose(Request { id: RequestId::new(), now_ms: 0, command }).await?.outcome.map_err(Error::from)?;
             state = self.linearizable().await?;
         }
-        let table = table_of(&state, table)?;
+        let table = table_of(&state, table, schema_version)?;
         keys.iter().map(|key| route(&state, table, key)).collect()
     }
 
@@ -45,9 +66,23 @@ impl RaftNode {
     /// # Errors
     /// Also [`Condition::ManyNewPartitions`]: the scheduler of the write is to count the keys of all streams first.
     pub async fn ensure_few_partitions(&self, table: TableId, keys: Vec<PartitionKey>) -> Result<Vec<Route>> {
+        self.ensure_few_partitions_at(table, None, keys).await
+    }
+
+    /// The same for [`ensure_partitions_at`](Self::ensure_partitions_at).
+    ///
+    /// # Errors
+    /// As these.
+    #[doc(hidden)]
+    pub async fn ensure_few_partitions_at(
+        &self,
+        table: TableId,
+        schema_version: Option<u64>,
+        keys: Vec<PartitionKey>,
+    ) -> Result<Vec<Route>> {
         if keys.len() > PER_STREAM {
             let state = self.linearizable().await?;
-            let known = table_of(&state, table)?;
+            let known = table_of(&state, table, schema_version)?;
             let new = missing_keys(known, &keys).len();
             check_new_partitions(&known.name.to_string(), known.partitions.len(), new)?;
             // Schedulers of version 1 would pass the condition on to their clients.
@@ -56,7 +91,7 @@ impl RaftNode {
                 return Err(Error::invalid(text).with(Condition::ManyNewPartitions));
             }
         }
-        self.ensure_partitions(table, keys).await
+        self.ensure_partitions_at(table, schema_version, keys).await
     }
 }
 
@@ -87,9 +122,9 @@ impl ClusterState {
     }
 }
 
-fn table_of(state: &ClusterState, id: TableId) -> Result<&Table> {
+fn table_of(state: &ClusterState, id: TableId, schema_version: Option<u64>) -> Result<&Table> {
     match state.tables.get(&id) {
-        Some(table) => Ok(table.as_ref()),
+        Some(table) => table.check_routed_at(schema_version.unwrap_or(table.schema_version)).map(|()| table.as_ref()),
         None => Err(Error::not_found(format!("table with id {id} does not exist; it was dropped or replaced"))),
     }
 }

@@ -110,6 +110,8 @@ impl Scheduler for SchedulerService {
         &self,
         request: tonic::Request<EnsurePartitionsRequest>,
     ) -> Result<Response<EnsurePartitionsReply>, Status> {
+        let routed_at = request.metadata().get(ancho_core::rpc::SCHEMA_VERSION);
+        let schema_version = routed_at.and_then(|value| value.to_str().ok()?.parse().ok());
         let message = request.into_inner();
         let table = TableId(message.table_id);
         let keys = message
@@ -121,7 +123,7 @@ impl Scheduler for SchedulerService {
                 })
             })
             .collect::<Result<Vec<PartitionKey>, AnchoError>>()?;
-        let routes = self.node.ensure_few_partitions(table, keys).await?;
+        let routes = self.node.ensure_few_partitions_at(table, schema_version, keys).await?;
         Ok(Response::new(EnsurePartitionsReply { routes: routes.iter().map(Route::to_proto).collect() }))
     }
 

@@ -82,12 +82,19 @@ impl ClusterState {
             Command::Draw(draw) => self.draw(draw),
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
             Command::DropEmptyPartitions { table, partitions } => self.drop_empty_partitions(table, &partitions),
+            Command::LayOutEmpty { table, schema_version, spec, partitions } => {
+                self.lay_out_empty(table, schema_version, spec, partitions)
+            }
             Command::Place { placements } => self.place(placements),
             Command::ChangeReplicas { changes } => self.change_replicas(changes),
             Command::StartMoves { moves } => self.start_moves(moves, now_ms),
             Command::AdvanceMoves { steps } => self.advance_moves(steps),
             Command::AcceptLoss { partition, epoch, owners, substitute } => {
                 self.accept_loss(partition, epoch, owners, substitute)
+            }
+            Command::AssignStreams { schedulers } => {
+                self.stream_schedulers = schedulers;
+                Ok(Outcome::Done)
             }
             Command::SetRooms { rooms } => {
                 self.rooms = rooms;
@@ -148,6 +155,7 @@ impl ClusterState {
                 Ok(Outcome::Done)
             }
             Command::Undo(change) => self.change_undo(change, now_ms),
+            Command::Relayout(change) => self.change_relayout(*change, now_ms),
             Command::Backups(change) => self.change_backups(*change),
             Command::ForgetColdTier { table } => {
                 self.dropped_cold_tiers.remove(&table);

@@ -74,11 +74,17 @@ pub struct ClusterState {
     /// The bytes that placement may still give to each executor that is short of disk space.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) rooms: BTreeMap<ExecutorId, u64>,
+    /// The scheduler of each change stream, by the name of its dataset, which outlasts a new copy.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) stream_schedulers: BTreeMap<String, u64>,
     /// Tables whose other writers are asked to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,
     #[serde(default, skip_serializing_if = "super::aborted::AbortedWrites::is_empty")]
     pub(crate) aborted: Arc<super::aborted::AbortedWrites>,
+    /// The latest relayout of each table.
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) relayouts: SharedMap<TableId, super::relayout::Relayout>,
     /// The cold tier's options of dropped tables, until their objects are deleted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,
@@ -156,7 +162,7 @@ pub struct Table {
     pub load: Option<Load>,
     /// Grows with every commit to the table.
     pub version: u64,
-    /// Grows with every change of its columns, and when conflict detection ends: writes of before cannot be committed.
+    /// Grows with every change of its columns or layout, and when conflict detection ends: writes of before cannot be committed.
     #[serde(default)]
     pub schema_version: u64,
     /// Grows with every change of its parameters that is not one of its columns.
@@ -191,9 +197,11 @@ impl Table {
                 || self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == CHANGES_MODE))
     }
 
-    /// It waits, unseen, to take the place of another table, or was dropped.
+    /// It waits, unseen, to take the place of another table, was dropped, or holds another layout of one.
     pub fn is_hidden(&self) -> bool {
-        self.load.as_ref().is_some_and(|load| load.replaces.is_some()) || self.is_dropped()
+        self.load.as_ref().is_some_and(|load| load.replaces.is_some())
+            || self.is_dropped()
+            || self.layout_owner().is_some()
     }
 
     /// Rows of all partitions at their committed versions.

@@ -214,6 +214,12 @@ pub enum Command {
         /// The bytes that placement may still give to each.
         rooms: BTreeMap<ExecutorId, u64>,
     },
+    /// Replaces the assignment of change streams.
+    #[doc(hidden)]
+    AssignStreams {
+        /// The scheduler of each dataset.
+        schedulers: BTreeMap<String, u64>,
+    },
     /// Says whether an executor is to be emptied: it takes nothing new, and what it owns moves to others.
     SetDraining {
         /// Which.
@@ -288,6 +294,9 @@ pub enum Command {
     /// Brings a dropped table back, or changes what is kept for that.
     #[doc(hidden)]
     Undo(super::undo::UndoChange),
+    /// Changes the partitioning of a table.
+    #[doc(hidden)]
+    Relayout(Box<super::relayout::RelayoutChange>),
     /// Advances the asynchronous journals.
     #[doc(hidden)]
     Backups(Box<super::BackupChange>),
@@ -473,6 +482,9 @@ pub enum Command {
         /// Which.
         partitions: Vec<PartitionId>,
     },
+    /// Replaces the one partition of a table before its first rows come. Skipped if the table was written or altered since.
+    #[doc(hidden)]
+    LayOutEmpty { table: TableId, schema_version: u64, spec: PartitionSpec, partitions: Vec<NewPartition> },
     /// Commits one write for several requests, and remembers each with its own rows.
     CommitGroup {
         /// If one was applied before, nothing is committed.

@@ -36,6 +36,8 @@ mod positions;
 mod reads;
 mod recovery;
 mod refreshes;
+#[doc(hidden)]
+pub mod relayout;
 mod replicas;
 mod restore;
 mod rooms;

@@ -37,6 +37,9 @@ pub(crate) struct Objects {
     /// By schema and name.
     pub(super) views: BTreeMap<String, BTreeMap<String, Arc<View>>>,
     pub(super) comments: BTreeMap<TableId, Comments>,
+    /// The swaps of each table, oldest first.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) layouts: BTreeMap<TableId, Vec<super::relayout::LayoutChange>>,
 }
 
 /// A schema.
@@ -129,7 +132,7 @@ impl TableName {
 
 impl Objects {
     pub(super) fn is_empty(&self) -> bool {
-        self.schemas.is_empty() && self.views.is_empty() && self.comments.is_empty()
+        self.schemas.is_empty() && self.views.is_empty() && self.comments.is_empty() && self.layouts.is_empty()
     }
 }
 

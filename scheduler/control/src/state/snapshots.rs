@@ -68,7 +68,7 @@ pub struct SnapshotLease {
 
 impl SnapshotLease {
     /// It lasts as long before its renewal as after it: a clock that is set back does not keep a dead holder's lease alive.
-    fn lasts_at(&self, now_ms: u64) -> bool {
+    pub(super) fn lasts_at(&self, now_ms: u64) -> bool {
         now_ms.abs_diff(self.renewed_ms) < self.ends_ms.saturating_sub(self.renewed_ms)
     }
 }

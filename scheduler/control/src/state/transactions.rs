@@ -16,6 +16,7 @@ use super::{
     cluster::{ClusterState, Table},
     command::{CommittedPart, Outcome, TransactionPart, WriteRequest},
     statistics::Statistics,
+    undo::Point,
     writes::outdated,
     written::WrittenRecord,
 };
@@ -85,7 +86,11 @@ impl ClusterState {
             }
             behind.extend(outdated(table, staged));
         }
-        let closing: Vec<PartitionId> = seen.iter().copied().filter(|id| self.is_closing(*id)).collect();
+        let is_closing = |part: &&TransactionPart| {
+            self.is_closing(part.staged.partition) || self.commit_hold(part.table, at_ms).is_some()
+        };
+        let mut closing: Vec<PartitionId> = parts.iter().filter(is_closing).map(|part| part.staged.partition).collect();
+        closing.sort_unstable();
         if !closing.is_empty() {
             return Ok(Outcome::Closing { partitions: closing });
         }
@@ -125,11 +130,19 @@ impl ClusterState {
         names.join(", ")
     }
 
+    /// The table that has the partitions of an older state of a table now.
+    fn holder_of(&self, old: &Table) -> Option<&Arc<Table>> {
+        let former = self.layout_at(old, Point::Version(old.version)).ok()?;
+        let holder = self.tables.get(&former.map_or(old.id, |(former, _)| former.id));
+        // An empty table may have got other partitions without a relayout.
+        holder.filter(|now| old.version > 0 || now.partition_spec == old.partition_spec)
+    }
+
     /// The tables as an older state shows them, in the hands of those who hold them now: what a transaction reads.
     /// Partitions that came since are there and empty. Tables that were dropped since are still there, for what it helps.
     #[must_use]
     pub fn as_of(&self, snapshot: &Self) -> Self {
-        let tables = snapshot.tables.iter().map(|(id, old)| match self.tables.get(id) {
+        let tables = snapshot.tables.iter().map(|(id, old)| match self.holder_of(old) {
             Some(now) if !Arc::ptr_eq(old, now) => (*id, Arc::new(held_as(old, now))),
             _ => (*id, Arc::clone(old)),
         });

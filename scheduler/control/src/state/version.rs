@@ -14,7 +14,7 @@ use ancho_core::{
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
-    table_options::{has_new_tuning, undo::UNDO_RETENTION},
+    table_options::{SPREAD, has_new_tuning, undo::UNDO_RETENTION},
 };
 
 use super::{
@@ -37,6 +37,9 @@ impl Command {
             Self::Undo(_) => ClusterVersion::V3,
             Self::CreateTable(table) if table.params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
             Self::SetParams { params, .. } if params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
+            Self::LayOutEmpty { .. } => ClusterVersion::V3,
+            Self::CreateTable(table) if table.params.contains_key(SPREAD) => ClusterVersion::V3,
+            Self::SetParams { params, .. } if params.contains_key(SPREAD) => ClusterVersion::V3,
             Self::CreateTable(table) if has_new_tuning(&table.params) => ClusterVersion::V2,
             Self::SetParams { params, .. } if has_new_tuning(params) => ClusterVersion::V2,
             Self::CreateTable(table) => {
@@ -45,7 +48,7 @@ impl Command {
             }
             Self::AlterConstraints(_) => ClusterVersion::V2,
             Self::AbortWrites { .. } => ClusterVersion::V3,
-            Self::Backups(_) => ClusterVersion::V3,
+            Self::Relayout(_) | Self::Backups(_) => ClusterVersion::V3,
             Self::RenameTable { to, .. } => to.since(),
             Self::ChangeObjects(_) => ClusterVersion::V2,
             Self::CommitWrite { refreshed, .. } => {
@@ -58,6 +61,7 @@ impl Command {
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } => ClusterVersion::V2,
             Self::Restore(restore) => restore.since(),
             Self::GrantReadFiles { .. } | Self::TakeOverFromOriginal {} => ClusterVersion::V3,
+            Self::WithReads { command, .. } if matches!(**command, Self::CommitGroup { .. }) => ClusterVersion::V3,
             Self::WithPositions { command, .. }
             | Self::WithReads { command, .. }
             | Self::InRefresh { command, .. }
@@ -76,7 +80,7 @@ impl Command {
             | Self::DropEmptyPartitions { .. }
             | Self::ForgetColdTier { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
-            Self::SetRooms { .. } => ClusterVersion::V3,
+            Self::SetRooms { .. } | Self::AssignStreams { .. } => ClusterVersion::V3,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }

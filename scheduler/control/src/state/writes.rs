@@ -65,7 +65,8 @@ impl ClusterState {
                 )));
             }
         }
-        let closing: Vec<PartitionId> = seen.iter().copied().filter(|id| self.is_closing(*id)).collect();
+        let is_held = self.commit_hold(id, at_ms).is_some();
+        let closing: Vec<PartitionId> = seen.iter().copied().filter(|id| is_held || self.is_closing(*id)).collect();
         if !closing.is_empty() {
             return Ok(Outcome::Closing { partitions: closing });
         }
@@ -157,6 +158,10 @@ impl ClusterState {
         let table = self.existing_table(id)?;
         if table.schema_version == schema_version || self.committed_before(table, write_id, parts).is_some() {
             return Ok(());
+        }
+        // After a swap it only has to be routed again.
+        if self.layout_since(id) > 0 && parts.iter().all(|part| !table.partitions.contains_key(&part.partition)) {
+            return table.check_routed_at(schema_version);
         }
         Err(Error::conflict(format!(
             "the columns of table {} were changed while rows were written; nothing was written, run the statement again",

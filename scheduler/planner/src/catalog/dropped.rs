@@ -8,7 +8,8 @@ use super::system::moments;
 
 /// The columns of the table, with their names.
 pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
-    let mut all: Vec<&DroppedTable> = state.dropped_tables().collect();
+    let mut all: Vec<&DroppedTable> =
+        state.dropped_tables().filter(|dropped| !dropped.table.is_former_layout()).collect();
     all.sort_by_key(|dropped| dropped.dropped_ms());
     let text = |of: &dyn Fn(&DroppedTable) -> String| -> ArrayRef {
         Arc::new(StringArray::from_iter_values(all.iter().copied().map(of)))

@@ -24,7 +24,7 @@ use futures::future::BoxFuture;
 use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, rows_schema, system};
 
 /// System tables that are computed from the part of the state that the user may see.
-const OF_STATE: [&str; 13] = [
+const OF_STATE: [&str; 14] = [
     "clustering_advice",
     "comments",
     "dropped_tables",
@@ -34,6 +34,7 @@ const OF_STATE: [&str; 13] = [
     "moves",
     "partitions",
     "refreshes",
+    "relayouts",
     "snapshots",
     "tables",
     "versions",

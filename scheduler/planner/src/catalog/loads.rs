@@ -49,6 +49,13 @@ impl LoadProgress {
         self.0.lock().rows = rows;
     }
 
+    /// The rows that have been sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rows(&self) -> u64 {
+        self.0.lock().rows
+    }
+
     /// All rows have been sent.
     pub fn committing(&self) {
         self.0.lock().phase = "committing";

@@ -21,6 +21,7 @@ pub mod past;
 pub mod published;
 pub mod queries;
 mod refreshes;
+mod relayouts;
 pub mod scope;
 pub mod scrub;
 pub mod session_functions;

@@ -30,7 +30,7 @@ pub(super) const LOADS: &str = "loads";
 #[doc(hidden)]
 pub fn names() -> impl Iterator<Item = &'static str> {
     static ALL: LazyLock<BTreeSet<&str>> =
-        LazyLock::new(|| NAMES.into_iter().chain([disks::NAME, "dropped_tables"]).collect());
+        LazyLock::new(|| NAMES.into_iter().chain([disks::NAME, "dropped_tables", "relayouts"]).collect());
     ALL.iter().copied()
 }
 
@@ -106,6 +106,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "partitions" => partitions(state)?,
         queries::NAME => RecordBatch::new_empty(queries::schema()),
         "refreshes" => batch(super::refreshes::columns(state))?,
+        "relayouts" => batch(super::relayouts::columns(state))?,
         "rejected_writes" => batch(super::write_back::rejected(state))?,
         scrub::FINDINGS | scrub::SCRUBS => scrub::rows(name, &[])?,
         "snapshots" => snapshots(state)?,
@@ -131,7 +132,7 @@ fn batch(columns: Vec<(&str, ArrayRef)>) -> Result<RecordBatch> {
 fn executors(state: &ClusterState) -> Result<RecordBatch> {
     let all: Vec<_> = state.executors.values().collect();
     let held = |id: &ancho_common::ids::ExecutorId, f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> u64 {
-        let partitions = state.tables.values().flat_map(|t| t.partitions.values());
+        let partitions = state.tables.values().filter(|t| !t.is_former_layout()).flat_map(|t| t.partitions.values());
         partitions.filter(|p| p.owners.contains(id)).map(f).sum()
     };
     batch(vec![

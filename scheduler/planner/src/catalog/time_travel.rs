@@ -211,6 +211,10 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
             table.name
         )));
     }
+    if let Some(former) = topology.state.layout_at(table, point)? {
+        let past = in_former_layout(session, &topology.state, table, former, point)?;
+        return Ok(Past { table: Some(Arc::clone(table)), ..past });
+    }
     if topology.state.tables.contains_key(&table.id) {
         let held = on_executors(&topology.state, table, point);
         let is_ahead = matches!(point, Point::Version(version) if version > table.version);
@@ -226,6 +230,27 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
         }
     }
     PastTables::get(session, Lookup::History(table.id, point))
+}
+
+fn in_former_layout(
+    session: &dyn Session,
+    state: &ClusterState,
+    table: &Table,
+    (former, until_ms): (&Arc<Table>, u64),
+    point: Point,
+) -> Result<Past> {
+    let is_recent = Duration::from_millis(now_ms().saturating_sub(until_ms)) + MARGIN < VERSION_RETENTION;
+    let held = if is_recent && state.tables.contains_key(&former.id) {
+        // As it was before the swap: the commit log knows it by the table's ID.
+        let (name, schema_version) = (table.name.clone(), former.schema_version - 1);
+        on_executors(state, &Arc::new(Table { id: table.id, name, schema_version, ..Table::clone(former) }), point)
+    } else {
+        Err(Error::not_found(format!("that version of table {} has expired", table.name)))
+    };
+    if !state.keeps_history(table) || (held.is_ok() && !PastTables::is_preferred(session)) {
+        return held;
+    }
+    PastTables::get(session, Lookup::History(former.id, point)).or_else(|error| held.map_err(|_| error))
 }
 
 fn on_executors(state: &ClusterState, table: &Arc<Table>, point: Point) -> Result<Past> {

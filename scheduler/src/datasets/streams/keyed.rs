@@ -97,7 +97,7 @@ pub(crate) fn filtered(rows: &RecordBatch, is_kept: Vec<bool>) -> Result<RecordB
 }
 
 /// Scans may return texts as views.
-fn typed(schema: &SchemaRef, columns: &[ArrayRef]) -> Result<RecordBatch> {
+pub(crate) fn typed(schema: &SchemaRef, columns: &[ArrayRef]) -> Result<RecordBatch> {
     let columns = columns.iter().zip(schema.fields()).map(|(column, field)| cast(column, field.data_type()));
     RecordBatch::try_new(Arc::clone(schema), columns.collect::<Result<_, _>>().map_err(failed)?).map_err(failed)
 }

@@ -12,6 +12,7 @@
 //! * `applying` – `apply` and `refresh`; `copy` – the initial copy; `columns` – which columns are followed
 //! * `replay` – the initial copy of a source that has only changes
 //! * `supervisor` – what the leader runs; `subscription` – what a source keeps for a table
+//! * `definitions` – the streamed datasets; `assignment` – their schedulers; `following` – what each scheduler runs
 //! * `checkpoint` – what the cluster state holds of a stream
 //! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
 //! * `reader`, `backlog`, `spill` – transactions that are received and not yet committed
@@ -20,12 +21,15 @@
 //! * `pending`, `delivery`, `echoes` – write-back: the outbox, its way to the source, and what the stream brings back
 //! * `keyed` – stored rows by their keys
 mod applying;
+pub(crate) mod assignment;
 mod backlog;
 mod checkpoint;
 mod columns;
 mod copy;
+mod definitions;
 mod delivery;
 mod echoes;
+pub(crate) mod following;
 mod group;
 mod horizon;
 pub(crate) mod keyed;
@@ -36,7 +40,7 @@ mod pending;
 mod reader;
 mod replay;
 mod spill;
-pub(super) mod stage;
+pub(crate) mod stage;
 mod subscription;
 mod supervisor;
 pub(crate) mod through;
@@ -45,6 +49,8 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     clock::now_ms,
+    compute::Compute,
+    duty::catch_panic,
     error::{Error, Result},
     ids::TableId,
     source::remote::Remote,
@@ -53,6 +59,8 @@ use ancho_common::{
 use ancho_control::state::ClusterState;
 use ancho_sources::changes::ChangeSource;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use futures::{FutureExt, future::BoxFuture};
+use tokio_util::task::AbortOnDropHandle;
 
 use self::checkpoint::{Checkpoint, Halt};
 pub(crate) use self::{
@@ -60,6 +68,10 @@ pub(crate) use self::{
     supervisor::{DUTY, run},
 };
 use crate::context::StatementContext;
+
+/// Without a change of the state, lags are measured and ended tasks replaced this often.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// A table that follows a change stream.
 struct Streamed {
@@ -83,7 +95,7 @@ impl From<Error> for Fault {
     }
 }
 
-/// The age of the oldest change that is not visible yet. Only the leader knows that; other schedulers give the lag of the
+/// The age of the oldest change that is not visible yet. Only its scheduler knows that; the others give the lag of the
 /// last commit. `None` for a table that follows no stream.
 pub(crate) fn lag(engine: &StatementContext, table: TableId) -> Option<Duration> {
     let millis = match engine.writer().streams().get(table) {
@@ -91,6 +103,10 @@ pub(crate) fn lag(engine: &StatementContext, table: TableId) -> Option<Duration>
         None => Checkpoint::of(&engine.node().state(), table).filter(|stored| stored.halt.is_none())?.lag_ms,
     };
     Some(Duration::from_millis(millis))
+}
+
+fn spawn_on(duty: &'static str, threads: &Compute, work: BoxFuture<'static, ()>) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(threads.handle().spawn(catch_panic(duty, work).map(drop)))
 }
 
 fn remote_of(spec: &DatasetSpec) -> Result<&Remote> {

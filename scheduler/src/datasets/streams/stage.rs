@@ -31,7 +31,7 @@ use crate::{context::StatementContext, datasets::apply::loadable, write::transac
 /// pieces would be slow.
 pub(super) const PIECE_BYTES: usize = 64 << 20;
 /// The most keys that a scan finds through the key index.
-pub(super) const LOOKUP_KEYS: usize = 2048;
+pub(crate) const LOOKUP_KEYS: usize = 2048;
 /// One scan is cheaper than looking up more than one in so many rows.
 pub(super) const SCAN_SHARE: u64 = 64;
 

@@ -111,7 +111,8 @@ impl Uploader {
         if let Some(same) = earlier.as_ref().filter(|upload| upload.made_by == made_by) {
             return Ok((id, same.manifest.clone()));
         }
-        let stored = state.backup(table.id).and_then(|backup| backup.partitions.get(&id)).unwrap_or(partition);
+        let backup = state.backup_of_copy(table.id).or_else(|| state.backup(table.id));
+        let stored = backup.and_then(|backup| backup.partitions.get(&id)).unwrap_or(partition);
         let recorded = stored.journal_at(location).map(|journal| &journal.checkpoint.manifest);
         let folder = names::journal(&state.cluster_id, id);
         let request = v1::UploadSnapshotRequest {

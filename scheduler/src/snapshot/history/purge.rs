@@ -23,6 +23,8 @@ use crate::snapshot::{
 
 /// Makes the drop of tables final, and removes their journals. `before` is a state that knows them.
 pub(crate) async fn purge_dropped(node: &RaftNode, before: &ClusterState, tables: &[Arc<Table>]) -> Result<()> {
+    let former: Vec<Arc<Table>> = tables.iter().flat_map(|table| before.former_layouts(table.id)).collect();
+    let tables = [tables, &former].concat();
     let ids = tables.iter().map(|table| table.id).collect();
     propose(node, Command::Undo(UndoChange::Purge { tables: ids })).await?;
     node.check_before_cleanup().await?;

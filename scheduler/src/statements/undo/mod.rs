@@ -124,7 +124,8 @@ impl UndoStatement {
                 purge_dropped(engine.node(), &state, &tables).boxed().await?;
             }
             Self::PurgeAllDropped => {
-                let tables: Vec<_> = state.dropped_tables().map(|dropped| Arc::clone(&dropped.table)).collect();
+                let dropped = state.dropped_tables().map(|dropped| &dropped.table);
+                let tables: Vec<_> = dropped.filter(|table| !table.is_former_layout()).cloned().collect();
                 purge_dropped(engine.node(), &state, &tables).boxed().await?;
             }
             Self::PurgeHistory { table } => {
@@ -136,6 +137,10 @@ impl UndoStatement {
                     renew_journals(engine, table.id).boxed().await?;
                 }
                 purge_history(engine.node(), &table, checkpoints).boxed().await?;
+                let former = state.former_layouts(table.id);
+                if !former.is_empty() {
+                    purge_dropped(engine.node(), &state, &former).boxed().await?;
+                }
             }
             Self::SetRetention(retention) => {
                 let change = UndoChange::SetRetention { retention: *retention };

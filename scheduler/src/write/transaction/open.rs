@@ -478,6 +478,13 @@ impl Transactions {
         self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
+    /// The age of the oldest that has read a table and can still be committed.
+    pub(crate) fn oldest_reader(&self, table: ancho_common::ids::TableId) -> Option<Duration> {
+        let open: Vec<Arc<Transaction>> = self.known.lock().open.values().cloned().collect();
+        let readers = open.iter().filter(|open| open.is_in_use() && open.reads.table_ids().contains(&table));
+        readers.filter_map(|open| Some(open.inner.lock().snapshot.as_ref()?.1.elapsed())).max()
+    }
+
     /// Waits until the transactions that are open now have ended. Drivers keep unused ones open, which do not count.
     pub(crate) async fn drain(&self) {
         let open: Vec<Arc<Transaction>> = self.known.lock().open.values().cloned().collect();

@@ -58,7 +58,11 @@ impl ClusterState {
                 Partition { epoch, owners, eligible: Vec::new(), joined_at: BTreeMap::new(), ..stored.clone() };
             partitions.insert(stored.id, partition);
         }
-        for later in table.partitions.values().filter(|partition| backup.partition(&partition.key).is_none()) {
+        let has_same_layout =
+            backup.version >= self.layout_since(table.id) && backup.partition_spec == table.partition_spec;
+        for later in
+            table.partitions.values().filter(|partition| has_same_layout && backup.partition(&partition.key).is_none())
+        {
             let empty = Partition::empty(later.id, later.key.clone(), later.owners.clone(), &backup.schema);
             partitions.insert(later.id, Partition { epoch: later.epoch, ..empty });
         }
@@ -71,6 +75,12 @@ impl ClusterState {
 
     fn put_back(&mut self, table: Table) {
         let id = table.id;
+        for former in self.former_layouts(id) {
+            // It is the table's layout again, so no purge may remove its journals.
+            if former.partitions.keys().any(|partition| table.partitions.contains_key(partition)) {
+                self.undo.dropped.remove(&former.id);
+            }
+        }
         if let Some(snapshot) = self.snapshots.newest(id).cloned() {
             for (partition, part) in &snapshot.partitions {
                 if table.partitions.get(partition).is_none_or(|own| own.version < part.version) {

@@ -157,8 +157,9 @@ impl ClusterState {
     /// Whether a table's journal follows its commits.
     #[must_use]
     pub fn journals_async(&self, table: &Table) -> bool {
-        // An outbox spells out the durability that its table has by default.
-        let table = table.name.outbox_owner().and_then(|id| self.tables.get(&id)).map_or(table, |owner| &**owner);
+        // An outbox or a copy spells out the durability that its table has by default.
+        let owner = table.name.outbox_owner().or_else(|| table.layout_owner());
+        let table = owner.and_then(|id| self.tables.get(&id)).map_or(table, |owner| &**owner);
         self.backup_location().is_some()
             && !table.asks_for(Durability::ObjectStore)
             && !table.asks_for(Durability::Local)
@@ -187,7 +188,19 @@ impl ClusterState {
     /// A table that was changed to `object_store` needs it until its own journals are complete.
     fn needs_backup(&self, id: TableId) -> bool {
         let is_changing = |table: &Arc<Table>| table.asks_for(Durability::ObjectStore) && !table.is_journaled();
-        self.has_async_journal(id) || self.tables.get(&id).is_some_and(is_changing)
+        self.has_async_journal(id)
+            || self.tables.get(&id).is_some_and(is_changing)
+            || self
+                .backup(id)
+                .and_then(|backup| self.backup_of_copy(backup.layout_owner()?))
+                .is_some_and(|of| of.id == id)
+    }
+
+    /// The backup that a table's partitions had before their swap, until the table's own has built on it.
+    #[must_use]
+    pub fn backup_of_copy(&self, table: TableId) -> Option<&Arc<Table>> {
+        let is_behind = self.backup(table).is_some_and(|backup| backup.version < self.layout_since(table));
+        self.backup(self.relayout(table)?.copy?).filter(|_| is_behind)
     }
 
     fn binds_backups(&self, shared: &SharedCommit) -> bool {

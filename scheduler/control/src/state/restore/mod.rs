@@ -88,6 +88,8 @@ impl ClusterState {
             own
         });
         report.notes.extend(tables::outdated(self, &inventories));
+        let swapped = tables::adopt_layouts(self, &inventories, trusts_journals);
+        self.release_all_layouts();
         // Only these may rejoin: for the others a later refusal is news.
         let diverged = |disk: &&Inventory| {
             let continues = |seen: &Seen| next_timeline.is_none() && self.history().continues(self.revision, seen);
@@ -99,6 +101,7 @@ impl ClusterState {
             self.fall_back_to_backups(&inventories, &mut report);
         }
         adopt::reconcile(self, &inventories, rejoining, trusts_journals, now_ms, &mut report);
+        report.losses.extend(tables::incomplete(self, &swapped));
         // A slot moves on also while its table is idle, so it may be past the restored position. The leader copies again.
         let tables = &self.tables;
         self.positions.retain(|id, _| !tables.get(id).is_some_and(|table| follows_slot(table)));

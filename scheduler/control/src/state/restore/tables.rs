@@ -85,6 +85,62 @@ pub(super) fn unjournaled(state: &ClusterState, inventories: &[Inventory]) -> BT
     tables.filter(|table| is_newer(table) && table.durability() != Durability::ObjectStore).map(|t| t.id).collect()
 }
 
+/// Gives tables the layouts that they got after the state, in which their partition keys mean something else. Returns how
+/// many partitions each should have.
+pub(super) fn adopt_layouts(
+    state: &mut ClusterState,
+    inventories: &[Inventory],
+    trusts_journals: bool,
+) -> BTreeMap<TableId, usize> {
+    let (mut swapped, unjournaled) = (BTreeMap::new(), unjournaled(state, inventories));
+    for (disk, seen) in inventories.iter().filter_map(|disk| Some((disk, disk.seen.as_ref()?))) {
+        let last = state.history().fork(&seen.timelines).map_or(TableId(state.next_table), |fork| fork.after_table);
+        for (id, json) in disk.definitions.iter().filter(|(id, _)| **id <= last) {
+            let (Ok(found), Some(own)) = (serde_json::from_str::<Definition>(json), state.tables.get(id).cloned())
+            else {
+                continue;
+            };
+            let is_stored = trusts_journals && own.durability() == Durability::ObjectStore && !unjournaled.contains(id);
+            let held: Vec<_> = disk.replicas.iter().filter(|replica| replica.table == Some(*id)).collect();
+            let has_any = |table: &Table| held.iter().any(|replica| table.partitions.contains_key(&replica.partition));
+            if is_stored
+                || found.table.schema_version <= own.schema_version
+                || found.table.partition_spec == own.partition_spec
+                || has_any(&own)
+            {
+                continue;
+            }
+            let copy =
+                state.tables.values().find(|table| table.is_relayout_copy() && has_any(table)).map(|copy| copy.id);
+            let partitions = copy.and_then(|copy| state.tables.remove(&copy)).map(|copy| copy.partitions.clone());
+            for partition in own.partitions.keys() {
+                state.forget_loaded(*partition);
+                state.moves.remove(partition);
+                state.snapshots.distrust(*partition);
+            }
+            let (name, partitions) = (own.name.clone(), partitions.unwrap_or_default());
+            state.tables.insert(*id, Arc::new(Table { name, partitions, version: own.version + 1, ..found.table }));
+            state.backups.stored.tables.remove(id);
+            state.positions.remove(id);
+            swapped.insert(*id, found.partitions);
+        }
+    }
+    swapped
+}
+
+/// A loss for each of those tables that has fewer partitions than it should.
+pub(super) fn incomplete(state: &ClusterState, swapped: &BTreeMap<TableId, usize>) -> Vec<String> {
+    let loss = |(id, expected): (&TableId, &usize)| {
+        let table = state.tables.get(id).filter(|table| table.partitions.len() < *expected)?;
+        Some(format!(
+            "table {} was repartitioned after the backup, and only {} of its {expected} partitions were found",
+            table.name,
+            table.partitions.len()
+        ))
+    };
+    swapped.iter().filter_map(loss).collect()
+}
+
 /// Adds, without partitions, the tables that were created after the state, unless it uses their names or IDs for
 /// something else. Returns how many partitions each should have.
 pub(super) fn add_unknown(state: &mut ClusterState, inventories: &[Inventory]) -> BTreeMap<TableId, usize> {

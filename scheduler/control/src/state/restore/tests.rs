@@ -100,6 +100,25 @@ fn disks_that_are_ahead_are_adopted_with_their_new_partitions() {
 }
 
 #[test]
+fn a_layout_that_is_newer_than_the_backup_replaces_the_old_one() {
+    use crate::state::relayout::tests::{close, swap};
+
+    let mut live = cluster("one", &["a"]);
+    let table = live.create(new_table("t", 2, &["a"]));
+    insert(&mut live, table);
+    let before = backup(&live);
+    let copy = close(&mut live, table);
+    let during = backup(&live);
+    live.ok(swap(copy, 1));
+    for mut old in [before, during] {
+        let report = restore(&mut old, None, vec![disk(&live, "a")]);
+        assert_eq!((rows(&old, "t"), old.0.tables.len(), report.losses), (10, 1, vec![]));
+        assert_eq!(old.0.tables[&table].partition_spec, live.0.tables[&table].partition_spec);
+        assert_eq!(old.0.tables[&table].partition(&bucket(3)).unwrap().rows, 10);
+    }
+}
+
+#[test]
 fn a_partition_is_adopted_in_place_of_the_empty_one_that_had_its_key() {
     let mut live = cluster("one", &["a"]);
     let table = live.create(new_table("t", 1, &["a"]));

@@ -102,6 +102,7 @@ impl ClusterState {
     /// Drops a table for a user, who may want it back. A dataset comes back by its spec.
     pub(in crate::state) fn retire_table(&mut self, id: TableId) {
         let Some(table) = self.tables.get(&id).cloned() else { return };
+        self.forget_relayout(id);
         let retention = self.undo_retention(&table);
         if retention.is_zero() || table.dataset.is_some() || table.load.is_some() {
             return self.remove_table(id);
@@ -123,6 +124,21 @@ impl ClusterState {
         let position = self.positions.get(&id).cloned();
         let dropped = DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers };
         self.undo.dropped.insert(id, dropped);
+    }
+
+    /// Keeps the journals of a former layout for the rest of its retention.
+    pub(in crate::state) fn keep_journals(&mut self, former: &Table, since_ms: u64) {
+        let kept = DroppedTable {
+            table: Arc::new(trimmed(former, former.name.clone())),
+            at_ms: Some(since_ms),
+            retention: self.undo_retention(former),
+            snapshots: Vec::new(),
+            comments: None,
+            position: None,
+            grants: BTreeMap::new(),
+            droppers: BTreeSet::new(),
+        };
+        self.undo.dropped.insert(former.id, kept);
     }
 
     /// Dates the new drops, and takes those tables from their executors whose rows are all in the store.
@@ -165,6 +181,7 @@ impl ClusterState {
 
     /// Makes a drop final.
     pub(super) fn forget_table(&mut self, id: TableId) {
+        self.release_layout(id);
         if self.undo.dropped.remove(&id).is_some() {
             self.remove_table(id);
         }

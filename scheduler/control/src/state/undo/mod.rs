@@ -94,7 +94,7 @@ impl ClusterState {
     #[doc(hidden)]
     #[must_use]
     pub fn undo_retention(&self, table: &Table) -> Duration {
-        let is_internal = is_internal_schema(&table.name.schema) && !table.is_dropped();
+        let is_internal = is_internal_schema(&table.name.schema) && !table.is_dropped() && !table.is_former_layout();
         if self.cluster_version() < ClusterVersion::V3 || table.name.is_temporary() || is_internal {
             return Duration::ZERO;
         }
