@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    ipc::string_views,
+    ipc::{expanded_size, string_views},
 };
 use arrow::{
     array::{Array, ArrayData, ArrayRef, MutableArrayData, RecordBatch, make_array},
@@ -19,8 +19,8 @@ const INLINE_LIMIT: usize = 256 << 10;
 
 /// The batches of one message. They share no memory with it: an encoder keeps narrow columns back for long, and each would
 /// keep the whole message alive, unknown to any pool.
-pub(super) async fn batches(ipc: Bytes) -> Result<Vec<RecordBatch>> {
-    if ipc.len() <= INLINE_LIMIT {
+pub(crate) async fn batches(ipc: Bytes) -> Result<Vec<RecordBatch>> {
+    if expanded_size(&ipc) <= INLINE_LIMIT {
         return decode(ipc);
     }
     tokio::task::spawn_blocking(move || decode(ipc))
@@ -34,7 +34,7 @@ fn decode(ipc: Bytes) -> Result<Vec<RecordBatch>> {
 
 fn read(message: &Buffer) -> Result<Vec<RecordBatch>, ArrowError> {
     let (mut decoder, mut rest) = (StreamDecoder::new(), message.clone());
-    let real = if message.len() > INLINE_LIMIT { strings_as_binary(&mut decoder, &mut rest)? } else { None };
+    let real = if expanded_size(message) > INLINE_LIMIT { strings_as_binary(&mut decoder, &mut rest)? } else { None };
     // The decoder has copied the buffers that were not aligned.
     let is_in_message = |buffer: &Buffer| buffer.data_ptr() == message.data_ptr();
     let mut batches = Vec::new();

@@ -123,7 +123,7 @@ impl Ingest {
                 entry.insert_entry(Route { epoch: batch.epoch, feed, received: Received::default() }).into_mut()
             }
         };
-        let message_bytes = batch.ipc.len();
+        let message_bytes = ancho_common::ipc::expanded_size(&batch.ipc);
         let batches = decode::batches(batch.ipc).await?;
         // Buffers of the batches are copies of parts of the message.
         let bytes = message_bytes / batches.len().max(1);

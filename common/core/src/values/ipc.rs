@@ -53,6 +53,21 @@ pub fn decompressed_bytes(header: &[u8], body: &[u8]) -> u64 {
     batch.and_then(|batch| batch.buffers()).into_iter().flatten().filter_map(claimed).fold(0, u64::saturating_add)
 }
 
+/// The bytes of a stream, plus those that its compressed buffers claim to expand to.
+#[doc(hidden)]
+#[must_use]
+pub fn expanded_size(stream: &[u8]) -> usize {
+    let (mut rest, mut size) = (stream, stream.len());
+    while let Some((length, after)) = rest.strip_prefix(&CONTINUATION).unwrap_or(rest).split_first_chunk()
+        && let Some((header, after)) = after.split_at_checked(u32::from_le_bytes(*length) as usize)
+        && let Ok(message) = root_as_message(header)
+        && let Some((body, after)) = after.split_at_checked(message.bodyLength() as usize)
+    {
+        (rest, size) = (after, size.saturating_add(decompressed_bytes(header, body) as usize));
+    }
+    size
+}
+
 fn corrupt(reason: &str) -> ArrowError {
     ArrowError::IpcError(reason.to_owned())
 }
