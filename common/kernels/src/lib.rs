@@ -26,6 +26,8 @@ pub mod like;
 #[doc(hidden)]
 pub mod masks;
 #[doc(hidden)]
+pub mod narrow;
+#[doc(hidden)]
 pub mod points;
 mod prefetch;
 #[doc(hidden)]

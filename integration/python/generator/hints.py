@@ -20,6 +20,7 @@ _REWRITES = (
     "size_stages",
     "push_keys_to_scans",
     "spread_hot_keys",
+    "shuffle_one_side",
 )
 _FAST_PATHS = (
     "range_join",
@@ -36,12 +37,13 @@ _FAST_PATHS = (
     "running_aggregates",
     "aggregate_below_joins",
     "plan_anti_joins",
+    "spread_not_in",
     "simplify_quantifiers",
     "time_ranges",
     "once_per_value",
     "drop_unused_columns",
     "reuse_physical_plans",
-    "result_strings",
+    "pack_rows",
 )
 
 

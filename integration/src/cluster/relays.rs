@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     net::{Ipv4Addr, SocketAddr},
-    sync::Mutex,
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -21,6 +21,7 @@ use tokio::{
 pub struct Relays {
     pub(super) rules: watch::Sender<Rules>,
     tasks: Mutex<JoinSet<()>>,
+    separate_hosts: bool,
 }
 
 #[derive(Debug, Default)]
@@ -37,13 +38,35 @@ pub(super) struct Rules {
     broken: BTreeSet<(usize, usize)>,
     /// The newest relay of each host.
     addresses: BTreeMap<usize, SocketAddr>,
+    /// The bytes that have passed to each host.
+    received: Mutex<BTreeMap<usize, usize>>,
 }
 
 impl Relays {
+    /// Each host gets a loopback address of its own, so that nodes take each other for remote.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn on_separate_hosts() -> Self {
+        Self { separate_hosts: true, ..Self::default() }
+    }
+
+    /// The bytes that all hosts have sent each other.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn bytes(&self) -> usize {
+        self.rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).values().sum()
+    }
+
     /// Where other hosts reach a host.
     #[must_use]
     pub fn address(&self, host: usize) -> Option<SocketAddr> {
         self.rules.borrow().addresses.get(&host).copied()
+    }
+
+    /// The bytes that other hosts have sent to a host so far.
+    #[must_use]
+    pub fn received(&self, host: usize) -> usize {
+        self.rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).get(&host).copied().unwrap_or(0)
     }
 
     /// From now on a host answers late by this time; zero ends that.
@@ -58,7 +81,8 @@ impl Relays {
 
     /// Opens a relay to a port of a host, and answers where it is.
     pub(super) fn open(&self, host: usize, port: u16) -> anyhow::Result<SocketAddr> {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let last = if self.separate_hosts { u8::try_from(host + 1)? } else { 1 };
+        let listener = std::net::TcpListener::bind((Ipv4Addr::new(127, 0, 0, last), 0))?;
         listener.set_nonblocking(true)?;
         let (address, listener, rules) =
             (listener.local_addr()?, TcpListener::from_std(listener)?, self.rules.subscribe());
@@ -113,6 +137,7 @@ async fn pass(
         if let Some(delay) = delay.filter(|delay| answers && !delay.is_zero()) {
             tokio::time::sleep(delay).await;
         }
+        *rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).entry(way.1).or_default() += length;
         to.write_all(&buffer[..length]).await?;
     }
 }
@@ -120,8 +145,9 @@ async fn pass(
 /// The host whose process has the connection from one local port to another.
 fn caller((from, to): (u16, u16), processes: &BTreeMap<usize, u32>) -> Option<usize> {
     let sockets = fs::read_to_string("/proc/net/tcp").ok()?;
-    let ends = format!(":{from:04X} 0100007F:{to:04X} ");
-    let socket = format!("socket:[{}]", sockets.lines().find(|line| line.contains(&ends))?.split_whitespace().nth(9)?);
+    let (from, to) = (format!(":{from:04X} "), format!("00007F:{to:04X} "));
+    let has_ends = |line: &&str| line.split_once(&from).is_some_and(|(_, remote)| remote.contains(&to));
+    let socket = format!("socket:[{}]", sockets.lines().find(has_ends)?.split_whitespace().nth(9)?);
     let has_it = |pid: u32| {
         let mut open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
         open.any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == socket.as_str()))

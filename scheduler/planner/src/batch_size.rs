@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use ancho_common::plan::{
-    memory_settings::LARGE_BATCH_ROWS, result_strings, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec,
-    write::PartitionWriteExec,
+    exchange::is_packed, memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec,
+    stable_scan::small_table::SmallTableExec, write::PartitionWriteExec,
 };
 use ancho_control::state::ClusterState;
 use arrow::datatypes::DataType;
@@ -78,7 +78,7 @@ fn keeps_rows_narrow(node: &dyn ExecutionPlan) -> bool {
     let schema = node.schema();
     if node.is::<PartitionWriteExec>()
         || schema.fields().len() > MAX_COLUMNS
-        || !schema.fields().iter().all(|field| is_narrow(field.data_type()))
+        || !(is_packed(&schema) || schema.fields().iter().all(|field| is_narrow(field.data_type())))
     {
         return false;
     }
@@ -97,9 +97,7 @@ fn has_fixed_width(data_type: &DataType) -> bool {
 /// Whether the expression is a call whose result can be larger than its arguments.
 fn may_grow(expr: &Arc<dyn PhysicalExpr>) -> bool {
     let call = expr.downcast_ref::<ScalarFunctionExpr>();
-    call.is_some_and(|call| {
-        !has_fixed_width(call.return_type()) && !matches!(call.name(), "substr" | result_strings::FUNCTION)
-    })
+    call.is_some_and(|call| !has_fixed_width(call.return_type()) && call.name() != "substr")
 }
 
 /// The rows of a scan's partitions, unless it reads strings from wide rows.

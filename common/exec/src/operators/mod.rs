@@ -54,7 +54,7 @@ trait Operator: Debug + Send + Sync {
 pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The same task with another configuration, by which an operator reaches those below it.
-fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
+pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
     Arc::new(TaskContext::new(
         context.task_id(),
         context.session_id(),

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
-use super::{channels::Channels, keep_alive, task_span};
+use super::{channels::Channels, exchange::Prepartitioned, keep_alive, task_span};
 use crate::operators::SeparateStreams;
 
 /// Header that tells a task the name of the node it runs on.
@@ -79,8 +79,11 @@ impl Callee {
     }
 }
 
-/// The request, or one for each of its streams if they must not share a buffer.
+/// The request as its producer needs it, or one for each of its streams if they must not share a buffer.
 fn calls_for(request: ExecuteTaskRequest, config: &SessionConfig) -> Vec<ExecuteTaskRequest> {
+    if config.get_extension::<Prepartitioned>().is_some() {
+        return vec![ExecuteTaskRequest { producer_head: ProducerHead::None, ..request }];
+    }
     if !matches!(request.producer_head, ProducerHead::None) || config.get_extension::<SeparateStreams>().is_none() {
         return vec![request];
     }
@@ -136,8 +139,13 @@ impl WorkerChannel for Callee {
         refresh::mark(&mut headers);
         let named = self.naming(context);
         let (query, undelivered) = (request.task_key.query_id, &self.channels.undelivered);
-        let mut streams = Vec::new();
+        let mut streams: Vec<BoxStream<'static, Result<RecordBatch>>> = Vec::new();
+        let own = self.channels.own_worker().filter(|_| NodeName::of(context.session_config()) == self.url);
         for request in calls_for(request, context.session_config()) {
+            if let Some(worker) = &own {
+                streams.extend(worker.execute_task(request).await?.0.into_iter().map(|rows| rows.boxed()));
+                continue;
+            }
             let called = tokio::select! {
                 biased;
                 called = self.inner.execute_task(headers.clone(), request, metrics.clone(), context) => called,

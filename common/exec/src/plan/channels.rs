@@ -4,13 +4,16 @@
 //!
 //! A connection attempt ends after two seconds and a silent peer is noticed by keep-alive within fifteen, so that no
 //! query waits for a host that is gone.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock, Weak},
+};
 
 use ancho_core::{compute::network, error::Result, rpc};
 use async_trait::async_trait;
 use datafusion::error::DataFusionError;
 use datafusion_distributed::{
-    ChannelResolver, WorkerChannel,
+    ChannelResolver, Worker, WorkerChannel,
     grpc::{BoxCloneSyncChannel, create_worker_client},
 };
 use parking_lot::Mutex;
@@ -33,6 +36,8 @@ pub struct Channels {
     calls: Pool,
     tasks: Pool,
     pub(super) undelivered: UndeliveredPlans,
+    /// Weak, since the worker holds these channels.
+    own_worker: Arc<OnceLock<Weak<Worker>>>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -45,6 +50,16 @@ impl Channels {
     /// The address is not a URL.
     pub fn get(&self, url: &str) -> Result<Channel> {
         self.calls.get(url)
+    }
+
+    /// Lets the tasks of this process read each other's rows without a connection, while `worker` lives.
+    #[doc(hidden)]
+    pub fn set_own_worker(&self, worker: &Arc<Worker>) {
+        self.own_worker.get_or_init(|| Arc::downgrade(worker));
+    }
+
+    pub(super) fn own_worker(&self) -> Option<Arc<Worker>> {
+        self.own_worker.get()?.upgrade()
     }
 
     /// The channel that the tasks of queries use, for other calls whose results may stay unread.

@@ -31,11 +31,14 @@ use super::{
     aggregate_scan::AggregateScan,
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
+    exchange::{ReceiveExec, SendExec},
     file_scan::FileScanExec,
+    file_write::FileWriteExec,
     group_top_n::GroupTopNExec,
     host::{ScanHost, ScanPartition},
     join_filters::JoinKeysExec,
     pace::{Pace, PacedExec},
+    row_checks::RowChecks,
     salt::SaltExec,
     scan::{CayenneScanExec, Slot, VariantParts},
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
@@ -62,10 +65,13 @@ const SALT: u8 = 17;
 const GROUP_TOP_N: u8 = 20;
 const SOURCE: u8 = 21;
 const AGGREGATE_SCAN: u8 = 24;
+const FILE_WRITE: u8 = 40;
+const SEND: u8 = 30;
+const RECEIVE: u8 = 31;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 19] = [
+pub(super) const TAGS: [(&str, u8); 22] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -85,6 +91,9 @@ pub(super) const TAGS: [(&str, u8); 19] = [
     ("group top-n", GROUP_TOP_N),
     ("source", SOURCE),
     ("aggregate scan", AGGREGATE_SCAN),
+    ("send", SEND),
+    ("receive", RECEIVE),
+    ("file write", FILE_WRITE),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
@@ -276,8 +285,7 @@ fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
     Ok(Arc::new(scan.with_journals(journals).variant_of(parts)))
 }
 
-fn encode_write(write: &PartitionWriteExec) -> Vec<u8> {
-    let target = write.target();
+pub(super) fn encode_target(target: &WriteTarget) -> Vec<u8> {
     v1::WriteNode {
         write_id: target.write_id.to_string(),
         table_id: target.table_id.0,
@@ -294,12 +302,9 @@ fn encode_write(write: &PartitionWriteExec) -> Vec<u8> {
     .encode_to_vec()
 }
 
-fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
+pub(super) fn decode_target(bytes: &[u8]) -> Result<WriteTarget> {
     let node = v1::WriteNode::decode(bytes).map_err(malformed)?;
-    let [input] = inputs else {
-        return Err(Error::internal(format!("a write node has {} inputs, not one", inputs.len())).into());
-    };
-    let target = WriteTarget {
+    Ok(WriteTarget {
         write_id: WriteId::parse(&node.write_id).map_err(|e| DataFusionError::Internal(e.to_string()))?,
         table_id: TableId(node.table_id),
         table: node.table,
@@ -310,8 +315,16 @@ fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<d
         form: WriteForm::from_number(node.form)?,
         key_rule: KeyRule::from_number(node.key_rule)?,
         routes: node.routes.iter().map(Route::from_proto).collect::<ancho_core::error::Result<_>>()?,
+    })
+}
+
+fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
+    let [input] = inputs else {
+        return Err(Error::internal(format!("a write node has {} inputs, not one", inputs.len())).into());
     };
-    Ok(Arc::new(PartitionWriteExec::try_new(Arc::clone(input), Arc::new(target))?))
+    let target = decode_target(bytes)?;
+    let checks = Arc::new(RowChecks::decode(bytes, &target.schema)?);
+    Ok(Arc::new(PartitionWriteExec::checked(Arc::clone(input), Arc::new(target), checks)?))
 }
 
 fn decode_barrier(hides: Hides, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
@@ -367,12 +380,15 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SMALL_TABLE, rest)) => Ok(Arc::new(SmallTableExec::decode(rest, context, converter)?)),
             Some((&SEALED, rest)) => ancho_semantics::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
+            Some((&FILE_WRITE, rest)) => Ok(Arc::new(FileWriteExec::decode(rest, inputs)?)),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
             Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
             Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
             Some((&JOIN_KEYS, rest)) => decode_join_keys(rest, inputs),
             Some((&GROUP_TOP_N, rest)) => GroupTopNExec::decode(rest, inputs, context, converter),
             Some((&SALT, rest)) => Ok(Arc::new(SaltExec::decode(rest, inputs)?)),
+            Some((&SEND, rest)) => Ok(Arc::new(SendExec::decode(rest, inputs)?)),
+            Some((&RECEIVE, rest)) => Ok(Arc::new(ReceiveExec::decode(rest, inputs, context, converter)?)),
             Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
             Some((&SLICES, _)) => decode_pace(Pace::Slices, inputs),
             Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
@@ -412,13 +428,23 @@ impl PhysicalExtensionCodec for AnchoCodec {
             out.extend(table.encode(converter)?);
         } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
             out.push(WRITE);
-            out.extend(encode_write(write));
+            out.extend(encode_target(write.target()));
+            out.extend(write.checks.encode(&write.target().schema)?);
+        } else if let Some(write) = node.downcast_ref::<FileWriteExec>() {
+            out.push(FILE_WRITE);
+            out.extend(write.encode()?);
         } else if let Some(paced) = node.downcast_ref::<PacedExec>() {
             out.push(match paced.pace() {
                 Pace::Turns => TURNS,
                 Pace::Slices => SLICES,
                 Pace::Polled => POLLED,
             });
+        } else if let Some(send) = node.downcast_ref::<SendExec>() {
+            out.push(SEND);
+            out.extend(send.encode());
+        } else if let Some(receive) = node.downcast_ref::<ReceiveExec>() {
+            out.push(RECEIVE);
+            out.extend(receive.encode(converter)?);
         } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
             out.push(SALT);
             out.extend(salt.encode());

@@ -232,7 +232,7 @@ fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::R
 }
 
 /// A session with all functions. Making and registering them costs more than a small task.
-fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
+pub(super) fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
     let mut config = SessionConfig::new();
     apply_safe_defaults(&mut config);
     let builder = SessionStateBuilder::new().with_default_features().with_config(config);
@@ -257,6 +257,7 @@ fn build_like(template: &SessionState, mut builder: SessionStateBuilder) -> Sess
 fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
     let functions = builder.scalar_functions().get_or_insert_default();
     functions.extend(functions::all());
+    functions.push(super::bucket_route::function());
     functions.extend(ancho_semantics::functions::functions());
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
     builder.window_functions().get_or_insert_default().extend(ancho_semantics::functions::window_functions());

@@ -26,7 +26,13 @@ use datafusion::{
 use datafusion_distributed::{BroadcastExec, DistributedExec, DistributedLeafExec, NetworkBoundaryExt, Stage};
 use uuid::Uuid;
 
-use super::{group_top_n::GroupTopNExec, join_filters::JoinKeysExec, pace::PacedExec, scan::CayenneScanExec};
+use super::{
+    exchange::{ReceiveExec, SendExec},
+    group_top_n::GroupTopNExec,
+    join_filters::JoinKeysExec,
+    pace::PacedExec,
+    scan::CayenneScanExec,
+};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -124,6 +130,8 @@ fn can_be_reset(node: &Plan) -> bool {
         || node.is::<CoalescePartitionsExec>()
         || node.is::<RepartitionExec>()
         || node.is::<BroadcastExec>()
+        || node.is::<SendExec>()
+        || node.is::<ReceiveExec>()
         || node.is::<SortExec>()
         || node.is::<SortPreservingMergeExec>()
         || node.is::<GlobalLimitExec>()

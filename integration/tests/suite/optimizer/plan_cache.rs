@@ -231,8 +231,8 @@ async fn large_results_keep_their_strings(client: &Client) -> anyhow::Result<()>
     expected.sort();
     let sql = "SELECT s FROM texts ORDER BY s";
     let plan = client.query(&format!("EXPLAIN {sql}")).await?;
-    ensure!(format!("{:?}", plan.batches).contains("ancho_validate_utf8"));
-    for hint in ["", "", "/*+ disable_rules(ancho_result_strings) */"] {
+    ensure!(format!("{:?}", plan.batches).contains("packed=true"));
+    for hint in ["", "", "/*+ disable_rules(ancho_pack_rows) */"] {
         ensure!(first_column(&client.query(&format!("{hint} {sql}")).await?)? == expected);
     }
     Ok(())

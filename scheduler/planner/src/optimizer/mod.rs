@@ -1,10 +1,12 @@
 //! Optimizer rules. [`rules`] lists all of them in order; [`hints`] lets a statement disable some.
 mod asof_joins;
 mod bucket_lineage;
+mod bucket_owners;
 pub mod colocate;
 pub(crate) mod cost;
 pub mod cost_phase;
 pub mod distinct;
+mod exchanges;
 pub mod hints;
 pub mod hot_keys;
 pub mod join_distribution;

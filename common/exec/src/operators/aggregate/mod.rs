@@ -127,14 +127,14 @@ impl HashAggregate {
             AggregateMode::Partial => (false, true),
             AggregateMode::Final | AggregateMode::FinalPartitioned => (true, false),
             AggregateMode::Single | AggregateMode::SinglePartitioned => (false, false),
-            AggregateMode::PartialReduce => return None,
+            AggregateMode::PartialReduce => (true, true),
         };
         let group_by = node.group_expr();
         let is_supported = !group_by.expr().is_empty()
             && if group_by.is_single() {
                 matches!(group_by.groups(), [nulled] if !nulled.contains(&true))
             } else {
-                is_partial
+                is_partial && !merges
             }
             && *node.input_order_mode() == InputOrderMode::Linear
             && node.properties().output_ordering().is_none()
@@ -154,7 +154,7 @@ impl HashAggregate {
         let fields: Vec<_> = fields.iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
         let state_schema = Arc::new(Schema::new(fields));
         let program = |rows: Option<&Schema>| if shares_sums { Program::of(&calls, &state_schema, rows) } else { None };
-        let spill_program = if is_partial { None } else { program(None) };
+        let spill_program = if is_partial && !merges { None } else { program(None) };
         let input_program = if merges { spill_program.clone() } else { program(Some(input_schema.as_ref())) };
         let spec = Spec {
             keys: group_by.expr().iter().map(|(key, _)| with_kernels(key, &input_schema)).collect(),

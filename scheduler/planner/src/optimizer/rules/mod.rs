@@ -6,7 +6,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use ancho_common::plan::result_strings::send_as_bytes;
 use ancho_semantics::workarounds::logical::fenced;
 use datafusion::{
     error::Result,
@@ -144,12 +143,6 @@ pub(crate) fn finish_logical(plan: LogicalPlan, session: &SessionState) -> Resul
         Step::Finish(rewrite) if runs(entry, session) => rewrite(plan, session),
         _ => Ok(plan),
     })
-}
-
-fn result_strings(plan: Plan, origin: &Origin<'_>) -> PlanResult<Plan> {
-    /// Fewer rows do not pay for two more nodes.
-    const MIN_ROWS: f64 = 20_000.0;
-    Ok(send_as_bytes(plan, &|| origin.estimator.rows(origin.logical) >= MIN_ROWS)?)
 }
 
 /// Runs the rules over a distributed plan.

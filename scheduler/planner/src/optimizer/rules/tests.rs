@@ -3,7 +3,7 @@ use ancho_common::{operators, workarounds::options::DISABLED_RULE};
 use datafusion::optimizer::Analyzer;
 
 use super::*;
-use crate::optimizer::{cost::size::Cluster, hints, hot_keys, join_filters, join_selection, shared, stages};
+use crate::optimizer::{cost::size::Cluster, exchanges, hints, hot_keys, join_filters, join_selection, shared, stages};
 
 fn names(keep: fn(Step) -> bool) -> Vec<&'static str> {
     all().filter(|entry| keep(entry.step)).map(|entry| entry.name).collect()
@@ -47,8 +47,10 @@ fn rules_have_the_names_of_their_rows() {
 #[test]
 fn parts_have_the_names_that_their_steps_ask_for() {
     let mut asked = vec![ancho_sql::passes::SIMPLIFY_QUANTIFIERS, shared::NAME, join_selection::NAME, hot_keys::NAME];
+    asked.push(stages::SHUFFLE_ONE_SIDE);
     asked.extend([stages::COLOCATE_BROADCASTS, stages::CACHE_SMALL_TABLES, stages::PRUNE_TASKS, stages::SIZE_STAGES]);
-    asked.extend([join_filters::INDEX_JOINS, hints::REUSE_PHYSICAL_PLANS]);
+    asked.extend([join_filters::INDEX_JOINS, exchanges::NARROW, exchanges::MERGE_GROUPS, exchanges::PACK]);
+    asked.extend([hints::REUSE_PHYSICAL_PLANS]);
     asked.extend(operators::rule_names());
     assert_eq!(names(|step| matches!(step, Step::Part)), asked);
 }
