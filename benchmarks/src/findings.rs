@@ -25,6 +25,12 @@ impl Findings {
         self.add(measure(name, unit, ancho, peer, aim));
     }
 
+    /// Adds a time in seconds that should be a multiple of the other one.
+    #[doc(hidden)]
+    pub fn speed_up(&mut self, name: &str, before: f64, after: (&'static str, f64), aim: Option<f64>) {
+        self.add(Measure { better: Better::Higher, ..measure(name, "s", before, after, aim) });
+    }
+
     fn add(&mut self, measure: Measure) {
         let measure = Measure { aim: measure.aim.filter(|_| !measure.ratio().is_nan()), ..measure };
         println!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });

@@ -7,7 +7,7 @@
 //! * [`dataset`]: the generated tables of each, as engines load them;
 //! * [`compare`]: equality of results under SQL's rules, also used by the differential tests;
 //! * [`runner`]: engines behind one trait and [`runner::run_suite`];
-//! * [`scale_out`]: CPU time by the number of executors;
+//! * [`scale_out`]: elapsed and CPU time by the number of executors;
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
 //! * [`findings`]: the figures and failures of a run in sections;
@@ -23,6 +23,9 @@
 #[cfg(not(feature = "no-bench"))]
 pub mod clients;
 pub mod compare;
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub mod conda;
 pub mod dataset;
 #[cfg(not(feature = "no-bench"))]
 pub mod events;
@@ -34,6 +37,9 @@ mod generator;
 pub mod load;
 #[cfg(not(feature = "no-bench"))]
 mod measure;
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub mod namespaces;
 #[cfg(not(feature = "no-bench"))]
 mod peer;
 #[cfg(not(feature = "no-bench"))]

@@ -1,5 +1,7 @@
 //! How to start an S3 server on the loopback address: SeaweedFS' `weed` from PyPI. The end-to-end tests use it too.
 
+mod server;
+
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
@@ -8,6 +10,8 @@ use std::{
 
 use anyhow::{Context, ensure};
 
+#[doc(hidden)]
+pub use self::server::Server;
 use crate::python::{PythonEnv, lock_beside};
 
 /// The package with the server.

@@ -115,6 +115,42 @@ fn scale_out_reads_the_cpu_time_of_every_node() {
     }
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn scale_out_measures_every_section_and_draws_the_curves() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (text, report) = bench_with(
+        dir.path(),
+        "scale-out --measure bucketed,keyed,weak,load,share,import,exchange,repartition --executors 1,2 --queries 3 \
+         --scale 0.01 --buckets 2 --repeat 1 --reuse --chart chart.svg --data-dir data",
+    );
+    let measures = report["measures"].as_array().expect("measures");
+    let sections: Vec<_> = measures.iter().filter_map(|measure| measure["name"].as_str()?.split(':').next()).collect();
+    assert_eq!(sections.join(" "), "bucketed keyed weak load share share import exchange repartition", "{text}");
+    let chart = fs::read_to_string(dir.path().join("chart.svg")).expect("a chart");
+    assert_eq!((chart.matches("<polyline").count(), chart.matches("<circle").count()), (3, 6), "{chart}");
+}
+
+#[test]
+fn scale_out_refuses_what_it_cannot_measure() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (arguments, expected) in [
+        ("--quota 0", "is not a quota"),
+        ("--cgroup .", "the CPU controller is not enabled"),
+        ("--measure keyed --scale 0.001", "`keyed` needs --scale 0.01"),
+        ("--measure weak --scale 0.001", "`weak` on the first cluster"),
+        ("--measure load --bandwidth 100", "--bandwidth is not supported with `load`"),
+        ("--measure share --chart chart.svg", "--chart needs"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
+        command.args(["bench", "scale-out", "--data-dir", "."]).args(arguments.split(' '));
+        let output = command.current_dir(dir.path()).output().expect("the binary starts");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && error.contains(expected), "{arguments}: {error}");
+    }
+    assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
+}
+
 #[cfg(all(target_os = "linux", feature = "postgres"))]
 #[test]
 fn refresh_measures_copies_lag_and_idle_appends() {

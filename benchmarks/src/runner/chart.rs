@@ -16,7 +16,7 @@ const TOP: f64 = 84.0;
 const ROW: f64 = 18.0;
 
 /// The chart has its own background, so it stays readable when the page's theme is not the browser's.
-const STYLE: &str = "text{font:12px sans-serif;fill:#1f2328}.heading{font-size:14px;font-weight:bold}\
+pub(crate) const STYLE: &str = "text{font:12px sans-serif;fill:#1f2328}.heading{font-size:14px;font-weight:bold}\
     .page{fill:#fff}.grid{stroke:#d0d7de}.even{stroke:#1f2328}.faster{fill:#0969da}.slower{fill:#bc4c00}\
     @media(prefers-color-scheme:dark){text{fill:#e6edf3}.page{fill:#0d1117}.grid{stroke:#3d444d}\
     .even{stroke:#e6edf3}.faster{fill:#58a6ff}.slower{fill:#f0883e}}";
@@ -91,7 +91,7 @@ pub fn chart(report: &Report, benchmark: Benchmark, peer: &str) -> anyhow::Resul
     Ok(svg + "</svg>\n")
 }
 
-fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 

@@ -4,7 +4,7 @@
 mod case;
 mod cayenne_tables;
 #[cfg(not(feature = "no-bench"))]
-mod chart;
+pub(crate) mod chart;
 #[cfg(not(feature = "no-bench"))]
 mod clickhouse;
 #[cfg(not(feature = "no-bench"))]

@@ -2,10 +2,10 @@
 
 use super::report::{ClusterCpu, QueryCpu, ScaleOutReport};
 use crate::compare::{RowSet, diff_with};
+use crate::findings::percentile;
 use crate::runner::{SqlEngine, SuiteOptions};
 use crate::tpch::{Query, query};
 use anyhow::{Context, ensure};
-use arrow::record_batch::RecordBatch;
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -37,20 +37,42 @@ impl ScaleOut {
         engine: &mut dyn SqlEngine,
         clocks: impl Fn() -> anyhow::Result<Vec<f64>>,
     ) -> anyhow::Result<()> {
+        let (cpu, _) = self.time(executors, engine, clocks, |_| Ok(())).await?;
+        self.report.clusters.push(cpu);
+        Ok(())
+    }
+
+    /// The CPU times of one cluster, and each query's median elapsed seconds. `limit` is called with `true` before the
+    /// timed runs and with `false` after them, so that warming up runs at full speed.
+    #[doc(hidden)]
+    pub async fn time(
+        &mut self,
+        executors: usize,
+        engine: &mut dyn SqlEngine,
+        clocks: impl Fn() -> anyhow::Result<Vec<f64>>,
+        limit: impl Fn(bool) -> anyhow::Result<()>,
+    ) -> anyhow::Result<(ClusterCpu, Vec<f64>)> {
         let (warmup, repeat) = (self.options.warmup, self.options.repeat);
         ensure!(repeat > 0, "the number of timed runs must be above zero");
-        let mut queries = Vec::new();
+        let (mut queries, mut elapsed) = (Vec::new(), Vec::new());
         for number in self.options.queries.clone() {
             let query = query(number).with_context(|| format!("there is no TPC-H query {number}"))?;
             let place = || format!("Q{number} on a cluster of size {executors}");
             self.run(engine, query, warmup).await.with_context(place)?;
+            limit(true)?;
             let before = clocks()?;
-            self.run(engine, query, repeat).await.with_context(place)?;
+            elapsed.push(percentile(&self.run(engine, query, repeat).await.with_context(place)?, 50));
             let used = clocks()?.into_iter().zip(before).map(|(after, before)| (after - before) / repeat as f64);
             queries.push(QueryCpu { number, node_seconds: used.collect() });
+            limit(false)?;
         }
-        self.report.clusters.push(ClusterCpu { executors, queries });
-        Ok(())
+        Ok((ClusterCpu { executors, queries }, elapsed))
+    }
+
+    /// The number of rows of each query that has run.
+    #[doc(hidden)]
+    pub fn row_counts(&self) -> BTreeMap<usize, usize> {
+        self.answers.iter().map(|(number, rows)| (*number, rows.rows.len())).collect()
     }
 
     /// The clusters measured so far.
@@ -58,16 +80,18 @@ impl ScaleOut {
         &self.report
     }
 
-    async fn run(&mut self, engine: &mut dyn SqlEngine, query: &Query, times: usize) -> anyhow::Result<()> {
+    async fn run(&mut self, engine: &mut dyn SqlEngine, query: &Query, times: usize) -> anyhow::Result<Vec<f64>> {
         let timeout = self.options.timeout;
+        let mut seconds = Vec::new();
         for _ in 0..times {
-            let answer = tokio::time::timeout(timeout, engine.run(query.sql)).await;
-            let batches: Vec<RecordBatch> = answer.with_context(|| format!("no answer within {timeout:?}"))??;
-            let rows = RowSet::from_batches(&batches)?;
+            let answer = tokio::time::timeout(timeout, engine.run_timed(query.sql)).await;
+            let answer = answer.with_context(|| format!("no answer within {timeout:?}"))??;
+            seconds.push(answer.elapsed.as_secs_f64());
+            let rows = RowSet::from_batches(&answer.batches)?;
             let first = self.answers.entry(query.number).or_insert_with(|| rows.clone());
             diff_with(first, &rows, &query.diff_options()).context("the rows differ from those of the first run")?;
         }
-        Ok(())
+        Ok(seconds)
     }
 }
 
@@ -93,7 +117,7 @@ fn cpu_ticks(stat: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use arrow::array::{ArrayRef, Int64Array};
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
     use async_trait::async_trait;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};

@@ -4,9 +4,7 @@
 
 use std::{
     fs,
-    net::{Ipv4Addr, TcpListener, TcpStream},
     path::{Path, PathBuf},
-    process::Child,
     time::{Duration, Instant},
 };
 
@@ -31,20 +29,9 @@ const MIN_ROWS: i64 = 50_000;
 const TIMES_THE_LIMIT: u64 = 10;
 const AIM: f64 = 1.1;
 const PATIENCE: Duration = Duration::from_secs(600);
-const BUCKET: &str = "cold";
-
-/// A secret must be named by a variable, and the cluster inherits only this process's. So one that is always set is the
-/// secret of the throwaway server.
-const SECRET_VARIABLE: &str = "PATH";
-
-/// The S3 server. It ends when dropped.
-struct Store {
-    port: u16,
-    child: Child,
-}
 
 pub(super) async fn run(bench: &mut StorageBench) -> anyhow::Result<()> {
-    let store = Store::start(&bench.dir("cold-tier")?).await?;
+    let store = s3::Server::start(&bench.dir("cold-tier")?).await?;
     let executors = bench.options.executors.max(2);
     let shape = ClusterShape { executors: Some(executors), ..ClusterShape::default() };
     let (tiered, local) = (bench.cluster_with(&shape).await?, bench.cluster_with(&shape).await?);
@@ -55,7 +42,7 @@ pub(super) async fn run(bench: &mut StorageBench) -> anyhow::Result<()> {
     let size: u64 =
         text(&mut sides[1], "SELECT bytes FROM system.tables WHERE table_name = 'events'").await?.parse()?;
     let limit = size / TIMES_THE_LIMIT / executors as u64;
-    load(&mut sides[0], &store.options(limit), batch, bench.options.buckets).await?;
+    load(&mut sides[0], &options(&store, limit), batch, bench.options.buckets).await?;
     // Superseded versions may keep a quarter more.
     wait("uploading old files", || tiered.executor_dirs.iter().all(|dir| file_bytes(dir) <= limit + limit / 4)).await?;
     let on_disk: u64 = tiered.executor_dirs.iter().map(|dir| file_bytes(dir)).sum();
@@ -145,39 +132,11 @@ async fn wait(what: &str, is_done: impl Fn() -> bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Store {
-    async fn start(dir: &Path) -> anyhow::Result<Self> {
-        let binary = tokio::task::spawn_blocking(s3::install).await??;
-        // Held until all are chosen, so that they differ.
-        let mut listeners = Vec::new();
-        let mut free_port = || {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let port = listener.local_addr()?.port();
-            listeners.push(listener);
-            anyhow::Ok(port)
-        };
-        let port = free_port()?;
-        let mut command = s3::command(&binary, dir, BUCKET, port, free_port)?;
-        drop(listeners);
-        command.env("AWS_ACCESS_KEY_ID", BUCKET).env("AWS_SECRET_ACCESS_KEY", std::env::var(SECRET_VARIABLE)?);
-        let store = Self { port, child: command.spawn().context("start the S3 server")? };
-        wait("starting the S3 server", || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()).await?;
-        Ok(store)
-    }
-
-    fn options(&self, limit: u64) -> String {
-        format!(
-            "WITH (cayenne_datalake_location = 's3://{BUCKET}/events', cayenne_datalake_warm_max_bytes = {limit}, \
-             cayenne_datalake_tiering_check_interval_ms = 500, cayenne_datalake_s3_endpoint = 'http://127.0.0.1:{}', \
-             cayenne_datalake_s3_key = '{BUCKET}', cayenne_datalake_s3_secret = '${{env:{SECRET_VARIABLE}}}')",
-            self.port
-        )
-    }
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn options(store: &s3::Server, limit: u64) -> String {
+    format!(
+        "WITH (cayenne_datalake_location = 's3://{}/events', cayenne_datalake_warm_max_bytes = {limit}, \
+         cayenne_datalake_tiering_check_interval_ms = 500, {})",
+        s3::Server::BUCKET,
+        store.params().map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).join(", ")
+    )
 }

@@ -31,6 +31,9 @@ pub(super) struct Launch {
     pub(super) process: ProcessMark,
     /// An upgrade is restarting the node, which has not proved healthy yet; `binary` is the one to go back to.
     pub(super) on_trial: bool,
+    /// A command that runs in place of `binary`, and executes it.
+    #[serde(skip)]
+    pub(super) command: Vec<String>,
 }
 
 /// A program file at one moment.
@@ -102,7 +105,8 @@ mod tests {
 
     fn launches(binary: &Path, pid: u32) -> Launches {
         let process = ProcessMark { pid: Some(pid), started: None };
-        let launch = Launch { binary: Binary::at(binary), arguments: Vec::new(), process, on_trial: false };
+        let launch =
+            Launch { binary: Binary::at(binary), arguments: Vec::new(), process, on_trial: false, command: Vec::new() };
         Launches { pinned: false, nodes: BTreeMap::from([("executor-1".to_owned(), launch)]) }
     }
 

@@ -2,6 +2,7 @@
 use std::{
     collections::BTreeMap,
     fs,
+    net::IpAddr,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
@@ -50,6 +51,13 @@ pub struct Started {
     pub started: Vec<String>,
 }
 
+/// A network namespace for one node.
+pub(crate) struct Host {
+    pub(crate) address: IpAddr,
+    /// The command that executes the node's binary there.
+    pub(crate) command: Vec<String>,
+}
+
 /// A process that was just started.
 pub(super) struct Spawned {
     pub(super) name: String,
@@ -78,13 +86,25 @@ pub(crate) async fn up_with(
     executor_flags: &[String],
     tell: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Started> {
+    up_on(&BTreeMap::new(), options, secure, scheduler_flags, executor_flags, tell).await
+}
+
+/// [`up_with`], where the nodes named in `hosts` run there instead of on the loopback address.
+pub(crate) async fn up_on(
+    hosts: &BTreeMap<String, Host>,
+    options: &UpOptions,
+    secure: bool,
+    scheduler_flags: &[String],
+    executor_flags: &[String],
+    tell: &(dyn Fn(&str) + Sync),
+) -> anyhow::Result<Started> {
     ensure!(matches!(options.schedulers, 1 | 3 | 5), "a group has 1, 3 or 5 schedulers, not {}", options.schedulers);
     ensure!(options.executors > 0, "a cluster needs at least one executor");
     let dir = &options.data_dir;
     fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
     let dir = &fs::canonicalize(dir).with_context(|| format!("find {}", dir.display()))?;
     let _lock = DirectoryLock::take(dir)?;
-    let mut cluster = secured(dir, plan(dir, options)?, secure)?;
+    let mut cluster = secured(dir, on_hosts(plan(dir, options)?, hosts), secure)?;
     let before = Launches::read(dir)?;
     let mut launches = before.clone();
     launches.pinned |= options.program.is_some();
@@ -101,7 +121,10 @@ pub(crate) async fn up_with(
             None => {}
         }
         let binary = Binary::at(options.program.as_deref().or(remembered).unwrap_or(&own));
-        launches.nodes.insert(name, Launch { binary, arguments, process: ProcessMark::STOPPED, on_trial: false });
+        let command = hosts.get(&name).map(|host| host.command.clone()).unwrap_or_default();
+        launches
+            .nodes
+            .insert(name, Launch { binary, arguments, process: ProcessMark::STOPPED, on_trial: false, command });
     }
     let mut spawned = Vec::new();
     let outcome = start_members(dir, missing, &mut cluster, &mut launches, &mut spawned, options.timeout, tell).await;
@@ -213,6 +236,21 @@ fn plan(dir: &Path, options: &UpOptions) -> anyhow::Result<ClusterFile> {
     Ok(cluster)
 }
 
+fn on_hosts(mut cluster: ClusterFile, hosts: &BTreeMap<String, Host>) -> ClusterFile {
+    for s in &mut cluster.schedulers {
+        let Some(host) = hosts.get(&s.name) else { continue };
+        for address in [&mut s.flight, &mut s.internal, &mut s.http, &mut s.metrics] {
+            address.set_ip(host.address);
+        }
+    }
+    for e in &mut cluster.executors {
+        let Some(host) = hosts.get(&e.name) else { continue };
+        e.address.set_ip(host.address);
+    }
+    cluster.flight_urls = cluster.schedulers.iter().map(|s| cluster.flight_url(s)).collect();
+    cluster
+}
+
 fn plan_new(options: &UpOptions) -> anyhow::Result<ClusterFile> {
     let mut ports = Ports::new(options.base_port, []);
     let mut schedulers = Vec::with_capacity(options.schedulers);
@@ -265,7 +303,10 @@ pub(super) fn spawn_one(
     launches: &mut Launches,
 ) -> anyhow::Result<Spawned> {
     let launch = launches.nodes.get_mut(name).with_context(|| format!("launch.json does not list {name}"))?;
-    let started = spawn(dir, trial.unwrap_or(&launch.binary.path), name, &launch.arguments)?;
+    let started = match launch.command.split_first() {
+        Some((program, first)) => spawn(dir, Path::new(program), name, &[first, launch.arguments.as_slice()].concat())?,
+        None => spawn(dir, trial.unwrap_or(&launch.binary.path), name, &launch.arguments)?,
+    };
     launch.process = started.process;
     launch.on_trial = trial.is_some();
     if let Some((_, mark)) = cluster.processes_mut().find(|(known, _)| *known == name) {
@@ -281,7 +322,8 @@ fn check_ports(cluster: &ClusterFile) -> anyhow::Result<()> {
     let addresses = schedulers.flat_map(|s| [s.flight, s.internal, s.http, s.metrics].map(|a| (&s.name, a)));
     let executors = cluster.executors.iter().filter(|e| !e.process.is_alive()).map(|e| (&e.name, e.address));
     for (name, address) in addresses.chain(executors) {
-        if !ports::is_free(address) {
+        // An address of another namespace cannot be tried from here.
+        if address.ip().is_loopback() && !ports::is_free(address) {
             bail!("{name} cannot listen on {address}: another process does; stop it and run `ancho up` again");
         }
     }

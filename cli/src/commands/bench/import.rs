@@ -103,15 +103,7 @@ async fn in_ancho(up: &UpOptions, memory: u64, data: &Dataset, observed: &mut Ob
         let mut connection = Connection::open(&url).await?;
         let (start, timer) = (unix_seconds(), Instant::now());
         for table in &data.tables {
-            let mut command = Command::new(&program);
-            command.args(["import", "--url", url.as_str(), "--table", table.name.as_str()]);
-            let output = command.arg(data.dir.join(&table.name)).kill_on_drop(true).output().await?;
-            ensure!(
-                output.status.success(),
-                "import {}: {}",
-                table.name,
-                String::from_utf8_lossy(&output.stderr).trim()
-            );
+            import(&program, &url, &data.dir, &table.name, &[]).await?;
         }
         observed.add_run(STEPS[0].to_owned(), &engine, start, Some(timer.elapsed()));
         check_rows(&mut connection, data).await?;
@@ -120,6 +112,15 @@ async fn in_ancho(up: &UpOptions, memory: u64, data: &Dataset, observed: &mut Ob
         Stored::of(&mut engine, imported, table_bytes(&mut connection).await?).await
     };
     with_processes(up, false, &[], &flags, measure).await
+}
+
+/// Runs `ancho import` on the table's directory in `dir`.
+pub(super) async fn import(program: &Path, url: &str, dir: &Path, table: &str, flags: &[&str]) -> anyhow::Result<()> {
+    let mut command = Command::new(program);
+    command.args(["import", "--url", url, "--table", table]).args(flags);
+    let output = command.arg(dir.join(table)).kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "import {table}: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(())
 }
 
 async fn table_bytes(connection: &mut Connection) -> anyhow::Result<u64> {

@@ -57,7 +57,7 @@ pub enum BenchCommand {
     Recovery(recovery::Args),
     /// Event analytics over a fact table in time order: a shop, a wide table of page views, or a log
     Events(events::Args),
-    /// CPU time of TPC-H and the busiest node's share, on 1, 2, 4 and 8 executors
+    /// Speed-up of TPC-H and of loads on 1, 2, 4 and 8 executors under CPU quotas, and how tables spread
     ScaleOut(scale_out::Args),
     /// The initial copy of a PostgreSQL table beside psql, the lag of its changes, and appends with nothing new
     Refresh(refresh::Args),
@@ -114,7 +114,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::Tpch(args) => tpch(args).await,
         BenchCommand::Tpcds(args) => tpcds::run(args).await,
         BenchCommand::Events(args) => events::run(args).await,
-        BenchCommand::ScaleOut(args) => scale_out::run(args).await,
+        BenchCommand::ScaleOut(args) => Box::pin(scale_out::run(args)).await,
         BenchCommand::Load(args) => load::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Refresh(args) => Box::pin(refresh::run(args)).await,

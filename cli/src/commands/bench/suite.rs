@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// In a cluster's directory: the version of the data, once all of it is loaded.
-const LOADED: &str = "loaded";
+pub(super) const LOADED: &str = "loaded";
 
 /// How to run the queries of a benchmark.
 #[derive(Debug, clap::Args)]
@@ -151,7 +151,7 @@ pub(super) async fn loaded_engine(
 }
 
 /// Whether an earlier run has loaded `data` into the cluster in `dir`. A cluster that holds anything else is removed.
-fn is_loaded(dir: &Path, data: &Dataset) -> anyhow::Result<bool> {
+pub(super) fn is_loaded(dir: &Path, data: &Dataset) -> anyhow::Result<bool> {
     let Some(cluster) = ClusterFile::read(dir)? else { return Ok(false) };
     let shown = dir.display();
     ensure!(
