@@ -14,7 +14,7 @@
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
 #   make bench-events  event analytics, the same way                                (SCALE=1 EXECUTORS=2)
-#   make bench-scale-out  CPU time of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
+#   make bench-scale-out  speed-up of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
 #   make bench-clients    TPC-H from concurrent clients, against the peers          (CLIENTS=8 PEERS=duckdb)
 #   make bench-secure     TPC-H with TLS and authentication against without        (SCALE=1 EXECUTORS=2)
 #   make bench-refresh    the copy of a PostgreSQL table, and the lag of its changes (SCALE=1 RATE=5000 DURATION=2m)
@@ -147,7 +147,7 @@ fuzz-sql: build-tests
 	@test -x "$(CORPUS_VENV)/bin/pip" || python3 -m venv "$(CORPUS_VENV)"
 	@"$(CORPUS_VENV)/bin/pip" install --quiet --disable-pip-version-check -r benchmarks/python/requirements.txt
 	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)" \
-	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY)) $(if $(JOINS),--joins) \
+	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY)) $(if $(RELAYOUTS),--relayouts) $(if $(JOINS),--joins) \
 	  $(if $(OPERATORS),--operators)
 
 release: setup

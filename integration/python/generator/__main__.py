@@ -3,6 +3,7 @@
 import argparse
 import sys
 from contextlib import closing, nullcontext
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -39,6 +40,7 @@ def _arguments() -> argparse.Namespace:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--operators", action="store_true", help="generate queries for Ancho's own operators")
     mode.add_argument("--joins", action="store_true", help="generate joins of 3 to 7 tables for the optimizer")
+    parser.add_argument("--relayouts", action="store_true", help="repartition tables while the statements run")
     parser.add_argument("--verbose", action="store_true", help="print each statement before it runs")
     arguments = parser.parse_args()
     if arguments.statements < 1:
@@ -51,11 +53,14 @@ def _arguments() -> argparse.Namespace:
 def main() -> int:
     """Returns 0 if there is no unexplained difference."""
     arguments = _arguments()
-    address = nullcontext(arguments.url) if arguments.url else temporary_cluster(arguments.binary)
-    with address as url, closing(Cluster(url)) as cluster:
+    flags = ["--spread-rows", "8"] if arguments.relayouts else []
+    address = nullcontext(arguments.url) if arguments.url else temporary_cluster(arguments.binary, flags)
+    with address as url, closing(Cluster(url)) as cluster, closing(Cluster(url)) as second:
         engines = Engines(Engine(cluster, Dialect.ANCHO), Engine(DuckDb(), Dialect.DUCKDB))
         mode = JOINS if arguments.joins else OPERATORS if arguments.operators else GENERAL
         runner = Runner(engines, partial(print, flush=True), arguments.shrink, arguments.verbose, mode)
+        if arguments.relayouts:
+            runner.relayouts, runner.mode = second, replace(mode, make_arguments=f"{mode.make_arguments} RELAYOUTS=1")
         if arguments.only is None:
             runner.run(arguments.seed, arguments.statements)
         else:

@@ -3,18 +3,18 @@
 import re
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 
 @contextmanager
-def temporary_cluster(binary: Path) -> Iterator[str]:
+def temporary_cluster(binary: Path, flags: Sequence[str] = ()) -> Iterator[str]:
     """Starts one scheduler and two executors on free ports, and yields the Flight SQL address."""
     with tempfile.TemporaryDirectory(prefix="ancho-generator-") as directory:
         place = ["--data-dir", directory]
         try:
-            command = [str(binary), "up", "--schedulers", "1", "--executors", "2", *place]
+            command = [str(binary), "up", "--schedulers", "1", "--executors", "2", *place, *flags]
             started = subprocess.run(command, capture_output=True, text=True, check=False)
             address = re.search(r"grpc://\S+", started.stdout)
             if started.returncode != 0 or address is None:

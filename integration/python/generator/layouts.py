@@ -43,6 +43,20 @@ def random_database(seed: int) -> Database:
     return Database(tuple(_store(rng, table, shared) for table in tables), special_doubles)
 
 
+def other_partitioning(rng: Random, table: Table) -> str:
+    """Expressions to which a table can change; none for one partition."""
+    allowed = set(table.primary_key or (column.name for column in table.columns))
+    # The values of a large table would be too many partitions.
+    entries = (
+        ("", ""),
+        ("bucket(8, id)", "id"),
+        ("bucket(6, k)", "k"),
+        *_BUCKETS,
+        *(_VALUES if table.size < 50 else ()),
+    )
+    return rng.choice([expressions for expressions, columns in entries if allowed.issuperset(columns.split())])
+
+
 def _store(rng: Random, table: Table, shared: tuple[str, str] | None) -> StoredTable:
     names = {column.name for column in table.columns}
     possible = [entry for entry in _BUCKETS + _VALUES if names.issuperset(entry[1].split())]

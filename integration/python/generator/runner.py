@@ -2,15 +2,17 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from random import Random
 
 from oracle.engine import SqlError
 
 from .checks import Outcome, Verdict, examine
 from .dml import Write
-from .engines import Engines
+from .engines import Connection, Engines
 from .layouts import Database
 from .modes import GENERAL, Mode
 from .refusals import signature
+from .relayouts import random_relayout
 from .report import Summary, reproduction
 from .shrinking import Case, Shrinker
 from .statements import Check
@@ -41,6 +43,8 @@ class Runner:
     shrink_budget: int
     verbose: bool = False
     mode: Mode = GENERAL
+    # A second connection to Ancho, on which tables are repartitioned meanwhile.
+    relayouts: Connection | None = None
     summary: Summary = field(default_factory=Summary)
     _shrunk: int = 0
     _failed_setups: int = 0
@@ -52,10 +56,10 @@ class Runner:
             seed += 1
 
     def repeat(self, seed: int, number: int) -> None:
-        """Checks one statement, after the writes before it."""
+        """Checks one statement, after the writes and relayouts before it."""
         database = self.mode.database(seed)
         earlier = (n for n in range(1, number) if isinstance(self.mode.generate(database, seed, n).statement, Write))
-        self._run_seed(seed, [*earlier, number])
+        self._run_seed(seed, range(1, number + 1) if self.relayouts else [*earlier, number])
 
     def _run_seed(self, seed: int, numbers: Sequence[int]) -> None:
         self.summary.seeds += 1
@@ -85,7 +89,12 @@ class Runner:
             if self.verbose:
                 self.output(f"-- seed {seed}, statement {number}\n{statement.sql(self.engines.ancho.dialect)};")
             repeated = (Check.REPEATED,) if (seed + number) % _REPEAT_ONE_IN == 0 else ()
-            verdicts = examine(self.engines, statement, generated.checks + repeated)
+            rng, sql = Random(f"{seed}/relayout/{number}"), statement.sql(self.engines.ancho.dialect)
+            if self.relayouts and (relayout := random_relayout(rng, database, sql, isinstance(statement, Write))):
+                verdicts = relayout.examine(self.relayouts, self.engines, statement, generated.checks + repeated)
+                database = relayout.recorded(database)
+            else:
+                verdicts = examine(self.engines, statement, generated.checks + repeated)
             self.summary.statements += 1
             for verdict in verdicts:
                 self.summary.add(verdict)

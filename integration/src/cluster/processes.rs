@@ -240,19 +240,11 @@ impl ProcessBuilder {
             let node = self.hosted(index, Node { arguments, metrics_port: ports.metrics, ..node });
             cluster.schedulers.push(SchedulerNode { node, ports });
         }
-        for number in 1..=self.options.executors {
-            let node = cluster.node(&binary, &format!("executor-{number}"), &self.environment);
-            let metrics_port = free_port()?;
-            let (host, port) = (self.options.schedulers + number - 1, free_port()?);
-            let mut arguments = self.executor_arguments(port, metrics_port, &internal, &node.data_dir);
-            arguments.extend(["--advertise-url".to_owned(), self.advertise(host, port)?]);
-            cluster.executors.push(self.hosted(host, Node { arguments, metrics_port, ..node }));
-        }
         for scheduler in &mut cluster.schedulers {
             scheduler.node.spawn()?;
         }
-        for executor in &mut cluster.executors {
-            executor.spawn()?;
+        for _ in 0..self.options.executors {
+            cluster.add_executor()?;
         }
         cluster.wait_ready().await?;
         if self.secure {
@@ -597,14 +589,20 @@ impl Processes {
     /// # Errors
     /// A node does not answer.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
+        Ok(self.metric_by_node(name).await?.iter().sum())
+    }
+
+    /// The same for each running node, the schedulers first.
+    #[doc(hidden)]
+    pub async fn metric_by_node(&self, name: &str) -> anyhow::Result<Vec<f64>> {
         let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
-        let mut total = 0.0;
+        let mut values = Vec::new();
         for (address, port) in nodes.filter(|n| n.child.is_some()).map(|n| (n.address, n.metrics_port)) {
             let (status, text) = tokio::task::spawn_blocking(move || http_get(address, port, "/metrics")).await??;
             ensure!(status == 200, "the metrics at port {port} answer {status}");
-            total += metrics::sum(&text, name);
+            values.push(metrics::sum(&text, name));
         }
-        Ok(total)
+        Ok(values)
     }
 
     /// Asks an executor (from 0) to end (SIGTERM) and waits until it has.

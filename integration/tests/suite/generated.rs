@@ -51,7 +51,29 @@ fn the_generator_finds_and_shrinks_planted_faults() {
 }
 
 mod full {
+    use ancho_integration::cluster::processes::ProcessBuilder;
+
     use super::*;
+
+    fn across_layouts(arguments: &'static [&'static str]) {
+        run(async move {
+            let _turn = turns::shared().await?;
+            let cluster = ProcessBuilder::default().executors(3).scheduler_flags("--spread-rows 8").start().await?;
+            let url = cluster.flight_url(0);
+            python(&[&["generator", "--url", url.as_str(), "--relayouts"][..], arguments].concat()).await?;
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn no_difference_across_changes_of_layout() {
+        across_layouts(&["--statements", "150"]);
+    }
+
+    #[test]
+    fn no_difference_in_joins_across_changes_of_layout() {
+        across_layouts(&["--joins", "--statements", "75"]);
+    }
 
     #[test]
     fn generated_statements_reach_every_fast_path() {

@@ -65,6 +65,20 @@ impl Processes {
         self.schedulers[scheduler].node.set_flag(name, value);
     }
 
+    /// Starts another executor, without waiting for it.
+    #[doc(hidden)]
+    pub fn add_executor(&mut self) -> anyhow::Result<()> {
+        let (builder, index) = (&self.builder, self.executors.len());
+        let binary = builder.binary.clone().map_or_else(binary, Ok)?;
+        let node = self.node(&binary, &format!("executor-{}", index + 1), &builder.environment);
+        let internal: Vec<String> = (0..self.schedulers.len()).map(|scheduler| self.scheduler_url(scheduler)).collect();
+        let (host, port, metrics_port) = (builder.options.schedulers + index, free_port()?, free_port()?);
+        let mut arguments = builder.executor_arguments(port, metrics_port, &internal, &node.data_dir);
+        arguments.extend(["--advertise-url".to_owned(), builder.advertise(host, port)?]);
+        self.executors.push(builder.hosted(host, Node { arguments, metrics_port, ..node }));
+        self.executors[index].spawn()
+    }
+
     /// Prepares a scheduler with a new directory, new ports, the next node ID and no `--peers`, and returns its number
     /// (from 0). It is not started. On a network of relays, others reach it directly.
     ///

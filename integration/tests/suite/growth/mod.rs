@@ -1,0 +1,3 @@
+//! A cluster grows and drains under load, while its tables change their layout.
+mod full;
+mod workload;
