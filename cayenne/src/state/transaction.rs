@@ -70,7 +70,7 @@ impl State {
         }
         let own = write.visible_files(base.generation, &base.schema);
         let mut files = Vec::with_capacity(base.files.len() + own.len());
-        for entry in base.files.iter() {
+        for entry in base.files.iter().filter(|_| write.mode != crate::WriteMode::Overwrite) {
             let Some(mut positions) = hidden.remove(&entry.file.id).filter(|rows| !rows.is_empty()) else {
                 files.push(entry.clone());
                 continue;

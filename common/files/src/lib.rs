@@ -17,6 +17,8 @@ pub mod scan;
 mod survey;
 mod text;
 pub mod vortex;
+#[doc(hidden)]
+pub mod write;
 
 use std::sync::Arc;
 

@@ -71,12 +71,12 @@ pub fn decode_plan(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn Execut
 }
 
 /// An expression by itself.
-pub(crate) fn encode_expr(expr: &Arc<dyn PhysicalExpr>) -> Result<Vec<u8>> {
+pub fn encode_expr(expr: &Arc<dyn PhysicalExpr>) -> Result<Vec<u8>> {
     Ok(Sealing::default().physical_expr_to_proto(expr, &DefaultPhysicalExtensionCodec {})?.encode_to_vec())
 }
 
 /// The expression that [`encode_expr`] wrote.
-pub(crate) fn decode_expr(bytes: &[u8], schema: &Schema, context: &TaskContext) -> Result<Arc<dyn PhysicalExpr>> {
+pub fn decode_expr(bytes: &[u8], schema: &Schema, context: &TaskContext) -> Result<Arc<dyn PhysicalExpr>> {
     let (node, codec) = (PhysicalExprNode::decode(bytes).map_err(malformed)?, DefaultPhysicalExtensionCodec {});
     Sealing::default().proto_to_physical_expr(&node, schema, &PhysicalPlanDecodeContext::new(context, &codec))
 }

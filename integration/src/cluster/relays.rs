@@ -65,6 +65,7 @@ impl Relays {
 
     /// The bytes that other hosts have sent to a host so far.
     #[must_use]
+    #[doc(hidden)]
     pub fn received(&self, host: usize) -> usize {
         self.rules.borrow().received.lock().unwrap_or_else(PoisonError::into_inner).get(&host).copied().unwrap_or(0)
     }

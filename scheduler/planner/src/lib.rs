@@ -21,6 +21,8 @@ pub mod clustering;
 mod compat;
 pub mod distribute;
 pub mod explain;
+#[doc(hidden)]
+pub mod file_write;
 mod internal_queries;
 pub mod lookup;
 pub mod optimizer;

@@ -15,8 +15,9 @@ use ancho_common::{
     ids::PartitionId,
     plan::{
         changes::WriteForm,
+        row_checks::RowChecks,
         scan::CayenneScanExec,
-        write::{PartitionWriteExec, WriteTarget, output_schema},
+        write::{PartitionWriteExec, WriteTarget, checked_output_schema},
     },
 };
 use ancho_control::state::{Partition, Table};
@@ -27,7 +28,7 @@ use datafusion::{
     error::{DataFusionError, Result},
     execution::context::QueryPlanner,
     logical_expr::{
-        Expr, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
+        Distinct, Expr, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
         physical_planning_context::PhysicalPlanningContext,
     },
     physical_plan::ExecutionPlan,
@@ -36,6 +37,7 @@ use datafusion::{
 
 use crate::{
     distribute::topology::{FEW_PARTITIONS, Topology},
+    file_write::FileWriteNode,
     optimizer::join_selection::ChosenJoinPlanner,
 };
 
@@ -44,6 +46,7 @@ use crate::{
 pub struct WriteNode {
     input: LogicalPlan,
     target: Arc<WriteTarget>,
+    checks: Arc<RowChecks>,
     schema: DFSchemaRef,
 }
 
@@ -60,8 +63,14 @@ impl WriteNode {
     /// # Errors
     /// Never; the library's signature allows it.
     pub fn try_new(input: LogicalPlan, target: Arc<WriteTarget>) -> Result<Self> {
-        let schema = Arc::new(DFSchema::try_from(output_schema().as_ref().clone())?);
-        Ok(Self { input, target, schema })
+        Self::checked(input, target, Arc::default())
+    }
+
+    /// As [`try_new`](Self::try_new), for a table with constraints.
+    #[doc(hidden)]
+    pub fn checked(input: LogicalPlan, target: Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<Self> {
+        let schema = Arc::new(DFSchema::try_from(checked_output_schema(&checks).as_ref().clone())?);
+        Ok(Self { input, target, checks, schema })
     }
 }
 
@@ -109,7 +118,7 @@ impl UserDefinedLogicalNodeCore for WriteNode {
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<Self> {
         let input = inputs.pop().ok_or_else(|| DataFusionError::Internal("a write needs one input".into()))?;
-        Ok(Self { input, target: Arc::clone(&self.target), schema: Arc::clone(&self.schema) })
+        Ok(Self { input, ..self.clone() })
     }
 }
 
@@ -127,11 +136,14 @@ impl ExtensionPlanner for WritePlanner {
         session: &dyn Session,
         _: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+        if let (Some(files), [input]) = (node.as_any().downcast_ref::<FileWriteNode>(), inputs) {
+            return Ok(Some(files.physical(input)));
+        }
         let (Some(write), [input]) = (node.as_any().downcast_ref::<WriteNode>(), inputs) else { return Ok(None) };
         let topology = session.config().get_extension::<Topology>();
         let routed = topology.and_then(|topology| with_routes(&topology, &write.target, input));
         let target = routed.map_or_else(|| Arc::clone(&write.target), Arc::new);
-        let exec = PartitionWriteExec::try_new(Arc::clone(input), target)?;
+        let exec = PartitionWriteExec::checked(Arc::clone(input), target, Arc::clone(&write.checks))?;
         // The optimizer would drop a sort that nothing requires.
         let is_ordered = write.target.form == WriteForm::Rows && ends_with_sort(&write.input);
         Ok(Some(Arc::new(if is_ordered { exec.keeping_order() } else { exec })))
@@ -179,6 +191,20 @@ fn ends_with_sort(mut plan: &LogicalPlan) -> bool {
             LogicalPlan::Projection(projection) => projection.input.as_ref(),
             LogicalPlan::SubqueryAlias(alias) => alias.input.as_ref(),
             other => return matches!(other, LogicalPlan::Sort(_)),
+        };
+    }
+}
+
+/// Whether an `ORDER BY` decides the order of the plan's rows. Only the scheduler sees them in that order.
+#[doc(hidden)]
+#[must_use]
+pub fn is_sorted(mut plan: &LogicalPlan) -> bool {
+    use LogicalPlan::{Filter, Limit, Projection, Sort, SubqueryAlias, Unnest};
+    loop {
+        plan = match (plan, plan.inputs().as_slice()) {
+            (Projection(_) | SubqueryAlias(_) | Filter(_) | Limit(_) | Unnest(_), &[input]) => input,
+            (LogicalPlan::Distinct(Distinct::On(distinct)), _) => return distinct.sort_expr.is_some(),
+            _ => return matches!(plan, Sort(_)),
         };
     }
 }

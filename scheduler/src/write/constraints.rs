@@ -1,22 +1,24 @@
-//! Enforces `CHECK` and `UNIQUE` on the rows of a write, which pass through the scheduler for that.
+//! Enforces `CHECK` and `UNIQUE` on the rows of a write: in its tasks, or here if the rows pass through the scheduler.
 use std::sync::Arc;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    error::{Condition, Error, Result},
+    plan::row_checks::{KeyList, RowChecks},
+    release::ClusterVersion,
+};
 use ancho_control::state::{Constraint, Table};
 use ancho_planner::{
     attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
     refusal::PlanResult,
 };
-use arrow::{
-    array::{AsArray, RecordBatch},
-    util::display::array_value_to_string,
-};
+use arrow::{array::RecordBatch, util::display::array_value_to_string};
 use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
     execution::SessionState,
     functions_aggregate::expr_fn::count,
     logical_expr::{Expr, LogicalPlanBuilder, lit},
+    physical_plan::PhysicalExpr,
     prelude::ident,
 };
 
@@ -27,7 +29,7 @@ use super::{
     generated::Generator,
     keys::SeenKeys,
     outbox::Entries,
-    unique::{WrittenKeys, enforced},
+    unique::{Scope, WrittenKeys, enforced},
 };
 
 /// Most characters of a value in an error.
@@ -35,41 +37,24 @@ const SHOWN_CHARS: usize = 100;
 
 const COPIES: &str = "__ancho_copies";
 
-/// The `CHECK` constraints of a table, ready to run.
-#[derive(Debug)]
-struct Checks {
-    /// The error for each.
-    violations: Vec<Error>,
-    conditions: Evaluator,
-}
-
-impl Checks {
-    /// `None` if none of the constraints is a `CHECK`.
-    async fn new(session: &SessionState, table: &Table, constraints: &[(String, Constraint)]) -> Result<Option<Self>> {
-        let (mut violations, mut conditions) = (Vec::new(), Vec::new());
-        for (name, constraint) in constraints {
-            if let Some(condition) = &constraint.check {
-                violations.push(check_violation(table, name, condition));
-                conditions.push(condition.as_str());
-            }
+/// The `CHECK` constraints of a table, ready to run, each with the message of its violation.
+async fn conditions(
+    session: &SessionState,
+    table: &Table,
+    constraints: &[(String, Constraint)],
+) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
+    let (mut violations, mut conditions) = (Vec::new(), Vec::new());
+    for (name, constraint) in constraints {
+        if let Some(condition) = &constraint.check {
+            violations.push(check_violation(table, name, condition).message);
+            conditions.push(condition.as_str());
         }
-        if conditions.is_empty() {
-            return Ok(None);
-        }
-        let conditions = Evaluator::new(session, of_one_row(session, &table.schema.0, &conditions).await?)?;
-        Ok(Some(Self { violations, conditions }))
     }
-
-    /// Fails if a condition is false for a row. NULL passes.
-    fn verify(&self, rows: &RecordBatch) -> Result<()> {
-        for (holds, violation) in self.conditions.evaluate(rows)?.iter().zip(&self.violations) {
-            let holds = holds.as_boolean_opt().ok_or_else(|| Error::internal("a CHECK condition is not Boolean"))?;
-            if holds.false_count() > 0 {
-                return Err(violation.clone());
-            }
-        }
-        Ok(())
+    if conditions.is_empty() {
+        return Ok(Vec::new());
     }
+    let conditions = Evaluator::new(session, of_one_row(session, &table.schema.0, &conditions).await?)?;
+    Ok(conditions.0.into_iter().zip(violations).collect())
 }
 
 /// Sees every row that a write adds.
@@ -78,7 +63,7 @@ pub(super) struct Guard {
     table: String,
     /// With the check of the values that it computes.
     pub(super) generator: Option<(Box<Generator>, Fitting)>,
-    checks: Option<Checks>,
+    pub(super) checks: RowChecks,
     /// Of a write that replaces all rows: these only have to differ from each other.
     seen: Vec<(String, Vec<String>, SeenKeys)>,
     /// Of any other write: they are compared with the stored rows once they are staged.
@@ -98,13 +83,14 @@ impl Writer {
             None => None,
         };
         let needs_rows = generator.is_some() || entries.is_some();
-        let mut guard = Guard { table: name, generator, checks: None, seen: Vec::new(), keys: None, entries };
+        let mut guard =
+            Guard { table: name, generator, checks: RowChecks::default(), seen: Vec::new(), keys: None, entries };
         if constraints.is_empty() {
             return Ok(needs_rows.then_some(guard));
         }
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        guard.checks = Box::pin(Checks::new(&session, table, &constraints)).await?;
+        guard.checks.conditions = Box::pin(conditions(&session, table, &constraints)).await?;
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
             for (name, columns) in unique {
@@ -113,9 +99,11 @@ impl Writer {
                 guard.seen.push((name, columns, seen));
             }
         } else if !unique.is_empty() {
-            guard.keys = Some(WrittenKeys::new(unique));
+            let keys = WrittenKeys::new(table, self.unique_scope(table, &unique)?, unique);
+            guard.checks.key_columns = keys.columns(columns);
+            guard.keys = Some(keys);
         }
-        let enforces = guard.checks.is_some() || !guard.seen.is_empty() || guard.keys.is_some();
+        let enforces = !guard.checks.conditions.is_empty() || !guard.seen.is_empty() || guard.keys.is_some();
         Ok((enforces || needs_rows).then_some(guard))
     }
 
@@ -171,17 +159,38 @@ async fn find_violation(
 }
 
 impl Guard {
+    /// Whether the tasks of a plan can do its work.
+    pub(super) fn can_delegate(&self, table: &Table, version: ClusterVersion) -> bool {
+        // Older executors cannot read a staged overwrite.
+        (self.seen.is_empty() || version >= ClusterVersion::V3)
+            && self.generator.is_none()
+            && self.entries.is_none()
+            && self.checks.can_be_sent(&table.schema.0)
+    }
+
+    /// Takes the keys that tasks have listed, in place of their rows.
+    pub(super) fn admit_delegated(&mut self, table: &Table, listed: KeyList) {
+        if !self.seen.is_empty() {
+            let unique = self.seen.drain(..).map(|(name, columns, _)| (name, columns)).collect();
+            self.keys = Some(WrittenKeys::new(table, Scope::NewRows, unique));
+        }
+        if let Some(keys) = &mut self.keys {
+            keys.rows.append(listed);
+        }
+    }
+
     /// Takes rows in the table's columns.
     pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<()> {
-        if let Some(checks) = &self.checks {
-            checks.verify(rows)?;
-        }
+        self.checks.verify(rows)?;
         for (name, columns, seen) in &mut self.seen {
             if let Some(row) = seen.insert(rows)?.iter().position(|is_new| is_new == Some(false)) {
                 return Err(unique_violation(&self.table, name, columns, &rows.slice(row, 1)));
             }
         }
-        self.keys.as_mut().map_or(Ok(()), |keys| keys.add(rows))
+        if let Some(keys) = &mut self.keys {
+            keys.rows.append(self.checks.keys(rows)?);
+        }
+        Ok(())
     }
 }
 

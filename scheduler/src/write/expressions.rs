@@ -1,6 +1,7 @@
 //! SQL over rows that are not in a table: the expressions of defaults and checks, and the queries of upserts and `RETURNING`.
 use std::sync::Arc;
 
+pub(crate) use ancho_common::plan::row_checks::MAX_LISTED_ROWS;
 use ancho_common::{
     error::{Error, Result},
     workarounds::logical::simplify_expressions,
@@ -31,9 +32,6 @@ pub(crate) const INPUT: &str = "__ancho_input()";
 
 /// Functions whose value is the time of the statement.
 pub(crate) const CLOCKS: [&str; 3] = ["now", "current_date", "current_time"];
-
-/// Most rows whose values are listed in a filter.
-pub(crate) const MAX_LISTED_ROWS: usize = 1000;
 
 #[derive(Debug)]
 struct Input(Arc<dyn TableProvider>);
@@ -100,7 +98,7 @@ fn over_input(plan: LogicalPlan) -> Result<Projection> {
 
 /// Computes expressions for batches, with the meaning that they have in a query.
 #[derive(Debug)]
-pub(crate) struct Evaluator(Vec<Arc<dyn PhysicalExpr>>);
+pub(crate) struct Evaluator(pub(super) Vec<Arc<dyn PhysicalExpr>>);
 
 impl Evaluator {
     /// For expressions that [`of_one_row`] planned.

@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     functions::uuids::cast_to_uuid,
     ids::{TableId, WriteId},
-    plan::{changes::WriteForm, router::Route, write::WriteTarget},
+    plan::{changes::WriteForm, router::Route, row_checks::RowChecks, write::WriteTarget},
     spec::Writes,
     text_types::TextType,
 };
@@ -164,11 +164,11 @@ pub(crate) fn planned(
     input: LogicalPlan,
     kind: WriteKind<'_>,
 ) -> Result<LogicalPlan> {
-    staging(input, &target(state, table, kind)?)
+    staging(input, &target(state, table, kind)?, Arc::default())
 }
 
-pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>) -> Result<LogicalPlan> {
-    let node = WriteNode::try_new(fitted(input, target)?, Arc::clone(target))?;
+pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<LogicalPlan> {
+    let node = WriteNode::checked(fitted(input, target)?, Arc::clone(target), checks)?;
     Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
 }
 

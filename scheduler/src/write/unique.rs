@@ -1,24 +1,23 @@
 //! Enforces `UNIQUE` against stored rows and concurrent writes.
 //!
-//! A unique constraint contains the partition columns, so equal values share a partition. Once a write is staged, a query
-//! looks for duplicates in its partitions as they will be after the commit. The commit names the versions that the query
-//! read. If another write comes first, the commit is refused as outdated, and the query runs again after the rebase.
+//! Once a write is staged, a query looks for duplicates in the rows as they will be after the commit. The commit names the
+//! versions that the query read: those of the written partitions if equal values share a partition, else the table's. If
+//! another write comes first, the commit is refused as outdated, and the query runs again after the rebase.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
-    plan::{router::SentRows, write::WriteTarget},
+    partition::Partitioner,
+    plan::{router::SentRows, row_checks::KeyList, write::WriteTarget},
+    release::ClusterVersion,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{Constraint, Partition, StagedPart, Table};
+use ancho_control::state::{ClusterState, CommittedPart, Constraint, Partition, StagedPart, Table};
 use ancho_planner::distribute::topology::StagedWrites;
-use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
 
-use super::{
-    Writer,
-    expressions::{MAX_LISTED_ROWS, matching},
-};
+use super::{Writer, expressions::matching};
 
 /// The unique constraints that the primary key does not imply, with their columns.
 pub(super) fn enforced(table: &Table, constraints: &[(String, Constraint)]) -> Vec<(String, Vec<String>)> {
@@ -28,101 +27,166 @@ pub(super) fn enforced(table: &Table, constraints: &[(String, Constraint)]) -> V
     unique.map(|(name, found)| (name.clone(), found.columns.clone())).collect()
 }
 
+/// Whether rows that are equal in these columns always share a partition. A table without partition columns may get more
+/// partitions at any time.
+pub(crate) fn decide_partition(columns: &[String], partitioner: &Partitioner) -> bool {
+    let sources = partitioner.source_columns();
+    !sources.is_empty() && sources.iter().all(|source| columns.contains(source))
+}
+
+/// Where the duplicate of a written row could be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Among the rows of the write, which will be the table's only ones.
+    NewRows,
+    WrittenPartitions,
+    WholeTable,
+}
+
 /// The values that writes gave to the unique columns of a table.
 #[derive(Debug)]
 pub(crate) struct WrittenKeys {
     constraints: Vec<(String, Vec<String>)>,
-    /// `None` if they are too many to list, so that all rows of the partitions are compared.
-    rows: Option<Vec<RecordBatch>>,
+    pub(super) scope: Scope,
+    /// The table's version that the statements were verified on.
+    version: u64,
+    pub(super) rows: KeyList,
 }
 
 impl WrittenKeys {
-    pub(super) fn new(constraints: Vec<(String, Vec<String>)>) -> Self {
-        Self { constraints, rows: Some(Vec::new()) }
+    pub(super) fn new(table: &Table, scope: Scope, constraints: Vec<(String, Vec<String>)>) -> Self {
+        Self { constraints, scope, version: table.version, rows: KeyList::default() }
     }
 
-    pub(super) fn add(&mut self, rows: &RecordBatch) -> Result<()> {
-        if rows.num_rows() == 0 {
-            return Ok(());
-        }
+    /// The positions of the unique columns.
+    pub(super) fn columns(&self, table: &Schema) -> Vec<usize> {
         let is_unique = |name: &String| self.constraints.iter().any(|(_, columns)| columns.contains(name));
-        let fields = rows.schema_ref().fields().iter().enumerate();
-        let columns: Vec<usize> = fields.filter(|(_, field)| is_unique(field.name())).map(|(n, _)| n).collect();
-        let rows = rows.project(&columns).map_err(|e| Error::internal(e.to_string()))?;
-        self.extend(Some(vec![rows]));
-        Ok(())
+        table.fields().iter().enumerate().filter(|(_, field)| is_unique(field.name())).map(|(n, _)| n).collect()
     }
 
     /// Adds those of a later statement of the same transaction.
     pub(super) fn merge(&mut self, later: Self) {
-        self.extend(later.rows);
+        if later.scope == Scope::WholeTable {
+            self.scope = later.scope;
+        }
+        self.rows.append(later.rows);
     }
 
-    fn extend(&mut self, more: Option<Vec<RecordBatch>>) {
-        let all = self.rows.take().zip(more).map(|(rows, more)| [rows, more].concat());
-        self.rows = all.filter(|all| all.iter().map(RecordBatch::num_rows).sum::<usize>() <= MAX_LISTED_ROWS);
+    /// Whether any other commit to the table could add a duplicate.
+    pub(super) fn depend_on_table(&self) -> bool {
+        self.scope == Scope::WholeTable && self.rows.rows() != Some(0)
     }
 }
 
+/// A staged write and its partitions.
+type StagedWrite<'a> = (&'a WriteTarget, &'a BTreeMap<PartitionId, SentRows>);
+
 impl Writer {
-    /// Verifies a sealed write against the versions in `table`, and ties its commit to them.
+    /// The scope of a write that keeps the stored rows.
+    pub(super) fn unique_scope(&self, table: &Table, unique: &[(String, Vec<String>)]) -> Result<Scope> {
+        let partitioner = self.partitioners.of(table)?;
+        let stays_whole =
+            table.partition_spec.expressions.is_empty() && self.node.state().cluster_version() < ClusterVersion::V3;
+        let is_local = stays_whole || unique.iter().all(|(_, columns)| decide_partition(columns, &partitioner));
+        Ok(if is_local { Scope::WrittenPartitions } else { Scope::WholeTable })
+    }
+
+    /// Verifies a sealed write against the versions in `table` and what its transaction has staged, and ties its parts to them.
     pub(super) async fn verify_unique(
         &self,
-        table: &Table,
+        (table, own): (&Table, &StagedWrites),
         target: &WriteTarget,
         parts: &mut [StagedPart],
         keys: &WrittenKeys,
     ) -> Result<()> {
-        let mut partitions = BTreeMap::new();
-        for part in parts.iter_mut() {
-            let partition = match table.partitions.get(&part.partition) {
-                Some(partition) => partition.clone(),
-                // It was created for this write, so it had no rows.
-                None => {
-                    let now = self.newest(target).await?.partitions.get(&part.partition).cloned();
-                    let now = now.ok_or_else(|| Error::stale_route(format!("partition {} is gone", part.partition)))?;
-                    Partition { version: 0, rows: 0, commits: Vec::new(), ..now }
-                }
-            };
-            part.base = Some(partition.version);
-            partitions.insert(part.partition, partition);
+        let (mut table, mut staged) = (table.clone(), StagedWrites::new());
+        if keys.scope == Scope::WholeTable {
+            staged.clone_from(own);
         }
-        self.find_duplicates(Table { partitions: partitions.into(), ..table.clone() }, target, keys).await
+        for part in parts.iter_mut() {
+            // It was created for this write, so it had no rows.
+            if !table.partitions.contains_key(&part.partition) {
+                let state = self.node.linearizable().await?;
+                let now = partition_at(table_in(&state, target)?, part.partition, part.epoch)?.clone();
+                table.partitions.insert(part.partition, Partition { version: 0, rows: 0, commits: Vec::new(), ..now });
+            }
+            part.base = table.partitions.get(&part.partition).map(|partition| partition.version);
+            staged.insert(part.partition, target.write_id);
+        }
+        self.find_duplicates(&table, staged, keys).await
     }
 
-    /// Verifies a write again after its rebase. If these versions are newer than its bases, its commit is outdated anyway.
+    /// Verifies a sealed write whose rows will be the table's only ones.
+    pub(super) async fn verify_new_rows(&self, write: StagedWrite<'_>, keys: &WrittenKeys) -> Result<()> {
+        let state = self.node.linearizable().await?;
+        self.verify_on(table_in(&state, write.0)?, &[write], keys).await
+    }
+
+    /// Verifies the writes to one table again, if commits since could hold a duplicate. A commit that depends on the whole
+    /// table names its version in `state`.
     pub(super) async fn verify_rebased(
         &self,
-        target: &WriteTarget,
-        sent: &BTreeMap<PartitionId, SentRows>,
+        state: &ClusterState,
+        writes: &[StagedWrite<'_>],
+        rebased: &[CommittedPart],
         keys: &WrittenKeys,
     ) -> Result<()> {
-        let table = self.newest(target).await?;
-        if table.schema_version != target.schema_version {
-            return Err(Error::conflict(format!("table {} was altered meanwhile; nothing was written", table.name)));
-        }
-        let partitions = sent.keys().filter_map(|id| Some((*id, table.partitions.get(id)?.clone()))).collect();
-        self.find_duplicates(Table { partitions, ..Table::clone(&table) }, target, keys).await
-    }
-
-    async fn newest(&self, target: &WriteTarget) -> Result<Arc<Table>> {
-        let table = self.node.linearizable().await?.tables.get(&target.table_id).cloned();
-        table.ok_or_else(|| Error::conflict(format!("table {} was dropped meanwhile", target.table)))
-    }
-
-    /// `table` has only the partitions in which the write is staged.
-    async fn find_duplicates(&self, table: Table, target: &WriteTarget, keys: &WrittenKeys) -> Result<()> {
-        let staged: Arc<StagedWrites> = Arc::new(table.partitions.keys().map(|id| (*id, target.write_id)).collect());
-        let table = Arc::new(table);
-        for (name, columns) in &keys.constraints {
-            let filter = match keys.rows.as_deref().map(|rows| matching(columns, rows)).transpose()? {
-                Some(None) => continue,
-                Some(filter) => filter,
-                None => None,
-            };
-            let constraint = Constraint { columns: columns.clone(), check: None, validated: true };
-            self.verify(&table, &staged, name, &constraint, filter).await?;
+        let Some((target, _)) = writes.first() else { return Ok(()) };
+        if keys.depend_on_table() {
+            let table = table_in(state, target)?;
+            if table.version != keys.version {
+                self.verify_on(table, writes, keys).await?;
+            }
+        } else if rebased.iter().any(|part| writes.iter().any(|(_, sent)| sent.contains_key(&part.partition))) {
+            // An owner may have rebased beyond `state`. If these versions are newer still, the commit is outdated anyway.
+            let newest = self.node.linearizable().await?;
+            self.verify_on(table_in(&newest, target)?, writes, keys).await?;
         }
         Ok(())
     }
+
+    async fn verify_on(&self, table: &Table, writes: &[StagedWrite<'_>], keys: &WrittenKeys) -> Result<()> {
+        let mut staged = StagedWrites::new();
+        for (target, sent) in writes {
+            for SentRows { route, .. } in sent.values() {
+                staged.insert(partition_at(table, route.partition, route.epoch)?.id, target.write_id);
+            }
+        }
+        self.find_duplicates(table, staged, keys).await
+    }
+
+    async fn find_duplicates(&self, table: &Table, staged: StagedWrites, keys: &WrittenKeys) -> Result<()> {
+        let partitioner = self.partitioners.of(table)?;
+        let partitions = staged.keys().filter_map(|id| Some((*id, table.partitions.get(id)?.clone()))).collect();
+        let written = Arc::new(Table { partitions, load: None, ..table.clone() });
+        let staged = Arc::new(staged);
+        for (name, columns) in &keys.constraints {
+            let filter = match &keys.rows {
+                KeyList::Listed(rows) => match matching(columns, rows)? {
+                    None => continue,
+                    filter => filter,
+                },
+                KeyList::TooMany => None,
+            };
+            let is_anywhere = keys.scope == Scope::WholeTable && !decide_partition(columns, &partitioner);
+            let searched = if is_anywhere { Arc::new(table.clone()) } else { Arc::clone(&written) };
+            let constraint = Constraint { columns: columns.clone(), check: None, validated: true };
+            self.verify(&searched, &staged, name, &constraint, filter).await?;
+        }
+        Ok(())
+    }
+}
+
+fn table_in<'a>(state: &'a ClusterState, target: &WriteTarget) -> Result<&'a Table> {
+    match state.tables.get(&target.table_id).filter(|table| !table.is_dropped()) {
+        Some(table) if table.schema_version == target.schema_version => Ok(table),
+        Some(_) => Err(Error::conflict(format!("table {} was altered meanwhile; nothing was written", target.table))),
+        None => Err(Error::conflict(format!("table {} was dropped meanwhile", target.table))),
+    }
+}
+
+/// A partition that still has the owner on which rows were staged.
+fn partition_at(table: &Table, id: PartitionId, epoch: u64) -> Result<&Partition> {
+    let partition = table.partitions.get(&id).filter(|partition| partition.epoch == epoch);
+    partition.ok_or_else(|| Error::stale_route(format!("partition {id} of table {} has moved or is gone", table.name)))
 }

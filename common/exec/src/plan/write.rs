@@ -11,9 +11,10 @@ use ancho_core::{
     error::{Condition, Error},
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::{PartitionSpec, route::Route},
+    text_types::normalized,
 };
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch, StringArray, UInt64Array},
+    array::{Array, ArrayRef, AsArray, BinaryArray, RecordBatch, StringArray, UInt64Array},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -38,6 +39,7 @@ use super::{
     changes::{KeyRule, WriteForm},
     channels::Channels,
     router::{AssignerExtension, RowRouter, SentRows},
+    row_checks::{KeyList, RowChecks},
 };
 
 /// What is written, and where partitions were when the write began.
@@ -84,11 +86,26 @@ pub fn output_schema() -> SchemaRef {
     Arc::clone(&OUTPUT)
 }
 
+/// The last report of a stream has its listed keys in this column.
+const KEYS: &str = "keys";
+
+/// As [`output_schema`], of a write with these checks.
+#[doc(hidden)]
+#[must_use]
+pub fn checked_output_schema(checks: &RowChecks) -> SchemaRef {
+    if checks.key_columns.is_empty() {
+        return output_schema();
+    }
+    let keys = Arc::new(Field::new(KEYS, DataType::Binary, true));
+    Arc::new(Schema::new(OUTPUT.fields().iter().cloned().chain([keys]).collect::<Vec<_>>()))
+}
+
 /// See the module.
 #[derive(Debug)]
 pub struct PartitionWriteExec {
     input: Arc<dyn ExecutionPlan>,
     target: Arc<WriteTarget>,
+    pub(super) checks: Arc<RowChecks>,
     /// Only the optimizer needs it, so it does not travel with the plan.
     order: Option<LexOrdering>,
     properties: Arc<PlanProperties>,
@@ -101,6 +118,12 @@ impl PartitionWriteExec {
     /// # Errors
     /// A column's type differs.
     pub fn try_new(input: Arc<dyn ExecutionPlan>, target: Arc<WriteTarget>) -> Result<Self> {
+        Self::checked(input, target, Arc::default())
+    }
+
+    /// As [`try_new`](Self::try_new), for a table with constraints.
+    #[doc(hidden)]
+    pub fn checked(input: Arc<dyn ExecutionPlan>, target: Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<Self> {
         let (have, want) = (input.schema(), target.form.input(&target.schema));
         let same = have.fields().len() == want.len()
             && have.fields().iter().zip(&want).all(|(h, w)| h.data_type() == w.data_type());
@@ -113,12 +136,12 @@ impl PartitionWriteExec {
         }
         let streams = input.output_partitioning().partition_count();
         let properties = Arc::new(PlanProperties::new(
-            EquivalenceProperties::new(Arc::clone(&OUTPUT)),
+            EquivalenceProperties::new(checked_output_schema(&checks)),
             Partitioning::UnknownPartitioning(streams),
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        Ok(Self { input, target, order: None, properties, metrics: ExecutionPlanMetricsSet::new() })
+        Ok(Self { input, target, checks, order: None, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
     /// The same, which takes its rows as one stream in the order that its input has now, if it has any.
@@ -179,7 +202,8 @@ impl ExecutionPlan for PartitionWriteExec {
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = children.pop().ok_or_else(|| DataFusionError::Internal("a write needs one input".into()))?;
-        Ok(Arc::new(Self { order: self.order.clone(), ..Self::try_new(input, Arc::clone(&self.target))? }))
+        let write = Self::checked(input, Arc::clone(&self.target), Arc::clone(&self.checks))?;
+        Ok(Arc::new(Self { order: self.order.clone(), ..write }))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -195,14 +219,15 @@ impl ExecutionPlan for PartitionWriteExec {
         let target = Arc::clone(&self.target);
         let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?;
         let router = router.called_by(caller).charged_to(&pool).traced_in(trace);
-        let sending = Sending { rows, router, target, baseline, reported: HashMap::new() };
+        let (checks, keys) = (Arc::clone(&self.checks), KeyList::default());
+        let sending = Sending { rows, router, target, checks, keys, baseline, reported: HashMap::new() };
         let reports = futures::stream::try_unfold(Some(sending), |sending: Option<Sending>| async move {
             match sending {
                 Some(sending) => sending.next_report().await.map(Some),
                 None => Ok(None),
             }
         });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&OUTPUT), reports)))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), reports)))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
@@ -218,6 +243,8 @@ struct Sending {
     rows: SendableRecordBatchStream,
     router: RowRouter,
     target: Arc<WriteTarget>,
+    checks: Arc<RowChecks>,
+    keys: KeyList,
     baseline: BaselineMetrics,
     reported: HashMap<PartitionId, SentRows>,
 }
@@ -229,12 +256,17 @@ impl Sending {
         while let Some(batch) = self.rows.try_next().await? {
             self.send(&batch).await?;
             if started.elapsed() >= REPORT_EVERY {
-                let report = encode_sent(&since(&mut self.reported, self.router.sent()))?;
+                let report = encode_sent(&since(&mut self.reported, self.router.sent()), &self.checks, None)?;
                 return Ok((report, Some(self)));
             }
         }
         let sent = self.router.finish().await?;
-        Ok((encode_sent(&since(&mut self.reported, sent.iter()))?, None))
+        let (mut rest, keys) = (since(&mut self.reported, sent.iter()), self.keys.encode()?);
+        // The keys need a row to travel in.
+        if keys.is_some() && rest.is_empty() {
+            rest.extend(sent.first().map(|first| SentRows::none(first.route.clone())));
+        }
+        Ok((encode_sent(&rest, &self.checks, keys.as_deref())?, None))
     }
 
     async fn send(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -244,7 +276,10 @@ impl Sending {
             refuse_nulls(&rows, &self.target.schema, &self.target.table)?;
             let rows = RecordBatch::try_new(Arc::clone(&self.target.schema), rows.columns().to_vec())
                 .map_err(|e| DataFusionError::from(Error::invalid(format!("a row does not fit the table: {e}"))))?;
-            self.router.push(&rows).await?;
+            let rows = normalized(&self.target.schema, &rows)?;
+            self.checks.verify(&rows)?;
+            self.keys.append(self.checks.keys(&rows)?);
+            self.router.push_normalized(&rows).await?;
         }
         if let Some(names) = changes.replaced {
             self.router.delete(&names, true).await?;
@@ -288,11 +323,11 @@ fn refuse_nulls(batch: &RecordBatch, schema: &Schema, table: &str) -> Result<()>
     }
 }
 
-fn encode_sent(sent: &[SentRows]) -> Result<RecordBatch> {
+fn encode_sent(sent: &[SentRows], checks: &RowChecks, keys: Option<&[u8]>) -> Result<RecordBatch> {
     let text =
         |f: &dyn Fn(&SentRows) -> String| Arc::new(StringArray::from_iter_values(sent.iter().map(f))) as ArrayRef;
     let number = |f: &dyn Fn(&SentRows) -> u64| Arc::new(UInt64Array::from_iter_values(sent.iter().map(f))) as ArrayRef;
-    let columns = vec![
+    let mut columns = vec![
         text(&|s| s.route.to_proto().key),
         number(&|s| s.route.partition.0),
         number(&|s| s.route.epoch),
@@ -302,7 +337,22 @@ fn encode_sent(sent: &[SentRows]) -> Result<RecordBatch> {
         number(&|s| s.deletes),
         number(&|s| s.removed),
     ];
-    Ok(RecordBatch::try_new(Arc::clone(&OUTPUT), columns)?)
+    if !checks.key_columns.is_empty() {
+        columns.push(Arc::new((0..sent.len()).map(|row| keys.filter(|_| row == 0)).collect::<BinaryArray>()));
+    }
+    Ok(RecordBatch::try_new(checked_output_schema(checks), columns)?)
+}
+
+/// The keys in the output of the node. A stream with too many lists none.
+#[doc(hidden)]
+pub fn decode_keys(batch: &RecordBatch) -> ancho_core::error::Result<KeyList> {
+    let mut keys = KeyList::default();
+    if let Some(lists) = batch.column_by_name(KEYS).and_then(|column| column.as_binary_opt::<i32>()) {
+        for list in lists.iter().flatten() {
+            keys.append(KeyList::decode(list)?);
+        }
+    }
+    Ok(keys)
 }
 
 /// Reads the output of the node.
@@ -310,9 +360,9 @@ fn encode_sent(sent: &[SentRows]) -> Result<RecordBatch> {
 /// # Errors
 /// The batch is not one of this node's.
 pub fn decode_sent(batch: &RecordBatch) -> ancho_core::error::Result<Vec<SentRows>> {
-    use arrow::{array::AsArray, datatypes::UInt64Type};
+    use arrow::datatypes::UInt64Type;
     let malformed = || Error::internal("a write's result has other columns than it should");
-    if batch.schema().fields().len() != OUTPUT.fields().len() {
+    if batch.schema().fields().len() < OUTPUT.fields().len() {
         return Err(malformed());
     }
     let text = |i: usize| batch.column(i).as_string_opt::<i32>().ok_or_else(malformed);

@@ -1,7 +1,7 @@
 //! Finds the files that a source names: one file, a directory or a pattern.
 //!
 //! DataFusion's listing is not used: it remembers old listings, and its patterns match single names only.
-mod names;
+pub(crate) mod names;
 mod pattern;
 mod table_formats;
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(super) fn is_hidden(name: &str) -> bool {
 }
 
 /// The extensions of a format, the usual one first.
-pub(super) fn extensions(options: &ReadOptions) -> &'static [&'static str] {
+pub(crate) fn extensions(options: &ReadOptions) -> &'static [&'static str] {
     match options.format {
         Format::Parquet => &["parquet", "parq", "pq"],
         Format::Csv if options.csv.delimiter == Some(b'\t') => &["tsv", "tab", "csv"],

@@ -262,7 +262,11 @@ mod full {
             let cluster = ClusterBuilder::default().executors(2).start().await?;
             let client = cluster.client()?;
             let steps = [
+                Runs("CREATE TABLE instants AS SELECT TIMESTAMPTZ '2024-01-01T01:00:00Z' AS at"),
+                Runs("CREATE TABLE mornings (at TIMESTAMPTZ CHECK (extract(hour FROM at) < 12))"),
                 Runs("SET TIME ZONE 'America/New_York'"),
+                // A constraint does not follow the session.
+                Runs("INSERT INTO mornings SELECT at FROM instants"),
                 Runs("CREATE TABLE e (k INT, ts TIMESTAMPTZ) PARTITION BY (bucket(4, k))"),
                 Runs("INSERT INTO e VALUES (1, '2024-03-10 03:30:00+00:00'), (2, '2024-03-10 12:00:00+00:00')"),
                 Runs("INSERT INTO e VALUES (3, '2024-07-01 00:00:00'), (4, NULL), (5, NULL)"),

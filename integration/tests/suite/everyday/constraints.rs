@@ -23,7 +23,7 @@ pub(super) async fn outcome(client: &Client, sql: &str) -> Result<String> {
 }
 
 /// Runs statements, each with its outcome. An error is written `!SQLSTATE` and a part of its message.
-pub(super) async fn check(client: &Client, steps: &[(&str, &str)]) -> Result<()> {
+pub(crate) async fn check(client: &Client, steps: &[(&str, &str)]) -> Result<()> {
     let mut failures = Vec::new();
     for (sql, expected) in steps {
         let found = outcome(client, sql).await?;
@@ -110,7 +110,10 @@ mod full {
         ("CREATE TABLE x (a INT CHECK (a > random()))", "!42000 volatile"),
         ("CREATE TABLE x (a INT CHECK (a IN (SELECT k FROM d)))", "!42000 subquery"),
         ("CREATE TABLE x (a INT CHECK (a + 1))", "!42804 Boolean"),
-        ("CREATE TABLE x (a INT, b INT UNIQUE) PARTITION BY (bucket(2, a))", "!0A000 across partitions"),
+        (
+            "CREATE TABLE x (a INT, b INT UNIQUE) PARTITION BY (bucket(2, a)) AS SELECT value, 1 FROM range(9)",
+            "!23505 x_b_key",
+        ),
         ("CREATE TABLE x (a INT UNIQUE) AS VALUES (1), (1)", "!23505 x_a_key"),
     ];
 

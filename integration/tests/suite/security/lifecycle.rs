@@ -54,6 +54,9 @@ mod full {
                 let (is_done, text) = ancho(&fixture, &["sql", "-c", sql]).await?;
                 ensure!(!is_done && text.contains(&format!("{name} needs cluster version 2")), "{sql}: {text}");
             }
+            let sql = "CREATE TABLE u (a INT, b INT UNIQUE) PARTITION BY (a)";
+            let (is_done, text) = ancho(&fixture, &["sql", "-c", sql]).await?;
+            ensure!(!is_done && text.contains("across partitions needs cluster version 3"), "{text}");
             Ok(())
         });
     }

@@ -52,6 +52,13 @@ impl ClusterState {
         &self.subscriptions
     }
 
+    /// The scheduler that follows each dataset's change stream, from cluster version 3 on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stream_schedulers(&self) -> &BTreeMap<String, u64> {
+        &self.stream_schedulers
+    }
+
     pub(super) fn set_positions(&mut self, positions: Vec<PositionUpdate>) -> Applied {
         self.check_positions(&positions)?;
         self.store_positions(positions);
@@ -89,6 +96,9 @@ impl ClusterState {
             Command::CommitTransaction { parts, request } => Ok(known(request.as_ref())
                 || parts.iter().any(|part| committed(&part.table, part.write_id, std::slice::from_ref(&part.staged)))),
             Command::WithReads { command, .. } => self.is_repeated_commit(command),
+            Command::CommitGroup { requests, command } => {
+                Ok(requests.iter().any(|request| known(Some(request))) || self.is_repeated_commit(command)?)
+            }
             _ => Err(Error::internal("positions and reads can only be committed with a write or a transaction")),
         }
     }

@@ -135,7 +135,7 @@ impl TheRow {
     }
 }
 
-fn scalar(plan: LogicalPlan) -> Expr {
+pub(super) fn scalar(plan: LogicalPlan) -> Expr {
     let outer_ref_columns = plan.all_out_ref_exprs();
     Expr::ScalarSubquery(Subquery { subquery: Arc::new(plan), outer_ref_columns, spans: Spans::new() })
 }

@@ -8,17 +8,19 @@ use ancho_semantics::workarounds::correlated::{has_subquery, outer_references};
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
-        DFSchema, ScalarValue, Spans,
+        DFSchema, ScalarValue,
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
     functions_aggregate::expr_fn::{max, min},
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Subquery, binary_expr, col,
+        BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr, col,
         expr::{InSubquery, SetComparison, SetQuantifier},
         lit, not,
     },
 };
+
+use super::exists_in::scalar;
 
 const MEMBER: &str = "__ancho_member";
 
@@ -37,7 +39,7 @@ pub(crate) fn simplify(plan: LogicalPlan) -> Result<LogicalPlan> {
     .data()
 }
 
-fn is_quantified(expr: &Expr) -> bool {
+pub(super) fn is_quantified(expr: &Expr) -> bool {
     matches!(expr, Expr::SetComparison(_))
 }
 
@@ -108,6 +110,5 @@ fn with_extreme(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
 fn aggregated(rows: &Arc<LogicalPlan>, call: Expr) -> Result<Expr> {
     let member = Expr::from(rows.schema().qualified_field(0)).alias(MEMBER);
     let plan = LogicalPlanBuilder::from(Arc::clone(rows)).project([member])?.aggregate(Vec::<Expr>::new(), [call])?;
-    let subquery = Arc::new(plan.build()?);
-    Ok(Expr::ScalarSubquery(Subquery { subquery, outer_ref_columns: Vec::new(), spans: Spans::new() }))
+    Ok(scalar(plan.build()?))
 }

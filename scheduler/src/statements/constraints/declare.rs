@@ -5,13 +5,14 @@ use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
     partition::{PartitionSpec, Partitioner},
+    release::ClusterVersion,
     storable::is_key_type,
     walk::{walk_expressions, walk_expressions_mut},
 };
 use ancho_control::state::{
     Constraint, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table, TableName,
 };
-use ancho_planner::catalog::session_functions;
+use ancho_planner::{catalog::session_functions, distribute::topology::Topology};
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
@@ -35,6 +36,7 @@ use super::{
 use crate::write::{
     expressions::{CLOCKS, Evaluator, nullable, of_one_row},
     generated,
+    unique::decide_partition,
 };
 
 /// Most `CHECK` and `UNIQUE` constraints of a table.
@@ -169,7 +171,7 @@ impl Declared {
                 let check = Box::pin(check(session, table, condition)).await;
                 (check.map_err(|error| error.context(&format!("CHECK ({condition})")))?, "check")
             }
-            Rule::Unique(columns) => (unique(table, columns)?, "key"),
+            Rule::Unique(columns) => (unique(session, table, columns)?, "key"),
         };
         if let Some(name) = &self.name {
             check_name(name)?;
@@ -332,7 +334,7 @@ async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) ->
     Ok(Constraint { columns, check: Some(sql), validated: false })
 }
 
-fn unique(table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
+fn unique(session: &SessionState, table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
     let what = format!("UNIQUE ({}) of table {}", columns.join(", "), table.name);
     for (position, name) in columns.iter().enumerate() {
         let data_type = table.column(name)?.data_type();
@@ -347,11 +349,11 @@ fn unique(table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
         }
     }
     let partitioner = Partitioner::try_new(Arc::clone(table.schema), table.partition_spec)?;
-    if let Some(missing) = partitioner.source_columns().iter().find(|column| !columns.contains(column)) {
-        return Err(Error::unsupported(format!(
-            "{what} cannot be enforced across partitions: the table is partitioned by column {missing}, so equal values \
-             could be in different partitions; add {missing} to the constraint, or partition by its columns"
-        )));
+    // Older schedulers search only the partitions that they write.
+    if !table.partition_spec.expressions.is_empty() && !decide_partition(columns, &partitioner) {
+        let topology = session.config().get_extension::<Topology>();
+        let topology = topology.ok_or_else(|| Error::internal("a constraint is declared outside a statement"))?;
+        topology.state.require(ClusterVersion::V3, &format!("enforcing {what} across partitions"))?;
     }
     Ok(Constraint { columns: columns.to_vec(), check: None, validated: false })
 }

@@ -1,20 +1,21 @@
-//! Rows of a table or a query into one file.
+//! Rows of a table or a query into one file, or into the files of a directory.
 use ancho_common::{
     error::{Error, Result},
     object_stores::NewFile,
+    plan::file_write::write_file,
     spec::source::{Compression, Format, ReadOptions, SourceSpec},
 };
 use ancho_frontend::caller::Caller;
+use ancho_planner::attempt::Attempt;
 use ancho_sql::{parse::parse_query, passes::of_query};
-use arrow::record_batch::RecordBatch;
-use datafusion::datasource::file_format::file_compression_type::FileCompressionType;
-use futures::TryStreamExt;
+use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
+use datafusion::logical_expr::{LogicalPlan, sqlparser::ast::Query};
 
-use super::{Copy, What, encoding::Encoding, parquet_types};
+use super::{Copy, What, directory::NewDirectory, parquet_types};
 use crate::context::StatementContext;
 
 impl StatementContext {
-    /// Writes the rows to a new file, and says how many they were.
+    /// Writes the rows to a new file or directory, and says how many they were.
     pub(super) async fn copy_to(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let query = match &copy.what {
             What::Query(query) => query.clone(),
@@ -25,32 +26,48 @@ impl StatementContext {
             }
         };
         let (query, options) = (&query, &write_options(&copy.files)?);
+        let doing = &format!("copying to {}", copy.files.from);
+        if NewDirectory::is_named_by(&copy.files.from) {
+            let directory = caller.unless_gone(Box::pin(NewDirectory::create(&copy.files, options))).await?;
+            let target = &directory;
+            let written = Box::pin(self.attempts(|_, attempt| async move {
+                let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format)).await?;
+                caller.unless_gone(Box::pin(target.write(&attempt, plan, schema))).await
+            }))
+            .await;
+            return Box::pin(directory.finish(written)).await.map_err(|e| e.context(doing));
+        }
         self.attempts(|_, attempt| async move {
-            let mut file = caller.unless_gone(NewFile::create(&copy.files)).await?;
-            let plan = attempt.logical(of_query(query.clone())?, parameters).await?;
-            let mut schema = attempt.announced(&plan)?;
-            if options.format == Format::Parquet {
-                let (portable, notices) = parquet_types::portable(&schema);
-                schema = portable;
-                for notice in notices {
-                    self.request.notices.add(notice);
-                }
-            }
+            let file = caller.unless_gone(NewFile::create(&copy.files)).await?;
+            let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format)).await?;
             // If this is cancelled, dropping the file removes its parts.
             let work = async move {
                 let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
-                let encoding = Encoding::new(rows, schema, options)?;
-                match write(encoding, options.compression, &mut file).await {
-                    Ok(count) => file.finish().await.map(|()| count),
-                    Err(error) => {
-                        file.close().await;
-                        Err(error)
-                    }
-                }
+                write_file(file, rows, schema, options).await
             };
-            Ok(caller.unless_gone(work).await.map_err(|e| e.context(&format!("copying to {}", copy.files.from)))?)
+            Ok(caller.unless_gone(work).await.map_err(|e| e.context(doing))?)
         })
         .await
+    }
+
+    /// The plan of the rows, and their columns in a file.
+    async fn exported(
+        &self,
+        attempt: &Attempt,
+        query: &Query,
+        parameters: Option<&RecordBatch>,
+        format: Format,
+    ) -> Result<(LogicalPlan, SchemaRef)> {
+        let plan = attempt.logical(of_query(Box::new(query.clone()))?, parameters).await?;
+        let schema = attempt.announced(&plan)?;
+        if format != Format::Parquet {
+            return Ok((plan, schema));
+        }
+        let (portable, notices) = parquet_types::portable(&schema);
+        for notice in notices {
+            self.request.notices.add(notice);
+        }
+        Ok((plan, portable))
     }
 }
 
@@ -79,21 +96,6 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
         options.compression = Some(Compression::of_path(target.from.path()));
     }
     Ok(options)
-}
-
-/// Says how many rows were written. The file is not finished.
-async fn write(mut encoding: Encoding, compression: Option<Compression>, file: &mut NewFile) -> Result<u64> {
-    let compression = match compression {
-        None | Some(Compression::None) => FileCompressionType::UNCOMPRESSED,
-        Some(Compression::Gzip) => FileCompressionType::GZIP,
-        Some(Compression::Zstd) => FileCompressionType::ZSTD,
-    };
-    let mut chunks = compression.convert_to_compress_stream(encoding.chunks())?;
-    while let Some(chunk) = chunks.try_next().await? {
-        file.write(chunk).await?;
-    }
-    drop(chunks);
-    encoding.outcome()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use ancho_common::{
 };
 use ancho_control::{
     sessions::unserved,
-    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table, TableName, ViewRead},
+    state::{ClusterState, Command, CommittedPart, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
 };
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
@@ -42,6 +42,10 @@ pub(crate) struct Validation<'a> {
     tables: Vec<TableReads>,
     views: Vec<ViewRead>,
     written: BTreeSet<TableId>,
+    /// The tables that each round searches for duplicates in all partitions.
+    searched: Vec<TableId>,
+    /// Their versions in the last round.
+    searched_at: Vec<ReadVersions>,
     unit: Unit,
     rounds: usize,
     /// How long the last round took.
@@ -60,7 +64,12 @@ struct Call {
 
 impl<'a> Validation<'a> {
     /// Waits for the turn of a commit of these parts. Only transactions and writes with reads queue.
-    pub(crate) async fn begin(writer: &'a Writer, parts: &[(TableId, &StagedPart)], unit: Unit) -> Self {
+    pub(crate) async fn begin(
+        writer: &'a Writer,
+        parts: &[(TableId, &StagedPart)],
+        searched: Vec<TableId>,
+        unit: Unit,
+    ) -> Self {
         // Without parts it changes nothing, and is serialized at its snapshot.
         let has_effect = !parts.is_empty() || unit == Unit::Load;
         let reads = writer.reads.as_ref().filter(|_| has_effect);
@@ -78,17 +87,34 @@ impl<'a> Validation<'a> {
                 queued.insert(part.partition);
             }
         }
+        // All such commits to a table meet at its first partition.
+        for table in &searched {
+            let state = writer.node.state();
+            queued.extend(state.tables.get(table).and_then(|table| table.partitions.keys().next().copied()));
+        }
         let read: Vec<PartitionId> = tables.iter().flat_map(TableReads::partitions).collect();
         let turn = writer.commit_queue.turn(&queued, &read).await;
         if let Some(reads) = &writer.reads {
             *reads.waited.lock() += started.elapsed();
         }
-        Self { writer, tables, views, written, unit, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
+        Self {
+            writer,
+            tables,
+            views,
+            written,
+            searched,
+            searched_at: Vec::new(),
+            unit,
+            rounds: 0,
+            took: Duration::ZERO,
+            _turn: turn,
+            reserved: None,
+        }
     }
 
     /// Whether the commit has reads.
     pub(crate) fn is_needed(&self) -> bool {
-        !self.tables.is_empty() || !self.views.is_empty()
+        !self.tables.is_empty() || !self.views.is_empty() || !self.searched.is_empty()
     }
 
     /// The state on which the next round is checked. After a refusal it is at least as new as the one that refused.
@@ -117,6 +143,8 @@ impl<'a> Validation<'a> {
         let (rebased, validated) = join(rebasing, self.validate(state)).await;
         self.took = started.elapsed();
         rebased?;
+        let searched = self.searched.iter().filter_map(|table| state.tables.get(table));
+        self.searched_at = searched.map(|table| read_wholly(table)).collect();
         let Err(error) = validated else { return Ok(()) };
         match error.kind {
             ErrorKind::Conflict => metrics::counter!("ancho_serialization_failures_total").increment(1),
@@ -135,7 +163,7 @@ impl<'a> Validation<'a> {
         if !self.is_needed() {
             return commit;
         }
-        let reads = self.tables.iter().map(TableReads::versions).collect();
+        let reads = self.tables.iter().map(TableReads::versions).chain(self.searched_at.iter().cloned()).collect();
         Command::WithReads { command: Box::new(commit), reads, views: self.views.clone() }
     }
 
@@ -214,6 +242,11 @@ impl<'a> Validation<'a> {
         }
         Ok(calls)
     }
+}
+
+fn read_wholly(table: &Table) -> ReadVersions {
+    let Table { id, version, schema_version, .. } = *table;
+    ReadVersions { table: id, version, schema_version, partitions: None, newest_partition: PartitionId(0) }
 }
 
 /// These tables, and those that their loads replace.

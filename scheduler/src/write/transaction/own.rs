@@ -79,9 +79,9 @@ impl OwnWrites {
         self.writes.iter().flat_map(of).collect()
     }
 
-    /// What all statements wrote to the unique columns of a table.
-    pub(crate) fn keys(&self, table: TableId) -> Option<&WrittenKeys> {
-        self.keys.get(&table)
+    /// What all statements wrote to the unique columns of each table.
+    pub(crate) fn keys(&self) -> &BTreeMap<TableId, WrittenKeys> {
+        &self.keys
     }
 
     /// Takes out what all statements add to outboxes.

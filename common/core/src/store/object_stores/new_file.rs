@@ -92,6 +92,22 @@ impl NewFile {
         Ok(Self { store, path, location, id, buffer, size: 0, parts: 0, pending })
     }
 
+    /// As [`create`](Self::create), for the file of this name in a directory.
+    #[doc(hidden)]
+    pub async fn create_in(directory: &SourceSpec, name: &str) -> Result<Self> {
+        let mut target = directory.clone();
+        let path = match &mut target.from {
+            Location::File(path) | Location::S3 { key: path, .. } => path,
+            Location::Cloud(cloud) => &mut cloud.url,
+            Location::Remote(_) => return Err(Error::invalid(format!("{} is not a directory", directory.from))),
+        };
+        if !path.is_empty() && !path.ends_with('/') {
+            path.push('/');
+        }
+        path.push_str(name);
+        Self::create(&target).await
+    }
+
     /// Appends bytes.
     ///
     /// # Errors

@@ -81,3 +81,19 @@ fn a_table_has_one_reservation_until_it_is_released_or_expires() {
     assert_eq!(reserve(2, &[t], 1 + MAX_RESERVATION_MS), (true, Some(2)));
     assert_eq!(reserve(2, &[], 2 + MAX_RESERVATION_MS), (true, None));
 }
+
+#[test]
+fn a_group_of_inserts_can_depend_on_a_whole_table() {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    let t = cluster.create(new_table("t", 2, &["a"]));
+    let whole = ReadVersions { partitions: None, ..read(&cluster, t) };
+    let [first, second] = [0, 1].map(|partition| {
+        let requests = vec![WriteRequest { id: format!("r{partition}"), rows: 5, statement: None }];
+        with(Command::CommitGroup { requests, command: Box::new(insert(&cluster, t, partition)) }, &whole)
+    });
+    assert_eq!(first.since(), ancho_core::release::ClusterVersion::V3);
+    let outcome = cluster.ok(first.clone());
+    assert!(matches!(outcome, Outcome::Committed { .. }));
+    assert_eq!(cluster.ok(first), outcome);
+    assert_eq!(cluster.ok(second), Outcome::Outdated { parts: Vec::new() });
+}

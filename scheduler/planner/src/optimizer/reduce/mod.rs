@@ -2,6 +2,7 @@
 //!
 //! * `outer_joins` makes an outer join an inner one where a join above it drops the padded rows.
 //! * `anti_joins` makes it an anti join where a filter keeps only those.
+//! * `not_in` makes an ordinary anti join of `NOT IN` over nullable values.
 //! * `semi_joins` moves a semi or anti join down to the input that has its key.
 //! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
 //! * `eager_aggregation` groups an input of a join before the join; `partials` splits and combines the calls.
@@ -18,6 +19,7 @@ pub(crate) mod exchanges;
 mod expressions;
 pub(crate) mod index_keys;
 mod lineage;
+pub(crate) mod not_in;
 pub(crate) mod outer_joins;
 mod partials;
 pub(crate) mod running;

@@ -30,7 +30,7 @@ use self::{
     domain::{Domain, Names},
     operators::{PerOuterRow, is_row_wise, per_outer_row},
 };
-use super::values;
+use super::{quantifiers::is_quantified, values};
 
 /// Prepares a plan for the passes that look at correlation: `> ALL (…)` and its kin become `EXISTS`, and a subquery
 /// counts as correlated also if only a subquery inside it refers to the outer query.
@@ -39,7 +39,7 @@ use super::values;
 /// Only what rewriting a plan can raise.
 pub fn prepare(plan: LogicalPlan) -> Result<LogicalPlan> {
     let plan = plan.transform_up_with_subqueries(|node| {
-        let is_comparison = |expr: &Expr| expr.exists(|part| Ok(matches!(part, Expr::SetComparison(_))));
+        let is_comparison = |expr: &Expr| expr.exists(|part| Ok(is_quantified(part)));
         let expressions = node.expressions();
         if !expressions.iter().any(|expr| is_comparison(expr).unwrap_or(false)) {
             return Ok(Transformed::no(node));

@@ -1,9 +1,9 @@
 //! Rows as lines of CSV, from which the same rows can be read again: NULL is nothing at all or the string
 //! that `csv_null` names, and a value that looks like it is quoted.
-use ancho_common::{
+use ancho_core::{
     csv::FieldWriter,
     error::{Error, Result},
-    spec::source::CsvDialect,
+    source::CsvDialect,
 };
 use arrow::{
     datatypes::DataType,

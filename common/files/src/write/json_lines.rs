@@ -4,7 +4,7 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_core::error::{Error, Result};
 use arrow::{
     array::{Array, AsArray, Float64Array},
     compute::cast,

@@ -1,9 +1,9 @@
 //! Rows as the bytes of a file.
 use std::{mem, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
-    spec::source::{Format, ReadOptions},
+    source::{Format, ReadOptions},
 };
 use arrow::{
     compute::{CastOptions, cast_with_options},
@@ -24,6 +24,9 @@ use parquet::{
 };
 
 use super::{csv_lines::CsvLines, json_lines};
+
+/// Each stream of a task holds one row group.
+const MAX_ROW_GROUP_BYTES: usize = 64 << 20;
 
 /// The rows of a query on their way into a format.
 pub(super) struct Encoding {
@@ -114,6 +117,9 @@ impl Encoding {
         match &mut self.encoder {
             Encoder::Parquet(writer) => {
                 writer.write(&batch).map_err(not_parquet)?;
+                if writer.in_progress_size() >= MAX_ROW_GROUP_BYTES {
+                    writer.flush().map_err(not_parquet)?;
+                }
                 self.out = mem::take(writer.inner_mut());
                 Ok(())
             }

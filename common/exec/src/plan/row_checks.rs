@@ -1,0 +1,148 @@
+//! What the sender of a write does for a table's constraints: it evaluates `CHECK`, and lists the values of `UNIQUE` columns.
+use std::sync::{Arc, LazyLock};
+
+use ancho_core::{
+    error::{Condition, Error, Result},
+    ipc::read_batch,
+};
+use ancho_semantics::sealed::{decode_expr, encode_expr};
+use arrow::{
+    array::{AsArray, RecordBatch},
+    compute::concat_batches,
+    datatypes::Schema,
+    error::ArrowError,
+};
+use datafusion::{execution::TaskContext, physical_expr::PhysicalExpr};
+use prost::Message;
+
+use super::stable_scan::wire::to_ipc;
+
+/// Most rows whose values are listed in a filter.
+pub const MAX_LISTED_ROWS: usize = 1000;
+
+/// Not the task's own context: the time zone of a statement must not change what a constraint means.
+static DEFAULTS: LazyLock<Arc<TaskContext>> =
+    LazyLock::new(|| super::session::task_template(&Arc::default()).task_ctx());
+
+/// For rows in the columns of their table.
+#[derive(Debug, Clone, Default)]
+pub struct RowChecks {
+    /// Each `CHECK` with the message of its violation.
+    pub conditions: Vec<(Arc<dyn PhysicalExpr>, String)>,
+    /// The columns whose values are listed.
+    pub key_columns: Vec<usize>,
+}
+
+/// Further fields of the message `WriteNode`, whose released struct cannot grow.
+#[derive(Clone, PartialEq, Message)]
+struct Wire {
+    #[prost(bytes = "vec", repeated, tag = "140")]
+    conditions: Vec<Vec<u8>>,
+    #[prost(string, repeated, tag = "141")]
+    violations: Vec<String>,
+    #[prost(string, repeated, tag = "142")]
+    key_columns: Vec<String>,
+}
+
+impl RowChecks {
+    /// Fails if a condition is false for a row. NULL passes.
+    pub fn verify(&self, rows: &RecordBatch) -> Result<()> {
+        for (condition, violation) in &self.conditions {
+            let holds = condition.evaluate(rows)?.into_array(rows.num_rows())?;
+            let holds = holds.as_boolean_opt().ok_or_else(|| Error::internal("a CHECK condition is not Boolean"))?;
+            if holds.false_count() > 0 {
+                return Err(Error::invalid(violation.clone()).with(Condition::CheckViolation));
+            }
+        }
+        Ok(())
+    }
+
+    /// The listed columns of these rows.
+    pub fn keys(&self, rows: &RecordBatch) -> Result<KeyList> {
+        if self.key_columns.is_empty() || rows.num_rows() == 0 {
+            return Ok(KeyList::default());
+        }
+        Ok(KeyList::of(vec![rows.project(&self.key_columns).map_err(malformed)?]))
+    }
+
+    /// Whether a plan can carry all conditions.
+    #[must_use]
+    pub fn can_be_sent(&self, table: &Schema) -> bool {
+        self.encode(table).and_then(|bytes| Self::decode(&bytes, table)).is_ok()
+    }
+
+    pub(super) fn encode(&self, table: &Schema) -> Result<Vec<u8>> {
+        let key_columns = self.key_columns.iter().map(|column| table.field(*column).name().clone()).collect();
+        let mut wire = Wire { key_columns, ..Wire::default() };
+        for (condition, violation) in &self.conditions {
+            wire.conditions.push(encode_expr(condition)?);
+            wire.violations.push(violation.clone());
+        }
+        Ok(wire.encode_to_vec())
+    }
+
+    pub(super) fn decode(bytes: &[u8], table: &Schema) -> Result<Self> {
+        let wire = Wire::decode(bytes).map_err(|e| Error::internal(format!("the checks of a write: {e}")))?;
+        let mut conditions = Vec::new();
+        for (condition, violation) in wire.conditions.iter().zip(wire.violations) {
+            conditions.push((decode_expr(condition, table, &DEFAULTS)?, violation));
+        }
+        let key_columns = wire.key_columns.iter().map(|name| table.index_of(name).map_err(malformed));
+        Ok(Self { conditions, key_columns: key_columns.collect::<Result<_>>()? })
+    }
+}
+
+/// The values that written rows have in the unique columns.
+#[derive(Debug)]
+pub enum KeyList {
+    Listed(Vec<RecordBatch>),
+    /// More than [`MAX_LISTED_ROWS`].
+    TooMany,
+}
+
+impl Default for KeyList {
+    fn default() -> Self {
+        Self::Listed(Vec::new())
+    }
+}
+
+impl KeyList {
+    fn of(batches: Vec<RecordBatch>) -> Self {
+        let listed = Self::Listed(batches);
+        if listed.rows() <= Some(MAX_LISTED_ROWS) { listed } else { Self::TooMany }
+    }
+
+    /// How many rows are listed.
+    #[must_use]
+    pub fn rows(&self) -> Option<usize> {
+        match self {
+            Self::Listed(batches) => Some(batches.iter().map(RecordBatch::num_rows).sum()),
+            Self::TooMany => None,
+        }
+    }
+
+    pub fn append(&mut self, more: Self) {
+        *self = match (std::mem::take(self), more) {
+            (Self::Listed(mut batches), Self::Listed(more)) => {
+                batches.extend(more);
+                Self::of(batches)
+            }
+            _ => Self::TooMany,
+        };
+    }
+
+    /// `None` if nothing is listed.
+    pub(super) fn encode(&self) -> Result<Option<Vec<u8>>> {
+        let Self::Listed(batches) = self else { return Ok(None) };
+        let Some(first) = batches.first() else { return Ok(None) };
+        concat_batches(first.schema_ref(), batches).and_then(|rows| to_ipc(&rows)).map(Some).map_err(malformed)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self> {
+        Ok(Self::of(vec![read_batch(bytes)?]))
+    }
+}
+
+fn malformed(error: ArrowError) -> Error {
+    Error::internal(format!("the unique values of a write: {error}"))
+}
