@@ -16,7 +16,7 @@ use ancho_common::{
 use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
-    Action, FlightInfo,
+    Action, FlightEndpoint, FlightInfo,
     decode::FlightRecordBatchStream,
     error::FlightError,
     sql::{
@@ -275,18 +275,29 @@ impl Connection {
     async fn fetch_as(&mut self, info: FlightInfo, id: Option<&str>) -> Result<Rows> {
         let announced =
             info.clone().try_decode_schema().map_err(|e| Error::internal(format!("the announced schema: {e}")))?;
-        let mut streams: Vec<FlightRecordBatchStream> = Vec::with_capacity(info.endpoint.len());
-        for endpoint in info.endpoint {
-            let ticket =
-                endpoint.ticket.ok_or_else(|| Error::internal("the server gave an endpoint without a ticket"))?;
-            let fetched = self.call(|client| {
-                let (mut client, ticket) = (with_query_id(client, id), ticket.clone());
-                async move { client.do_get(ticket).await }
-            });
-            streams.push(fetched.await?);
-        }
-        let batches = futures::stream::iter(streams).flatten().map_err(error).boxed();
+        let mut endpoints = info.endpoint.into_iter();
+        let first = match endpoints.next() {
+            Some(endpoint) => Some(self.open_endpoint(endpoint, id).await?),
+            None => None,
+        };
+        // One at a time: unread streams would fill the connection's window.
+        let (connection, id) = (self.clone(), id.map(str::to_owned));
+        let rest = futures::stream::iter(endpoints).then(move |endpoint| {
+            let (mut connection, id) = (connection.clone(), id.clone());
+            async move { connection.open_endpoint(endpoint, id.as_deref()).await }
+        });
+        let streams = futures::stream::iter(first.map(Ok)).chain(rest);
+        let batches = streams.map_ok(|rows| rows.map_err(error)).try_flatten().boxed();
         Ok(Rows { schema: Arc::new(announced), batches })
+    }
+
+    async fn open_endpoint(&mut self, endpoint: FlightEndpoint, id: Option<&str>) -> Result<FlightRecordBatchStream> {
+        let ticket = endpoint.ticket.ok_or_else(|| Error::internal("the server gave an endpoint without a ticket"))?;
+        self.call(|client| {
+            let (mut client, ticket) = (with_query_id(client, id), ticket.clone());
+            async move { client.do_get(ticket).await }
+        })
+        .await
     }
 
     /// One of Ancho's own actions.

@@ -6,6 +6,7 @@
 //! | `ancho_executor_session_held` | gauge | `executor` | 1 while the session with the leading scheduler stands |
 //! | `ancho_executor_staged_rows_total` | counter | | rows made durable, whether or not they were committed later |
 //! | `ancho_executor_staged_bytes_total` | counter | | their bytes in data files |
+//! | `ancho_executor_forwarded_bytes_total` | counter | | bytes of bulk ingestions that it converted and routed for a scheduler |
 //! | `ancho_executor_scans_total` | counter | | scans of partitions that were begun |
 //! | `ancho_executor_lookups_total` | counter | `outcome` | look-ups by key: answered from `memory`, after a `read`, `declined` or `failed` |
 //! | `ancho_executor_statistics_rows_total` | counter | | rows read from data files for optimizer statistics |
@@ -41,6 +42,7 @@ pub(crate) const PARTITIONS: &str = "ancho_executor_partitions";
 pub(crate) const SESSION_HELD: &str = "ancho_executor_session_held";
 pub(crate) const STAGED_ROWS: &str = "ancho_executor_staged_rows_total";
 pub(crate) const STAGED_BYTES: &str = "ancho_executor_staged_bytes_total";
+pub(crate) const FORWARDED_BYTES: &str = "ancho_executor_forwarded_bytes_total";
 pub(crate) const SCANS: &str = "ancho_executor_scans_total";
 pub(crate) const LOOKUPS: &str = "ancho_executor_lookups_total";
 pub(crate) const STATISTICS_ROWS: &str = "ancho_executor_statistics_rows_total";
@@ -74,6 +76,7 @@ pub(crate) const COMPACTION_ROWS: &str = "cayenne_compaction_rows_total";
 pub(crate) fn describe() {
     describe_gauge!(PARTITIONS, "Partitions that are assigned, by whether they can be served");
     describe_gauge!(SESSION_HELD, "1 while the session with the leading scheduler stands");
+    describe_counter!(FORWARDED_BYTES, Unit::Bytes, "Ingested rows that were converted and routed for a scheduler");
     describe_counter!(STAGED_ROWS, "Rows made durable");
     describe_counter!(STAGED_BYTES, Unit::Bytes, "Bytes of data files made durable");
     describe_counter!(STATISTICS_ROWS, "Rows read from data files for optimizer statistics");

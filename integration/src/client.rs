@@ -13,7 +13,7 @@ use arrow::{
     util::display::{ArrayFormatter, FormatOptions},
 };
 use arrow_flight::{
-    Action, FlightData, FlightDescriptor, HandshakeRequest,
+    Action, FlightData, FlightDescriptor, FlightEndpoint, FlightInfo, HandshakeRequest,
     decode::FlightRecordBatchStream,
     encode::FlightDataEncoderBuilder,
     error::FlightError,
@@ -243,6 +243,18 @@ impl Client {
             }
         }
         Ok(Answer { schema: Arc::new(schema), batches })
+    }
+
+    /// Plans a query, without fetching its endpoints.
+    #[doc(hidden)]
+    pub async fn info(&self, sql: &str) -> Result<FlightInfo> {
+        Ok(self.inner.clone().execute(sql.to_owned(), self.transaction.clone()).await?)
+    }
+
+    /// The rows of an endpoint, whichever location it names.
+    #[doc(hidden)]
+    pub async fn fetch(&self, endpoint: &FlightEndpoint) -> Result<Vec<RecordBatch>> {
+        Ok(self.inner.clone().do_get(endpoint.ticket.clone().unwrap_or_default()).await?.try_collect().await?)
     }
 
     /// Starts a query, whose rows come as they are read.

@@ -1,14 +1,16 @@
 //! Named calls to the other schedulers. They answer with the handlers of their [`node_calls::NodeCalls`].
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
-    node_calls,
+    node_calls::{self, NodeCalls, decode, encode},
     plan::channels::Channels,
 };
 use ancho_control::raft::RaftNode;
 use bytes::Bytes;
-use futures::stream::FuturesUnordered;
+use futures::{StreamExt, stream::FuturesUnordered};
+
+const SERVING_CALL: &str = "Serving";
 
 /// The schedulers of this cluster, as seen from one of them.
 #[derive(Debug, Clone)]
@@ -20,6 +22,24 @@ pub(crate) struct Peers {
 impl Peers {
     pub(crate) fn new(node: RaftNode, channels: Channels) -> Self {
         Self { node, channels }
+    }
+
+    /// From now on tells the others that this scheduler serves clients at `flight_url`, whenever its state is current.
+    pub(crate) fn announce(&self, calls: &NodeCalls, flight_url: String) {
+        let node = self.node.clone();
+        calls.serve(SERVING_CALL, move |_| {
+            let (node, answer) = (node.clone(), encode(&flight_url));
+            Box::pin(async move {
+                node.linearizable().await?;
+                answer
+            })
+        });
+    }
+
+    /// The other schedulers that say so in time, with their Flight URLs.
+    pub(crate) async fn serving(&self, timeout: Duration) -> BTreeMap<u64, String> {
+        let answers: Vec<_> = self.call_others(SERVING_CALL, &Bytes::new(), timeout).collect().await;
+        answers.into_iter().filter_map(|(id, answer)| Some((id, decode::<String>(&answer.ok()?).ok()?))).collect()
     }
 
     /// Calls the scheduler with this ID.

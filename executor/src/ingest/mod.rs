@@ -18,7 +18,7 @@
 //! A write that goes wrong anywhere goes wrong as a whole: the first fault poisons it, and sealing it then fails with
 //! that fault.
 mod columns;
-mod decode;
+pub(crate) mod decode;
 mod drain;
 mod encoders;
 mod feed;

@@ -31,6 +31,8 @@ pub mod ingest_options;
 pub mod jobs;
 mod message_size;
 pub mod metrics;
+#[doc(hidden)]
+pub mod parts;
 mod probes;
 mod query_stream;
 pub mod request;

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 pub use crate::session::Settings;
 use crate::{
     connection::Connection,
+    parts::ResultPart,
     session::{Lease, Session, Sessions},
 };
 
@@ -93,6 +94,9 @@ pub struct RequestContext {
     /// What the response tells the client besides the result.
     #[doc(hidden)]
     pub notices: Notices,
+    /// The part of a query's result that is asked for, if not all.
+    #[doc(hidden)]
+    pub part: Option<ResultPart>,
 }
 
 impl RequestContext {

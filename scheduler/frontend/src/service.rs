@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 
 pub use super::query_stream::QueryStream;
-use super::{caller::Caller, request::RequestContext};
+use super::{caller::Caller, parts::LocatedPart, request::RequestContext};
 pub use crate::compat::sql_service::{SharedService, SqlService};
 
 /// Whether a statement yields rows or changes something.
@@ -162,6 +162,8 @@ pub struct Request<'a> {
 pub enum Operation {
     /// Plan it without effect. With one row of parameters, the plan is the one that would run for them.
     Prepare,
+    /// Divide the result of a query into at most so many parts without running it, or decline.
+    Split(usize),
     /// Run a query with at most one row of parameters. A failure after the first row ends the stream.
     Query,
     /// Run a query for all rows of parameters in order, or decline.
@@ -176,10 +178,11 @@ pub enum Operation {
 #[doc(hidden)]
 pub enum Outcome {
     Prepared(PreparedStatement),
+    Parts(Vec<LocatedPart>),
     Rows(QueryStream),
     /// The number of changed rows; 0 for DDL.
     Changed(i64),
-    /// The rows of [`Operation::QueryMany`] are to be run one by one.
+    /// The rows of [`Operation::QueryMany`] are to be run one by one, or the result is not split.
     Declined,
 }
 

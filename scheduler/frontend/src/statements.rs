@@ -23,6 +23,7 @@ use super::{
     caller::{Caller, RequestId},
     edge::{announced_schema, edge_stream},
     handle::StatementHandle,
+    parts::LocatedPart,
     request::RequestContext,
     returned::ReturnedRows,
     script::Script,
@@ -183,6 +184,20 @@ impl Statements {
             planned => planned?,
         };
         Ok(announced_schema(&planned.schema, !handle.wanted.fields().is_empty()))
+    }
+
+    /// The parts of a query's result, at most `most`; none if it is fetched whole.
+    pub(crate) async fn split(&self, handle: &StatementHandle, most: usize) -> Result<Vec<LocatedPart>> {
+        let row = handle.parameters.as_ref();
+        let runs_once = row.map_or(handle.wanted.fields().is_empty(), |row| row.num_rows() == 1);
+        // A transaction lives in one scheduler.
+        if most < 2 || handle.kind != StatementKind::Query || handle.transaction.is_some() || !runs_once {
+            return Ok(Vec::new());
+        }
+        Ok(match self.execute(Operation::Split(most), &Text::new(&handle.sql), None, row).await? {
+            Outcome::Parts(parts) => parts,
+            _ => Vec::new(),
+        })
     }
 
     /// The columns of an update's `RETURNING` clause, if it has one.

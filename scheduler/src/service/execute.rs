@@ -27,7 +27,7 @@ impl SchedulerSql {
             statement = statement.inside(&self.engine.transactions.get(id)?);
         }
         let (kind, ticket) = match operation {
-            Operation::Prepare => (Kind::Prepare, self.prepares.ticket()),
+            Operation::Prepare | Operation::Split(_) => (Kind::Prepare, self.prepares.ticket()),
             Operation::Query => (Kind::Query, self.admission.ticket()),
             Operation::QueryMany => (Kind::QueryMany, self.admission.ticket()),
             Operation::Update(_) if request.parameters.is_some_and(|rows| rows.num_rows() == 0) => {
@@ -92,6 +92,7 @@ impl SchedulerSql {
         loop {
             let read = match operation {
                 Operation::Prepare => Operation::Prepare,
+                Operation::Split(most) => Operation::Split(most),
                 Operation::Query => Operation::Query,
                 Operation::QueryMany => Operation::QueryMany,
                 Operation::Update(_) => {
@@ -125,9 +126,9 @@ impl SchedulerSql {
         let Request { context, transaction, sql, parameters } = request;
         let ordinary = move |operation| self.plan_and_run(statement, request, operation).boxed();
         match operation {
-            // A transaction has its own view of the tables.
-            _ if transaction.is_some() => ordinary(operation),
-            Operation::Ingest(..) => ordinary(operation),
+            // A transaction has its own view of the tables, and so has a part of a result.
+            _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
+            Operation::Split(_) | Operation::Ingest(..) => ordinary(operation),
             Operation::Prepare => Box::pin(async move {
                 match self.short.prepare(context, sql, parameters).await {
                     Some(prepared) => prepared.map(Outcome::Prepared),

@@ -38,6 +38,10 @@ impl StatementContext {
                 let outcome = self.request.before_deadline(self.plan_statement(sql, parameters.as_ref())).await;
                 self.prepared(sql, outcome).map(Outcome::Prepared)
             }),
+            Operation::Split(most) => Box::pin(async move {
+                let outcome = self.request.before_deadline(self.split_query(sql, parameters.as_ref(), most)).await;
+                Ok(self.prepared(sql, outcome)?.map_or(Outcome::Declined, Outcome::Parts))
+            }),
             Operation::Query => Box::pin(async move {
                 let outcome = self.request.before_deadline(self.run_query(sql, parameters)).await;
                 self.ran(sql, outcome).map(Outcome::Rows)

@@ -7,7 +7,7 @@ use ancho_common::{
 };
 use ancho_frontend::service::{QueryStream, StatementKind};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
-use arrow::array::RecordBatch;
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
     prelude::SessionContext, sql::parser::Statement as DfStatement,
@@ -25,6 +25,10 @@ const RELEASE_TIME: Duration = Duration::from_millis(250);
 
 impl StatementContext {
     pub(crate) async fn run_query(&self, sql: &Text, parameters: Option<RecordBatch>) -> Result<QueryStream> {
+        if let Some(part) = self.request.part {
+            let engine = self.hinted(sql)?;
+            return Box::pin(engine.run_part(sql, parameters.as_ref(), part)).await;
+        }
         let call = Call { sql, parameters: parameters.as_ref() };
         let (known, parsed) = match self.cached(call) {
             Some(cached) => (Some(cached), None),
@@ -88,16 +92,25 @@ impl StatementContext {
                     None => attempt.stream(LogicalPlan::clone(plan)).await,
                 },
             };
-            let stream = match stream {
-                Ok(stream) => started(stream).await,
-                Err(error) => Err(error),
-            };
-            match stream {
-                Ok(rows) => Ok(QueryStream { schema: Arc::clone(&query.plan.schema), stream: blaming(rows, attempt) }),
-                Err(error) => Err(attempt.blame(error).await),
-            }
+            delivered(Arc::clone(&query.plan.schema), stream, attempt).await
         })
         .await
+    }
+}
+
+/// The result of an attempt, once its first rows are here.
+pub(super) async fn delivered(
+    schema: SchemaRef,
+    stream: PlanResult<SendableRecordBatchStream>,
+    attempt: Attempt,
+) -> PlanResult<QueryStream> {
+    let stream = match stream {
+        Ok(stream) => started(stream).await,
+        Err(error) => Err(error),
+    };
+    match stream {
+        Ok(rows) => Ok(QueryStream { schema, stream: blaming(rows, attempt) }),
+        Err(error) => Err(attempt.blame(error).await),
     }
 }
 

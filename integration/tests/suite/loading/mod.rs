@@ -1,6 +1,7 @@
 //! Datasets: tables that mirror files, local ones and those of an S3 server.
 mod appending;
 mod following;
+mod forwarded;
 mod in_memory;
 mod local;
 mod logged;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::error::{Error, Result};
 
 /// Small enough for one message, and for one write between two appends.
-const CHUNK_BYTES: usize = 256 << 10;
+pub(super) const CHUNK_BYTES: usize = 256 << 10;
 /// Largest encoded snapshot that a follower accepts.
-const MAX_SNAPSHOT_BYTES: u64 = 16 << 30;
+pub(super) const MAX_SNAPSHOT_BYTES: u64 = 16 << 30;
 
 /// A part of an encoded [`SnapshotMessage`](super::wire::SnapshotMessage).
 #[derive(Debug, Serialize, Deserialize)]

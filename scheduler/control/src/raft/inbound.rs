@@ -1,7 +1,11 @@
 //! Answering the messages of other schedulers.
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering},
+};
 
 use ancho_proto::v1::RaftMessage;
+use base64::{Engine, prelude::BASE64_STANDARD};
 use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -9,6 +13,7 @@ use serde_json::value::RawValue;
 use super::{
     addresses::index_of,
     chunks::Chunk,
+    compression::decompress,
     error::{Error, Result},
     node::RaftNode,
     rules,
@@ -43,7 +48,10 @@ impl RaftNode {
             }
             kind::APPEND => wire::encode(name, &self.append(self.open_envelope(&message)?).await?),
             kind::SNAPSHOT => wire::encode(name, &self.install(self.open_envelope(&message)?).await?),
-            kind::SNAPSHOT_CHUNK => wire::encode(name, &self.receive_chunk(self.open_envelope(&message)?).await?),
+            kind::SNAPSHOT_CHUNK | kind::SNAPSHOT_ZSTD => wire::encode(
+                name,
+                &self.receive_chunk(self.open_envelope(&message)?, name == kind::SNAPSHOT_ZSTD).await?,
+            ),
             kind::TRANSFER => {
                 let answer = raft.handle_transfer_leader(self.open_envelope(&message)?).await;
                 wire::encode(name, &answer.map_err(|e| self.fatal(&e))?)
@@ -89,11 +97,23 @@ impl RaftNode {
     }
 
     /// `None` until the last chunk.
-    async fn receive_chunk(&self, chunk: Chunk<'static>) -> Result<Option<SnapshotResponse<TypeConfig>>> {
+    async fn receive_chunk(
+        &self,
+        chunk: Chunk<'static>,
+        is_compressed: bool,
+    ) -> Result<Option<SnapshotResponse<TypeConfig>>> {
         let whole = self.inner.receiving.lock().push(&chunk)?;
         let Some(text) = whole else { return Ok(None) };
         let failed = |reason: String| Error::Decode { what: "the received snapshot".into(), reason };
-        let received = tokio::task::spawn_blocking(move || serde_json::from_str::<ReceivedSnapshot>(&text))
+        let decode = move || -> io::Result<ReceivedSnapshot> {
+            let json = if is_compressed {
+                decompress(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)?
+            } else {
+                text
+            };
+            Ok(serde_json::from_str(&json)?)
+        };
+        let received = tokio::task::spawn_blocking(decode)
             .await
             .map_err(|e| failed(e.to_string()))?
             .map_err(|e| failed(e.to_string()))?;

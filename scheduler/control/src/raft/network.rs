@@ -2,6 +2,7 @@
 use std::{future::Future, time::Duration};
 
 use ancho_core::release::ClusterVersion;
+use base64::{Engine, prelude::BASE64_STANDARD};
 use openraft::{
     OptionalSend,
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
@@ -18,6 +19,7 @@ use uuid::Uuid;
 use super::{
     channels::Use,
     chunks::{self, Chunk},
+    compression::compress,
     error::Error,
     peers::Peers,
     types::{Node, Snapshot, SnapshotData, TypeConfig, Vote},
@@ -133,11 +135,19 @@ impl Peer {
         self.network.peers.identify(&self.url()).await.map_err(|e| self.unreachable(&e))?;
         let Snapshot { meta, snapshot: state } = snapshot;
         self.needs = self.needs.max(state.cluster_version());
-        if self.needs.max(self.network.peers.cluster_version()) < ClusterVersion::V2 {
+        let version = self.needs.max(self.network.peers.cluster_version());
+        if version < ClusterVersion::V2 {
             let body = SnapshotMessage { vote, meta, state: &*state };
             return self.call(kind::SNAPSHOT, RPCTypes::InstallSnapshot, body, timeout).await;
         }
-        let encode = move || serde_json::to_string(&SnapshotMessage { vote, meta, state: &*state });
+        let kind = if version < ClusterVersion::V3 { kind::SNAPSHOT_CHUNK } else { kind::SNAPSHOT_ZSTD };
+        let encode = move || -> std::io::Result<String> {
+            let message = SnapshotMessage { vote, meta, state: &*state };
+            Ok(match kind {
+                kind::SNAPSHOT_ZSTD => BASE64_STANDARD.encode(compress(&message)?.0),
+                _ => serde_json::to_string(&message)?,
+            })
+        };
         let text = tokio::task::spawn_blocking(encode)
             .await
             .map_err(|e| self.unreachable(&e))?
@@ -147,7 +157,7 @@ impl Peer {
         let mut answer: Option<SnapshotResponse<TypeConfig>> = None;
         for part in chunks::split(&text) {
             let chunk = Chunk { transfer: transfer.clone(), offset, total: text.len(), text: part.into() };
-            answer = self.call(kind::SNAPSHOT_CHUNK, RPCTypes::InstallSnapshot, chunk, timeout).await?;
+            answer = self.call(kind, RPCTypes::InstallSnapshot, chunk, timeout).await?;
             offset += part.len();
         }
         answer.ok_or_else(|| self.unreachable(&Error::Unavailable("the snapshot was not installed".into())))

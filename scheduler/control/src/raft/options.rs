@@ -20,7 +20,7 @@ pub struct RaftOptions {
     pub heartbeat: Duration,
     /// Range from which a follower draws how long it waits for a leader, on top of the leader's lease.
     pub election_timeout: (Duration, Duration),
-    /// Log entries between two snapshots; the log behind a snapshot is dropped.
+    /// Log entries between two checks whether the log outweighs the last snapshot; the log behind a snapshot is dropped.
     pub snapshot_every: u64,
 }
 

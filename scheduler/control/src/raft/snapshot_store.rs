@@ -1,21 +1,16 @@
 //! The latest snapshot of the state, in `raft.db` and in memory.
 //!
 //! From cluster version 2 on it is written in chunks, one transaction each, so that appends pass between them. At
-//! version 1 it stays one row, which the first release can read.
-use std::{
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-};
+//! version 1 it stays one row, which the first release can read. From version 3 on it is compressed.
+use std::{io, sync::Arc};
 
 use ancho_core::release::ClusterVersion;
 use parking_lot::Mutex;
-use rusqlite::{OptionalExtension, params};
+use rusqlite::{OptionalExtension, params, types::Value};
 
 use super::{
     chunks,
+    compression::{compress, decompress},
     database::{self, Database, sql_index},
     log_store::{from_json, to_json},
     types::{Snapshot, SnapshotData, SnapshotMeta},
@@ -25,13 +20,8 @@ use crate::state::ClusterState;
 /// Stands in the column `state` for a chunked snapshot. The first release fails to decode it and prints it, where it
 /// would silently drop the fields of a state that it does not know.
 const CHUNKED: &str = r#""this snapshot needs cluster version 2 or later: run a newer release on this scheduler""#;
-
-/// A large snapshot is put off until it costs no more than this for each entry since the last one.
-const BYTES_PER_ENTRY: u64 = 1024;
-/// A smaller one is never put off.
-const SMALL_BYTES: u64 = 8 << 20;
-/// Bounds what a restart has to replay.
-const MAX_DEFERRED_ENTRIES: u64 = 50_000;
+/// The same for a snapshot whose chunks are the blobs of a zstd frame.
+const COMPRESSED: &str = r#""this snapshot needs cluster version 3 or later: run a newer release on this scheduler""#;
 
 const CHUNKS_TABLE: &str = "CREATE TABLE IF NOT EXISTS snapshot_chunks (
     last_index INTEGER NOT NULL, number INTEGER NOT NULL, text TEXT NOT NULL, PRIMARY KEY (last_index, number))";
@@ -44,28 +34,64 @@ pub(super) struct SnapshotStore {
     latest: Arc<Mutex<Option<(SnapshotMeta, SnapshotData)>>>,
     /// Held while the stored snapshot is read or replaced.
     access: Arc<tokio::sync::Mutex<()>>,
-    /// Encoded size of the last one that this process saved.
-    bytes: Arc<AtomicU64>,
+    sizes: Arc<Mutex<Sizes>>,
+}
+
+/// Bytes of JSON, which the cost of encoding a snapshot and of replaying the log both follow.
+#[derive(Debug, Clone, Copy, Default)]
+struct Sizes {
+    snapshot: u64,
+    /// Of the entries after the snapshot, up to the index `counted`.
+    log: u64,
+    counted: i64,
+}
+
+/// A snapshot as it is stored.
+struct Encoded {
+    /// For the column `state`.
+    text: String,
+    chunks: Vec<Value>,
+    json_bytes: u64,
 }
 
 fn last_index(meta: &SnapshotMeta) -> i64 {
     meta.last_log_id.map_or(-1, |id| sql_index(id.index))
 }
 
-/// Fewest entries between two snapshots of this size.
-fn entries_between(bytes: u64) -> u64 {
-    if bytes < SMALL_BYTES { 0 } else { (bytes / BYTES_PER_ENTRY).min(MAX_DEFERRED_ENTRIES) }
+/// Blocks.
+fn encode(state: &ClusterState) -> io::Result<Encoded> {
+    if state.cluster_version() >= ClusterVersion::V3 {
+        let (frame, json_bytes) = compress(state)?;
+        let chunks = frame.chunks(chunks::CHUNK_BYTES).map(|chunk| Value::Blob(chunk.to_vec())).collect();
+        return Ok(Encoded { text: COMPRESSED.to_owned(), chunks, json_bytes });
+    }
+    let text = to_json("snapshot", state)?;
+    let json_bytes = text.len() as u64;
+    if state.cluster_version() < ClusterVersion::V2 {
+        return Ok(Encoded { text, chunks: Vec::new(), json_bytes });
+    }
+    let chunks = chunks::split(&text).into_iter().map(|chunk| Value::Text(chunk.to_owned())).collect();
+    Ok(Encoded { text: CHUNKED.to_owned(), chunks, json_bytes })
 }
 
 impl SnapshotStore {
     pub(super) fn new(db: Database) -> Self {
-        Self { db, latest: Arc::default(), access: Arc::default(), bytes: Arc::default() }
+        Self { db, latest: Arc::default(), access: Arc::default(), sizes: Arc::default() }
     }
 
-    /// Whether a snapshot at this index is worth its cost.
-    pub(super) fn is_due(&self, index: u64) -> bool {
-        let last = self.latest.lock().as_ref().and_then(|(meta, _)| meta.last_log_id).map_or(0, |id| id.index);
-        index.saturating_sub(last) >= entries_between(self.bytes.load(Ordering::Relaxed))
+    /// Whether the log up to this index outweighs the last snapshot. So snapshots cost about as much as the log, however
+    /// large the state is.
+    pub(super) async fn is_due(&self, index: u64) -> io::Result<bool> {
+        let (after, last) = (self.sizes.lock().counted, sql_index(index));
+        let sum = "SELECT coalesce(sum(octet_length(entry)), 0) FROM log WHERE idx > ?1 AND idx <= ?2";
+        let bytes: i64 = self.db.run(move |c| c.query_row(sum, [after, last], |row| row.get(0))).await?;
+        let mut sizes = self.sizes.lock();
+        // Unless a snapshot was saved meanwhile.
+        if sizes.counted == after {
+            sizes.log += bytes.unsigned_abs();
+            sizes.counted = last.max(after);
+        }
+        Ok(sizes.log >= sizes.snapshot)
     }
 
     pub(super) async fn current(&self) -> io::Result<Option<Snapshot>> {
@@ -86,17 +112,15 @@ impl SnapshotStore {
         }
         let (header, version) = (to_json("snapshot header", meta)?, state.cluster_version());
         let encoded = Arc::clone(&state);
-        let mut text = tokio::task::spawn_blocking(move || to_json("snapshot", &*encoded))
+        let Encoded { text, chunks, json_bytes } = tokio::task::spawn_blocking(move || encode(&encoded))
             .await
             .map_err(|e| io::Error::other(format!("encoding the snapshot: {e}")))??;
-        self.bytes.store(text.len() as u64, Ordering::Relaxed);
-        let chunked = version >= ClusterVersion::V2;
+        let chunked = !chunks.is_empty();
         if chunked {
             self.db.run(|c| c.execute_batch(CHUNKS_TABLE)).await?;
             // A crash may have left a part of this very snapshot.
             self.delete_chunks_except(stored.unwrap_or(-1)).await?;
-            self.write_chunks(index, &text).await?;
-            text = CHUNKED.to_owned();
+            self.write_chunks(index, chunks).await?;
         }
         self.db
             .run(move |c| {
@@ -109,6 +133,7 @@ impl SnapshotStore {
                 transaction.commit()
             })
             .await?;
+        *self.sizes.lock() = Sizes { snapshot: json_bytes, log: 0, counted: index };
         *self.latest.lock() = Some((meta.clone(), state));
         if chunked {
             self.delete_chunks_except(index).await?;
@@ -130,35 +155,39 @@ impl SnapshotStore {
                 c.query_row("SELECT meta, state FROM snapshot", [], |row| Ok((row.get(0)?, row.get(1)?))).optional()
             })
             .await?;
-        let Some((meta, mut text)) = stored else { return Ok(None) };
+        let Some((meta, text)) = stored else { return Ok(None) };
         let meta: SnapshotMeta = from_json("snapshot header", &meta)?;
-        if text == CHUNKED {
-            text = self.read_chunks(last_index(&meta)).await?;
-        }
+        let index = last_index(&meta);
+        let text = match text.as_str() {
+            COMPRESSED => decompress(&self.read_chunks(index).await?)?,
+            CHUNKED => String::from_utf8(self.read_chunks(index).await?).map_err(io::Error::other)?,
+            _ => text,
+        };
+        *self.sizes.lock() = Sizes { snapshot: text.len() as u64, log: 0, counted: index };
         let state: ClusterState = from_json("snapshot", &text)?;
         *self.latest.lock() = Some((meta, Arc::new(state)));
         Ok(self.cached())
     }
 
     /// In one go, since this happens only before the node takes part.
-    async fn read_chunks(&self, index: i64) -> io::Result<String> {
+    async fn read_chunks(&self, index: i64) -> io::Result<Vec<u8>> {
         self.db
             .run(move |c| {
-                let mut select = c.prepare("SELECT text FROM snapshot_chunks WHERE last_index = ?1 ORDER BY number")?;
+                let mut select =
+                    c.prepare("SELECT CAST(text AS BLOB) FROM snapshot_chunks WHERE last_index = ?1 ORDER BY number")?;
                 let mut rows = select.query([index])?;
-                let mut text = String::new();
+                let mut bytes = Vec::new();
                 while let Some(row) = rows.next()? {
-                    text.push_str(&row.get::<_, String>(0)?);
+                    bytes.extend(row.get::<_, Vec<u8>>(0)?);
                 }
-                Ok(text)
+                Ok(bytes)
             })
             .await
     }
 
-    async fn write_chunks(&self, index: i64, text: &str) -> io::Result<()> {
+    async fn write_chunks(&self, index: i64, chunks: Vec<Value>) -> io::Result<()> {
         let insert = "INSERT INTO snapshot_chunks (last_index, number, text) VALUES (?1, ?2, ?3)";
-        for (number, chunk) in (0_i64..).zip(chunks::split(text)) {
-            let chunk = chunk.to_owned();
+        for (number, chunk) in (0_i64..).zip(chunks) {
             self.db.run(move |c| c.execute(insert, params![index, number, chunk])).await?;
         }
         Ok(())
@@ -169,15 +198,5 @@ impl SnapshotStore {
                       WHERE rowid IN (SELECT rowid FROM snapshot_chunks WHERE last_index <> ?1 LIMIT 4)";
         while self.db.run(move |c| c.execute(delete, [index])).await? > 0 {}
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::entries_between;
-
-    #[test]
-    fn larger_snapshots_are_rarer_up_to_a_bound() {
-        assert_eq!([1 << 20, 20 << 20, 1 << 30].map(entries_between), [0, 20_480, 50_000]);
     }
 }

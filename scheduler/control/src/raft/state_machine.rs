@@ -123,7 +123,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
-        if force || self.snapshots.is_due(self.applied.map_or(0, |id| id.index)) {
+        // If the log cannot be measured, the build reports why.
+        if force || self.snapshots.is_due(self.applied.map_or(0, |id| id.index)).await.unwrap_or(true) {
             Some(self.get_snapshot_builder().await)
         } else {
             None

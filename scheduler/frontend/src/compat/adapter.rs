@@ -28,6 +28,7 @@ impl Service for Adapter {
             let service = transaction.map_or_else(|| Ok(Arc::clone(&self.0)), |id| self.0.within(id))?;
             Ok(match (operation, parameters) {
                 (Operation::Prepare, row) => Outcome::Prepared(service.prepare_with(context, sql, row).await?),
+                (Operation::Split(_), _) => Outcome::Declined,
                 (Operation::QueryMany, Some(rows)) => {
                     service.query_many(context, sql, rows).await?.map_or(Outcome::Declined, Outcome::Rows)
                 }

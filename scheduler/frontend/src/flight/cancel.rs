@@ -3,10 +3,12 @@ use std::time::Duration;
 
 use ancho_core::error::{Error, ErrorKind, Result};
 use arrow_flight::{CancelStatus, FlightInfo};
+use bytes::Bytes;
 
 use super::{call::Call, decode_command, ticket::StatementTicket};
 use crate::{
     jobs::{JobState, kill_query},
+    parts::MAX_PARTS,
     service::StatementKind,
 };
 
@@ -18,7 +20,18 @@ const STOP_WAIT: Duration = Duration::from_secs(1);
 impl Call {
     /// Cancels the statement of an info, whether or not it has begun. Cancelling twice is fine.
     pub(super) async fn cancel(&self, info: &FlightInfo) -> Result<CancelStatus> {
-        let bytes = info.endpoint.iter().find_map(|e| e.ticket.as_ref()).map_or(&info.app_metadata, |t| &t.ticket);
+        let tickets: Vec<&Bytes> =
+            info.endpoint.iter().filter_map(|e| Some(&e.ticket.as_ref()?.ticket)).take(MAX_PARTS).collect();
+        let mut status = self.cancel_ticket(tickets.first().copied().unwrap_or(&info.app_metadata)).await?;
+        for part in tickets.into_iter().skip(1) {
+            if self.cancel_ticket(part).await? == CancelStatus::Cancelling {
+                status = CancelStatus::Cancelling;
+            }
+        }
+        Ok(status)
+    }
+
+    async fn cancel_ticket(&self, bytes: &Bytes) -> Result<CancelStatus> {
         let Some(ticket) = StatementTicket::read(bytes)? else {
             // Metadata is made at once.
             let command = decode_command(bytes).map_err(|_| Error::not_found("the info names no query of this server"));

@@ -1,5 +1,5 @@
 //! GetFlightInfo, GetSchema and DoGet: describing what a command asks for, and fetching it.
-use ancho_core::error::Result;
+use ancho_core::error::{Error, Result};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket, sql::Command};
 use bytes::Bytes;
@@ -16,6 +16,11 @@ use crate::{
     service::StatementKind,
     statements::EdgeRows,
 };
+
+/// Flight's location for the server that gave the ticket.
+const SAME_SERVER: &str = "arrow-flight-reuse-connection://?";
+/// More than an endpoint takes beside its handle and settings.
+const ENDPOINT_BYTES: usize = 1024;
 
 impl Call {
     /// The statement that a command names, and the schema of its result; `None` for another command.
@@ -65,27 +70,48 @@ impl Call {
             }
             other => self.planned(other).await?.map(|(handle, schema)| (handle, schema, None)),
         };
-        let ticket_of = |handle: Bytes| StatementTicket::new(handle, self.statements.context()).to_bytes();
-        let (schema, ticket) = match planned {
-            None => (self.metadata(&command)?.schema(), Bytes::from(command.into_any().encode_to_vec())),
+        let (schema, endpoint) = match planned {
+            None => (self.metadata(&command)?.schema(), vec![endpoint_of(command.into_any().encode_to_vec().into())]),
             Some((handle, ..)) if handle.kind == StatementKind::Update => {
                 let done = self.apply(handle, meter).await?;
-                (self.statements.announced(&done).await?, ticket_of(self.encode(&done)?))
+                (self.statements.announced(&done).await?, self.endpoints(&done, self.encode(&done)?).await?)
             }
-            Some((_, schema, Some(encoded))) if encoded.len() <= self.limit / 2 => (schema, ticket_of(encoded)),
+            Some((handle, schema, Some(encoded))) if encoded.len() <= self.limit / 2 => {
+                (schema, self.endpoints(&handle, encoded).await?)
+            }
             // Encoding checks that the client takes a handle of this size.
-            Some((handle, schema, _)) => (schema, ticket_of(self.encode(&handle)?)),
+            Some((handle, schema, _)) => (schema, self.endpoints(&handle, self.encode(&handle)?).await?),
         };
-        let endpoint = FlightEndpoint::new().with_ticket(Ticket::new(ticket));
         let mut info = FlightInfo {
             schema: schema_bytes(&schema)?,
-            ..FlightInfo::new().with_endpoint(endpoint).with_descriptor(descriptor).with_ordered(true)
+            ordered: endpoint.len() == 1,
+            endpoint,
+            ..FlightInfo::new().with_descriptor(descriptor)
         };
         // The descriptor repeats what the client sent, with the parameters that the ticket carries too.
         if info.encoded_len() > self.limit {
             info.flight_descriptor = None;
         }
         Ok(info)
+    }
+
+    /// One endpoint, or one for each part of the result if the session asks for that.
+    async fn endpoints(&self, handle: &StatementHandle, encoded: Bytes) -> Result<Vec<FlightEndpoint>> {
+        let context = self.statements.context();
+        let whole = StatementTicket::new(encoded.clone(), context).to_bytes();
+        // Each ticket repeats the statement, and all go into one message.
+        let most = context.settings.result_endpoints().min(self.limit / 2 / (whole.len() + ENDPOINT_BYTES));
+        let mut endpoints = Vec::new();
+        for (part, url) in self.statements.split(handle, most).await? {
+            let part = Some(serde_json::to_string(&part).map_err(|e| Error::internal(e.to_string()))?);
+            let endpoint =
+                endpoint_of(StatementTicket { part, ..StatementTicket::new(encoded.clone(), context) }.to_bytes());
+            endpoints.push(match url {
+                Some(url) => endpoint.with_location(url).with_location(SAME_SERVER),
+                None => endpoint,
+            });
+        }
+        Ok(if endpoints.is_empty() { vec![endpoint_of(whole)] } else { endpoints })
     }
 
     /// Applies an update; the handle that tells its outcome, however often it is fetched.
@@ -119,4 +145,8 @@ impl Call {
             }
         }
     }
+}
+
+fn endpoint_of(ticket: Bytes) -> FlightEndpoint {
+    FlightEndpoint::new().with_ticket(Ticket::new(ticket))
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::{
+    parts::ResultPart,
     request::{RequestContext, query_id},
     session::Settings,
 };
@@ -31,6 +32,9 @@ pub(super) struct StatementTicket {
     /// The announced schema, in the descriptor that a client polls with.
     #[prost(bytes = "bytes", tag = "104")]
     pub schema: Bytes,
+    /// A [`ResultPart`] as JSON. From cluster version 3 on, since older schedulers would send the whole result.
+    #[prost(string, optional, tag = "105")]
+    pub part: Option<String>,
 }
 
 impl StatementTicket {
@@ -73,6 +77,8 @@ impl StatementTicket {
             return Ok(call.clone());
         }
         let query_id = call.query_id.clone().or_else(|| Some(self.effective_query_id().into()));
-        Ok(RequestContext { settings: Settings::restored(&self.settings)?, query_id, ..call.clone() })
+        let part = self.part.as_deref().map(serde_json::from_str::<ResultPart>).transpose();
+        let part = part.map_err(|e| Error::invalid(format!("the ticket's part cannot be decoded: {e}")))?;
+        Ok(RequestContext { settings: Settings::restored(&self.settings)?, query_id, part, ..call.clone() })
     }
 }

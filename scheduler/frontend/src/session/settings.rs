@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 use ancho_core::error::{Error, Result};
 
 use super::{isolation::Isolation, values};
+use crate::parts::MAX_PARTS;
 
 /// Longest value. All settings together must fit a cookie of 4 KiB.
 const MAX_VALUE_BYTES: usize = 512;
@@ -12,10 +13,11 @@ const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
 /// `transaction_isolation` is one of `default_transaction_isolation`.
-const VARIABLE: [&str; 7] = [
+const VARIABLE: [&str; 8] = [
     "application_name",
     "default_transaction_isolation",
     "planning_timeout",
+    "result_endpoints",
     "search_path",
     "short_paths",
     "statement_timeout",
@@ -56,6 +58,7 @@ pub struct Settings {
     pub transaction_isolation: Option<Isolation>,
     /// `short_paths` is off.
     plans_every_statement: bool,
+    result_endpoints: Option<usize>,
 }
 
 impl Settings {
@@ -63,6 +66,11 @@ impl Settings {
     #[must_use]
     pub fn short_paths(&self) -> bool {
         !self.plans_every_statement
+    }
+
+    /// The most endpoints that a Flight result may have.
+    pub(crate) fn result_endpoints(&self) -> usize {
+        self.result_endpoints.unwrap_or(1)
     }
 
     /// The names of all settings.
@@ -97,6 +105,7 @@ impl Settings {
             }
             "planning_timeout" => values::duration_text(self.planning_timeout.unwrap_or_default()),
             "statement_timeout" => values::duration_text(self.statement_timeout.unwrap_or_default()),
+            "result_endpoints" => self.result_endpoints().to_string(),
             "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
             "search_path" if self.search_path.is_empty() => "public".to_owned(),
             "search_path" => values::names_text(&self.search_path),
@@ -131,6 +140,12 @@ impl Settings {
             }
             "planning_timeout" => self.planning_timeout = timeout()?.filter(|limit| !limit.is_zero()),
             "statement_timeout" => self.statement_timeout = timeout()?,
+            "result_endpoints" => {
+                let count =
+                    value.unwrap_or("1").trim().parse::<usize>().ok().filter(|count| (1..=MAX_PARTS).contains(count));
+                let count = count.ok_or_else(|| bad(&format!("a number from 1 to {MAX_PARTS}")))?;
+                self.result_endpoints = (count > 1).then_some(count);
+            }
             "schema" => self.search_path = value.filter(|v| !v.is_empty()).map(str::to_owned).into_iter().collect(),
             "search_path" => {
                 let path = values::names(value.unwrap_or_default())
@@ -160,6 +175,7 @@ impl Settings {
             self.application_name.is_some(),
             self.isolation.is_some(),
             self.planning_timeout.is_some(),
+            self.result_endpoints.is_some(),
             !self.search_path.is_empty(),
             self.plans_every_statement,
             self.statement_timeout.is_some(),
@@ -207,6 +223,7 @@ mod tests {
             ("planning_timeout", "1.5h", "90min"),
             ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
             ("search_path", "", "public"),
+            ("result_endpoints", "64", "64"),
             ("short_paths", "FALSE", "off"),
             ("default_transaction_isolation", "SNAPSHOT", "repeatable read"),
             ("transaction_isolation", "Serializable", "serializable"),
@@ -235,6 +252,8 @@ mod tests {
             ("statement_timeout", "soon"),
             ("statement_timeout", "25d"),
             ("search_path", "a,,b"),
+            ("result_endpoints", "0"),
+            ("result_endpoints", "65"),
             ("short_paths", "maybe"),
             ("search_path", "\"a"),
             ("application_name", "a\nb"),

@@ -1,5 +1,8 @@
 //! One try at planning and running a query, on one view of the cluster.
 mod datasets;
+#[doc(hidden)]
+pub mod divisible;
+mod fitted_session;
 mod recursive;
 mod shared_rows;
 pub(crate) mod sharing;
@@ -259,13 +262,15 @@ impl Attempt {
     async fn distributed(&self, plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = rules::finish_logical(plan, &self.session)?;
         gather::check(&plan, &self.session)?;
+        let fitted = fitted_session::fit(&self.session, &plan, costs.map(|(_, (_, estimator))| estimator))?;
+        let session = fitted.as_deref().unwrap_or(&self.session);
         let selected = match costs {
-            Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
+            Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, session)?.map(Box::new),
             None => None,
         };
         let (plan, session) = match selected.as_deref() {
             Some((plan, session)) => (plan, session),
-            None => (&plan, &self.session),
+            None => (&plan, session),
         };
         let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;

@@ -1,11 +1,12 @@
 //! A table of the replicated state, as the query engine sees it.
-use std::{future::ready, pin::Pin, sync::Arc};
+use std::{collections::BTreeSet, future::ready, pin::Pin, sync::Arc};
 
 use ancho_common::{
+    ids::PartitionId,
     partition::{PartitionKey, Partitioner, key},
     plan::{
         row_ids,
-        scan::{BucketLayout, CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
+        scan::{CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
         stable_scan::StableScanExec,
     },
 };
@@ -26,10 +27,15 @@ use super::{aggregates, scope::Scope};
 use crate::{
     distribute::{
         gather::GatherExec,
-        topology::{FEW_PARTITIONS, Topology},
+        partitioners::bucket_layout,
+        topology::{FEW_PARTITIONS, QueryTables, Topology},
     },
     reads::{ReadSet, Scan},
 };
+
+/// In the session of one part of a result: the partitions that it reads.
+#[derive(Debug)]
+pub(crate) struct OnlyPartitions(pub(crate) BTreeSet<PartitionId>);
 
 /// Schema and statistics come from the state; scans go to the owners of the partitions that a filter leaves.
 #[derive(Debug)]
@@ -84,7 +90,10 @@ impl AnchoTable {
         filters: &[Expr],
     ) -> ancho_common::error::Result<ScanSource> {
         let partitioner = topology.partitioners.of(&self.table)?;
-        let kept = matching_partitions(&self.table, &partitioner, filters)?;
+        let mut kept = matching_partitions(&self.table, &partitioner, filters)?;
+        if let Some(only) = session.config().get_extension::<OnlyPartitions>() {
+            kept.retain(|partition| only.0.contains(&partition.id));
+        }
         // A former version never changes.
         let is_former = topology.state.tables.get(&self.table.id).is_some_and(|now| now.version > self.table.version);
         if let Some(reads) = session.config().get_extension::<ReadSet>().filter(|_| !is_former) {
@@ -92,12 +101,9 @@ impl AnchoTable {
             reads.record(&self.table, &Scan { partitions: &kept, projection, filters, is_in_utc });
         }
         let named = self.schema.fields().len() > self.table.schema.0.fields().len();
-        let partitions = topology.place(&self.table, &kept, named)?;
-        let layout = partitioner.single_bucket().map(|(buckets, column)| BucketLayout {
-            buckets,
-            hash_version: self.table.partition_spec.hash_version,
-            column,
-        });
+        let others = session.config().get_extension::<QueryTables>().unwrap_or_default();
+        let partitions = topology.place_among(&self.table, &kept, named, &others.0)?;
+        let layout = bucket_layout(&partitioner).map(|(_, layout)| layout);
         Ok(ScanSource {
             table_id: self.table.id,
             table: self.table.name.to_string(),

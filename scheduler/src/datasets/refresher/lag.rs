@@ -1,4 +1,4 @@
-//! The lag of change streams. Only the leader can measure it, so it records those that fall behind for the others.
+//! The lag of change streams. Only a stream's scheduler can measure it, so it records those that fall behind for the others.
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{clock::now_ms, duty::Wakeups};
@@ -24,7 +24,7 @@ pub(super) fn of(engine: &StatementContext, dataset: &Declared<'_>, table: &Tabl
     Some(recorded(dataset).map_or(known.min(RECORDED_FROM_MS), |since| now_ms().saturating_sub(since)))
 }
 
-/// The leader's duty: keeps the records current.
+/// Every scheduler's duty: keeps the records current.
 pub(crate) async fn record(engine: Arc<StatementContext>) {
     let mut wakeups = Wakeups::new(engine.node().watch(), RECORD_EVERY);
     loop {
@@ -43,16 +43,17 @@ fn recorded(dataset: &Declared<'_>) -> Option<u64> {
     dataset.refreshes?.behind_since_ms
 }
 
-/// The datasets whose record differs from what this leader measures, with the measurement.
+/// The datasets whose record differs from what this scheduler measures, with the measurement.
 fn outdated(engine: &StatementContext) -> Vec<(String, Option<u64>)> {
     let mut outdated = Vec::new();
     let (state, now) = (engine.node().state(), now_ms());
+    let leads = engine.node().leadership().borrow().is_leader;
     for dataset in refresh::datasets(&state) {
         let Some(table) = dataset.table else { continue };
         let measured = match engine.writer().streams().get(table.id) {
             Some(progress) => progress.behind_since_ms.filter(|since| now.saturating_sub(*since) >= RECORDED_FROM_MS),
-            // A new leader has not begun to follow it yet.
-            None if streams::lag(engine, table.id).is_some() => continue,
+            // Another scheduler follows it, or soon will. The leader clears the record of a stream that has ended.
+            None if !leads || streams::lag(engine, table.id).is_some() => continue,
             None => None,
         };
         if measured != recorded(&dataset) {

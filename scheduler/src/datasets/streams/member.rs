@@ -45,7 +45,7 @@ pub(super) struct Member {
     failures: u32,
     backoff: ExponentialBackoff,
     retry_at: Instant,
-    /// The status may show an error, also one from an earlier leader.
+    /// The status may show an error, also one from an earlier scheduler.
     shows_error: bool,
     /// Until then its transactions did not wait for other datasets.
     pub(super) busy_until: Instant,
@@ -66,7 +66,7 @@ impl Member {
     pub(super) fn new(engine: Arc<StatementContext>, dataset: Arc<Streamed>, horizon: u64) -> Self {
         let stored = Checkpoint::of(&engine.node().state(), dataset.table);
         let order = stored.and_then(|stored| stored.order).unwrap_or(0);
-        // The lag goes on from what an earlier leader recorded.
+        // The lag goes on from what an earlier scheduler recorded.
         let behind_since_ms =
             engine.node().state().refresh_state(&dataset.spec.name).and_then(|known| known.behind_since_ms);
         let now = Instant::now();
@@ -91,7 +91,7 @@ impl Member {
 
     /// Connects if that is due, and finds out whether the table takes writes.
     pub(super) async fn prepare(&mut self, state: &ClusterState, news: &Arc<Notify>) {
-        // Another leader has committed, or a commit with an unknown outcome went through.
+        // Another scheduler has committed, or a commit with an unknown outcome went through.
         if !self.agrees_with(state) {
             self.connection = None;
         }

@@ -1,4 +1,4 @@
-//! The metrics of change streams. Only the leader updates them.
+//! The metrics of change streams. A stream's scheduler updates them, and the leader those of write-back.
 use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};

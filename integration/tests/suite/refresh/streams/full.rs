@@ -1,4 +1,6 @@
 //! Change streams under load, changes of the schema and crashes.
+mod shared;
+
 use std::{
     fs,
     ops::RangeInclusive,

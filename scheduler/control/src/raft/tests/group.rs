@@ -230,8 +230,13 @@ fn a_node_that_was_away_catches_up_from_a_snapshot() {
         assert_eq!(state, all);
         group.kill(id);
         let file = rusqlite::Connection::open(group.dir(id).join("raft.db")).expect("open");
-        let rows: i64 = file.query_row("SELECT count(*) FROM log", [], |row| row.get(0)).expect("count");
-        assert!(rows < 300, "node {id} still has {rows} entries in its log");
+        let number = |sql: &str| -> i64 { file.query_row(sql, [], |row| row.get(0)).expect(sql) };
+        let before = number("SELECT count(*) FROM log, snapshot WHERE idx <= last_index");
+        assert!(before < 300, "node {id} still has {before} entries that its snapshot includes");
+        let after = number("SELECT coalesce(sum(length(entry)), 0) FROM log, snapshot WHERE idx > last_index");
+        let stored = number("SELECT sum(length(text)) FROM snapshot_chunks");
+        let json = serde_json::to_vec(&*state).expect("JSON").len() as i64;
+        assert!(after < json && stored * 5 < json, "node {id}: log {after}, snapshot {stored}, state {json} bytes");
         drop(file);
         group.start(id).expect("restart");
     }

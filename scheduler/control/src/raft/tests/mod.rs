@@ -4,6 +4,7 @@ mod elections;
 mod group;
 mod membership;
 mod refusals;
+mod snapshots;
 mod storage;
 mod versions;
 

@@ -4,7 +4,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use ancho_common::{
+use ancho_core::{
     convert::{convert, find_name, match_names},
     error::{Condition, Error, Result},
     text_types::normalized,
@@ -16,7 +16,7 @@ use arrow::{
 
 /// Brings batches of other columns into those of a table, by name.
 #[derive(Debug)]
-pub(crate) struct Fitting {
+pub struct Fitting {
     schema: SchemaRef,
     /// For each column of the table, the column of the batches; none is NULL.
     sources: Vec<Option<usize>>,
@@ -29,7 +29,7 @@ impl Fitting {
     ///
     /// # Errors
     /// `Invalid` for a column that the table does not have, or that must have a value and is missing.
-    pub(crate) fn new(table: &str, given: &Schema, wanted: &SchemaRef) -> Result<Self> {
+    pub fn new(table: &str, given: &Schema, wanted: &SchemaRef) -> Result<Self> {
         let (given, columns) = (names(given), names(wanted));
         let sources = match_names(&given, &columns);
         if let Some((_, name)) = given.iter().enumerate().find(|(index, _)| !sources.contains(&Some(*index))) {
@@ -48,11 +48,24 @@ impl Fitting {
         }
     }
 
+    /// Counts rows that were converted elsewhere.
+    pub fn skip(&self, rows: usize) {
+        self.rows.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    /// Whether strings of batches in `given` are parsed into another type.
+    #[must_use]
+    pub fn parses_strings(&self, given: &Schema) -> bool {
+        self.sources.iter().zip(self.schema.fields()).any(|(source, field)| {
+            source.is_some_and(|index| given.field(index).data_type().is_string()) && !field.data_type().is_string()
+        })
+    }
+
     /// The next batch in the table's columns.
     ///
     /// # Errors
     /// `Invalid` for a value that does not fit its column; names the column and the row, counted from 1.
-    pub(crate) fn fit(&self, batch: &RecordBatch) -> Result<RecordBatch> {
+    pub fn fit(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let first_row = self.rows.fetch_add(batch.num_rows(), Ordering::Relaxed) + 1;
         let columns = self
             .sources

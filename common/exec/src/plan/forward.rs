@@ -1,0 +1,94 @@
+//! The call by which a scheduler has an executor convert and route one chunk of a client's rows.
+use ancho_core::error::{Error, Result};
+use ancho_proto::v1::{ForwardReply, ForwardRequest, ForwardedRows, forward_client::ForwardClient};
+use arrow::{array::RecordBatch, error::ArrowError, ipc::writer::StreamWriter};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
+
+use super::{
+    channels::Channels,
+    codec::{decode_target, encode_target},
+    router::{Route, SentRows},
+    row_checks::RowChecks,
+    session::plan_key,
+    write::WriteTarget,
+};
+
+/// The first message of a call, for batches of about `bytes`.
+pub fn request(
+    target: &WriteTarget,
+    checks: &RowChecks,
+    batches: &[RecordBatch],
+    bytes: usize,
+) -> Result<ForwardRequest> {
+    let failed = |e: ArrowError| Error::internal(format!("rows cannot be encoded: {e}"));
+    let first = batches.first().ok_or_else(|| Error::internal("a chunk has no batches"))?;
+    let mut writer =
+        StreamWriter::try_new(Vec::with_capacity(bytes + bytes / 8), first.schema_ref()).map_err(failed)?;
+    batches.iter().try_for_each(|batch| writer.write(batch)).map_err(failed)?;
+    let write = [encode_target(target), checks.encode(&target.schema)?].concat();
+    Ok(ForwardRequest { plan_key: plan_key(), write: write.into(), ipc: writer.into_inner().map_err(failed)?.into() })
+}
+
+/// The write that a first message belongs to.
+pub fn write_of(request: &ForwardRequest) -> Result<(WriteTarget, RowChecks)> {
+    if request.plan_key != plan_key() {
+        return Err(Error::unsupported("rows were forwarded by another release"));
+    }
+    let target = decode_target(&request.write)?;
+    let checks = RowChecks::decode(&request.write, &target.schema)?;
+    Ok((target, checks))
+}
+
+/// The executor's report.
+#[must_use]
+pub fn reply(sent: &[SentRows]) -> ForwardReply {
+    ForwardReply {
+        partitions: sent
+            .iter()
+            .map(|part| ForwardedRows { route: Some(part.route.to_proto()), rows: part.rows })
+            .collect(),
+    }
+}
+
+/// A chunk that an executor has encoded. Dropping it has no effect on the write.
+pub struct ForwardedChunk {
+    caller: String,
+    url: String,
+    requests: mpsc::Sender<ForwardRequest>,
+    replies: Streaming<ForwardReply>,
+}
+
+impl ForwardedChunk {
+    /// Hands a chunk to the executor at `url`. After an error, none of its rows has reached an owner.
+    pub async fn new(channels: Channels, caller: String, url: String, request: ForwardRequest) -> Result<Self> {
+        let (requests, receiver) = mpsc::channel(1);
+        requests.try_send(request).map_err(|_| Error::internal("a new channel is closed"))?;
+        let mut client = ForwardClient::new(channels.get(&url)?).max_decoding_message_size(usize::MAX);
+        let replies = client.route_rows(ReceiverStream::new(receiver)).await;
+        let replies = replies.map_err(|status| Error::of_call(&caller, &url, status))?.into_inner();
+        Ok(Self { caller, url, requests, replies })
+    }
+
+    /// Has the rows sent to their owners. `None` if the executor went away before it could be told.
+    pub async fn send(mut self) -> Result<Option<Vec<SentRows>>> {
+        if self.requests.send(ForwardRequest::default()).await.is_err() {
+            return Ok(None);
+        }
+        drop(self.requests);
+        let mut sent = Vec::new();
+        // To the end: many reset streams would make the server close the connection.
+        while let Some(reply) =
+            self.replies.message().await.map_err(|status| Error::of_call(&self.caller, &self.url, status))?
+        {
+            for part in reply.partitions {
+                sent.push(SentRows {
+                    rows: part.rows,
+                    ..SentRows::none(Route::from_proto(&part.route.unwrap_or_default())?)
+                });
+            }
+        }
+        Ok(Some(sent))
+    }
+}
