@@ -40,12 +40,18 @@ impl Scheduler {
             return self.propose_in_term(term, Command::AdvanceMoves { steps }, Then::Moved, context);
         }
         let plan = moves::due(&self.state, &PlacementPolicy::default());
-        if plan.is_empty() {
+        let command = match plan.is_empty() {
+            true => ancho_control::placement::primaries::even_out(&self.state, &PlacementPolicy::default()),
+            false => Some(plan.into_command()),
+        };
+        let Some(command) = command else {
             self.due_since = None;
-        } else if context.now.duration_since(*self.due_since.get_or_insert(context.now)) >= SETTLE {
+            return;
+        };
+        if context.now.duration_since(*self.due_since.get_or_insert(context.now)) >= SETTLE {
             self.due_since = None;
             self.moving = true;
-            self.propose_in_term(term, plan.into_command(), Then::Moved, context);
+            self.propose_in_term(term, command, Then::Moved, context);
         }
     }
 

@@ -13,9 +13,10 @@ use ancho_core::ids::{ExecutorId, PartitionId};
 
 use super::{
     PlacementPolicy,
+    groups::is_automatic,
     load::LEAST_WEIGHT,
     spread::neighbours,
-    units::{Family, Unit, units},
+    units::{Family, Unit, reunite, units},
 };
 use crate::state::{ClusterState, Command, NewMove, Relieves};
 
@@ -93,7 +94,33 @@ pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     // Those that are over but for the former owner cannot be moved again yet, and a plan without them would not be even.
     let busy = !state.moves.is_empty();
     let is_full = state.live_executors().any(|executor| !state.has_room(&executor.id, 0));
-    if busy || !(is_full || lacks(state) || leaves(state)) { MovePlan::default() } else { rebalance(state, policy) }
+    if busy || !(is_full || lacks(state) || leaves(state) || has_uneven_table(state) || has_strays(state)) {
+        MovePlan::default()
+    } else {
+        rebalance(state, policy)
+    }
+}
+
+/// An executor has far too little of a table with enough partitions, or too much of an automatic layout. Totals hide that
+/// once a new executor has got partitions of another table.
+fn has_uneven_table(state: &ClusterState) -> bool {
+    let takers: Vec<&ExecutorId> = state.executors.values().filter(|e| e.may_take()).map(|e| &e.id).collect();
+    let mut tables = state.tables.values().filter(|t| !t.is_hidden() && t.partitions.len() >= 2 * takers.len());
+    tables.any(|table| {
+        let weight = |id: &ExecutorId| {
+            table.partitions.owned_by(id).map(|p| p.bytes.max(LEAST_WEIGHT)).fold(0, u64::saturating_add)
+        };
+        let weights: Vec<u64> = takers.iter().copied().map(weight).collect();
+        let mean = weights.iter().copied().fold(0, u64::saturating_add) / takers.len().max(1) as u64;
+        let most = if is_automatic(table) { mean.saturating_add(mean / 5 * 2) } else { u64::MAX };
+        weights.iter().any(|weight| !(mean / TOO_LITTLE..=most).contains(weight))
+    })
+}
+
+/// A group of automatic layouts is on several executors.
+fn has_strays(state: &ClusterState) -> bool {
+    state.tables.values().filter(|table| is_automatic(table)).count() > 1
+        && !reunite(state, &mut units(state)).is_empty()
 }
 
 /// An executor is being emptied and owns something.
@@ -115,25 +142,23 @@ fn lacks(state: &ClusterState) -> bool {
 /// All moves that make the cluster even, and empty executors that are being emptied.
 #[must_use]
 pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
-    let before = units(state);
-    let mut units = before.clone();
-    let mut scales = Scales::of(state, &units);
+    let mut units = units(state);
+    let received = reunite(state, &mut units);
+    let mut scales = Scales { received, ..Scales::of(state, &units) };
     if scales.total.is_empty() {
         return MovePlan::default();
     }
     scales.empty_those_that_leave(&mut units);
     // Each round takes something off an uneven family, or leaves them and takes something off uneven executors: it ends.
     while scales.even_families(&mut units, policy.tolerance) | scales.even_executors(&mut units, policy.tolerance) {}
-    let mut moves: Vec<PlannedMove> = before
+    let mut moves: Vec<PlannedMove> = units
         .iter()
-        .zip(&units)
-        .filter(|(before, after)| before.owner != after.owner)
-        .flat_map(|(before, after)| {
-            before.parts.iter().map(move |part| PlannedMove {
+        .flat_map(|unit| {
+            unit.parts.iter().filter(|part| part.from != unit.owner).map(move |part| PlannedMove {
                 partition: part.partition,
                 epoch: part.epoch,
-                from: before.owner.clone(),
-                to: after.owner.clone(),
+                from: part.from.clone(),
+                to: unit.owner.clone(),
                 bytes: part.bytes,
             })
         })

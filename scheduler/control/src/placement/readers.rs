@@ -1,9 +1,12 @@
 //! Which replica of each partition a query reads: a pure function of the state.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ancho_core::ids::{ExecutorId, PartitionId};
 
-use super::{in_key_order, shape::Shape};
+use super::{groups::Bucketing, in_key_order, shape::Shape};
 use crate::state::{ClusterState, Executor, Table};
 
 /// What makes one query choose other replicas than the next.
@@ -36,14 +39,44 @@ pub fn readers_for<'a>(
     preference: &ReadPreference,
     plan_key: Option<&str>,
 ) -> BTreeMap<PartitionId, &'a Executor> {
+    readers_among(state, table, &Vec::from_iter(state.tables.values().cloned()), preference, plan_key)
+}
+
+/// As [`readers_for`], agreeing only with the `others` of one query.
+#[doc(hidden)]
+#[must_use]
+pub fn readers_among<'a>(
+    state: &'a ClusterState,
+    table: &Table,
+    others: &[Arc<Table>],
+    preference: &ReadPreference,
+    plan_key: Option<&str>,
+) -> BTreeMap<PartitionId, &'a Executor> {
     let plan_key = plan_key.filter(|_| !preference.primaries);
-    // Further replicas have no partner in the table with the fewest.
-    let shared = Shape::tables_like(state, &table.partition_spec).map(Table::replicas).min().unwrap_or(usize::MAX);
+    let (shape, mut bucketing) = (Shape::of(&table.partition_spec), Bucketing::of(state, &table.partition_spec));
+    let mut shared = usize::MAX;
+    for other in others.iter().map(|other| &**other).chain([table]) {
+        let nested = bucketing.zip(Bucketing::of(state, &other.partition_spec)).filter(|(a, b)| a.nests_with(b));
+        bucketing = nested.map(|(own, other)| own.common(&other)).or(bucketing);
+        if nested.is_some() || (shape.is_some() && Shape::of(&other.partition_spec) == shape) {
+            // Further replicas have no partner in the table with the fewest.
+            shared = shared.min(other.replicas());
+        }
+    }
     let shared = if preference.primaries { 1 } else { shared };
     let mut given: BTreeMap<&ExecutorId, usize> = BTreeMap::new();
     let mut readers = BTreeMap::new();
-    for partition in in_key_order(table) {
+    let mut partitions: Vec<_> = in_key_order(table).map(|p| (bucketing.map(|b| b.group(&p.key)), p)).collect();
+    partitions.sort_by_key(|(group, _)| *group);
+    let mut of_group: BTreeMap<(u32, &[ExecutorId]), &ExecutorId> = BTreeMap::new();
+    for (group, partition) in partitions {
         let choices = partition.owners.len().min(shared);
+        let group = group.map(|group| (group, &partition.owners[..choices]));
+        let known = group.and_then(|group| of_group.get(&group)).filter(|id| partition.owners.contains(id));
+        if let Some(reader) = known.and_then(|id| state.serving(id, partition)) {
+            readers.insert(partition.id, reader);
+            continue;
+        }
         let rank = |&(place, e): &(usize, &Executor)| {
             let busy = given.get(&e.id).copied().unwrap_or_default();
             let other_release = plan_key.is_some_and(|key| e.plan_key != key);
@@ -54,6 +87,7 @@ pub fn readers_for<'a>(
         let serving = owners.filter_map(|(place, id)| Some((place, state.serving(id, partition)?)));
         if let Some((_, chosen)) = serving.min_by_key(rank) {
             *given.entry(&chosen.id).or_default() += 1;
+            of_group.extend(group.map(|group| (group, &chosen.id)));
             readers.insert(partition.id, chosen);
         }
     }

@@ -7,7 +7,10 @@ use ancho_core::{
     partition::{PartitionKey, PartitionSpec},
 };
 
-use super::shape::Shape;
+use super::{
+    groups::{Bucketing, Groups, future_owners},
+    shape::Shape,
+};
 use crate::state::{ClusterState, Executor, Table};
 
 /// Gives out replicas of one table.
@@ -17,6 +20,11 @@ pub(super) struct Spread<'a> {
     held: Vec<(&'a Executor, usize)>,
     /// The tables that are bucketed alike.
     alike: Vec<&'a Table>,
+    /// The first table whose buckets nest with its own.
+    nesting: Option<Groups<'a>>,
+    bucketing: Option<Bucketing>,
+    /// Who was given a replica of each bucket.
+    given: BTreeSet<(u32, &'a ExecutorId)>,
 }
 
 impl<'a> Spread<'a> {
@@ -32,15 +40,26 @@ impl<'a> Spread<'a> {
         }
         let takers = state.executors.values().filter(|e| e.may_take());
         let held = takers.map(|e| (e, counts.get(&e.id).copied().unwrap_or_default())).collect();
-        Self { state, held, alike: Shape::tables_like(state, spec).collect() }
+        let bucketing = Bucketing::of(state, spec);
+        let nesting = bucketing.and_then(|bucketing| Groups::all(state, bucketing).next());
+        Self {
+            state,
+            held,
+            alike: Shape::tables_like(state, spec).collect(),
+            nesting,
+            bucketing,
+            given: BTreeSet::new(),
+        }
     }
 
     /// One more executor for a partition of `bytes`; `None` if it has no owner, or all that may take it have it.
     pub(super) fn next(&mut self, key: &PartitionKey, owners: &[ExecutorId], bytes: u64) -> Option<ExecutorId> {
         let state = self.state;
         let primary = owners.first()?;
-        let alike: BTreeSet<&ExecutorId> =
-            self.alike.iter().filter_map(|table| table.partition(key)).flat_map(|p| &p.owners).collect();
+        let nested = self.nesting.as_ref().and_then(|groups| groups.member(key));
+        let partners = self.alike.iter().filter_map(|table| table.partition(key)).chain(nested);
+        let alike: BTreeSet<&ExecutorId> = partners.flat_map(|p| future_owners(state, p)).collect();
+        let bucket = self.bucketing.map(|bucketing| bucketing.group(key));
         let zones = owners.iter().filter_map(|id| self.state.executors.get(id)).map(|e| e.zone.as_str());
         let zones: Vec<&str> = zones.filter(|zone| !zone.is_empty()).collect();
         let free = self.held.iter_mut().filter(|(e, _)| !owners.contains(&e.id));
@@ -51,12 +70,14 @@ impl<'a> Spread<'a> {
                 !state.has_room(&e.id, 0),
                 near,
                 !state.has_room(&e.id, bytes),
-                !alike.contains(&e.id),
+                !alike.contains(&e.id) && !bucket.is_some_and(|bucket| self.given.contains(&(bucket, &e.id))),
                 *held,
                 e.id < *primary,
             )
         })?;
         *held += 1;
+        let chosen: &'a Executor = chosen;
+        self.given.extend(bucket.map(|bucket| (bucket, &chosen.id)));
         Some(chosen.id.clone())
     }
 

@@ -1,4 +1,5 @@
 //! Placement on clusters that went through real commands.
+mod groups;
 mod moves;
 mod replicas;
 
@@ -297,7 +298,10 @@ proptest! {
             perform(&mut state, number, &change);
             let table = state.table(&TableName::public(format!("t{number}"))).unwrap().id;
             let (least, most) = spread(&state, table);
-            prop_assert!(most - least <= 1, "{least} to {most} of {count}");
+            // Groups are even, and one has several buckets if the table follows a smaller count.
+            let followed = layouts.keys().find(|other| *buckets && super::groups::line_up(**other, *count, executors));
+            let group = followed.map_or(1, |other| (count / other).max(1)) as usize;
+            prop_assert!(most - least <= group, "{least} to {most} of {count}");
             if *buckets {
                 let layout = owners(&state, table);
                 prop_assert_eq!(layouts.entry(*count).or_insert_with(|| layout.clone()), &layout);

@@ -204,7 +204,7 @@ struct Balance {
 }
 
 impl Balance {
-    /// Moves to begin, once the same need has been there for a while.
+    /// Moves to begin, or else followers to promote, once the same need has been there for a while.
     async fn due_moves(&mut self, inner: &Inner, state: &Arc<ClusterState>) -> Option<Command> {
         let now = Instant::now();
         if self.looked.is_some_and(|at| now.duration_since(at) < MOVE_INTERVAL) {
@@ -223,9 +223,14 @@ impl Balance {
         }
         let (looked_at, policy) = (Arc::clone(state), inner.options.placement.clone());
         let find = if self.capped { placement::moves::rebalance } else { placement::moves::due };
-        let plan = off_thread(move || find(&looked_at, &policy)).await?;
-        self.even = plan.is_empty().then(|| (Arc::clone(state), now));
-        if plan.is_empty() {
+        let (plan, promotions) = off_thread(move || {
+            let plan = find(&looked_at, &policy);
+            let promotions = plan.is_empty().then(|| placement::primaries::even_out(&looked_at, &policy)).flatten();
+            (plan, promotions)
+        })
+        .await?;
+        self.even = (plan.is_empty() && promotions.is_none()).then(|| (Arc::clone(state), now));
+        if self.even.is_some() {
             (self.wanted, self.capped) = (None, false);
             return None;
         }
@@ -234,6 +239,10 @@ impl Balance {
         }
         self.wanted = None;
         self.capped = plan.moves.len() >= inner.options.placement.max_placements;
+        if promotions.is_some() {
+            tracing::info!("evening out primaries");
+            return promotions;
+        }
         tracing::info!(%plan, "moving partitions");
         Some(plan.into_command())
     }

@@ -10,7 +10,7 @@ fn policy() -> PlacementPolicy {
 }
 
 /// Carries a plan out as if every copy were made at once.
-fn carry_out(state: &mut ClusterState, plan: &MovePlan) {
+pub(super) fn carry_out(state: &mut ClusterState, plan: &MovePlan) {
     apply(state, plan.clone().into_command());
     while !state.moves.is_empty() {
         let steps = state.moves.iter().map(|(id, known)| {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use crate::{
     placement::{
         self, PlacementPolicy,
-        readers::{ReadPreference, readers},
+        readers::{ReadPreference, readers, readers_among},
     },
     state::{testing::*, *},
 };
@@ -110,6 +110,51 @@ fn reads_go_round_and_keep_tables_that_are_bucketed_alike_together() {
     assert!((0..6).all(|turn| read(&cluster, t, turn) == read(&cluster, u, turn)));
     let single = cluster.table_with("v", 6, ("replicas", "1"));
     assert!((0..6).all(|turn| read(&cluster, t, turn) == read(&cluster, single, turn)));
+}
+
+#[test]
+fn only_the_tables_of_a_query_limit_its_replicas() {
+    let mut cluster = Cluster::with_executors(&["a", "b", "c"]);
+    let tables = [("t", 8), ("u", 32)].map(|(name, buckets)| cluster.table_with(name, buckets, ("replicas", "2")));
+    let read = |cluster: &Cluster, turn: usize| {
+        let query = tables.map(|table| std::sync::Arc::clone(&cluster.0.tables[&table]));
+        let preference = ReadPreference { turn, ..ReadPreference::default() };
+        query.each_ref().map(|table| {
+            let chosen = readers_among(&cluster.0, table, &query, &preference, None);
+            chosen.values().map(|e| e.id.0.clone()).collect::<String>()
+        })
+    };
+    let before = [read(&cluster, 0), read(&cluster, 1)];
+    assert_ne!(before[0], before[1]);
+    assert!(before.iter().all(|[coarse, fine]| coarse.repeat(4) == *fine), "{before:?}");
+    cluster.table_with("unrelated", 8, ("replicas", "1"));
+    assert_eq!([read(&cluster, 0), read(&cluster, 1)], before);
+}
+
+#[test]
+fn primaries_become_even_after_a_failover() {
+    let (mut cluster, policy) = (Cluster::with_executors(&["a", "b", "c"]), PlacementPolicy::default());
+    cluster.0.cluster_version = ancho_core::release::ClusterVersion::V3;
+    let tables = ["t", "u"].map(|name| cluster.table_with(name, 12, ("replicas", "3")));
+    for table in tables {
+        cluster.ok(write(table, WriteId::new(), (0..12).map(|number| cluster.replicated(table, number)).collect()));
+    }
+    let primaries = |cluster: &Cluster| {
+        tables.map(|t| cluster.0.tables[&t].partitions.values().map(|p| p.owners[0].0.clone()).collect::<String>())
+    };
+    for event in [Command::ExecutorDown { executor: id("a"), incarnation: "1".into() }, register("a", "again")] {
+        assert_eq!(placement::primaries::even_out(&cluster.0, &policy), None);
+        cluster.ok(event);
+        cluster.ok(placement::next(&cluster.0, &policy).unwrap());
+        assert_eq!(placement::primaries::even_out(&cluster.0, &policy), None, "not all replicas serve");
+        cluster.load_all();
+    }
+    assert!(!primaries(&cluster)[0].contains('a'));
+    cluster.ok(placement::primaries::even_out(&cluster.0, &policy).unwrap());
+    cluster.load_all();
+    let [t, u] = primaries(&cluster);
+    assert!(t == u && ['a', 'b', 'c'].map(|name| t.matches(name).count()) == [4; 3], "{t} {u}");
+    assert_eq!(placement::primaries::even_out(&cluster.0, &policy), None);
 }
 
 proptest! {
