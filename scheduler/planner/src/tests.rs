@@ -101,7 +101,9 @@ fn cluster() -> Arc<ClusterState> {
     for (name, partition_by, rows) in [
         ("a", &["bucket(8, k)"][..], 10_000_000),
         ("b", &["bucket(8, k)"], 10_000_000),
-        ("other_count", &["bucket(4, k)"], 10_000_000),
+        ("other_count", &["bucket(5, k)"], 10_000_000),
+        ("finer", &["bucket(32, k)"], 10_000_000),
+        ("one_bucket", &["bucket(1, k)"], 10_000_000),
         ("other_column", &["bucket(8, v)"], 10_000_000),
         ("whole", &[], 10_000_000),
         ("some", &[], 200_000),
@@ -160,6 +162,7 @@ async fn equal_buckets_meet_without_a_shuffle() {
     for sql in [
         "select a.v, b.v from a join b on a.k = b.k",
         "select a.v, b.v from a left join b on a.k = b.k",
+        "select a.v, f.v from a join finer f on a.k = f.k",
         "select a.v, b.v from a full join b on a.k = b.k",
         "select count(*) from a where exists (select 1 from b where b.k = a.k)",
         "select k, sum(v) from a group by k",
@@ -198,14 +201,44 @@ async fn anything_else_keeps_its_shuffle() {
     }
 }
 
-/// A stage that mixes the stored hash with the engine's own would join rows that never meet.
 #[tokio::test]
-async fn a_join_above_a_colocated_one_shuffles_both_its_sides() {
+async fn only_inputs_away_from_the_buckets_are_shuffled() {
     let state = cluster();
-    let sql = "select a.v, b.v, o.v from a join b on a.k = b.k join other_count o on o.k = a.k";
-    let text = plan(&state, sql, PlanOptions::default()).await.unwrap();
-    if text.contains("by_bucket") {
-        assert!(text.matches("NetworkShuffleExec").count() >= 2, "{text}");
+    for (from, routed, shuffles) in [
+        ("a join b on a.k = b.v", 1, 1),
+        ("a full join whole w on a.v = w.v and a.k = w.k", 1, 1),
+        ("a join b on a.k = b.k join other_count o on o.k = a.k", 1, 1),
+        ("a left join whole w on a.k = w.k left join b on a.k = b.v", 2, 2),
+        // One executor would do all the work.
+        ("one_bucket o join a on o.k = a.v", 0, 2),
+    ] {
+        let text = plan(&state, &format!("select * from {from}"), PlanOptions::default()).await.unwrap();
+        let counts = ["ancho_bucket_route", "NetworkShuffleExec"].map(|name| text.matches(name).count());
+        // Streams of whole buckets would not meet those of a shuffle.
+        assert!(counts == [routed, shuffles] && !text.contains("by_bucket"), "{from}\n{text}");
+    }
+}
+
+#[tokio::test]
+async fn few_large_buckets_are_split_on_their_executors() {
+    let state = cluster();
+    for sql in [
+        "select a.v, max(b.v) from a join b on a.k = b.k group by a.k, a.v",
+        "select k, sum(v) from a group by k union all select k, v from b",
+        "select * from (select k, rank() over (partition by k order by v) r from a) where r < 3",
+    ] {
+        let text = plan_for(&state, sql, PlanOptions::default(), 32).await.unwrap();
+        assert!(text.contains("], 32), input_partitions=32") && !text.contains("NetworkShuffleExec"), "{sql}\n{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_query_gets_streams_by_its_rows() {
+    let state = cluster();
+    for (from, streams) in [("few", 4), ("narrow", 8), ("a", 32), ("few cross join (select k from few) x", 32)] {
+        let sql = format!("select v, count(*) from {from} group by v");
+        let text = plan_for(&state, &sql, PlanOptions::default(), 32).await.unwrap();
+        assert!(text.contains(&format!("input_partitions={streams}")), "{sql}\n{text}");
     }
 }
 

@@ -72,7 +72,7 @@ pub struct PlacedPartition {
     pub scan: ScanPartition,
     /// Its owner.
     pub owner: Slot,
-    /// Bucket number, for tables whose only partition expression is a bucket.
+    /// Bucket number, in the bucket expression of the scan's layout.
     pub bucket: Option<u32>,
 }
 
@@ -101,7 +101,7 @@ pub struct ScanSource {
     pub partitions: Vec<PlacedPartition>,
     /// Partitions of the table before pruning.
     pub total_partitions: usize,
-    /// Present for tables partitioned by one bucket expression.
+    /// Present for tables with a bucket among their partition expressions.
     pub layout: Option<BucketLayout>,
     /// Estimates over `partitions`, one entry per column of `schema`.
     pub statistics: Statistics,
@@ -127,6 +127,8 @@ pub struct CayenneScanExec {
     slots: Option<Arc<[Slot]>>,
     /// Claims a hash on these output columns: every stream holds whole buckets.
     bucketed: Option<Vec<usize>>,
+    /// The stream of each bucket, modulo its length.
+    bucket_streams: Option<Arc<[usize]>>,
     variant: Option<Variant>,
     host: Option<Arc<dyn ScanHost>>,
     properties: Arc<PlanProperties>,
@@ -214,6 +216,7 @@ impl CayenneScanExec {
             streams,
             slots: None,
             bucketed: None,
+            bucket_streams: None,
             variant: None,
             host: None,
             metrics: ExecutionPlanMetricsSet::new(),
@@ -363,6 +366,18 @@ impl CayenneScanExec {
         }
     }
 
+    /// The same bucketed scan, reading bucket `b` on `streams[b % streams.len()]`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_bucket_streams(&self, streams: Arc<[usize]>) -> Self {
+        Self { bucket_streams: Some(streams), ..self.clone() }
+    }
+
+    fn stream_of(&self, partition: &PlacedPartition) -> usize {
+        let bucket = partition.bucket.unwrap_or(0) as usize;
+        self.bucket_streams.as_ref().map_or(bucket % self.streams, |streams| streams[bucket % streams.len()])
+    }
+
     /// The same scan with fewer columns; `columns` are output indices. Predicates may be over columns that do not come out.
     fn narrowed(&self, columns: &[usize]) -> Result<Self> {
         let projection =
@@ -411,7 +426,7 @@ impl CayenneScanExec {
         } else {
             Vec::new()
         };
-        let stream_of = self.bucketed.as_ref().map(|_| bucket_streams(&mine, slots, self.streams));
+        let stream_of = self.bucketed.as_ref().map(|_| mine.iter().map(|p| self.stream_of(p)).collect());
         let partitions = mine.iter().map(|p| p.scan).collect();
         Ok(Self {
             variant: Some(Variant { slot, partitions, stream_of }),
@@ -521,16 +536,6 @@ fn add_reading(plan: &dyn ExecutionPlan, metrics: &mut MetricsSet) {
         let is_shown = |name: &str| READING.contains(&name) || LOOKUPS.iter().any(|begin| name.starts_with(begin));
         leaf.iter().filter(|metric| is_shown(metric.value().name())).for_each(|m| metrics.push(Arc::clone(m)));
     }
-}
-
-/// Stream of each partition: a function of its bucket and of what all scans of the query share, so that a bucket is read
-/// by the same stream in every scan. Where buckets are dealt out in turn, neighbours on an executor get different streams.
-fn bucket_streams(partitions: &[&PlacedPartition], slots: &[Slot], streams: usize) -> Vec<usize> {
-    let mut executors: Vec<&str> = slots.iter().map(|s| s.executor.as_str()).collect();
-    executors.sort_unstable();
-    executors.dedup();
-    let stream = |bucket: u32| (bucket as usize / executors.len().max(1)) % streams.max(1);
-    partitions.iter().map(|p| p.bucket.map_or(0, stream)).collect()
 }
 
 impl DisplayAs for CayenneScanExec {

@@ -5,13 +5,14 @@
 //! scan is split into as many variants as its stage has tasks; the scans of one stage agree on their executors; the
 //! variants together read each partition once, also of a snapshot; nothing below relies on an order across a shuffle or on range
 //! partitioning; no rows between stages are of a type that the library announces as another one; a small table, which every task
-//! reads in full, is on the build side of a join.
+//! reads in full, is on the build side of a join; a shuffle to buckets sends each to the task that reads it.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::Error,
     ids::PartitionId,
     plan::{
+        bucket_route::BucketRoute,
         scan::{CayenneScanExec, ScanSource},
         split_scan::as_leaf,
         stable_scan::small_table::SmallTableExec,
@@ -26,7 +27,7 @@ use datafusion::{
         repartition::RepartitionExec,
     },
 };
-use datafusion_distributed::{DistributedExec, DistributedLeafExec, NetworkBoundaryExt};
+use datafusion_distributed::{DistributedExec, DistributedLeafExec, NetworkBoundaryExt, NetworkShuffleExec};
 
 use crate::refusal::{PlanError, PlanResult, Replan};
 
@@ -78,6 +79,7 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
             );
             return Err(Error::unsupported(text).into());
         }
+        check_routes(plan, stage.task_count())?;
         return walk(plan, Some(stage.task_count()));
     }
     if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
@@ -104,6 +106,36 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
         return Err(PlanError::refused(Replan::InOnePiece, "it relies on the order of rows across a shuffle"));
     }
     node.children().into_iter().try_for_each(|child| walk(child, tasks))
+}
+
+fn check_routes(stage: &Arc<dyn ExecutionPlan>, tasks: usize) -> PlanResult<()> {
+    let (mut open, mut leaves, mut routes) = (vec![stage], Vec::new(), Vec::new());
+    while let Some(node) = open.pop() {
+        leaves.extend(node.downcast_ref::<DistributedLeafExec>());
+        if !node.is_network_boundary() {
+            open.extend(node.children());
+        } else if node.is::<NetworkShuffleExec>()
+            && let Partitioning::Hash(keys, streams) = node.output_partitioning()
+        {
+            routes.extend(keys.iter().filter_map(BucketRoute::of).map(|route| (route, *streams)));
+        }
+    }
+    let is_valid = |(route, streams): &(BucketRoute, usize)| {
+        (route.streams as usize, route.tokens.len()) == (*streams, tasks * streams)
+            && leaves.iter().any(|leaf| follows(route, leaf) == Some(true))
+    };
+    if routes.iter().all(is_valid) { Ok(()) } else { Err(unsafe_plan("a shuffle misses the readers of its buckets")) }
+}
+
+/// Whether the route sends each bucket of the leaf to the executor that reads it.
+fn follows(route: &BucketRoute, leaf: &DistributedLeafExec) -> Option<bool> {
+    let source = leaf.original().downcast_ref::<CayenneScanExec>()?.source();
+    let nests = (source.layout.as_ref()?.buckets as usize).is_multiple_of(route.tasks.len());
+    source.partitions.iter().try_fold(nests, |all, partition| {
+        let task = route.tasks[partition.bucket? as usize % route.tasks.len()];
+        let slot = leaf.variants().get(task as usize)?.downcast_ref::<CayenneScanExec>()?.variant_slot()?;
+        Some(all && *slot == partition.owner)
+    })
 }
 
 fn holds_large_lists(data_type: &DataType) -> bool {

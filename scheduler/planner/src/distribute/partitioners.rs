@@ -1,7 +1,12 @@
 //! Checked partition expressions by table: checking them takes longer than planning a small query.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{error::Result, ids::TableId, partition::Partitioner};
+use ancho_common::{
+    error::Result,
+    ids::TableId,
+    partition::{Partitioner, spec::Kind},
+    plan::scan::BucketLayout,
+};
 use ancho_control::state::Table;
 use parking_lot::Mutex;
 
@@ -32,4 +37,12 @@ impl Partitioners {
         known.insert(table.id, Arc::clone(&checked));
         Ok(checked)
     }
+}
+
+/// The first bucket of one column among a table's partition expressions, with its position there.
+pub(crate) fn bucket_layout(partitioner: &Partitioner) -> Option<(usize, BucketLayout)> {
+    partitioner.expressions().iter().enumerate().find_map(|(position, expr)| {
+        let Kind::Bucket(buckets) = expr.kind else { return None };
+        Some((position, BucketLayout { buckets, hash_version: partitioner.spec().hash_version, column: expr.column? }))
+    })
 }

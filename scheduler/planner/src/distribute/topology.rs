@@ -12,12 +12,15 @@ use ancho_common::{
     },
 };
 use ancho_control::{
-    placement::readers::{ReadPreference, readers_for},
+    placement::readers::{ReadPreference, readers_among},
     sessions::unserved,
     state::{ClusterState, Executor, Partition, Table},
 };
 
-use super::{demand::demand, partitioners::Partitioners};
+use super::{
+    demand::demand,
+    partitioners::{Partitioners, bucket_layout},
+};
 
 /// Up to so many partitions, a statement may as well look at all of a table's.
 pub(crate) const FEW_PARTITIONS: usize = 64;
@@ -46,6 +49,10 @@ pub struct Topology {
 /// The staged write in each partition that a transaction has changed.
 pub type StagedWrites = BTreeMap<PartitionId, WriteId>;
 
+/// In the session of a plan that reads replicas: all its tables.
+#[derive(Debug, Default)]
+pub(crate) struct QueryTables(pub(crate) Vec<Arc<Table>>);
+
 impl Topology {
     /// What to read of partitions of a table, and where. Rows that are to be `named` are read where they will be deleted, at the
     /// primary, which also is the only one to have what a transaction has staged.
@@ -53,14 +60,31 @@ impl Topology {
     /// # Errors
     /// `Unavailable`, naming table and partition, where no owner can serve it now.
     pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
+        self.place_among(table, partitions, named, &[])
+    }
+
+    /// As [`Self::place`], choosing the replicas that meet those of the query's `others`.
+    pub(crate) fn place_among(
+        &self,
+        table: &Table,
+        partitions: &[&Partition],
+        named: bool,
+        others: &[Arc<Table>],
+    ) -> Result<Vec<PlacedPartition>> {
+        let bucket_position = match table.partition_spec.expressions.len() {
+            0 | 1 => Some(0),
+            _ => bucket_layout(&*self.partitioners.of(table)?).map(|(position, _)| position),
+        };
         let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
-        let readers = chooses.then(|| self.readers(table, partitions));
+        let readers = chooses.then(|| self.readers(table, partitions, others));
         let place = |partition: &&Partition| {
             let owner = match &readers {
                 Some(readers) if !self.staged.contains_key(&partition.id) => readers.get(&partition.id).copied(),
                 _ => self.state.serving_primary(partition),
             };
-            owner.map(|owner| self.place_at(partition, owner)).ok_or_else(|| unserved(&self.state, table, partition))
+            owner
+                .map(|owner| self.place_at(partition, owner, bucket_position))
+                .ok_or_else(|| unserved(&self.state, table, partition))
         };
         // An empty partition needs no owner: it has no rows to read.
         let placed: Result<_> =
@@ -70,12 +94,17 @@ impl Topology {
 
     /// Replicas are chosen over the whole table, so that tables that are bucketed alike agree. That is not worth it for a few
     /// partitions of many.
-    fn readers(&self, table: &Table, partitions: &[&Partition]) -> BTreeMap<PartitionId, &Executor> {
+    fn readers(
+        &self,
+        table: &Table,
+        partitions: &[&Partition],
+        others: &[Arc<Table>],
+    ) -> BTreeMap<PartitionId, &Executor> {
         let few = (partitions.len() <= FEW_PARTITIONS && table.partitions.len() > FEW_PARTITIONS).then(|| {
             let partitions = partitions.iter().map(|partition| (partition.id, Partition::clone(partition))).collect();
             Table { partitions, ..table.clone() }
         });
-        readers_for(&self.state, few.as_ref().unwrap_or(table), &self.preference, Some(&plan_key()))
+        readers_among(&self.state, few.as_ref().unwrap_or(table), others, &self.preference, Some(&plan_key()))
     }
 
     /// The executors that are up and have another plan key. They must get no plan.
@@ -85,12 +114,9 @@ impl Topology {
         self.state.live_executors().filter(|executor| executor.plan_key != key).map(slot).collect()
     }
 
-    fn place_at(&self, partition: &Partition, owner: &Executor) -> PlacedPartition {
+    fn place_at(&self, partition: &Partition, owner: &Executor, bucket_position: Option<usize>) -> PlacedPartition {
         let write_id = partition.commits.iter().rev().find(|c| c.version == partition.version).map(|c| c.write_id);
-        let bucket = match partition.key.0.as_slice() {
-            [Some(text)] => text.parse().ok(),
-            _ => None,
-        };
+        let bucket = bucket_position.and_then(|position| partition.key.0.get(position)?.as_ref()?.parse().ok());
         PlacedPartition {
             scan: ScanPartition {
                 partition: partition.id,

@@ -13,7 +13,8 @@ use datafusion::{
     physical_plan::{
         ChildrenPropertiesMode, DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, ReplaceChildrenOptions,
         coop::CooperativeExec,
-        metrics::{MetricValue, MetricsSet},
+        joins::HashJoinExec,
+        metrics::{Count, Metric, MetricValue, MetricsSet},
     },
 };
 use datafusion_distributed::BroadcastExec;
@@ -30,6 +31,7 @@ pub fn filled(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
 fn fill(node: &Arc<dyn ExecutionPlan>, taken: Option<&MetricsSet>) -> Result<Arc<dyn ExecutionPlan>> {
     let own = node.metrics().filter(|metrics| metrics.iter().next().is_some());
     let (implementation, own) = own.map(|metrics| implementation::of(node, &metrics)).unzip();
+    let own = if node.is::<HashJoinExec>() { own.map(with_busiest_stream) } else { own };
     let below = own.as_ref().filter(|_| node.is::<PacedExec>());
     let inputs = node.children().into_iter().map(|input| fill(input, below)).collect::<Result<Vec<_>>>()?;
     let hands_on = node.is::<CooperativeExec>() || node.is::<BroadcastExec>();
@@ -46,6 +48,18 @@ fn fill(node: &Arc<dyn ExecutionPlan>, taken: Option<&MetricsSet>) -> Result<Arc
         Some(metrics) => Arc::new(Filled { node, metrics, implementation: implementation.flatten() }),
         None => node,
     })
+}
+
+/// Adds the probe rows of a join's busiest stream. Sums over streams hide skew.
+fn with_busiest_stream(mut metrics: MetricsSet) -> MetricsSet {
+    let probed = metrics.iter().filter(|metric| metric.value().name() == "input_rows");
+    if let Some(busiest) = probed.max_by_key(|metric| metric.value().as_usize()).cloned() {
+        let count = Count::new();
+        count.add(busiest.value().as_usize());
+        let value = MetricValue::Count { name: "max_stream_rows".into(), count };
+        metrics.push(Arc::new(Metric::new_with_labels(value, None, busiest.labels().to_vec())));
+    }
+    metrics
 }
 
 /// What is said of rows; the time was another node's.

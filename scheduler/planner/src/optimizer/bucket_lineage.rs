@@ -1,21 +1,45 @@
 //! Follows a column down to the scan whose bucket column it holds, which tells on which executor each row is.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use ancho_common::{plan::scan::CayenneScanExec, workarounds::barrier::BarrierExec};
+use ancho_common::{
+    key_filter::keeps_keys,
+    plan::{group_top_n::GroupTopNExec, scan::CayenneScanExec},
+    workarounds::barrier::BarrierExec,
+};
 use datafusion::{
     common::{JoinSide, JoinType},
-    physical_expr::{PhysicalExpr, expressions::Column},
+    physical_expr::{
+        PhysicalExpr,
+        expressions::{CastExpr, Column},
+    },
     physical_plan::{
-        ExecutionPlan, aggregates::AggregateExec, coalesce_partitions::CoalescePartitionsExec, coop::CooperativeExec,
-        filter::FilterExec, joins::HashJoinExec, projection::ProjectionExec,
+        ExecutionPlan,
+        aggregates::AggregateExec,
+        coalesce_partitions::CoalescePartitionsExec,
+        coop::CooperativeExec,
+        filter::FilterExec,
+        joins::HashJoinExec,
+        projection::ProjectionExec,
+        repartition::RepartitionExec,
+        sorts::sort::SortExec,
+        windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
 use datafusion_distributed::DistributedLeafExec;
+
+use super::bucket_owners::BucketOwners;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
 pub(super) fn column_index(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     expr.downcast_ref::<Column>().map(Column::index)
+}
+
+/// The column of `input` that has the same buckets as `expr`. The bucket hash ignores the width of an integer.
+pub(super) fn key_column(expr: &Arc<dyn PhysicalExpr>, input: &Plan) -> Option<usize> {
+    let Some(cast) = expr.downcast_ref::<CastExpr>() else { return column_index(expr) };
+    let column = column_index(cast.expr())?;
+    keeps_keys(input.schema().fields().get(column)?.data_type(), cast.cast_type()).then_some(column)
 }
 
 /// The input columns that an output column of a join equals in every row: the one that it shows, unless that side is
@@ -50,7 +74,7 @@ pub(super) fn inputs_are_colocated(join: &HashJoinExec, build: &Plan) -> bool {
 }
 
 /// The scan in the node's own stage that reads the bucket of each row's value in `column` in the task that gives the row.
-fn bucketed_scan(node: &Plan, column: usize) -> Option<&CayenneScanExec> {
+pub(super) fn bucketed_scan(node: &Plan, column: usize) -> Option<&CayenneScanExec> {
     if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
         let scan = leaf.original().downcast_ref::<CayenneScanExec>()?;
         return (*scan.projection().get(column)? == scan.source().layout.as_ref()?.column).then_some(scan);
@@ -66,10 +90,18 @@ fn bucketed_scan(node: &Plan, column: usize) -> Option<&CayenneScanExec> {
             None => column,
         }
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
-        column_index(&projection.expr().get(column)?.expr)?
+        key_column(&projection.expr().get(column)?.expr, projection.input())?
     } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>().filter(|a| a.group_expr().is_single()) {
         column_index(&aggregate.group_expr().expr().get(column)?.0)?
-    } else if node.is::<BarrierExec>() || node.is::<CooperativeExec>() || node.is::<CoalescePartitionsExec>() {
+    } else if node.is::<BoundedWindowAggExec>() || node.is::<WindowAggExec>() {
+        (column < node.children().pop()?.schema().fields().len()).then_some(column)?
+    } else if node.is::<RepartitionExec>()
+        || node.is::<SortExec>()
+        || node.is::<GroupTopNExec>()
+        || node.is::<BarrierExec>()
+        || node.is::<CooperativeExec>()
+        || node.is::<CoalescePartitionsExec>()
+    {
         column
     } else {
         return None;
@@ -77,17 +109,8 @@ fn bucketed_scan(node: &Plan, column: usize) -> Option<&CayenneScanExec> {
     bucketed_scan(node.children().pop()?, below)
 }
 
-/// Whether equal values have the same bucket in both scans, and each bucket that both read has the same reader.
+/// Whether both scans read equal values in the same task.
 fn placed_alike(a: &CayenneScanExec, b: &CayenneScanExec) -> Option<bool> {
-    let hash = |scan: &CayenneScanExec| {
-        let layout = scan.source().layout.as_ref()?;
-        Some((layout.buckets, layout.hash_version, scan.source().schema.field(layout.column).data_type().clone()))
-    };
-    let (ours, theirs) = (readers(a)?, readers(b)?);
-    let same_readers = ours.iter().all(|(bucket, reader)| theirs.get(bucket).is_none_or(|other| other == reader));
-    Some(hash(a)? == hash(b)? && a.slots()? == b.slots()? && same_readers)
-}
-
-fn readers(scan: &CayenneScanExec) -> Option<BTreeMap<u32, &str>> {
-    scan.source().partitions.iter().map(|p| Some((p.bucket?, p.owner.executor.as_str()))).collect()
+    let merged = BucketOwners::of(a.source())?.merged(&BucketOwners::of(b.source())?);
+    Some(merged.is_some() && a.slots()? == b.slots()?)
 }

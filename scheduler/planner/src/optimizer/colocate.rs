@@ -2,25 +2,26 @@
 //!
 //! The rule runs after all others and after the slot list is stamped. It looks for a partitioned hash join, a window or a
 //! final aggregate, whose inputs are hash repartitions above row-wise nodes above scans, where the keys include the bucket
-//! column of every scan, the scans' buckets are made alike, and every bucket lies on one executor in all of them. It
+//! column of every scan, and every bucket that the scans have in common lies on one executor in all of them. It
 //! then drops the repartitions and makes each scan's streams out of whole buckets: bucket `b` is read by the same
-//! stream of the same slot in every scan.
+//! stream of the same slot in every scan. Where large buckets are too few for the streams, it leaves the repartitions,
+//! and `stages` makes them local.
 //!
 //! The streams then follow the stored bucket hash, not the engine's own. Both are called "hash partitioning" by the
 //! engine, so the rule must never leave a node that pairs the one with the other: it rewrites a node only where nothing
 //! above relies on how its output is spread until the next exchange ([`Spread`]), and rewrites everything below that
 //! belongs together or nothing.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use ancho_common::{
-    plan::scan::{BucketLayout, CayenneScanExec},
-    workarounds::barrier::BarrierExec,
-};
-use arrow::datatypes::DataType;
+use ancho_common::{plan::scan::CayenneScanExec, workarounds::barrier::BarrierExec};
 use datafusion::{
-    common::JoinSide,
+    common::{
+        JoinSide,
+        tree_node::{Transformed, TransformedResult, TreeNode},
+    },
     config::ConfigOptions,
     error::Result,
+    execution::SessionState,
     physical_expr::{Distribution, Partitioning, PhysicalExpr},
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
@@ -37,7 +38,18 @@ use datafusion::{
     },
 };
 
-use super::bucket_lineage::{column_index, join_sources};
+use super::{
+    bucket_lineage::{column_index, join_sources, key_column},
+    bucket_owners::BucketOwners,
+};
+
+/// A bucket of fewer rows is not worth splitting over streams.
+const MIN_SPLIT_ROWS: usize = 32_768;
+
+/// Whether the session's plans may rely on where buckets are.
+pub(super) fn is_on(session: &SessionState) -> bool {
+    session.physical_optimizers().iter().any(|rule| rule.name() == ColocateBuckets.name())
+}
 
 /// See the module.
 #[derive(Debug)]
@@ -68,10 +80,11 @@ enum Spread {
 
 fn rewrite(plan: Arc<dyn ExecutionPlan>, spread: Spread) -> Result<Arc<dyn ExecutionPlan>> {
     if spread == Spread::Free
-        && let Some(colocated) = colocated(&plan)?
+        && let Some((colocated, buckets)) = colocated(&plan)?
+        && !buckets.need_splitting()
     {
         // Below, only what ends in an exchange of its own (build sides) is still open.
-        return rewrite_children(colocated, Spread::Fixed);
+        return rewrite_children(buckets.assign_streams(colocated)?, Spread::Fixed);
     }
     rewrite_children(plan, spread)
 }
@@ -137,25 +150,32 @@ fn is_row_wise(plan: &Arc<dyn ExecutionPlan>) -> bool {
 /// How the streams of a rewritten subtree are made. Two subtrees may be joined without a shuffle if these agree.
 #[derive(Debug, Clone)]
 pub struct Buckets {
-    count: u32,
-    hash_version: u32,
-    data_type: DataType,
+    owners: BucketOwners,
     streams: usize,
-    placement: BTreeMap<u32, String>,
+    /// Of all its scans.
+    rows: usize,
 }
 
 impl Buckets {
-    fn agrees(&self, other: &Self) -> bool {
-        self.count == other.count
-            && self.hash_version == other.hash_version
-            && self.data_type == other.data_type
-            && self.streams == other.streams
-            && self.placement.iter().all(|(bucket, owner)| other.placement.get(bucket).is_none_or(|o| o == owner))
+    fn merged(&self, other: &Self) -> Option<Self> {
+        let owners = self.owners.merged(&other.owners).filter(|_| self.streams == other.streams)?;
+        Some(Self { owners, streams: self.streams, rows: self.rows.saturating_add(other.rows) })
     }
 
-    fn merged(mut self, other: Self) -> Self {
-        self.placement.extend(other.placement);
-        self
+    fn need_splitting(&self) -> bool {
+        self.rows >= self.owners.occupied() * MIN_SPLIT_ROWS && self.owners.are_too_few_for(self.streams)
+    }
+
+    /// Gives a bucket the same stream in all scans of the subtree. Its build sides are not rewritten yet.
+    fn assign_streams(&self, plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+        let streams: Arc<[usize]> = self.owners.streams(self.streams).into();
+        plan.transform_up(|node| {
+            Ok(match node.downcast_ref::<CayenneScanExec>().filter(|scan| scan.bucketed_columns().is_some()) {
+                Some(scan) => Transformed::yes(Arc::new(scan.with_bucket_streams(Arc::clone(&streams))) as _),
+                None => Transformed::no(node),
+            })
+        })
+        .data()
     }
 }
 
@@ -163,18 +183,18 @@ impl Buckets {
 pub type Rewritten = (Arc<dyn ExecutionPlan>, Buckets);
 
 /// The node without its shuffles, if that is possible.
-fn colocated(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+fn colocated(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Rewritten>> {
     if plan.downcast_ref::<HashJoinExec>().is_some_and(|j| *j.partition_mode() == PartitionMode::Partitioned) {
-        return Ok(join(plan, None)?.map(|(plan, _)| plan));
+        return join_in_place(plan, None);
     }
     if let Some(aggregate) = plan.downcast_ref::<AggregateExec>()
         && matches!(aggregate.mode(), AggregateMode::FinalPartitioned | AggregateMode::SinglePartitioned)
     {
         let groups: Vec<usize> = (0..aggregate.group_expr().expr().len()).collect();
-        return Ok(bucketed(plan, &groups)?.map(|(plan, _)| plan));
+        return bucketed(plan, &groups);
     }
     match window_keys(plan) {
-        Some(keys) => Ok(bucketed(plan, &keys)?.map(|(plan, _)| plan)),
+        Some(keys) => bucketed(plan, &keys),
         None => Ok(None),
     }
 }
@@ -216,7 +236,8 @@ fn bucketed(plan: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewr
         return through(plan, filter.input(), &mapped);
     }
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
-        let mapped: Vec<usize> = keys.iter().filter_map(|k| column_index(&projection.expr().get(*k)?.expr)).collect();
+        let mapped: Vec<usize> =
+            keys.iter().filter_map(|k| key_column(&projection.expr().get(*k)?.expr, projection.input())).collect();
         return through(plan, projection.input(), &mapped);
     }
     if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
@@ -224,7 +245,7 @@ fn bucketed(plan: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewr
     }
     if let Some(hash_join) = plan.downcast_ref::<HashJoinExec>() {
         return match hash_join.partition_mode() {
-            PartitionMode::Partitioned => join(plan, Some(keys)),
+            PartitionMode::Partitioned => join_in_place(plan, Some(keys)),
             PartitionMode::CollectLeft => probe_buckets(plan, hash_join, keys),
             PartitionMode::Auto => Ok(None),
         };
@@ -248,18 +269,13 @@ fn through(plan: &Arc<dyn ExecutionPlan>, child: &Arc<dyn ExecutionPlan>, keys: 
 }
 
 fn scan_buckets(scan: &CayenneScanExec, keys: &[usize]) -> Option<Rewritten> {
-    let BucketLayout { buckets, hash_version, column } = scan.source().layout.clone()?;
+    let column = scan.source().layout.as_ref()?.column;
     if scan.bucketed_columns().is_some() || !keys.iter().any(|k| scan.projection().get(*k) == Some(&column)) {
         return None;
     }
-    let mut placement = BTreeMap::new();
-    for partition in &scan.source().partitions {
-        placement.insert(partition.bucket?, partition.owner.executor.clone());
-    }
-    let data_type = scan.source().schema.field(column).data_type().clone();
-    let streams = scan.streams();
-    let plan = Arc::new(scan.with_buckets(keys.to_vec()));
-    Some((plan, Buckets { count: buckets, hash_version, data_type, streams, placement }))
+    let rows = scan.source().statistics.num_rows.get_value().copied().unwrap_or(0);
+    let buckets = Buckets { owners: BucketOwners::of(scan.source())?, streams: scan.streams(), rows };
+    Some((Arc::new(scan.with_buckets(keys.to_vec())), buckets))
 }
 
 fn aggregate_buckets(
@@ -295,6 +311,12 @@ fn probe_buckets(plan: &Arc<dyn ExecutionPlan>, join: &HashJoinExec, keys: &[usi
 /// # Errors
 /// Only what rewriting a plan can raise.
 pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Option<Rewritten>> {
+    let Some((plan, buckets)) = join_in_place(plan, keys)? else { return Ok(None) };
+    Ok(Some((buckets.assign_streams(plan)?, buckets)))
+}
+
+/// As [`join`], before buckets have their streams.
+fn join_in_place(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Option<Rewritten>> {
     let Some(join) = plan.downcast_ref::<HashJoinExec>() else { return Ok(None) };
     // NULL anywhere in the other side matters to these, wherever it is stored.
     if join.null_aware {
@@ -307,7 +329,8 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     };
     let Some((left, left_buckets)) = bucketed(join.left(), &left_keys)? else { return Ok(None) };
     let Some((right, right_buckets)) = bucketed(join.right(), &right_keys)? else { return Ok(None) };
-    if !left_buckets.agrees(&right_buckets) || !same_position(&left, &left_keys, &right, &right_keys) {
+    let Some(buckets) = left_buckets.merged(&right_buckets) else { return Ok(None) };
+    if !same_position(&left, &left_keys, &right, &right_keys) {
         return Ok(None);
     }
     let (left_on, right_on) = join.on().iter().cloned().unzip();
@@ -320,7 +343,7 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     {
         return Ok(None);
     }
-    Ok(Some((rebuilt, left_buckets.merged(right_buckets))))
+    Ok(Some((rebuilt, buckets)))
 }
 
 /// Rows that are spread by one of the keys are spread by all, but DataFusion wants an input to name exactly those.
@@ -358,7 +381,7 @@ fn bucket_output(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<usize>> {
     }
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
         let inner = bucket_output(projection.input())?;
-        let shown = projection.expr().iter().map(|p| column_index(&p.expr).unwrap_or(usize::MAX));
+        let shown = projection.expr().iter().map(|p| key_column(&p.expr, projection.input()).unwrap_or(usize::MAX));
         return Some(positions(shown, &inner));
     }
     if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {

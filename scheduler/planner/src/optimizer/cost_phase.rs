@@ -40,7 +40,7 @@ impl CostPhase {
         let cluster = Cluster {
             tasks: DistributedConfig::from_config_options(options)?.max_tasks_per_stage.max(1),
             broadcast_bytes: options.optimizer.hash_join_single_partition_threshold,
-            colocate: session.physical_optimizers().iter().any(|rule| rule.name() == "ancho_colocate_buckets"),
+            colocate: super::colocate::is_on(session),
         };
         let topology = session.config().get_extension::<Topology>();
         let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();

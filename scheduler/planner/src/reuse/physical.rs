@@ -54,7 +54,7 @@ impl PhysicalPlan {
             |then: &Arc<Table>| topology.state.tables.get(&then.id).is_some_and(|now| Arc::ptr_eq(then, now));
         workers == self.workers
             && self.tables.iter().all(is_current)
-            && self.scans.iter().all(|scan| is_placed_alike(scan, &topology))
+            && self.scans.iter().all(|scan| is_placed_alike(scan, &topology, &self.tables))
             && self.statistics.are_current(session)
     }
 
@@ -76,10 +76,10 @@ fn cluster(session: &SessionState) -> Option<(Arc<Topology>, Vec<Url>)> {
     is_ordinary.then_some((topology, workers))
 }
 
-fn is_placed_alike(scan: &ScanSource, topology: &Topology) -> bool {
+fn is_placed_alike(scan: &ScanSource, topology: &Topology, others: &[Arc<Table>]) -> bool {
     let Some(table) = topology.state.tables.get(&scan.table_id) else { return false };
     let partitions: Vec<_> = scan.partitions.iter().filter_map(|p| table.partitions.get(&p.scan.partition)).collect();
-    topology.place(table, &partitions, false).is_ok_and(|placed| placed == scan.partitions)
+    topology.place_among(table, &partitions, false, others).is_ok_and(|placed| placed == scan.partitions)
 }
 
 /// The tables of a plan. `None` if its physical plan may hold rows, or a value of a volatile function.

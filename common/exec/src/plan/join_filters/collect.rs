@@ -29,6 +29,7 @@ use datafusion::{
     },
 };
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 
 use super::index_keys::{DistinctKeys, IndexSubscription, TableIndex};
 
@@ -48,6 +49,8 @@ pub struct JoinKeysExec {
     /// The secondary indexes that scans may look the keys up in.
     indexes: Vec<TableIndex>,
     index_subscriptions: OnceLock<Vec<IndexSubscription>>,
+    /// Set if all streams collect together, for the subscriptions of stream 0.
+    merged: OnceLock<OnceLock<Arc<Mutex<Collector>>>>,
     /// The published sets, which live as long as the plan.
     memory: OnceLock<Arc<MemoryReservation>>,
     metrics: ExecutionPlanMetricsSet,
@@ -62,6 +65,7 @@ impl JoinKeysExec {
             subscriptions: OnceLock::new(),
             indexes: Vec::new(),
             index_subscriptions: OnceLock::new(),
+            merged: OnceLock::new(),
             memory: OnceLock::new(),
             metrics: ExecutionPlanMetricsSet::new(),
         }
@@ -77,6 +81,32 @@ impl JoinKeysExec {
     #[must_use]
     pub fn indexes(&self) -> &[TableIndex] {
         &self.indexes
+    }
+
+    /// Call it before any stream is executed.
+    pub(super) fn merge_streams(&self) {
+        self.merged.get_or_init(OnceLock::new);
+    }
+
+    /// Collects so many streams for the subscriptions of `stream`.
+    fn collector(&self, stream: usize, open: usize, context: &TaskContext) -> Arc<Mutex<Collector>> {
+        let mut columns: BTreeMap<usize, KeyColumn> = BTreeMap::new();
+        for subscription in self.subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream) {
+            columns.entry(subscription.column).or_default().filters.push(Arc::clone(&subscription.keys));
+        }
+        let pool = context.memory_pool();
+        let keys = (!columns.is_empty()).then(|| Keys {
+            columns,
+            rows: 0,
+            // Limited to a fair share, since it can be given up: the join must not run short for a filter's sake.
+            collected: MemoryConsumer::new(format!("JoinKeys[{stream}]")).with_can_spill(true).register(pool),
+            published: Arc::clone(
+                self.memory.get_or_init(|| Arc::new(MemoryConsumer::new("JoinFilters").register(pool))),
+            ),
+        });
+        let lookups = self.index_subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream);
+        let distinct = lookups.cloned().map(DistinctKeys::new).collect();
+        Arc::new(Mutex::new(Collector { open, keys, distinct }))
     }
 
     /// As [`subscribe_once`](Self::subscribe_once).
@@ -132,23 +162,14 @@ impl ExecutionPlan for JoinKeysExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let mut columns: BTreeMap<usize, KeyColumn> = BTreeMap::new();
-        for subscription in self.subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream) {
-            columns.entry(subscription.column).or_default().filters.push(Arc::clone(&subscription.keys));
-        }
-        let pool = context.memory_pool();
-        let keys = (!columns.is_empty()).then(|| Keys {
-            columns,
-            rows: 0,
-            // Limited to a fair share, since it can be given up: the join must not run short for a filter's sake.
-            collected: MemoryConsumer::new(format!("JoinKeys[{stream}]")).with_can_spill(true).register(pool),
-            published: Arc::clone(
-                self.memory.get_or_init(|| Arc::new(MemoryConsumer::new("JoinFilters").register(pool))),
-            ),
-        });
-        let lookups = self.index_subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream);
-        let distinct = lookups.cloned().map(DistinctKeys::new).collect();
-        let collecting = Collecting { input: self.input.execute(stream, context)?, keys, distinct };
+        let collector = match self.merged.get() {
+            Some(shared) => {
+                let streams = self.properties().partitioning.partition_count();
+                Arc::clone(shared.get_or_init(|| self.collector(0, streams, &context)))
+            }
+            None => self.collector(stream, 1, &context),
+        };
+        let collecting = Collecting { input: self.input.execute(stream, context)?, collector: Some(collector) };
         Ok(counted(Box::pin(collecting), Figures::of_passage(&self.metrics, stream)))
     }
 
@@ -205,12 +226,44 @@ impl Keys {
     }
 }
 
-struct Collecting {
-    input: SendableRecordBatchStream,
+struct Collector {
+    /// Streams that have not ended.
+    open: usize,
     /// `None` when the keys are not wanted, or cannot become complete.
     keys: Option<Keys>,
     /// The keys for indexes, as long as they are few.
     distinct: Vec<DistinctKeys>,
+}
+
+impl fmt::Debug for Collector {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Collector").field("open", &self.open).finish_non_exhaustive()
+    }
+}
+
+impl Collector {
+    fn observe(&mut self, next: Option<&Result<RecordBatch>>) {
+        match next {
+            Some(Ok(batch)) => {
+                self.keys = self.keys.take().and_then(|keys| keys.with(batch));
+                self.distinct.retain_mut(|keys| keys.add(batch));
+            }
+            Some(Err(_)) => (self.keys, self.distinct) = (None, Vec::new()),
+            None if self.open > 1 => self.open -= 1,
+            None => {
+                if let Some(keys) = self.keys.take() {
+                    keys.publish();
+                }
+                self.distinct.drain(..).for_each(DistinctKeys::publish);
+            }
+        }
+    }
+}
+
+struct Collecting {
+    input: SendableRecordBatchStream,
+    /// `None` after the end, which must count once.
+    collector: Option<Arc<Mutex<Collector>>>,
 }
 
 impl Stream for Collecting {
@@ -218,15 +271,9 @@ impl Stream for Collecting {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = ready!(self.input.poll_next_unpin(context));
-        match (self.keys.take(), &next) {
-            (Some(keys), Some(Ok(batch))) => self.keys = keys.with(batch),
-            (Some(keys), None) => keys.publish(),
-            _ => {}
-        }
-        match &next {
-            Some(Ok(batch)) => self.distinct.retain_mut(|keys| keys.add(batch)),
-            Some(Err(_)) => self.distinct.clear(),
-            None => self.distinct.drain(..).for_each(DistinctKeys::publish),
+        if let Some(collector) = self.collector.take() {
+            collector.lock().observe(next.as_ref());
+            self.collector = next.is_some().then_some(collector);
         }
         Poll::Ready(next)
     }

@@ -5,7 +5,8 @@
 //! when its input ends. A join polls its probe side only after that. Nothing waits for a filter: a file that is opened
 //! earlier is read in full, and so is every file if the memory pool has no room for the filter.
 //!
-//! A broadcast join has one set of keys for all streams. A co-located join has one for each stream.
+//! A broadcast join has one set of keys for all streams. A co-located join has one for each stream, unless its build
+//! side is repartitioned locally: then one set is collected below the repartition.
 //!
 //! Where the scanned table has a secondary index, a few keys of any type take the same way, and the scan looks them up.
 mod collect;
@@ -20,6 +21,7 @@ use datafusion::{
     error::Result,
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties, execution_plan::replace_children_if_necessary, joins::HashJoinExec,
+        repartition::RepartitionExec,
     },
 };
 
@@ -28,7 +30,6 @@ pub use self::{
     index_keys::{IndexLookup, MAX_INDEX_KEYS, PublishedKeys, TableIndex},
 };
 use self::{collect::Subscription, index_keys::IndexSubscription};
-use super::pace::PacedExec;
 
 /// A join's filter on one column of a scan. Rows that it rejects may be left out.
 #[derive(Debug, Clone)]
@@ -55,8 +56,12 @@ pub fn insert(plan: Arc<dyn ExecutionPlan>, indexes: &[TableIndex]) -> Result<Ar
             return Ok(Transformed::no(node));
         }
         let used = indexes.iter().filter(|index| usable.iter().any(|target| target.index == *index)).cloned();
-        let build = JoinKeysExec::new(Arc::clone(join.left())).with_indexes(used.collect());
-        let build: Arc<dyn ExecutionPlan> = Arc::new(build);
+        let repartition = join.left().downcast_ref::<RepartitionExec>();
+        let keys = JoinKeysExec::new(Arc::clone(repartition.map_or(join.left(), RepartitionExec::input)));
+        let mut build: Arc<dyn ExecutionPlan> = Arc::new(keys.with_indexes(used.collect()));
+        if repartition.is_some() {
+            build = replace_children_if_necessary(Arc::clone(join.left()), vec![build])?;
+        }
         let children = vec![build, Arc::clone(join.right())];
         replace_children_if_necessary(node, children).map(Transformed::yes)
     })
@@ -66,14 +71,19 @@ pub fn insert(plan: Arc<dyn ExecutionPlan>, indexes: &[TableIndex]) -> Result<Ar
 /// Connects a join's [`JoinKeysExec`] to the scans. Call it before each stream of the join is executed; it acts once.
 pub(super) fn link(node: &Arc<dyn ExecutionPlan>) {
     let Some(join) = node.downcast_ref::<HashJoinExec>() else { return };
-    let mut build = join.left();
-    while let (true, Some(input)) = (build.is::<PacedExec>(), build.children().pop()) {
-        build = input;
-    }
+    let repartition = targets::build_repartition(join);
+    let build = targets::unpaced(repartition.map_or(join.left(), RepartitionExec::input));
     if let Some(collector) = build.downcast_ref::<JoinKeysExec>() {
+        if repartition.is_some() {
+            collector.merge_streams();
+        }
         collector.subscribe_once(|| subscribe(join));
         collector.subscribe_indexes_once(|| subscribe_indexes(join, collector.indexes()));
     }
+}
+
+fn key_sets(join: &HashJoinExec) -> usize {
+    if targets::is_per_stream(join) { join.left().output_partitioning().partition_count() } else { 1 }
 }
 
 fn subscribe(join: &HashJoinExec) -> Vec<Subscription> {
@@ -81,7 +91,7 @@ fn subscribe(join: &HashJoinExec) -> Vec<Subscription> {
     let per_stream = targets::is_per_stream(join);
     let mut subscriptions = Vec::new();
     for target in targets::of(join) {
-        for stream in 0..join.left().output_partitioning().partition_count() {
+        for stream in 0..key_sets(join) {
             let keys = Arc::new(KeyFilter::default());
             subscriptions.push(Subscription { stream, column: target.build, keys: Arc::clone(&keys) });
             let stream = per_stream.then_some(stream);
@@ -95,7 +105,7 @@ fn subscribe_indexes(join: &HashJoinExec, indexes: &[TableIndex]) -> Vec<IndexSu
     let per_stream = targets::is_per_stream(join);
     let mut subscriptions = Vec::new();
     for target in index_keys::targets(join, indexes) {
-        for stream in 0..join.left().output_partitioning().partition_count() {
+        for stream in 0..key_sets(join) {
             let keys = Arc::<PublishedKeys>::default();
             subscriptions.push(IndexSubscription { stream, keys: target.keys.clone(), published: Arc::clone(&keys) });
             let stream = per_stream.then_some(stream);

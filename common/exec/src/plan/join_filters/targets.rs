@@ -69,9 +69,21 @@ pub(super) struct Target<'a> {
     pub(super) table_column: usize,
 }
 
-/// Whether each stream of the join has a build side of its own.
+/// The local repartition that a build side ends in. None of its outputs ends before all its inputs have.
+pub(super) fn build_repartition(join: &HashJoinExec) -> Option<&RepartitionExec> {
+    unpaced(join.left()).downcast_ref()
+}
+
+pub(super) fn unpaced(mut node: &Plan) -> &Plan {
+    while let (true, Some(input)) = (node.is::<PacedExec>(), node.children().pop()) {
+        node = input;
+    }
+    node
+}
+
+/// Whether each stream of the join has a set of keys of its own.
 pub(super) fn is_per_stream(join: &HashJoinExec) -> bool {
-    join.left().output_partitioning().partition_count() > 1
+    join.left().output_partitioning().partition_count() > 1 && build_repartition(join).is_none()
 }
 
 /// The scans that a join may filter.

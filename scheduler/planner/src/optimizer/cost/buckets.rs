@@ -1,14 +1,18 @@
 //! Finds the columns of a logical plan by which its rows are bucketed. Only costs depend on the answer.
+use ancho_common::key_filter::keeps_keys;
 use datafusion::{
     datasource::source_as_provider,
-    logical_expr::{Expr, JoinType, LogicalPlan},
+    logical_expr::{Expr, ExprSchemable, JoinType, LogicalPlan},
 };
 
-use crate::{catalog::table::AnchoTable, distribute::partitioners::Partitioners};
+use crate::{
+    catalog::table::AnchoTable,
+    distribute::partitioners::{Partitioners, bucket_layout},
+};
 
 /// The number of buckets, if `key` is the bucket column of the table that the plan's rows come from.
 pub(crate) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Partitioners) -> Option<u32> {
-    let mut index = position(plan, key)?;
+    let mut index = position(plan, unwidened(plan, key))?;
     loop {
         plan = match plan {
             LogicalPlan::Filter(filter) => &filter.input,
@@ -28,12 +32,21 @@ pub(crate) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Pa
             LogicalPlan::TableScan(scan) => {
                 let provider = source_as_provider(&scan.source).ok()?;
                 let table = provider.downcast_ref::<AnchoTable>()?.table();
-                let (count, column) = partitioners.of(table).ok()?.single_bucket()?;
+                let (_, layout) = bucket_layout(&*partitioners.of(table).ok()?)?;
                 let read = scan.projection.as_ref().map_or(Some(index), |columns| columns.get(index).copied());
-                return (read == Some(column)).then_some(count);
+                return (read == Some(layout.column)).then_some(layout.buckets);
             }
             _ => return None,
         };
+    }
+}
+
+/// A key over `plan` without a cast to a wider integer, which changes no bucket.
+pub(crate) fn unwidened<'a>(plan: &LogicalPlan, key: &'a Expr) -> &'a Expr {
+    let Expr::Cast(cast) = key else { return key };
+    match (cast.expr.get_type(plan.schema()), key.get_type(plan.schema())) {
+        (Ok(from), Ok(to)) if keeps_keys(&from, &to) => &cast.expr,
+        _ => key,
     }
 }
 

@@ -103,7 +103,8 @@ fn greedy(graph: &Graph, cluster: &Cluster, mut trees: Vec<Rc<Tree>>) -> Option<
 fn join(graph: &Graph, cluster: &Cluster, left: &Rc<Tree>, right: &Rc<Tree>, size: Size) -> Tree {
     let (build, probe) = if right.size.is_smaller_than(&left.size) { (right, left) } else { (left, right) };
     // Both sides have that key, so it is one of this join's.
-    let colocated = cluster.colocate && build.buckets.is_some() && build.buckets == probe.buckets;
+    let colocated =
+        build.buckets.zip(probe.buckets).is_some_and(|((key, a), (other, b))| key == other && cluster.aligns(a, b));
     let broadcast = match cluster.exchange(&build.size, &probe.size) {
         Exchange::Broadcast => true,
         Exchange::BroadcastUnlessColocated => !colocated,

@@ -2,6 +2,7 @@
 //!
 //! Join ordering and physical planning both decide here, so that the plan that runs is the one that was costed.
 use ancho_common::plan::scan::estimated_width;
+use ancho_control::placement::groups::line_up;
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
     datasource::source_as_provider,
@@ -99,6 +100,11 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Whether tables with these numbers of buckets are expected to be co-located.
+    pub(crate) fn aligns(&self, a: u32, b: u32) -> bool {
+        self.colocate && line_up(a, b, self.tasks)
+    }
+
     /// The exchange for a join that may be broadcast.
     #[must_use]
     pub fn exchange(&self, build: &Size, probe: &Size) -> Exchange {

@@ -4,7 +4,11 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan};
 use super::lineage::Place;
 use crate::{
     distribute::partitioners::Partitioners,
-    optimizer::cost::{buckets::bucket_count, join_plan::JoinPlan, size::Cluster},
+    optimizer::cost::{
+        buckets::{bucket_count, unwidened},
+        join_plan::JoinPlan,
+        size::Cluster,
+    },
     statistics::Estimator,
 };
 
@@ -29,11 +33,14 @@ impl Exchanges {
     /// Whether a pair of the join's keys comes from tables that are bucketed alike on it.
     fn is_colocated(&self, join: &Join) -> bool {
         let buckets = |input: &LogicalPlan, key: &Expr| {
-            self.buckets(Place::new(input, vec![input.schema().maybe_index_of_column(key.try_as_col()?)?]))
+            self.buckets(Place::new(
+                input,
+                vec![input.schema().maybe_index_of_column(unwidened(input, key).try_as_col()?)?],
+            ))
         };
-        join.on
-            .iter()
-            .any(|(left, right)| buckets(&join.left, left).is_some_and(|n| buckets(&join.right, right) == Some(n)))
+        join.on.iter().any(|(left, right)| {
+            buckets(&join.left, left).zip(buckets(&join.right, right)).is_some_and(|(a, b)| self.cluster.aligns(a, b))
+        })
     }
 
     fn buckets(&self, column: Place<'_>) -> Option<u32> {

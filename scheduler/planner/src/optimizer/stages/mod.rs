@@ -1,11 +1,15 @@
 //! Optional rules that remove stages and tasks from a distributed plan. Each task costs milliseconds, however few its rows.
 //!
 //! * `broadcasts` – build sides that each task can make itself
+//! * `shuffles` – inputs that stay on the executors of their buckets
+//! * `streams` – how many streams a task gets, decided before the plan is made
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
 //!
 //! Network nodes have their number of streams fixed, so only a rule that makes a new node can change it.
 mod broadcasts;
 mod estimates;
+mod shuffles;
+pub(crate) mod streams;
 mod tasks;
 
 use std::sync::Arc;
@@ -22,12 +26,15 @@ use datafusion_distributed::DistributedExec;
 use self::{
     broadcasts::Broadcasts,
     estimates::Estimates,
+    shuffles::Shuffles,
     tasks::{SCHEDULER_ROWS, Tasks},
 };
-use super::hints::is_enabled;
+use super::{colocate, hints::is_enabled};
 pub use crate::compat::rules::Switch;
 use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
 
+/// Shuffles one input of a join to the buckets of the other.
+pub(crate) const SHUFFLE_ONE_SIDE: &str = "ancho_shuffle_one_side";
 /// Replaces the broadcast of small tables by a cached copy.
 pub const CACHE_SMALL_TABLES: &str = "ancho_cache_small_tables";
 /// Drops a broadcast between inputs that are bucketed alike.
@@ -70,6 +77,8 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     };
     let has = |name: &str| is_enabled(session, name);
     let state = topology.state.as_ref();
+    let shuffles = Shuffles { state, one_side: has(SHUFFLE_ONE_SIDE) };
+    let plan = if colocate::is_on(session) { shuffles.rewrite(&plan, 1)? } else { plan };
     let broadcasts = Broadcasts { state, colocate: has(COLOCATE_BROADCASTS), cache: has(CACHE_SMALL_TABLES) };
     let plan = broadcasts.rewrite(&plan, 1)?;
     let sizes = sizes_stages(session);
