@@ -1,7 +1,8 @@
 //! Keeps a join from waiting forever for a stream that nobody reads. No report is known.
 //!
-//! A broadcast join with a dynamic filter starts only when all its streams have been polled. A partitioned join above it
-//! never polls the probe stream of a partition whose build side is empty. Such a stream is polled once in the background.
+//! A partitioned join never polls the probe stream of a partition whose build side is empty. But a broadcast join with a
+//! dynamic filter starts only when all its streams have been polled, and a repartition or shuffle queues the rows of an
+//! unpolled stream until its buffer is full. So such a stream is polled once in the background.
 use std::{
     pin::Pin,
     sync::Arc,
@@ -19,7 +20,7 @@ use datafusion::{
         repartition::RepartitionExec,
     },
 };
-use datafusion_distributed::NetworkBoundaryExt;
+use datafusion_distributed::{NetworkBoundaryExt, NetworkShuffleExec};
 use futures::{Stream, StreamExt};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -32,8 +33,11 @@ pub fn must_poll_probe(node: &Arc<dyn ExecutionPlan>) -> bool {
 }
 
 fn waits_for_all_streams(node: &Arc<dyn ExecutionPlan>) -> bool {
+    if node.is::<RepartitionExec>() || node.is::<NetworkShuffleExec>() {
+        return true;
+    }
     // An exchange polls all its inputs as soon as one output is polled.
-    if node.is::<RepartitionExec>() || node.is::<CoalescePartitionsExec>() || node.is_network_boundary() {
+    if node.is::<CoalescePartitionsExec>() || node.is_network_boundary() {
         return false;
     }
     let broadcast =

@@ -180,6 +180,24 @@ fn rows_are_packed_and_compressed_between_hosts() {
     });
 }
 
+/// The rows for each unread stream are more than a connection buffers.
+#[test]
+fn a_shuffled_join_ends_although_most_streams_have_no_build_row() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().executors(2).streams(2).start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE wide (k BIGINT, s TEXT) PARTITION BY (bucket(4, k))").await?;
+        let rows = "SELECT value, concat(value % 256, repeat('x', 1000)) FROM generate_series(1, 256000)";
+        client.update(&format!("INSERT INTO wide {rows}")).await?;
+        let sql = "SELECT count(b.k) FROM (SELECT * FROM wide WHERE k % 1000 = 7 AND k * k < 50) a LEFT JOIN wide b ON a.s = b.s";
+        tokio::time::timeout(Duration::from_secs(90), holds(&client, sql, "1000"))
+            .await
+            .context("the join hangs")??;
+        cluster.stop().await
+    });
+}
+
 mod full {
     use super::*;
 
@@ -188,7 +206,6 @@ mod full {
         run(streams_cost_no_traffic(8));
     }
 
-    /// Its tables are small, so exchanges are narrow in its run without [`SIZING`], and wide in that without any rule.
     #[test]
     fn generated_statements_agree_at_32_streams_between_hosts() {
         run(async {
