@@ -23,6 +23,7 @@ pub struct ClusterBuilder {
     version_retention: Option<Duration>,
     memory_bytes: u64,
     disk_reserve_bytes: Option<u64>,
+    fixes_streams: bool,
     more: StartOptions,
 }
 
@@ -35,6 +36,7 @@ impl Default for ClusterBuilder {
             version_retention: None,
             memory_bytes: 0,
             disk_reserve_bytes: None,
+            fixes_streams: true,
             more: StartOptions::default(),
         }
     }
@@ -61,6 +63,13 @@ impl ClusterBuilder {
     pub fn executors(mut self, n: usize) -> Self {
         self.options.executors = n;
         self
+    }
+
+    /// Streams of each executor, of which a query gets as many as it needs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn executor_streams(self, n: usize) -> Self {
+        Self { fixes_streams: false, ..self.streams(n) }
     }
 
     /// Streams per task of every query.
@@ -159,7 +168,7 @@ impl ClusterBuilder {
                     failover_after: self.options.failover_after,
                     local_files: vec![dir.join("files")],
                     transaction_idle: self.transaction_idle,
-                    streams: Some(self.options.streams),
+                    streams: self.fixes_streams.then_some(self.options.streams),
                     ..SchedulerOptions::new(dir)
                 })
             })

@@ -48,7 +48,7 @@ use crate::{
         suspects::Suspects,
         topology::{StagedWrites, Topology},
     },
-    optimizer::rules,
+    optimizer::{rules, stages::streams::FixedStreams},
     options::PlanOptions,
     reads::ReadSet,
     statistics::Cache,
@@ -253,6 +253,9 @@ impl Sessions {
             preference,
             staged,
         }));
+        if self.streams.is_some() {
+            config.set_extension(Arc::new(FixedStreams));
+        }
         if let Some(statistics) = &self.statistics {
             config.set_extension(Arc::clone(statistics));
         }

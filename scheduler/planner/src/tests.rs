@@ -94,7 +94,7 @@ fn cluster() -> Arc<ClusterState> {
             url: format!("http://127.0.0.{n}:1"),
             version: "0.1.0".into(),
             plan_key: plan_key(),
-            streams: 4,
+            streams: 32,
         };
         apply(&mut state, command);
     }
@@ -124,11 +124,16 @@ fn cluster() -> Arc<ClusterState> {
 }
 
 async fn plan(state: &Arc<ClusterState>, sql: &str, options: PlanOptions) -> PlanResult<String> {
-    plan_for(state, sql, options, 4).await
+    plan_for(state, sql, options, Some(4)).await
 }
 
-/// The plan for executors that run tasks on so many streams.
-async fn plan_for(state: &Arc<ClusterState>, sql: &str, options: PlanOptions, streams: usize) -> PlanResult<String> {
+/// The plan of a scheduler with this `--streams`.
+async fn plan_for(
+    state: &Arc<ClusterState>,
+    sql: &str,
+    options: PlanOptions,
+    streams: Option<usize>,
+) -> PlanResult<String> {
     let parts = WorkerParts {
         host: None,
         assigner: Arc::new(NoWrites),
@@ -138,7 +143,7 @@ async fn plan_for(state: &Arc<ClusterState>, sql: &str, options: PlanOptions, st
     };
     let here = worker(parts.clone());
     let url = Url::parse("http://127.0.0.9:1").unwrap();
-    let sessions = Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), Some(streams))?;
+    let sessions = Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), streams)?;
     let (session, running) = sessions.open(state, options)?;
     let attempt = Attempt::new(session, running);
     let statement = of_query(parse_query(sql)?)?;
@@ -194,6 +199,7 @@ async fn anything_else_keeps_its_shuffle() {
         "select k, v, count(*) from a group by grouping sets ((k), (v))",
         "select k, v, count(*) from a group by rollup (k, v)",
         "select a.v, w.v from a join whole w on a.k = w.k",
+        "select a.v, o.v from a join one_bucket o on a.k = o.k",
     ] {
         let text = plan(&state, sql, PlanOptions::default()).await.unwrap();
         assert!(text.contains("NetworkShuffleExec"), "{sql}\n{text}");
@@ -227,7 +233,7 @@ async fn few_large_buckets_are_split_on_their_executors() {
         "select k, sum(v) from a group by k union all select k, v from b",
         "select * from (select k, rank() over (partition by k order by v) r from a) where r < 3",
     ] {
-        let text = plan_for(&state, sql, PlanOptions::default(), 32).await.unwrap();
+        let text = plan_for(&state, sql, PlanOptions::default(), None).await.unwrap();
         assert!(text.contains("], 32), input_partitions=32") && !text.contains("NetworkShuffleExec"), "{sql}\n{text}");
     }
 }
@@ -237,8 +243,10 @@ async fn a_query_gets_streams_by_its_rows() {
     let state = cluster();
     for (from, streams) in [("few", 4), ("narrow", 8), ("a", 32), ("few cross join (select k from few) x", 32)] {
         let sql = format!("select v, count(*) from {from} group by v");
-        let text = plan_for(&state, &sql, PlanOptions::default(), 32).await.unwrap();
+        let text = plan_for(&state, &sql, PlanOptions::default(), None).await.unwrap();
         assert!(text.contains(&format!("input_partitions={streams}")), "{sql}\n{text}");
+        let fixed = plan_for(&state, &sql, PlanOptions::default(), Some(16)).await.unwrap();
+        assert!(fixed.contains("input_partitions=16"), "{sql}\n{fixed}");
     }
 }
 
@@ -247,10 +255,11 @@ async fn a_query_gets_streams_by_its_rows() {
 async fn executors_of_one_stream_share_joins_and_aggregates() {
     let state = cluster();
     for sql in ["select a.v, o.v from a join other_count o on a.v = o.v", "select v, count(*) from a group by v"] {
-        let text = plan_for(&state, sql, PlanOptions::default(), 1).await.unwrap();
+        let text = plan_for(&state, sql, PlanOptions::default(), Some(1)).await.unwrap();
         assert!(text.contains("NetworkShuffleExec") && !text.contains("CollectLeft"), "{sql}\n{text}");
     }
-    let text = plan_for(&state, "select a.v, b.v from a join b on a.k = b.k", PlanOptions::default(), 1).await.unwrap();
+    let text =
+        plan_for(&state, "select a.v, b.v from a join b on a.k = b.k", PlanOptions::default(), Some(1)).await.unwrap();
     assert!(text.contains("by_bucket") && !text.contains("NetworkShuffleExec"), "{text}");
 }
 

@@ -106,7 +106,7 @@ async fn join_filters_pass_a_local_repartition(client: &Client) -> anyhow::Resul
 }
 
 async fn start() -> anyhow::Result<(Cluster, Client)> {
-    let cluster = ClusterBuilder::default().executors(2).streams(32).start().await?;
+    let cluster = ClusterBuilder::default().executors(2).executor_streams(32).start().await?;
     let client = cluster.client()?;
     let large = format!("SELECT value, value % 1000 FROM generate_series(1, {LARGE_ROWS})");
     let own = [("base", BASE.sql()), ("large", large)].map(|(name, rows)| (name, "BIGINT", "bucket(16, k)", rows));

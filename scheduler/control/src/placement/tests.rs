@@ -301,7 +301,7 @@ proptest! {
             // Groups are even, and one has several buckets if the table follows a smaller count.
             let followed = layouts.keys().find(|other| *buckets && super::groups::line_up(**other, *count, executors));
             let group = followed.map_or(1, |other| (count / other).max(1)) as usize;
-            prop_assert!(most - least <= group, "{least} to {most} of {count}");
+            prop_assert!(most - least <= group && (group == 1 || 2 * most <= 3 * least), "{least} to {most} of {count}");
             if *buckets {
                 let layout = owners(&state, table);
                 prop_assert_eq!(layouts.entry(*count).or_insert_with(|| layout.clone()), &layout);

@@ -11,6 +11,9 @@ const ROWS_PER_STREAM: usize = 8192;
 /// A table may be on one executor, whose scan gives a stream at least this many batches.
 const MAX_SHARING_EXECUTORS: usize = 8;
 
+/// In the sessions of a scheduler with `--streams`, which holds for every query.
+pub(crate) struct FixedStreams;
+
 /// The streams for each task of `plan`, if it needs fewer than the session has.
 pub(crate) fn fewer_streams(
     plan: &LogicalPlan,
@@ -18,7 +21,8 @@ pub(crate) fn fewer_streams(
     session: &SessionState,
 ) -> Option<usize> {
     let topology = session.config().get_extension::<Topology>()?;
-    if topology.streams <= MIN_STREAMS || !sizes_stages(session) {
+    let is_fixed = session.config().get_extension::<FixedStreams>().is_some();
+    if is_fixed || topology.streams <= MIN_STREAMS || !sizes_stages(session) {
         return None;
     }
     let (mut rows, mut open) = (largest_input(plan)?, vec![plan]);
