@@ -321,6 +321,12 @@ impl StatementContext {
         FileGuard { local_files: self.local_files.clone(), node: self.node.clone(), principal }
     }
 
+    /// Comes before a transaction may take its snapshot.
+    async fn yield_to_swap(&self) -> Result<()> {
+        let Some(transaction) = &self.within else { return Ok(()) };
+        futures::FutureExt::boxed(self.transactions.yield_to_swap(transaction)).await
+    }
+
     /// What statements read, the newest state being this.
     fn seen(&self, newest: Arc<ClusterState>) -> Arc<ClusterState> {
         self.within.as_ref().map_or_else(|| Arc::clone(&newest), |transaction| transaction.sees(&newest))
@@ -418,6 +424,7 @@ impl StatementContext {
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
+        self.yield_to_swap().await?;
         let files = self.file_tables();
         until_served(&self.node, self.patience.partition_wait, |state, retry| {
             let state = self.seen(state);
@@ -457,6 +464,7 @@ impl StatementContext {
 
     /// What statements read now.
     pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
+        self.yield_to_swap().await?;
         let state = self.seen(self.node.linearizable().await?);
         self.check_permit(&state)?;
         Ok(state)

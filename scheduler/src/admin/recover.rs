@@ -15,7 +15,7 @@ use ancho_common::{
 use ancho_control::{
     raft::submit::propose,
     sessions::{stored::replayed, unserved},
-    state::{ClusterState, Command, NewPartition, NewTable, Outcome, Partition, Table},
+    state::{ClusterState, Command, NewPartition, NewTable, Outcome, Partition, PublishedSnapshot, Table},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
@@ -52,6 +52,25 @@ struct Substitute {
     table: TableId,
     snapshot: Option<Uuid>,
     rows: u64,
+}
+
+/// Where the store has rows of a table.
+#[derive(Debug, Clone, Copy)]
+enum Source<'a> {
+    Backup(&'a Table),
+    Snapshot(Uuid),
+    /// What a relayout uploaded beside this snapshot.
+    Upload(&'a PublishedSnapshot),
+}
+
+/// A source that may replace a lost partition.
+#[derive(Debug, Clone, Copy)]
+struct Candidate<'a> {
+    source: Source<'a>,
+    /// Of the table.
+    version: u64,
+    /// The version of the partition, if it was stored as part of a relayout's copy.
+    copied: Option<u64>,
 }
 
 /// Gives up a partition that nobody can serve.
@@ -115,39 +134,34 @@ async fn substitute(
     lost: &Partition,
 ) -> Result<Option<Substitute>> {
     let mut damage = None;
-    let mut versions: Vec<(u64, Option<Uuid>)> = Vec::new();
-    versions.extend(state.backup(table.id).map(|backup| (backup.version, None)));
-    versions
-        .extend(state.snapshots.published.get(&table.id).into_iter().flatten().map(|s| (s.table_version, Some(s.id))));
-    versions.sort_by_key(|(version, _)| *version);
-    for (version, snapshot) in versions.into_iter().rev() {
+    for candidate in candidates(state, table, lost).into_iter().rev() {
+        let Candidate { source, version, copied } = candidate;
         // Its keys then mean other rows, so all are loaded, and the new partition is found among them.
         let has_former_layout = version < state.layout_since(table.id);
-        if has_former_layout && table.partition_spec.is_numbered() {
-            return Err(Error::unsupported(format!(
-                "the store has table {} only in a former layout, which does not tell the rows of this partition; \
-                 recover it with --empty, then use RESTORE TABLE",
-                table.name
-            )));
-        }
         let loaded = async {
-            let Some(id) = snapshot else {
-                let Some(rows) = backed_up(state, table, (!has_former_layout).then_some(lost)).map(Arc::new) else {
-                    return Ok(None);
-                };
-                return Box::pin(load(engine, table, lost, rows, version, None)).await.map(Some);
+            let (rows, snapshot) = match source {
+                Source::Backup(backup) => {
+                    (backed_up(state, table, backup, (!has_former_layout).then_some(lost)).map(Arc::new), None)
+                }
+                Source::Upload(beside) => (uploaded(table, lost, beside, version).await?.map(Arc::new), None),
+                Source::Snapshot(id) => {
+                    let all = engine.publisher().contents(state, table, id).await?;
+                    let part = all.set.partitions.iter().find(|part| part.key == lost.key);
+                    let own = part.map(|part| Arc::new(all.rows.only(part.partition)));
+                    (if has_former_layout { Some(all.rows) } else { own }, Some(id))
+                }
             };
-            let all = engine.publisher().contents(state, table, id).await?;
-            let rows = match all.set.partitions.iter().find(|part| part.key == lost.key) {
-                _ if has_former_layout => all.rows,
-                Some(part) => Arc::new(all.rows.only(part.partition)),
-                None => return Ok(None),
-            };
-            load(engine, table, lost, rows, version, snapshot).await.map(Some)
+            let Some(rows) = rows else { return Ok(None) };
+            if table.partition_spec.is_numbered() && !takes_rows(state, table, lost, candidate)? {
+                return Ok(None);
+            }
+            Box::pin(load(engine, table, lost, rows, version, snapshot)).await.map(Some)
         };
         match loaded.await {
             Ok(None) => break,
-            Err(error) if error.kind == ErrorKind::Corrupt => {
+            Err(error)
+                if error.kind == ErrorKind::Corrupt || (error.kind == ErrorKind::NotFound && copied.is_some()) =>
+            {
                 damage.get_or_insert(error);
             }
             // It has left the list.
@@ -158,9 +172,91 @@ async fn substitute(
     damage.map_or(Ok(None), Err)
 }
 
+/// Oldest first.
+fn candidates<'a>(state: &'a ClusterState, table: &Table, lost: &Partition) -> Vec<Candidate<'a>> {
+    let (swap, mut all) = (state.layout_since(table.id), Vec::new());
+    if let Some(backup) = state.backup(table.id) {
+        all.push(Candidate { source: Source::Backup(backup), version: backup.version, copied: None });
+    }
+    for snapshot in state.snapshots.published.get(&table.id).into_iter().flatten() {
+        let version = snapshot.table_version;
+        all.push(Candidate { source: Source::Snapshot(snapshot.id), version, copied: None });
+        if let Some(part) = snapshot.partitions.get(&lost.id).filter(|_| version < swap) {
+            all.push(Candidate { source: Source::Upload(snapshot), version: swap, copied: Some(part.version) });
+        }
+    }
+    if let Some(backup) = state.backup_of_copy(table.id)
+        && let Some(part) = backup.partitions.get(&lost.id)
+    {
+        all.push(Candidate { source: Source::Backup(backup), version: swap, copied: Some(part.version) });
+    }
+    all.sort_by_key(|candidate| (candidate.version, candidate.copied.unwrap_or(u64::MAX)));
+    all
+}
+
+/// Whether a numbered partition gets the rows of a candidate. Those of a former layout all go to the last one recovered.
+///
+/// # Errors
+/// `Unsupported` where rows may have moved between it and a partition that is served.
+fn takes_rows(state: &ClusterState, table: &Table, lost: &Partition, candidate: Candidate<'_>) -> Result<bool> {
+    let others = table.partitions.values().filter(|other| other.id != lost.id && other.version > 0);
+    let (served, also_lost): (Vec<&Partition>, Vec<&Partition>) =
+        others.partition(|other| state.serving_owner(other).is_some());
+    // Partitions that were recovered since then do not count.
+    let survives = |version: u64| served.iter().any(|other| may_have_committed(other, 1, version));
+    let (swap, overwrite) = (state.layout_since(table.id), state.last_overwrite(table.id));
+    let has_former_layout = candidate.version < swap;
+    let mixes = if has_former_layout {
+        served.iter().any(|other| other.rows > 0)
+    } else {
+        // Catching up moves updated rows too.
+        let lacks_a_round = candidate.copied.is_some_and(|stored| may_have_committed(lost, stored + 1, swap));
+        (lacks_a_round && survives(swap)) || (candidate.version < overwrite && survives(overwrite))
+    };
+    if mixes {
+        return Err(Error::unsupported(format!(
+            "table {} has no primary key and was overwritten or repartitioned since it was stored, so rows would be \
+             duplicated or missing; recover its lost partitions with --empty, then use RESTORE TABLE",
+            table.name
+        )));
+    }
+    Ok(!has_former_layout || also_lost.is_empty())
+}
+
+/// Whether a partition had reached a version by a version of its table, or no longer remembers.
+fn may_have_committed(partition: &Partition, version: u64, table_version: u64) -> bool {
+    let commit = partition.commits.iter().find(|commit| commit.version == version);
+    version <= partition.version && commit.is_none_or(|commit| commit.table_version <= table_version)
+}
+
+/// The rows that were uploaded of a partition for its swap. No set describes them.
+async fn uploaded(
+    table: &Table,
+    lost: &Partition,
+    beside: &PublishedSnapshot,
+    swap: u64,
+) -> Result<Option<PublishedTable>> {
+    #[derive(Deserialize)]
+    struct Manifest {
+        rows: u64,
+    }
+    let Some(part) = beside.partitions.get(&lost.id) else { return Ok(None) };
+    let (store, manifest) = (beside.location.open()?, part.manifest.clone());
+    let json = store.read_checked(&manifest).await?;
+    let Manifest { rows } =
+        serde_json::from_slice::<Manifest>(&json).map_err(|e| Error::corrupt(format!("{}: {e}", manifest.key)))?;
+    let altered = table.alterations.iter().find(|alteration| alteration.version > swap);
+    Ok(Some(PublishedTable::new(SnapshotSource {
+        table: table.name.to_string(),
+        location: serde_json::to_string(&beside.location).map_err(|e| Error::internal(e.to_string()))?,
+        folder: beside.folder.clone(),
+        schema: Arc::clone(&altered.map_or(&table.schema, |alteration| &alteration.before).0),
+        parts: vec![SnapshotPart { partition: lost.id, version: part.version, rows, manifest }],
+    })))
+}
+
 /// The rows that the asynchronous journals have of a table, or of only one partition.
-fn backed_up(state: &ClusterState, table: &Table, only: Option<&Partition>) -> Option<PublishedTable> {
-    let backup = state.backup(table.id)?;
+fn backed_up(state: &ClusterState, table: &Table, backup: &Table, only: Option<&Partition>) -> Option<PublishedTable> {
     let (mut parts, mut replays) = (Vec::new(), BTreeMap::new());
     for stored in backup.partitions.values().filter(|stored| only.is_none_or(|only| only.key == stored.key)) {
         let Some(journal) = &stored.journal else { continue };

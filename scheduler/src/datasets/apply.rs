@@ -90,6 +90,7 @@ impl<'a> Applier<'a> {
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
             let former = self.engine.node().state().table(&TableName::public(&dataset.name)).cloned();
+            let swaps = former.as_ref().map_or(0, |table| self.engine.node().state().swap_count(table.id));
             let work = Box::pin(self.dataset(dataset, false));
             let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
@@ -98,7 +99,7 @@ impl<'a> Applier<'a> {
             }
             let change = applied.unwrap_or_else(|error| failed(dataset, &error));
             let action = change["action"].as_str().unwrap_or_default();
-            if let Some(warning) = former.and_then(|table| local_writes::warning(&table, dataset, action)) {
+            if let Some(warning) = former.and_then(|table| local_writes::warning(&table, swaps, dataset, action)) {
                 tracing::warn!("{warning}");
                 warnings.push(warning);
             }

@@ -17,10 +17,10 @@ enum Written {
     Possibly,
 }
 
-/// For a table as it was before `spec` was applied, and the `action` that the apply reports.
-pub(super) fn warning(former: &Table, spec: &DatasetSpec, action: &str) -> Option<String> {
+/// For a table and its number of layout `swaps` before `spec` was applied, and the `action` that the apply reports.
+pub(super) fn warning(former: &Table, swaps: u64, spec: &DatasetSpec, action: &str) -> Option<String> {
     let was = former.dataset.as_ref()?.spec().ok()?;
-    let written = written(former, &was)?;
+    let written = written(former, swaps, &was)?;
     let consequence = if RELOADED.contains(&action) {
         "this apply replaced its rows, which discards what was written"
     } else {
@@ -34,7 +34,7 @@ pub(super) fn warning(former: &Table, spec: &DatasetSpec, action: &str) -> Optio
 }
 
 /// `None` if it has only what its source gave, or what its source gets too.
-fn written(table: &Table, spec: &DatasetSpec) -> Option<Written> {
+fn written(table: &Table, swaps: u64, spec: &DatasetSpec) -> Option<Written> {
     let loaded = table.dataset.as_ref().filter(|_| stores_rows(spec) && !table.is_published_elsewhere())?;
     let is_newer =
         |partition: &Partition| partition.commits.last().is_some_and(|c| c.table_version > loaded.loaded_version);
@@ -46,8 +46,8 @@ fn written(table: &Table, spec: &DatasetSpec) -> Option<Written> {
         // After a restore or a loss, the last load is not known.
         return Some(if loaded.refreshed_at_ms.is_some() { Written::Certainly } else { Written::Possibly });
     }
-    // Other loads keep what was written before them.
-    (loaded.refresh_mode != "full" && loaded.loaded_version > 1).then_some(Written::Possibly)
+    // Other loads keep what was written before them. A swap advances the version, but is no load.
+    (loaded.refresh_mode != "full" && loaded.loaded_version > 1 + swaps).then_some(Written::Possibly)
 }
 
 /// What the refreshes of `spec` do to the writes.

@@ -31,6 +31,17 @@ pub(super) fn first_partitions(
     if automatic && !TableOptions::parse(&table.params).spreads {
         return Err(Error::unsupported(format!("table {name} has spread = 'off'")));
     }
+    if automatic
+        && !table.snapshot_policy()?.creates
+        && table
+            .partitions
+            .values()
+            .any(|partition| partition.journal.is_none() && state.is_restorable(table, partition))
+    {
+        return Err(Error::unsupported(format!(
+            "table {name} fails over from a snapshot, and its option `snapshots` allows none of new partitions"
+        )));
+    }
     let declared = NewTable {
         name: name.clone(),
         if_not_exists: false,

@@ -24,7 +24,12 @@ use tokio::time::{Instant, sleep};
 use super::{change, changes, check, dropped, replay::replay};
 use crate::{
     context::StatementContext,
-    write::{WriteKind, load::created, optimize::optimize},
+    write::{
+        WriteKind,
+        load::created,
+        open_work::{OpenWork, Usage},
+        optimize::optimize,
+    },
 };
 
 const REPORT_EVERY: Duration = Duration::from_millis(500);
@@ -35,7 +40,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(50);
 const HOLD_PAUSE: Duration = Duration::from_secs(2);
 /// The longest wait for transactions and ingests, and for a round that is short enough.
 const MAX_WAIT: Duration = Duration::from_secs(480);
-/// Younger transactions do not delay a swap once it has waited as long: a busy table always has some.
+/// The longest wait for transactions that have used only other tables so far.
+const MAX_WAIT_FOR_OTHERS: Duration = Duration::from_secs(60);
+/// Younger statements do not delay a swap once it has waited as long: they run again, and a busy table always has some.
 const SHORT_WORK: Duration = Duration::from_secs(1);
 /// Bytes a second below which an object store counts as down.
 const MIN_UPLOAD_RATE: u64 = 1 << 20;
@@ -171,7 +178,7 @@ impl Job<'_> {
             let obstacle = self.obstacle(&state, began.elapsed()).await;
             if obstacle.is_none() && is_short && Instant::now() >= next_hold {
                 self.engine.publisher().upload_copy(&state, self.table, self.copy, &mut uploaded).boxed().await?;
-                if self.try_swap(&uploaded).await? {
+                if self.try_swap(&uploaded, began.elapsed()).await? {
                     return Ok(());
                 }
                 self.advance(RelayoutStep::CatchUp { rounds }).await?;
@@ -208,15 +215,27 @@ impl Job<'_> {
         } else if state.is_publishing(self.table, now_ms()) {
             Some("a snapshot was being made")
         } else {
-            (self.automatic && is_long && waited < MAX_WAIT).then_some("a transaction was open")
+            let spares_write = self.automatic && is_long && waited < MAX_WAIT;
+            (spares_write || self.spares_transaction(&open, waited)).then_some("a transaction was open")
         }
     }
 
-    async fn try_swap(&self, uploaded: &BTreeMap<PartitionId, SnapshotPart>) -> Result<bool> {
+    /// Nobody asked for an automatic swap, so a client may not be prepared to retry.
+    fn spares_transaction(&self, open: &OpenWork, waited: Duration) -> bool {
+        let patience = match open.usage {
+            Usage::Unused => Duration::ZERO,
+            Usage::Possible => MAX_WAIT_FOR_OTHERS,
+            Usage::Used => MAX_WAIT,
+        };
+        self.automatic && waited < patience
+    }
+
+    async fn try_swap(&self, uploaded: &BTreeMap<PartitionId, SnapshotPart>, waited: Duration) -> Result<bool> {
         self.advance(RelayoutStep::Close).await?;
         pause(RelayoutPhase::Closing).await;
-        // An ingest that this misses has seen the hold, and waits.
-        if self.engine.open_work(self.table).boxed().await.ingests > 0 {
+        // An ingest or transaction that this misses has seen the hold, and waits.
+        let open = self.engine.open_work(self.table).boxed().await;
+        if open.ingests > 0 || self.spares_transaction(&open, waited) {
             return Ok(false);
         }
         self.round().await?;

@@ -44,7 +44,7 @@ impl Due {
             .listed()
             .filter(|table| table.load.is_none())
             .filter_map(|table| {
-                let policy = table.snapshot_policy().ok()?;
+                let policy = table.snapshot_policy().ok().filter(|policy| policy.creates)?;
                 let trigger = policy.automatic.or(has_only_a_new_layout(state, table).then_some(Trigger::Commits(1)));
                 let trigger = trigger.filter(|_| !would_overwrite_its_source(state, table))?;
                 Some((table.id, (table.as_ref(), policy, trigger)))

@@ -169,7 +169,11 @@ impl Publisher {
             return Err(still_loading(&table));
         }
         check_stores_rows(&table)?;
-        let policy = table.snapshot_policy()?;
+        let mut policy = table.snapshot_policy()?;
+        if unasked && policy.automatic.is_none() {
+            // It only follows a swap, which must not expire the snapshots that were made by hand.
+            policy.retention = Duration::MAX;
+        }
         if !policy.creates {
             return Err(Error::unsupported(format!(
                 "table {name} has no snapshots made of it; change its option `snapshots`"

@@ -165,7 +165,7 @@ pub struct Writer {
     renews_checkpoints: bool,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
-    ingests: Arc<open_work::Ingests>,
+    claims: Arc<open_work::Claims>,
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,
@@ -190,7 +190,7 @@ impl Writer {
             renews_checkpoints: false,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
-            ingests: Arc::default(),
+            claims: Arc::default(),
             streams: Arc::default(),
             sessions: None,
             partitioners: Partitioners::default(),
@@ -348,9 +348,9 @@ impl Writer {
         if table.load.is_some() && !kind.fills() {
             return Err(still_loading(table));
         }
-        let (laid_out, rows) = match kind.form() == WriteForm::Rows && growth::is_fresh(state, table) {
+        let (laid_out, rows, _claim) = match kind.form() == WriteForm::Rows && growth::is_fresh(state, table) {
             true => caller.unless_gone(Box::pin(self.lay_out_for_stream((state, table, kind), rows))).await?,
-            false => (None, rows),
+            false => (None, rows, None),
         };
         let (state, table) = laid_out.as_ref().map_or((state, table), |(state, table)| (&**state, &**table));
         let delivery = Delivery { ahead: false, wait: self.partition_wait };

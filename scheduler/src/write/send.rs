@@ -274,7 +274,7 @@ impl Writer {
                         guard.admit(&added)?;
                         guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
                     }
-                    router.push_normalized(&added).await?;
+                    router.push_added(&added, &batch).await?;
                 }
                 if let Some(names) = changes.replaced {
                     router.delete(&names, true).await?;

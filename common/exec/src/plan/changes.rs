@@ -1,14 +1,15 @@
 //! What the rows of a write's input stand for: rows to add, names of rows to delete, or both.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result},
+    ids::PartitionId,
     row_ids,
 };
 use arrow::{
     array::{Array, AsArray, BooleanArray, RecordBatch},
     compute::{and, filter_record_batch, is_not_null, not},
-    datatypes::{DataType, Field, FieldRef, Schema},
+    datatypes::{DataType, Field, FieldRef, Schema, UInt64Type},
 };
 
 /// Whether the row's own columns are a row to add: `Boolean`.
@@ -149,11 +150,25 @@ fn split(batch: &RecordBatch) -> Result<Changes> {
     })
 }
 
+/// Positions among the added rows of a batch of changes, by the partition of the row that each replaces.
+pub(super) fn added_by_origin(batch: &RecordBatch) -> Result<BTreeMap<Option<PartitionId>, Vec<u32>>> {
+    let origins = batch.column_by_name(row_ids::PARTITION_COLUMN).and_then(|ids| ids.as_primitive_opt::<UInt64Type>());
+    let (Some(origins), Some(new)) = (origins, batch.columns().last().and_then(|new| new.as_boolean_opt())) else {
+        return Err(Error::internal("changes of rows come without the ids of their partitions"));
+    };
+    let mut positions: BTreeMap<Option<PartitionId>, Vec<u32>> = BTreeMap::new();
+    for (position, row) in (0_u32..).zip(new.values().set_indices()) {
+        let origin = origins.is_valid(row).then(|| PartitionId(origins.value(row)));
+        positions.entry(origin).or_default().push(position);
+    }
+    Ok(positions)
+}
+
 #[cfg(test)]
 mod tests {
     use arrow::{
         array::{ArrayRef, Int64Array, StringViewArray, UInt64Array},
-        datatypes::{Int64Type, UInt64Type},
+        datatypes::Int64Type,
     };
 
     use super::*;
@@ -174,6 +189,8 @@ mod tests {
         let batch = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).unwrap();
         let changes = WriteForm::Changes.split(&batch).unwrap();
         let added = changes.added.unwrap();
+        let origins = BTreeMap::from([(Some(PartitionId(1)), vec![0]), (None, vec![1])]);
+        assert_eq!(added_by_origin(&batch).unwrap(), origins);
         assert_eq!(added.column(0).as_primitive::<Int64Type>().values(), &[10, 20]);
         let names =
             |names: Option<RecordBatch>| names.unwrap().column(2).as_primitive::<UInt64Type>().values().to_vec();

@@ -41,7 +41,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, metadata::MetadataMap};
 use url::{Host, Url};
 
-use super::{channels::Channels, packed_row_ids::packed, round_robin::RoundRobin, write::WriteTarget};
+use super::{
+    changes::{WriteForm, added_by_origin},
+    channels::Channels,
+    packed_row_ids::packed,
+    round_robin::RoundRobin,
+    write::WriteTarget,
+};
 
 pub use ancho_core::partition::route::Route;
 
@@ -253,6 +259,44 @@ impl RowRouter {
         Ok(())
     }
 
+    /// As [`push_normalized`](Self::push_normalized), for the rows that a batch of the write's `input` adds. An updated
+    /// row stays in its numbered partition, or restoring one partition from a snapshot would duplicate or lose it.
+    #[doc(hidden)]
+    pub async fn push_added(&mut self, added: &RecordBatch, input: &RecordBatch) -> Result<()> {
+        if self.round_robin.is_none() || self.target.form != WriteForm::Changes {
+            return self.push_normalized(added).await;
+        }
+        for (origin, positions) in added_by_origin(input)? {
+            let is_split = positions.len() < added.num_rows();
+            let rows = if is_split {
+                take_record_batch(added, &UInt32Array::from(positions)).map_err(|e| Error::internal(e.to_string()))?
+            } else {
+                added.clone()
+            };
+            if let Some(partition) = origin {
+                let route = self.source(partition).await?;
+                self.hold(route, Content::Rows, own_texts(&rows, is_split)?).await?;
+            } else {
+                self.push_normalized(&rows).await?;
+            }
+        }
+        self.relieve().await
+    }
+
+    /// The route of a partition that rows were read from.
+    async fn source(&mut self, partition: PartitionId) -> Result<Route> {
+        if !self.sources.contains_key(&partition) {
+            let found = self.assigner.locate(self.target.table_id, partition).await?;
+            self.sources.extend(found.map(|route| (partition, route)));
+        }
+        self.sources.get(&partition).cloned().ok_or_else(|| {
+            Error::internal(format!(
+                "table {}: a row to delete is of partition {partition}, which the write does not know",
+                self.target.table
+            ))
+        })
+    }
+
     /// Asks for all missing routes at once, and takes the rows that waited for them.
     async fn route_deferred(&mut self) -> Result<()> {
         if self.deferred.keys.is_empty() {
@@ -286,16 +330,7 @@ impl RowRouter {
     /// A row is of a partition that the write does not know, or an owner refuses names.
     pub async fn delete(&mut self, names: &RecordBatch, replaced: bool) -> Result<()> {
         for (partition, names) in by_partition(names)? {
-            if !self.sources.contains_key(&partition) {
-                let found = self.assigner.locate(self.target.table_id, partition).await?;
-                self.sources.extend(found.map(|route| (partition, route)));
-            }
-            let Some(route) = self.sources.get(&partition).cloned() else {
-                return Err(Error::internal(format!(
-                    "table {}: a row to delete is of partition {partition}, which the write does not know",
-                    self.target.table
-                )));
-            };
+            let route = self.source(partition).await?;
             let sent = self.sent.entry(partition).or_insert_with(|| SentRows::none(route.clone()));
             if !replaced {
                 sent.removed += names.num_rows() as u64;

@@ -279,7 +279,7 @@ impl Sending {
             let rows = normalized(&self.target.schema, &rows)?;
             self.checks.verify(&rows)?;
             self.keys.append(self.checks.keys(&rows)?);
-            self.router.push_normalized(&rows).await?;
+            self.router.push_added(&rows, batch).await?;
         }
         if let Some(names) = changes.replaced {
             self.router.delete(&names, true).await?;

@@ -48,6 +48,26 @@ fn every_kind_of_first_load_spreads_without_a_copy() {
 }
 
 #[test]
+fn a_keyless_ingestion_has_one_partition_per_executor_until_another_joins() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client) = start(2).await?;
+        execute(&client, "CREATE TABLE t (k BIGINT)").await?;
+        let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..4000));
+        client.append("t", RecordBatch::try_from_iter([("k", column)])?).await?;
+        expect(&client, &balance("t"), "2 true").await?;
+        // The larger table would be copied first.
+        execute(&client, "CREATE TABLE later AS SELECT k FROM t WHERE k < 1100").await?;
+        eventually(&client, &about("later", "partitions"), "16").await?;
+        expect(&client, &about("t", "partitions"), "2").await?;
+        cluster.add_executor().await?;
+        eventually(&client, &balance("t"), "3 true").await?;
+        expect(&client, "SELECT count(*), sum(k) FROM t", "4000 7998000").await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn a_first_load_does_not_undo_an_open_transaction() {
     run(async {
         let _turn = turns::shared().await?;

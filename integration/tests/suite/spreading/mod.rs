@@ -1,4 +1,5 @@
 //! Tables without `PARTITION BY` get partitions as they are loaded and as they grow, and work as before.
+mod compatible;
 mod growth;
 mod loads;
 mod snapshots;

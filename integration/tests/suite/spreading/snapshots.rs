@@ -68,9 +68,15 @@ fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
         let ((cluster, client), store) = (start(1).await?, tempfile::tempdir()?);
         published(&client, "", store.path()).await?;
         let script = "ALTER TABLE t SET (spread = 'off'); INSERT INTO t VALUES (1000); CREATE SNAPSHOT OF t;
-                      ALTER TABLE t SET (spread = 'auto')";
+                      ALTER TABLE t SET (snapshots_retention = '1s', snapshots_min_keep = '2')";
+        let first = text(&client, "SELECT snapshot_id FROM system.snapshots").await?;
         execute(&client, script).await?;
+        // The first snapshot outlives its retention.
+        tokio::time::sleep(Duration::from_millis(1100)).await;
+        execute(&client, "ALTER TABLE t SET (spread = 'auto')").await?;
         eventually(&client, "SELECT version, rows FROM system.snapshots", "1 1000; 2 1001; 3 1001").await?;
+        execute(&client, &format!("RESTORE TABLE t FROM SNAPSHOT '{first}'")).await?;
+        expect(&client, SUMS, "1000 499500").await?;
         cluster.stop().await
     });
 }
@@ -78,8 +84,12 @@ fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
 /// Stops one of two executors, and accepts the loss of its partitions.
 async fn lose_half(cluster: &mut Cluster, client: &Client) -> anyhow::Result<Result<(), Failure>> {
     cluster.stop_executor(1).await;
+    recover(client, "8").await
+}
+
+async fn recover(client: &Client, count: &str) -> anyhow::Result<Result<(), Failure>> {
     let lost = "FROM system.partitions WHERE table_name = 't' AND state <> 'served'";
-    eventually(client, &format!("SELECT count(*) {lost}"), "8").await?;
+    eventually(client, &format!("SELECT count(*) {lost}"), count).await?;
     for id in text(client, &format!("SELECT partition_id {lost}")).await?.split("; ") {
         if let Err(failure) =
             client.action("ancho.recover", format!(r#"{{"partition": {id}, "accept_loss": true}}"#)).await
@@ -98,6 +108,7 @@ fn a_lost_numbered_partition_gets_its_own_rows_back() {
         published(&client, "", store.path()).await?;
         grow(&client).await?;
         execute(&client, "CREATE SNAPSHOT OF t; INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
+        execute(&client, "UPDATE t SET k = k WHERE k % 3 = 0; UPDATE t SET k = k WHERE k = 7").await?;
         lose_half(&mut cluster, &client).await??;
         expect(&client, &format!("{SUMS} WHERE k < 2000"), "2000 1999000").await?;
         cluster.stop().await
@@ -108,7 +119,7 @@ mod full {
     use super::*;
 
     #[test]
-    fn a_snapshot_of_a_former_layout_replaces_a_lost_bucket_but_no_numbered_partition() {
+    fn a_lost_partition_gets_the_rows_that_were_uploaded_for_its_swap() {
         run(async {
             let _turn = turns::shared().await?;
             for key in ["PRIMARY KEY", ""] {
@@ -116,19 +127,48 @@ mod full {
                 published(&client, key, store.path()).await?;
                 grow(&client).await?;
                 execute(&client, "INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
-                let recovered = lose_half(&mut cluster, &client).await?;
-                if key.is_empty() {
-                    ensure!(
-                        recovered.as_ref().is_err_and(|e| e.to_string().contains("RESTORE TABLE")),
-                        "{recovered:?}"
-                    );
-                } else {
-                    recovered?;
-                    expect(&client, &format!("{SUMS} WHERE k < 1000"), "1000 499500").await?;
-                }
+                lose_half(&mut cluster, &client).await??;
+                expect(&client, &format!("{SUMS} WHERE k < 2000"), "2000 1999000").await?;
                 cluster.stop().await?;
             }
             Ok(())
+        });
+    }
+
+    #[test]
+    fn rows_from_before_an_overwrite_come_back_only_if_all_partitions_are_lost() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
+            published(&client, "", store.path()).await?;
+            grow(&client).await?;
+            execute(&client, "CREATE SNAPSHOT OF t; INSERT OVERWRITE t SELECT * FROM range(500, 2500)").await?;
+            let refused = lose_half(&mut cluster, &client).await?;
+            ensure!(refused.as_ref().is_err_and(|e| e.to_string().contains("RESTORE TABLE")), "{refused:?}");
+            cluster.stop_executor(0).await;
+            cluster.add_executor().await?;
+            recover(&client, "16").await??;
+            expect(&client, SUMS, "2000 1999000").await?;
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn a_table_keeps_its_layout_while_it_fails_over_from_a_snapshot_that_it_cannot_renew() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let ((cluster, client), store) = (start(1).await?, tempfile::tempdir()?);
+            published(&client, "", store.path()).await?;
+            let script = "ALTER TABLE t SET (spread = 'off'); INSERT INTO t SELECT * FROM range(1000, 9000);
+                          CREATE SNAPSHOT OF t; ALTER TABLE t SET (snapshots = 'bootstrap_only', spread = 'auto');
+                          CREATE TABLE u AS SELECT * FROM range(0, 1000); INSERT INTO u VALUES (1000)";
+            execute(&client, script).await?;
+            // The larger table had its turn first.
+            eventually(&client, &about("u", "partitions"), "16").await?;
+            expect(&client, &about("t", "partitions"), "1").await?;
+            execute(&client, "INSERT INTO t VALUES (9000)").await?;
+            eventually(&client, &about("t", "partitions"), "16").await?;
+            cluster.stop().await
         });
     }
 }

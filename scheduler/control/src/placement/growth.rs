@@ -1,6 +1,9 @@
 //! When a table without `PARTITION BY` gets another automatic layout, and which. Pure.
 use ancho_core::{
-    partition::auto::{AutoLayout, SpreadBy},
+    partition::{
+        auto::{AutoLayout, SpreadBy},
+        hash::is_hashable,
+    },
     release::ClusterVersion,
     table_options::{TableOptions, cold::is_location},
 };
@@ -9,6 +12,8 @@ use crate::state::{ClusterState, Table};
 
 const MIN_PARTITIONS: u32 = 16;
 const MAX_PARTITIONS: u32 = 4096;
+/// On more executors, [`MIN_PARTITIONS`] are few for each anyway.
+const FEW_EXECUTORS: u64 = 4;
 /// Each step copies the table, so the steps are large.
 const FACTOR: u32 = 4;
 /// The rows of a zone of a data file.
@@ -55,6 +60,15 @@ impl GrowthPolicy {
         self.is_large(table, size).then(|| self.count(size, executors(state)))
     }
 
+    /// The same for a stream of unknown length that begins with `head`. Each partition is an open file with its buffers, so
+    /// a small cluster gives a table without a key only one per executor.
+    #[must_use]
+    pub fn for_stream(self, state: &ClusterState, table: &Table, head: Size) -> Option<u32> {
+        let count = self.for_load(state, table, Size { rows: u64::MAX, ..head }).filter(|_| self.is_exceeded(head))?;
+        let executors = executors(state);
+        Some(if table.primary_key.is_empty() && executors <= FEW_EXECUTORS { executors.max(2) as u32 } else { count })
+    }
+
     /// The partitions that a table is to be copied into now: more, one, or as many by other columns.
     #[must_use]
     pub fn due(self, state: &ClusterState, table: &Table) -> Option<u32> {
@@ -68,7 +82,8 @@ impl GrowthPolicy {
             Some(layout) => {
                 let count = self.count(size, executors(state));
                 let is_skewed = size.rows > self.min_partition_rows() && is_skewed(table, &layout);
-                (count > layout.count || is_skewed).then_some(count.max(layout.count))?
+                let suffices = count == MIN_PARTITIONS && u64::from(layout.count) >= executors(state);
+                ((count > layout.count && !suffices) || is_skewed).then_some(count.max(layout.count))?
             }
         };
         (is_automatic(state, table) && may_be_copied(table)).then_some(count)
@@ -108,6 +123,7 @@ fn executors(state: &ClusterState) -> u64 {
 fn is_automatic(state: &ClusterState, table: &Table) -> bool {
     state.cluster_version() >= ClusterVersion::V3
         && table.partition_spec.declared().is_empty()
+        && (table.primary_key.is_empty() || hashable_key(table).next().is_some())
         && !table.is_in_memory()
         && !table.is_relayout_copy()
         && table.name.outbox_owner().is_none()
@@ -131,14 +147,24 @@ fn may_be_copied(table: &Table) -> bool {
 /// Whether another part of the key would spread the rows much better.
 fn is_skewed(table: &Table, layout: &AutoLayout) -> bool {
     let rows = || table.partitions.values().map(|partition| partition.rows).collect::<Vec<_>>();
-    matches!(&layout.by, SpreadBy::Hash(columns) if *columns != table.primary_key)
+    matches!(&layout.by, SpreadBy::Hash(columns) if columns.len() < hashable_key(table).count())
         && !is_within(&rows(), layout.count, 200)
 }
 
-/// The key columns to try, in order. A key of one column leaves no choice.
+/// The key columns that the bucket hash takes. Their types never change.
+fn hashable_key(table: &Table) -> impl Iterator<Item = &String> {
+    let schema = &table.schema.0;
+    table
+        .primary_key
+        .iter()
+        .filter(move |name| schema.field_with_name(name).is_ok_and(|field| is_hashable(field.data_type())))
+}
+
+/// The key columns to try, in order. A single hashable one leaves no choice.
 #[must_use]
-pub fn candidates(table: &Table) -> &[String] {
-    if table.primary_key.len() > 1 { &table.primary_key } else { &[] }
+pub fn candidates(table: &Table) -> Vec<&String> {
+    let columns: Vec<_> = hashable_key(table).collect();
+    if columns.len() > 1 { columns } else { Vec::new() }
 }
 
 /// Whether a column suits that puts so many rows into each of `count` buckets. Empty buckets may be left out.
@@ -161,7 +187,7 @@ pub fn layout(table: &Table, count: u32, rows: u64, even: Option<&String>) -> Au
         None if table.primary_key.is_empty() => {
             SpreadBy::Runs((rows / u64::from(8 * count)).min(MAX_RUN_ROWS).next_power_of_two() as u32)
         }
-        None => SpreadBy::Hash(table.primary_key.clone()),
+        None => SpreadBy::Hash(hashable_key(table).cloned().collect()),
     };
     AutoLayout { count, by }
 }

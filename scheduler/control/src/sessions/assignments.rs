@@ -62,7 +62,7 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
     let mut tables: BTreeMap<TableId, v1::AssignedTable> = BTreeMap::new();
     let partitions = duties(state, executor)
         .map(|(table, partition, duty)| {
-            let shared = tables.entry(table.id).or_insert_with(|| assigned_table(table)).clone();
+            let shared = tables.entry(table.id).or_insert_with(|| assigned_table(state, table)).clone();
             v1::Assignment {
                 table: shared.table,
                 schema: shared.schema,
@@ -77,10 +77,12 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
 }
 
 /// What is the same in the assignments of all partitions of a table.
-pub(super) fn assigned_table(table: &Table) -> v1::AssignedTable {
+pub(super) fn assigned_table(state: &ClusterState, table: &Table) -> v1::AssignedTable {
+    // A partition keeps the name that it is created with, also after the swap.
+    let owner = table.layout_owner().filter(|_| table.is_relayout_copy()).and_then(|id| state.tables.get(&id));
     v1::AssignedTable {
         table_id: table.id.0,
-        table: table.name.to_string(),
+        table: owner.map_or(&table.name, |owner| &owner.name).to_string(),
         schema: Bytes::from(to_ipc(&table.schema.0)),
         params: params_json(table),
         primary_key: table.primary_key.clone(),

@@ -317,7 +317,7 @@ impl Feed {
                 continue;
             };
             if self.tables.insert(table.id, true) != Some(true) {
-                changes.tables.push(assigned_table(table));
+                changes.tables.push(assigned_table(state, table));
             }
             let commits = stamp.duty.commits(partition);
             let known = told.map_or(0, |told| told.known_of(commits));

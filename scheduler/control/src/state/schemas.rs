@@ -40,6 +40,9 @@ pub(crate) struct Objects {
     /// The swaps of each table, oldest first.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) layouts: BTreeMap<TableId, Vec<super::relayout::LayoutChange>>,
+    /// The version that the last overwrite made, of tables with numbered partitions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) overwrites: BTreeMap<TableId, u64>,
 }
 
 /// A schema.
@@ -132,7 +135,11 @@ impl TableName {
 
 impl Objects {
     pub(super) fn is_empty(&self) -> bool {
-        self.schemas.is_empty() && self.views.is_empty() && self.comments.is_empty() && self.layouts.is_empty()
+        self.schemas.is_empty()
+            && self.views.is_empty()
+            && self.comments.is_empty()
+            && self.layouts.is_empty()
+            && self.overwrites.is_empty()
     }
 }
 

@@ -123,6 +123,9 @@ impl ClusterState {
             // Its rows are not those of any position in a log of changes now.
             dataset.position = None;
         }
+        if overwrite {
+            self.note_overwrite(id);
+        }
         self.log_commit(id, at_ms, committed.iter().map(|part| part.partition));
         Ok(Outcome::Committed { parts: committed })
     }

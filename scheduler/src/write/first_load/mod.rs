@@ -28,7 +28,7 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, timeout};
 
-use super::{WriteKind, Writer, target::target};
+use super::{WriteKind, Writer, open_work::Claim, target::target};
 
 /// Rows by which the columns of a key are compared.
 const SAMPLE_ROWS: usize = 65_536;
@@ -51,20 +51,22 @@ impl Writer {
     ) -> PlanResult<LaidOut> {
         let size = size::of_plan(rows);
         let Some(count) = self.growth.for_load(state, table, size) else { return Ok(None) };
-        let sample = match growth::candidates(table) {
-            [] => Vec::new(),
-            _ => attempt.collect(first_keys(table, rows)?).await?,
+        let sample = match growth::candidates(table).is_empty() {
+            true => Vec::new(),
+            false => attempt.collect(first_keys(table, rows)?).await?,
         };
         let layout = growth::layout(table, count, size.rows, even_column(table, &sample, count));
-        Ok(self.lay_out((state, table, kind), Some(layout)).await?)
+        self.lay_out((state, table, kind), Some(layout)).await?;
+        Ok(self.new_layout(table, kind).await?)
     }
 
-    /// The same for a stream, whose first rows are held back until it has ended or proved large. Returns all rows.
+    /// The same for a stream, whose first rows are held back until it has ended or proved large. Returns all rows,
+    /// and a claim to hold while they are written.
     pub(super) async fn lay_out_for_stream(
         &self,
         (state, table, kind): (&ClusterState, &Table, WriteKind<'_>),
         rows: SendableRecordBatchStream,
-    ) -> Result<(LaidOut, SendableRecordBatchStream)> {
+    ) -> Result<(LaidOut, SendableRecordBatchStream, Option<Claim>)> {
         let (schema, mut rest) = (rows.schema(), rows.fuse());
         let (mut head, mut size) = (Vec::new(), Size::default());
         while size.rows <= self.growth.rows && size.bytes <= self.growth.bytes.min(MAX_HEAD_BYTES) {
@@ -74,31 +76,37 @@ impl Writer {
             size.bytes += get_record_batch_memory_size(&batch) as u64;
             head.push(batch);
         }
-        // Its length is unknown, so it is taken to fill as many partitions as the executors need.
-        let count = self.growth.for_load(state, table, Size { rows: u64::MAX, ..size });
-        let count = count.filter(|_| self.growth.is_exceeded(size));
+        let count = self.growth.for_stream(state, table, size);
         let layout = count.map(|count| growth::layout(table, count, size.rows, even_column(table, &head, count)));
-        let laid_out = self.lay_out((state, table, kind), layout).await?;
+        self.lay_out((state, table, kind), layout).await?;
+        // A table that is being loaded has no other writers.
+        let claim = if table.load.is_none() { Some(self.settle_layout(table.id).await) } else { None };
+        let laid_out = self.new_layout(table, kind).await?;
         let head: Vec<datafusion::error::Result<RecordBatch>> = head.into_iter().map(Ok).collect();
-        Ok((laid_out, Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(head).chain(rest)))))
+        Ok((laid_out, Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(head).chain(rest))), claim))
     }
 
-    /// Proposes a layout, if there is one, and returns whichever the table has got since `state`.
+    /// Proposes a layout, if there is one.
     async fn lay_out(
         &self,
         (state, table, kind): (&ClusterState, &Table, WriteKind<'_>),
         layout: Option<AutoLayout>,
-    ) -> Result<LaidOut> {
+    ) -> Result<()> {
         // A write that is refused changes nothing.
         target(state, table, kind)?;
+        let Some(layout) = layout else { return Ok(()) };
+        let _claim = self.announce_layout(table.id);
         // Another write would lose the rows that it has staged.
-        if let Some(layout) = layout
-            && (table.load.is_some() || !self.is_written(table.id).await)
-        {
+        if table.load.is_some() || !self.is_written(table.id).await {
             let partitions = layout.keys().into_iter().map(|key| NewPartition { key, owners: Vec::new() }).collect();
             let (table, schema_version, spec) = (table.id, table.schema_version, layout.spec());
             Box::pin(propose(&self.node, Command::LayOutEmpty { table, schema_version, spec, partitions })).await?;
         }
+        Ok(())
+    }
+
+    /// The layout that the table has got since it was read.
+    async fn new_layout(&self, table: &Table, kind: WriteKind<'_>) -> Result<LaidOut> {
         let changed = |state: Arc<ClusterState>| {
             let now = Arc::clone(state.tables.get(&table.id)?);
             (now.partition_spec != table.partition_spec && now.schema_version == table.schema_version + 1)
@@ -132,5 +140,7 @@ fn even_column<'a>(table: &'a Table, sample: &[RecordBatch], count: u32) -> Opti
         }
         Some(rows)
     };
-    growth::candidates(table).iter().find(|name| rows_by_bucket(name).is_some_and(|rows| growth::is_even(&rows, count)))
+    growth::candidates(table)
+        .into_iter()
+        .find(|name| rows_by_bucket(name).is_some_and(|rows| growth::is_even(&rows, count)))
 }
