@@ -32,7 +32,8 @@ fn every_kind_of_first_load_spreads_without_a_copy() {
         client.apply(&spec).await?;
 
         let (numbered, hashed) = ("auto_number(16, 32) 1", r#"auto_bucket(16, "k") 1"#);
-        for (table, layout) in [("selected", numbered), ("copied", hashed), ("ingested", hashed), ("loaded", numbered)]
+        for (table, layout) in
+            [("selected", numbered), ("copied", hashed), ("ingested", hashed), ("loaded", "auto_number(4, 128) 1")]
         {
             expect(&client, &about(table, "partition_by, version"), layout).await?;
             expect(&client, &format!("SELECT count(*), sum(k), sum(g) FROM {table}"), "4000 7998000 2000").await?;
@@ -93,7 +94,7 @@ fn the_last_row_of_a_key_wins_and_order_by_holds() {
         client.append("t", RecordBatch::try_from_iter([("k", column(|v| v % 2000)), ("v", column(|v| v))])?).await?;
         expect(&client, "SELECT count(*), min(v) FROM t", "2000 4000").await?;
         execute(&client, "CREATE TABLE sorted AS SELECT v FROM t ORDER BY v").await?;
-        expect(&client, "SELECT partitions FROM system.tables", "16; 16").await?;
+        expect(&client, "SELECT partitions FROM system.tables", "16; 2").await?;
         let found = ancho_integration::client::first_column(&client.query("SELECT v FROM sorted ORDER BY v").await?)?;
         ensure!(found.into_iter().eq((4000..6000).map(|v| v.to_string())));
         cluster.stop().await

@@ -54,19 +54,21 @@ impl GrowthPolicy {
         size.rows > self.rows || (size.bytes > self.bytes && size.rows > self.rows / 1000)
     }
 
-    /// The partitions for the first rows of a table that [`is_fresh`], if they need several.
+    /// The partitions for the first rows of a table that [`is_fresh`], if they need several. 0 bytes are an unknown size.
     #[must_use]
     pub fn for_load(self, state: &ClusterState, table: &Table, size: Size) -> Option<u32> {
-        self.is_large(table, size).then(|| self.count(size, executors(state)))
+        let executors = executors(state);
+        // Each partition is an open file with its buffers, which only a long load pays for.
+        let is_short = (1..self.max_partition_bytes() / 2).contains(&size.bytes);
+        let needs_few = is_short && table.primary_key.is_empty() && executors <= FEW_EXECUTORS;
+        let count = if needs_few { executors.max(2) as u32 } else { self.count(size, executors) };
+        self.is_large(table, size).then_some(count)
     }
 
-    /// The same for a stream of unknown length that begins with `head`. Each partition is an open file with its buffers, so
-    /// a small cluster gives a table without a key only one per executor.
+    /// The same for a stream that begins with `head`. It is taken to fill as many partitions as the executors need.
     #[must_use]
     pub fn for_stream(self, state: &ClusterState, table: &Table, head: Size) -> Option<u32> {
-        let count = self.for_load(state, table, Size { rows: u64::MAX, ..head }).filter(|_| self.is_exceeded(head))?;
-        let executors = executors(state);
-        Some(if table.primary_key.is_empty() && executors <= FEW_EXECUTORS { executors.max(2) as u32 } else { count })
+        self.for_load(state, table, Size { rows: u64::MAX, ..head }).filter(|_| self.is_exceeded(head))
     }
 
     /// The partitions that a table is to be copied into now: more, one, or as many by other columns.
@@ -76,7 +78,7 @@ impl GrowthPolicy {
         let count = match table.partition_spec.auto_layout() {
             // Updates only add to the bytes, so these alone do not make a table large.
             None if size.rows <= self.min_partition_rows() => return None,
-            None => self.for_load(state, table, size)?,
+            None => self.is_large(table, size).then(|| self.count(size, executors(state)))?,
             // An emptied table is usually filled again.
             Some(_) if (1..self.rows / 64).contains(&size.rows) && size.bytes < self.bytes / 64 => 1,
             Some(layout) => {
