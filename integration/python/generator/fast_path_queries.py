@@ -268,6 +268,15 @@ def _quantified(scope: Scope) -> Query:
     return Query(Select(_items("a.id", value), _table(scope, "a", 0, 1), where if scope.chance(0.6) else None))
 
 
+def _not_in(scope: Scope) -> Query:
+    """The large table against a set that may be empty or have NULLs."""
+    name = scope.pick("k", "x", "s", "d")
+    rows = f"b.id < [0|3|9|9][| AND b.{name} IS NOT NULL]"
+    test = _text(scope, f"a.{name} NOT IN (SELECT b.{name} FROM {{}} WHERE {rows})")
+    where = condition(test, _table(scope, "b", 1, 2))
+    return Query(Select(_items("count(*)", "sum(a.id)"), _table(scope, "a", _LARGE), where))
+
+
 def _star(scope: Scope) -> Query:
     """Few keys of the large table meet dimensions, often in a range of days."""
     joins = "{0} [||LEFT |RIGHT ]JOIN {1} ON a.j = b.id [|LEFT ]JOIN {2} ON [a.j|b.j] = c.id"
@@ -326,4 +335,5 @@ SHAPES: tuple[tuple[Callable[[Scope], Query], Check], ...] = (
     (_functions, Check.FAST_PATHS_OFF),
     (_filters, Check.OPERATORS_OFF),
     (_quantified, Check.FAST_PATHS_OFF),
+    (_not_in, Check.FAST_PATHS_OFF),
 )
