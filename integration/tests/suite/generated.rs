@@ -39,7 +39,7 @@ fn no_difference_with_own_operators_on_and_off() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).streams(2).start().await?;
-        let (url, statements) = (cluster.flight_url(), gate::pick("16", "500"));
+        let (url, statements) = (cluster.flight_url(), gate::pick("17", "500"));
         python(&["generator", "--url", url.as_str(), "--operators", "--statements", statements]).await?;
         cluster.stop().await
     });
