@@ -88,6 +88,7 @@ mod released;
 mod replacing;
 mod rolling;
 mod scaling;
+mod scripts;
 mod security;
 mod shipping;
 mod short_paths;

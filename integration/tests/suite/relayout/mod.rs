@@ -4,11 +4,12 @@ mod writes;
 
 use std::time::Duration;
 
+use crate::scripts::{script, text};
 use ancho_common::error::ErrorKind::{self, AlreadyExists, Cancelled, Conflict, Exhausted, Invalid, NotFound};
 use ancho_integration::{
     Client, Failure, client::sorted_rows, cluster::processes::ProcessBuilder, run, turns, wait_until,
 };
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tokio::task::JoinHandle;
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -17,18 +18,6 @@ const CREATE: &str = "CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT)";
 const FILL: &str = "INSERT INTO t SELECT value, 1 FROM generate_series(1, 100)";
 const ALTER: &str = "ALTER TABLE t PARTITION BY (bucket(4, k))";
 const LAYOUT: &str = "SELECT partitions FROM system.tables";
-
-async fn script(client: &Client, statements: &str) -> Result<()> {
-    for sql in statements.split(';') {
-        client.update(sql).await.with_context(|| sql.to_owned())?;
-    }
-    Ok(())
-}
-
-async fn text(client: &Client, sql: &str) -> Result<String> {
-    let rows = sorted_rows(&client.query(sql).await.with_context(|| sql.to_owned())?)?;
-    Ok(rows.iter().map(|row| row.join(" ")).collect::<Vec<_>>().join(", "))
-}
 
 async fn wait_for(client: &Client, sql: &str, wanted: &str) -> Result<()> {
     let probe = || async {

@@ -2,35 +2,23 @@
 use ancho_common::error::ErrorKind::{self, AlreadyExists, Invalid, NotFound};
 use ancho_integration::{
     Client,
-    client::sorted_rows,
     cluster::{
         in_process::{Cluster, ClusterBuilder},
         processes::ProcessBuilder,
     },
     run, turns, wait_until,
 };
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::{PATIENCE, contents, files, fill, wait_for_rows, wipe};
+use crate::scripts::{script, text};
 
 async fn with_store(executors: usize) -> Result<(Cluster, Client)> {
     let cluster = ClusterBuilder::default().executors(executors).partition_wait(PATIENCE).start().await?;
     let client = cluster.client()?;
     client.apply(&format!("runtime:\n  state:\n    location: file://{}/store/\n", cluster.dir().display())).await?;
     Ok((cluster, client))
-}
-
-async fn script(client: &Client, statements: &str) -> Result<()> {
-    for sql in statements.split(';') {
-        client.update(sql).await.with_context(|| sql.to_owned())?;
-    }
-    Ok(())
-}
-
-async fn text(client: &Client, sql: &str) -> Result<String> {
-    let rows = sorted_rows(&client.query(sql).await.with_context(|| sql.to_owned())?)?;
-    Ok(rows.iter().map(|row| row.join(" ")).collect::<Vec<_>>().join(", "))
 }
 
 async fn refused(client: &Client, sql: &str, kind: ErrorKind) -> Result<()> {
