@@ -47,7 +47,6 @@ use crate::{
     working_columns::WorkingColumns,
     write::{
         load::{Begun, TableLoad},
-        open_work::OpenWork,
         serializable::Reads,
         transaction::{Transaction, Transactions},
     },
@@ -213,11 +212,6 @@ impl Engine {
         Peers::new(self.node.clone(), self.channels.clone())
     }
 
-    /// What is under way on a table, on all schedulers.
-    pub(crate) async fn open_work(&self, table: ancho_common::ids::TableId) -> OpenWork {
-        OpenWork::gather(&self.writer, &self.transactions, table).await
-    }
-
     pub(crate) fn channels(&self) -> &Channels {
         &self.channels
     }
@@ -322,9 +316,9 @@ impl StatementContext {
     }
 
     /// Comes before a transaction may take its snapshot.
-    async fn yield_to_swap(&self) -> Result<()> {
+    async fn keep_layouts(&self) -> Result<()> {
         let Some(transaction) = &self.within else { return Ok(()) };
-        futures::FutureExt::boxed(self.transactions.yield_to_swap(transaction)).await
+        futures::FutureExt::boxed(self.transactions.keep_layouts(transaction)).await
     }
 
     /// What statements read, the newest state being this.
@@ -424,7 +418,7 @@ impl StatementContext {
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
-        self.yield_to_swap().await?;
+        self.keep_layouts().await?;
         let files = self.file_tables();
         until_served(&self.node, self.patience.partition_wait, |state, retry| {
             let state = self.seen(state);
@@ -464,7 +458,7 @@ impl StatementContext {
 
     /// What statements read now.
     pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
-        self.yield_to_swap().await?;
+        self.keep_layouts().await?;
         let state = self.seen(self.node.linearizable().await?);
         self.check_permit(&state)?;
         Ok(state)

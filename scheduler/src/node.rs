@@ -320,7 +320,7 @@ impl Scheduler {
         engine.filter_counts.serve(&calls);
         engine.working_columns.serve(&calls);
         crate::write::abandoned::serve(engine.writer(), &calls);
-        crate::write::open_work::OpenWork::serve(engine.writer().clone(), engine.transactions.clone(), &calls);
+        crate::write::open_work::OpenWork::serve(engine.writer().clone(), &calls);
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
 

@@ -1,5 +1,12 @@
 //! One attempt at a relayout. After any error its copy is dropped, so no step has to be repeatable.
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use ancho_common::{
     clock::now_ms,
@@ -21,15 +28,14 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{change, changes, check, dropped, replay::replay};
+use super::{
+    change, changes, check, dropped, next,
+    replay::{replay, sample},
+    search::index_column,
+};
 use crate::{
     context::StatementContext,
-    write::{
-        WriteKind,
-        load::created,
-        open_work::{OpenWork, Usage},
-        optimize::optimize,
-    },
+    write::{WriteKind, load::created, open_work::OpenWork, optimize::optimize},
 };
 
 const REPORT_EVERY: Duration = Duration::from_millis(500);
@@ -40,8 +46,15 @@ const ROUND_PAUSE: Duration = Duration::from_millis(50);
 const HOLD_PAUSE: Duration = Duration::from_secs(2);
 /// The longest wait for transactions and ingests, and for a round that is short enough.
 const MAX_WAIT: Duration = Duration::from_secs(480);
-/// The longest wait for transactions that have used only other tables so far.
-const MAX_WAIT_FOR_OTHERS: Duration = Duration::from_secs(60);
+/// After that, the swap still waits so long for a gap between short transactions, whatever long ones are open.
+const GAP_WAIT: Duration = Duration::from_secs(70);
+const SHORT_TRANSACTION: Duration = Duration::from_secs(5);
+/// An automatic relayout that has waited so long makes way for that of a statement.
+const MAKE_WAY_AFTER: Duration = Duration::from_secs(10);
+/// A copy without a key gets an index once so many rounds have scanned it. Most swaps come sooner.
+const SCANS_BEFORE_INDEX: u64 = 4;
+/// Rows a second for which the swap waits longer if the copy is being indexed.
+const MIN_INDEX_RATE: u64 = 1 << 20;
 /// Younger statements do not delay a swap once it has waited as long: they run again, and a busy table always has some.
 const SHORT_WORK: Duration = Duration::from_secs(1);
 /// Bytes a second below which an object store counts as down.
@@ -56,6 +69,10 @@ struct Job<'a> {
     automatic: bool,
     /// The table at the version whose rows the copy has.
     copied: Mutex<Arc<Table>>,
+    /// Rounds that have searched the copy for removed rows.
+    scans: AtomicU64,
+    /// The column of the copy's own index, once one has been looked for.
+    index: OnceLock<Option<usize>>,
 }
 
 pub(super) async fn attempt(engine: Arc<StatementContext>, id: TableId, job: Relayout) -> Result<()> {
@@ -66,7 +83,15 @@ pub(super) async fn attempt(engine: Arc<StatementContext>, id: TableId, job: Rel
     let (copy, _) = created(&change(engine.node(), begin).await?)?;
     tracing::info!(table = %table.name, to = job.spec.expressions.join(", "), "repartitioning a table");
 
-    let job = Job { engine: &engine, table: id, copy, automatic: job.automatic, copied: Mutex::new(table) };
+    let job = Job {
+        engine: &engine,
+        table: id,
+        copy,
+        automatic: job.automatic,
+        copied: Mutex::new(table),
+        scans: AtomicU64::new(0),
+        index: OnceLock::new(),
+    };
     let work = async {
         job.fill().boxed().await?;
         job.sort().boxed().await?;
@@ -156,7 +181,9 @@ impl Job<'_> {
         let upload_deadline =
             Instant::now() + MAX_WAIT + Duration::from_secs(self.tables(&state)?.1.bytes() / MIN_UPLOAD_RATE);
         let (mut began, mut next_hold) = (Instant::now(), Instant::now());
+        let mut limit = MAX_WAIT + GAP_WAIT + 5 * HOLD_PAUSE;
         loop {
+            limit += self.index_if_due().boxed().await?;
             let started = Instant::now();
             if self.round().await? {
                 rounds += 1;
@@ -184,12 +211,35 @@ impl Job<'_> {
                 self.advance(RelayoutStep::CatchUp { rounds }).await?;
                 next_hold = Instant::now() + HOLD_PAUSE;
             }
-            if began.elapsed() > MAX_WAIT + 5 * HOLD_PAUSE {
+            // That statement may even be part of a transaction that this one waits for.
+            if self.automatic
+                && obstacle.is_some()
+                && began.elapsed() > MAKE_WAY_AFTER
+                && next(&state).is_some_and(|(_, job)| !job.automatic)
+            {
+                return Err(Error::conflict("it made way for an ALTER TABLE while it waited to swap"));
+            }
+            if began.elapsed() > limit {
                 let why = obstacle.unwrap_or("writes came faster than they could be copied");
-                return Err(Error::new(ErrorKind::Deadline, format!("for eight minutes, {why}")));
+                return Err(Error::new(ErrorKind::Deadline, format!("for {} minutes, {why}", limit.as_secs() / 60)));
             }
             sleep(ROUND_PAUSE).await;
         }
+    }
+
+    /// Makes the time of a round independent of the table's size. Returns how long the owners may take to build the index.
+    async fn index_if_due(&self) -> Result<Duration> {
+        let table = self.copied();
+        let gains = table.primary_key.is_empty() && !table.is_in_memory();
+        if !gains || self.scans.load(Ordering::Relaxed) < SCANS_BEFORE_INDEX || self.index.get().is_some() {
+            return Ok(Duration::ZERO);
+        }
+        let rows = sample(self.engine, self.copy).boxed().await?;
+        let chosen = index_column(&rows)?;
+        let Some(position) = *self.index.get_or_init(|| chosen) else { return Ok(Duration::ZERO) };
+        let column = rows.schema_ref().field(position).name().clone();
+        self.advance(RelayoutStep::Index { column }).await?;
+        Ok(Duration::from_secs(table.rows() / MIN_INDEX_RATE))
     }
 
     /// Brings the copy to the current version. Returns whether it was behind.
@@ -199,19 +249,22 @@ impl Job<'_> {
         if before.version == after.version {
             return Ok(false);
         }
-        replay(self.engine, &before, self.copy, changes::between(self.engine, &state, &before, &after)?)
-            .boxed()
-            .await?;
+        let pages = changes::between(self.engine, &state, &before, &after)?;
+        let removed =
+            replay(self.engine, &before, self.copy, self.index.get().copied().flatten(), pages).boxed().await?;
+        self.scans.fetch_add(u64::from(removed > 0), Ordering::Relaxed);
         *self.copied.lock() = after;
         Ok(true)
     }
 
     /// What a swap would break now.
     async fn obstacle(&self, state: &ClusterState, waited: Duration) -> Option<&'static str> {
-        let open = self.engine.open_work(self.table).boxed().await;
+        let open = OpenWork::gather(self.engine.writer(), self.table).boxed().await;
         let is_long = open.oldest.is_some_and(|age| age >= SHORT_WORK || waited < SHORT_WORK);
         if open.ingests > 0 {
             Some("an ingest was always running")
+        } else if open.is_incomplete {
+            Some("a scheduler did not answer")
         } else if state.is_publishing(self.table, now_ms()) {
             Some("a snapshot was being made")
         } else {
@@ -222,25 +275,29 @@ impl Job<'_> {
 
     /// Nobody asked for an automatic swap, so a client may not be prepared to retry.
     fn spares_transaction(&self, open: &OpenWork, waited: Duration) -> bool {
-        let patience = match open.usage {
-            Usage::Unused => Duration::ZERO,
-            Usage::Possible => MAX_WAIT_FOR_OTHERS,
-            Usage::Used => MAX_WAIT,
-        };
-        self.automatic && waited < patience
+        self.automatic && waited < longest_wait(open.youngest_transaction)
     }
 
     async fn try_swap(&self, uploaded: &BTreeMap<PartitionId, SnapshotPart>, waited: Duration) -> Result<bool> {
         self.advance(RelayoutStep::Close).await?;
         pause(RelayoutPhase::Closing).await;
         // An ingest or transaction that this misses has seen the hold, and waits.
-        let open = self.engine.open_work(self.table).boxed().await;
-        if open.ingests > 0 || self.spares_transaction(&open, waited) {
+        let open = OpenWork::gather(self.engine.writer(), self.table).boxed().await;
+        if open.ingests > 0 || open.is_incomplete || self.spares_transaction(&open, waited) {
             return Ok(false);
         }
         self.round().await?;
         let swap = RelayoutStep::Swap { version: self.copied().version, uploaded: uploaded.clone() };
         Ok(self.advance(swap).await? == Outcome::Done)
+    }
+}
+
+/// For open transactions, by the age of the youngest.
+fn longest_wait(youngest: Option<Duration>) -> Duration {
+    match youngest {
+        None => Duration::ZERO,
+        Some(age) if age < SHORT_TRANSACTION => MAX_WAIT + GAP_WAIT,
+        Some(_) => MAX_WAIT,
     }
 }
 
@@ -254,5 +311,16 @@ async fn pause(phase: RelayoutPhase) {
     let wanted = list.split(',').find_map(|entry| entry.strip_prefix(phase.as_str())?.strip_prefix(':')?.parse().ok());
     if let Some(millis) = wanted {
         sleep(Duration::from_millis(millis)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_swap_waits_eight_minutes_for_long_transactions_and_then_for_short_ones() {
+        let waits = [None, Some(300), Some(1)].map(|age| longest_wait(age.map(Duration::from_secs)).as_secs());
+        assert_eq!(waits, [0, 480, 550]);
     }
 }

@@ -3,10 +3,12 @@
 //! * `check` – whether a table can have a layout
 //! * `job` – one attempt: copy, catch up, swap
 //! * `changes` – reads what was committed since the copy; `replay`: applies it
+//! * `search` – how removed rows are found in the copy
 mod changes;
 mod check;
 mod job;
 mod replay;
+mod search;
 
 use std::{sync::Arc, time::Duration};
 

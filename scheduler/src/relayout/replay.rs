@@ -1,14 +1,10 @@
 //! Applies changed rows to the copy. Rows are matched by all their values, so duplicates and tables without a key need
 //! nothing special.
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
     ids::TableId,
-    storable::is_key_type,
 };
 use ancho_control::state::Table;
 use ancho_frontend::split::encoded_bytes;
@@ -18,18 +14,18 @@ use arrow::{
     datatypes::SchemaRef,
     row::{RowConverter, Rows, SortField},
 };
-use datafusion::{
-    common::ScalarValue,
-    logical_expr::{Expr, ident, lit},
-};
 use futures::{FutureExt, TryStreamExt};
 
-use super::{changes::Pages, dropped};
+use super::{
+    changes::Pages,
+    dropped,
+    search::{SAMPLE_ROWS, Search, searches},
+};
 use crate::{
     context::StatementContext,
     datasets::streams::{
         keyed::{failed, filtered, typed},
-        stage::{LOOKUP_KEYS, stored_rows},
+        stage::stored_rows,
     },
     write::{expressions::nullable, transaction::StreamTransaction},
 };
@@ -38,10 +34,15 @@ use crate::{
 const PIECE_BYTES: usize = 32 << 20;
 /// If a round removes more rows, and more than half of all, a new copy is cheaper.
 const MANY_REMOVED: u64 = 1 << 18;
-/// Columns by which the rows of a table without a key are searched.
-const FILTER_COLUMNS: usize = 4;
 
-pub(super) async fn replay(engine: &StatementContext, before: &Table, copy: TableId, mut pages: Pages) -> Result<()> {
+/// Returns how many rows were removed. `indexed` is the column of the copy's own index.
+pub(super) async fn replay(
+    engine: &StatementContext,
+    before: &Table,
+    copy: TableId,
+    indexed: Option<usize>,
+    mut pages: Pages,
+) -> Result<u64> {
     let schema = nullable(before.schema.0.fields());
     let (mut removed_rows, mut is_done) = (0, false);
     while !is_done {
@@ -64,10 +65,29 @@ pub(super) async fn replay(engine: &StatementContext, before: &Table, copy: Tabl
             )));
         }
         if piece.removed.num_rows() + piece.added.num_rows() > 0 {
-            piece.apply(engine, copy).boxed().await?;
+            piece.apply(engine, copy, indexed).boxed().await?;
         }
     }
-    Ok(())
+    Ok(removed_rows)
+}
+
+/// The first rows of the copy.
+pub(super) async fn sample(engine: &StatementContext, copy: TableId) -> Result<RecordBatch> {
+    let sampled = engine.attempts(|state, attempt| async move {
+        let copy = Arc::clone(state.tables.get(&copy).ok_or_else(dropped)?);
+        let schema = nullable(copy.schema.0.fields());
+        let plan = stored_rows(&copy, &Vec::from_iter(0..schema.fields().len()), None)?;
+        let mut stored = attempt.stream(plan).boxed().await?;
+        let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, 0);
+        while rows < SAMPLE_ROWS && bytes < PIECE_BYTES {
+            let Some(batch) = stored.try_next().await? else { break };
+            rows += batch.num_rows();
+            bytes += encoded_bytes(&batch);
+            batches.push(typed(&schema, batch.columns())?);
+        }
+        Ok(concat_batches(&schema, &batches).map_err(failed)?)
+    });
+    sampled.await
 }
 
 /// A multiset of rows.
@@ -123,19 +143,20 @@ impl Piece {
         Ok(Self { added: filtered(&added, is_new)?, removed: filtered(&removed, counts.take(&removed)?)? })
     }
 
-    async fn apply(&self, engine: &StatementContext, copy: TableId) -> Result<()> {
+    async fn apply(&self, engine: &StatementContext, copy: TableId, indexed: Option<usize>) -> Result<()> {
         let applied = engine.write_attempts(|state, attempt| async move {
             let copy = Arc::clone(state.tables.get(&copy).ok_or_else(dropped)?);
             let transaction = StreamTransaction::new(engine.writer());
             let mut write = transaction.write_unique(&state, &copy)?;
-            let mut wanted = RowCounts::of(&self.removed)?;
-            if wanted.total > 0 {
-                let columns = Vec::from_iter(0..self.removed.num_columns());
-                let plan = stored_rows(&copy, &columns, self.candidates(&copy.primary_key)?)?;
+            let columns = Vec::from_iter(0..self.removed.num_columns());
+            for Search { rows, filter } in searches(&copy, indexed, &self.removed)? {
+                let mut wanted = RowCounts::of(&rows)?;
+                let plan = stored_rows(&copy, &columns, filter)?;
                 let mut stored = attempt.stream(plan).boxed().await?;
                 while wanted.total > 0 {
                     let lacking = || Error::internal("the copy lacks a row that was deleted from its table");
                     let rows = stored.try_next().await?.ok_or_else(lacking)?;
+                    metrics::counter!("ancho_relayout_compared_rows_total").increment(rows.num_rows() as u64);
                     write.delete(&filtered(&rows, wanted.take(&rows)?)?).await?;
                 }
             }
@@ -144,26 +165,5 @@ impl Piece {
             Ok(transaction.commit(Vec::new()).boxed().await?)
         });
         applied.await
-    }
-
-    /// A condition that the removed rows satisfy, and few others.
-    fn candidates(&self, key: &[String]) -> Result<Option<Expr>> {
-        let mut conditions = Vec::new();
-        for (field, column) in self.removed.schema_ref().fields().iter().zip(self.removed.columns()) {
-            let is_wanted = if key.is_empty() { conditions.len() < FILTER_COLUMNS } else { key.contains(field.name()) };
-            if !is_wanted || !is_key_type(field.data_type()) || column.logical_null_count() > 0 {
-                continue;
-            }
-            let mut values = HashSet::new();
-            for row in 0..column.len() {
-                if values.insert(ScalarValue::try_from_array(column, row)?) && values.len() > LOOKUP_KEYS {
-                    break;
-                }
-            }
-            if values.len() <= LOOKUP_KEYS {
-                conditions.push(ident(field.name()).in_list(values.into_iter().map(lit).collect(), false));
-            }
-        }
-        Ok(conditions.into_iter().reduce(Expr::and))
     }
 }

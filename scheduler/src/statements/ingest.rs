@@ -20,7 +20,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use super::constraints::defaults;
 use crate::{
     context::StatementContext,
-    write::{WriteKind, load::Begun},
+    write::{WriteKind, claims::Purpose, load::Begun},
 };
 
 impl StatementContext {
@@ -41,7 +41,7 @@ impl StatementContext {
             (true, WhereThere::Append, _) => {
                 self.admit_append(&name, &state)?;
                 let _layout = match state.table(&name).filter(|_| self.transaction().is_none()) {
-                    Some(table) => Some(Box::pin(self.writer().keep_layout(table.id)).await?),
+                    Some(table) => Some(Box::pin(self.writer().keep_layout(Purpose::Ingest(table.id))).await?),
                     None => None,
                 };
                 self.append_rows(&name, ingest, caller).await.map_err(|mut error| {

@@ -7,11 +7,13 @@
 pub(crate) mod abandoned;
 pub mod assigner;
 mod calls;
+pub(crate) mod claims;
 mod commit;
 mod constraints;
 pub(crate) mod expressions;
 mod first_load;
 mod forward;
+mod gaps;
 pub(crate) mod generated;
 pub(crate) mod keys;
 mod literal;
@@ -165,7 +167,7 @@ pub struct Writer {
     renews_checkpoints: bool,
     commit_queue: Arc<CommitQueue>,
     in_progress: Arc<abandoned::InProgress>,
-    claims: Arc<open_work::Claims>,
+    claims: Arc<claims::Claims>,
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,

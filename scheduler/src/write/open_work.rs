@@ -1,12 +1,9 @@
 //! The ingests, writes and transactions that a swap of their table's layout would abort.
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::time::Duration;
 
 use ancho_common::{
     clock::now_ms,
-    error::Result,
+    error::{ErrorKind, Result},
     ids::TableId,
     node_calls::{NodeCalls, decode, encode},
 };
@@ -15,17 +12,17 @@ use ancho_control::{
     state::{ClusterState, relayout::RelayoutPhase},
 };
 use futures::StreamExt;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{Writer, transaction::Transactions};
+use super::{
+    Writer,
+    claims::{Claim, Purpose},
+};
 use crate::peers::Peers;
 
 const OPEN_WORK_CALL: &str = "OpenWork";
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// How long an ingest lets a relayout go first, which would find no gap between consecutive ones otherwise.
-const YIELD: Duration = Duration::from_millis(500);
 const ASK_EVERY: Duration = Duration::from_millis(10);
 
 /// What is under way on one table.
@@ -35,83 +32,69 @@ pub(crate) struct OpenWork {
     pub(crate) ingests: usize,
     /// The age of the oldest write.
     pub(crate) oldest: Option<Duration>,
-    /// The most that a transaction has to do with the table.
-    pub(crate) usage: Usage,
+    /// Of those whose snapshot has the table. One that has not used it yet may still do so.
+    pub(crate) youngest_transaction: Option<Duration>,
+    /// A scheduler that may be at work has not answered.
+    pub(crate) is_incomplete: bool,
     /// A first load may be about to change the layout.
     is_laying_out: bool,
     /// A stream relies on the layout of the empty table.
     is_settled: bool,
 }
 
-/// Whether an open transaction uses a table.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Usage {
-    #[default]
-    Unused,
-    /// It works on other tables, and may come to this one.
-    Possible,
-    /// It has read or written the table, or has not named any table yet.
-    Used,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Ingest,
-    LayOut,
-    Settle,
-}
-
-/// Shows in [`OpenWork`] until it is dropped.
-pub(crate) type Claim = Arc<(TableId, Purpose)>;
-
-/// Those of this scheduler.
-#[derive(Debug, Default)]
-pub(super) struct Claims(Mutex<Vec<Weak<(TableId, Purpose)>>>);
-
-impl Claims {
-    fn add(&self, table: TableId, purpose: Purpose) -> Claim {
-        let (entry, mut all) = (Arc::new((table, purpose)), self.0.lock());
-        all.retain(|other| other.strong_count() > 0);
-        all.push(Arc::downgrade(&entry));
-        entry
-    }
-
-    fn count(&self, table: TableId, purpose: Purpose) -> usize {
-        self.0.lock().iter().filter_map(Weak::upgrade).filter(|claim| **claim == (table, purpose)).count()
-    }
+/// The table and the copy of the running relayout, if its swap waits for such a claim.
+fn awaited_swap(state: &ClusterState, purpose: Purpose) -> Option<(TableId, TableId)> {
+    let running = state.relayouts().filter(|(_, job)| job.is_active() && job.phase != RelayoutPhase::Waiting);
+    let waiting = running.filter(|(table, job)| {
+        purpose == Purpose::Ingest(*table) || (purpose == Purpose::Transaction && job.automatic)
+    });
+    // An earlier leader may have left another one behind.
+    let (table, job) = waiting.max_by_key(|(_, job)| job.copy)?;
+    Some((table, job.copy?))
 }
 
 impl Writer {
-    /// Keeps the layout of a table from being swapped until the result is dropped. The table must be read afterwards.
-    pub(crate) async fn keep_layout(&self, table: TableId) -> Result<Claim> {
-        let is_clear =
-            |state: &ClusterState| state.relayout(table).is_none_or(|job| job.phase != RelayoutPhase::CatchingUp);
-        let _ = wait_until(self.node.watch(), is_clear, Instant::now() + YIELD).await;
-        self.wait_for_swap(&self.node.state(), table).await;
-        let entry = self.claims.add(table, Purpose::Ingest);
-        // The leader asks for ingests after it has begun a hold, so one of the two sees the other.
-        self.wait_for_swap(&*self.node.linearizable().await?, table).await;
-        Ok(entry)
+    /// Lets a swap go before an ingest or a transaction, or else makes it wait until the claim is dropped. The state must
+    /// be read afterwards.
+    pub(crate) async fn keep_layout(&self, purpose: Purpose) -> Result<Claim> {
+        if let Some((table, copy)) = awaited_swap(&self.node.state(), purpose) {
+            let gap = self.claims.gap(copy);
+            if !gap.is_zero() {
+                let is_clear = |state: &ClusterState| {
+                    state.relayout(table).is_none_or(|job| job.phase != RelayoutPhase::CatchingUp)
+                };
+                let _ = wait_until(self.node.watch(), is_clear, Instant::now() + gap).await;
+            }
+            self.wait_for_swap(&self.node.state(), table).await;
+        }
+        let claim = self.claims.add(purpose);
+        // The leader asks after it has begun a hold. So it sees the claim, or it has asked and the newest state has the hold.
+        if self.claims.was_asked() || awaited_swap(&self.node.state(), purpose).is_some() {
+            let state = self.node.linearizable().await?;
+            if let Some((table, _)) = awaited_swap(&state, purpose) {
+                self.wait_for_swap(&state, table).await;
+            }
+        }
+        Ok(claim)
     }
 
-    /// Whether some scheduler may have rows staged in a table.
+    /// Whether a write or a transaction on some scheduler may rely on the layout of an empty table.
     pub(super) async fn is_written(&self, table: TableId) -> bool {
-        let open = OpenWork::of_writer(self, table).and_elsewhere(self, table).await;
-        open.oldest.is_some() || open.is_settled || open.usage == Usage::Used
+        let open = OpenWork::gather(self, table).await;
+        open.oldest.is_some() || open.is_settled || open.youngest_transaction.is_some() || open.is_incomplete
     }
 
     /// To be held from before [`Self::is_written`] until an empty table has its layout.
     pub(super) fn announce_layout(&self, table: TableId) -> Claim {
-        self.claims.add(table, Purpose::LayOut)
+        self.claims.add(Purpose::LayOut(table))
     }
 
     /// Keeps first loads from laying an empty table out. The table must be read afterwards.
     pub(super) async fn settle_layout(&self, table: TableId) -> Claim {
         // Both sides claim before they ask, so one of the two sees the other.
-        let (claim, deadline) = (self.claims.add(table, Purpose::Settle), Instant::now() + self.partition_wait);
-        while OpenWork::of_writer(self, table).and_elsewhere(self, table).await.is_laying_out
-            && Instant::now() < deadline
-        {
+        let (claim, deadline) = (self.claims.add(Purpose::Settle(table)), Instant::now() + self.partition_wait);
+        let is_changing = |open: OpenWork| open.is_laying_out || (open.is_incomplete && self.claims.was_asked());
+        while is_changing(OpenWork::gather(self, table).await) && Instant::now() < deadline {
             tokio::time::sleep(ASK_EVERY).await;
         }
         claim
@@ -127,47 +110,54 @@ impl Writer {
 }
 
 impl OpenWork {
-    fn of_writer(writer: &Writer, table: TableId) -> Self {
+    fn here(writer: &Writer, table: TableId) -> Self {
+        let (claims, state) = (&writer.claims, writer.node.state());
+        // The leader asks only once the copy is ready.
+        if let Some(copy) = state.relayout(table).filter(|job| job.is_active()).and_then(|job| job.copy) {
+            claims.expect_swap(copy);
+        }
         Self {
-            ingests: writer.claims.count(table, Purpose::Ingest),
+            ingests: claims.count(Purpose::Ingest(table)),
             oldest: writer.in_progress.oldest(table),
-            usage: Usage::Unused,
-            is_laying_out: writer.claims.count(table, Purpose::LayOut) > 0,
-            is_settled: writer.claims.count(table, Purpose::Settle) > 0,
+            youngest_transaction: claims.youngest_transaction(table),
+            is_incomplete: false,
+            is_laying_out: claims.count(Purpose::LayOut(table)) > 0,
+            is_settled: claims.count(Purpose::Settle(table)) > 0,
         }
     }
 
-    fn here(writer: &Writer, transactions: &Transactions, table: TableId) -> Self {
-        transactions.expect_swap(table);
-        Self { usage: transactions.usage(table), ..Self::of_writer(writer, table) }
-    }
-
-    /// On all schedulers that answer.
-    pub(crate) async fn gather(writer: &Writer, transactions: &Transactions, table: TableId) -> Self {
-        Self::here(writer, transactions, table).and_elsewhere(writer, table).await
-    }
-
-    async fn and_elsewhere(self, writer: &Writer, table: TableId) -> Self {
-        let mut all = self;
+    /// On all schedulers.
+    pub(crate) async fn gather(writer: &Writer, table: TableId) -> Self {
+        let mut all = Self::here(writer, table);
         let peers = Peers::new(writer.node.clone(), writer.channels.clone());
         let mut answers = peers.call_others(OPEN_WORK_CALL, &encode(&table).unwrap_or_default(), TIMEOUT);
-        while let Some((_, answer)) = answers.next().await {
-            let theirs = answer.and_then(|body| decode::<OpenWork>(&body)).unwrap_or_default();
-            all = Self {
-                ingests: all.ingests + theirs.ingests,
-                oldest: all.oldest.max(theirs.oldest),
-                usage: all.usage.max(theirs.usage),
-                is_laying_out: all.is_laying_out || theirs.is_laying_out,
-                is_settled: all.is_settled || theirs.is_settled,
-            };
+        while let Some((scheduler, answer)) = answers.next().await {
+            match answer.and_then(|body| decode::<OpenWork>(&body)) {
+                Ok(theirs) => {
+                    writer.claims.note_answer(scheduler);
+                    all.merge(theirs);
+                }
+                // It is down or still starting, and its work has ended with its process.
+                Err(error) if matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Unsupported) => {}
+                Err(_) => all.is_incomplete |= writer.claims.note_silence(scheduler, std::time::Instant::now()),
+            }
         }
         all
     }
 
-    /// Answers the leader.
-    pub(crate) fn serve(writer: Writer, transactions: Transactions, calls: &NodeCalls) {
+    fn merge(&mut self, other: Self) {
+        self.ingests += other.ingests;
+        self.oldest = self.oldest.max(other.oldest);
+        self.youngest_transaction = self.youngest_transaction.into_iter().chain(other.youngest_transaction).min();
+        self.is_laying_out |= other.is_laying_out;
+        self.is_settled |= other.is_settled;
+    }
+
+    /// Answers the other schedulers.
+    pub(crate) fn serve(writer: Writer, calls: &NodeCalls) {
         calls.serve(OPEN_WORK_CALL, move |body| {
-            let answer = decode::<TableId>(&body).and_then(|table| encode(&Self::here(&writer, &transactions, table)));
+            writer.claims.note_asked();
+            let answer = decode::<TableId>(&body).and_then(|table| encode(&Self::here(&writer, table)));
             Box::pin(std::future::ready(answer))
         });
     }

@@ -1,4 +1,5 @@
 //! `ALTER TABLE … PARTITION BY` while the table is in use.
+mod open_work;
 mod stored;
 mod writes;
 

@@ -103,6 +103,52 @@ fn large_changes_compaction_and_ddl_reach_the_new_layout() {
     });
 }
 
+#[test]
+fn rows_without_a_key_are_found_by_filters_and_then_by_a_temporary_index() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster =
+            ProcessBuilder::default().schedulers(1).executors(1).scheduler_flags("--spread-rows 1000").start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE t (a INT, b INT, c INT, d INT, f DOUBLE, k BIGINT)").await?;
+        let delaying = client.begin().await?;
+        text(&delaying, "SELECT count(*) FROM t").await?;
+        // Only the last column tells rows apart, and each row is there twice.
+        let fill = "INSERT INTO t SELECT 1, 1, 1, NULL, CAST(['NaN', '-0.0', '0.0', NULL][value % 4 + 1] AS DOUBLE), \
+                    nullif(value % 50000, 0) FROM range(0, 100000)";
+        client.update(fill).await?;
+        wait_for_phase(&client, "catching_up").await?;
+        client.update("DELETE FROM t WHERE k % 20 = 1 OR k IN (2, 3) OR k IS NULL").await?;
+        wait_for(&client, "SELECT rows_copied FROM system.relayouts", "94994").await?;
+        assert_eq!(cluster.metric("ancho_relayout_compared_rows_total").await?, 5006.0);
+
+        let (mut updates, began) = (0, std::time::Instant::now());
+        let mut update = async || {
+            ensure!(began.elapsed() < 2 * PATIENCE, "{}", text(&client, "SELECT * FROM system.relayouts").await?);
+            updates += client.update("UPDATE t SET a = a + 1 WHERE k BETWEEN 4 AND 7").await?;
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            anyhow::Ok(())
+        };
+        while cluster.metric("cayenne_lookup_index_probe_total").await? == 0.0 {
+            update().await?;
+        }
+        delaying.commit().await?;
+        while text(&client, "SELECT phase, restarts FROM system.relayouts").await? != "done 0" {
+            update().await?;
+        }
+        let keys: i64 = (4..50_000).filter(|k| k % 20 != 1).sum();
+        let expected = format!("94994 {} {}", 94_994 + updates, 2 * keys);
+        assert_eq!(text(&client, "SELECT count(*), sum(a), sum(k) FROM t").await?, expected);
+        for (sql, trace) in
+            [("SHOW CREATE TABLE t", "index"), ("EXPLAIN ANALYZE SELECT * FROM t WHERE k = 5", "lookup_index")]
+        {
+            let is_gone = || async { anyhow::Ok((!text(&client, sql).await?.contains(trace)).then_some(())) };
+            wait_until(sql, PATIENCE, is_gone).await?;
+        }
+        cluster.stop().await
+    });
+}
+
 mod full {
     use super::*;
 
@@ -112,13 +158,23 @@ mod full {
             let _turn = turns::shared().await?;
             let builder = ProcessBuilder::default().schedulers(3).executors(2);
             let mut cluster = builder.env(PAUSE, "copying:600,catching_up:600,closing:600").start().await?;
-            script(&cluster.client(0)?, &format!("{CREATE}; {FILL}")).await?;
-            for (round, phase) in ["copying", "catching_up", "closing"].repeat(2).into_iter().enumerate() {
+            script(&cluster.client(0)?, &format!("{CREATE}; {FILL}; CREATE TABLE ahead AS SELECT 1 AS k")).await?;
+            let about = |table: &str, column: &str| {
+                format!("SELECT {column} FROM system.relayouts WHERE table_name = '{table}'")
+            };
+            let phases = ["waiting", "copying", "catching_up", "closing", "done"];
+            for (round, phase) in phases.repeat(2).into_iter().enumerate() {
                 let leader = cluster.wait_leader(PATIENCE).await?;
                 let client = cluster.client((leader + 1) % 3)?;
-                let running = start(&client, &format!("ALTER TABLE t PARTITION BY (bucket({}, k))", round + 2));
-                wait_for_phase(&client, phase).await?;
-                if round < 3 {
+                let (layout, kills_leader) = (format!("bucket({}, k)", round + 2), round < phases.len());
+                let mut running = Vec::new();
+                if phase == "waiting" {
+                    running.push(start(&client, &format!("ALTER TABLE ahead PARTITION BY ({layout})")));
+                    wait_for(&client, &about("ahead", "phase"), "copying").await?;
+                }
+                running.push(start(&client, &format!("ALTER TABLE t PARTITION BY ({layout})")));
+                wait_for(&client, &about("t", "partition_by, phase"), &format!("{layout} {phase}")).await?;
+                if kills_leader {
                     cluster.kill_scheduler(leader)?;
                     cluster.start_scheduler(leader)?;
                 } else {
@@ -127,8 +183,15 @@ mod full {
                 }
                 cluster.wait_ready().await?;
                 script(&client, "UPDATE t SET v = v + 1").await?;
-                running.await??;
-                assert_eq!(text(&client, LAYOUT).await?, (round + 2).to_string());
+                for statement in running {
+                    statement.await??;
+                }
+                if kills_leader && !["waiting", "done"].contains(&phase) {
+                    assert_eq!(text(&client, &about("t", "restarts > 0")).await?, "true", "the kill missed {phase}");
+                }
+                // Both executors are owners, also in the next round.
+                let placed = "SELECT count(*), count(DISTINCT owners) FROM system.partitions WHERE table_name = 't'";
+                wait_for(&client, placed, &format!("{} 2", round + 2)).await?;
                 assert_eq!(text(&client, "SELECT sum(k), sum(v) FROM t").await?, format!("5050 {}", 100 * (round + 2)));
             }
             cluster.stop().await

@@ -28,7 +28,7 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, timeout};
 
-use super::{WriteKind, Writer, open_work::Claim, target::target};
+use super::{WriteKind, Writer, claims::Claim, target::target};
 
 /// Rows by which the columns of a key are compared.
 const SAMPLE_ROWS: usize = 65_536;

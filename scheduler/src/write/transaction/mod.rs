@@ -18,9 +18,7 @@
 //! * [`retries`] – a slow transaction that has lost reserves its tables when it comes again
 //! * [`stream`] – the transactions that apply change streams
 //! * `applied` – the DDL that a rollback does not undo
-//! * `gaps` – when new transactions let an automatic relayout go first
 mod applied;
-mod gaps;
 mod open;
 mod own;
 mod retries;

@@ -1,20 +1,15 @@
 //! The transactions that this scheduler has begun.
 use std::{
-    collections::{BTreeSet, HashMap, VecDeque},
+    collections::{HashMap, VecDeque},
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use ancho_common::{
-    clock::now_ms,
     error::{Error, ErrorKind, Result},
-    ids::TableId,
     release::ClusterVersion,
 };
-use ancho_control::{
-    sessions::wait_until,
-    state::{ClusterState, relayout::RelayoutPhase},
-};
+use ancho_control::state::ClusterState;
 use ancho_frontend::{caller::Caller, session::Isolation};
 use ancho_planner::{distribute::topology::StagedWrites, reads::ReadSet};
 use parking_lot::Mutex;
@@ -23,13 +18,12 @@ use uuid::Uuid;
 
 use super::{
     applied::{Applied, Summary},
-    gaps::Gaps,
     own::{OwnWrite, OwnWrites},
     retries::Retries,
 };
 use crate::write::{
     Writer, asked_by,
-    open_work::Usage,
+    claims::{Claim, Purpose},
     serializable::{MAX_LOST_WORK, Reads, Reserved},
 };
 
@@ -42,8 +36,6 @@ const MAX_UNUSED: Duration = Duration::from_secs(24 * 3600);
 /// Pauses of the task that looks after a transaction.
 const LEAST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// One that has only read counts as idle so long after its last statement began.
-const ACTIVE_FOR: Duration = Duration::from_secs(1);
 /// Transactions whose end is remembered.
 const REMEMBERED: usize = 1000;
 /// Drivers begin transactions implicitly, so their users may not know that they have one.
@@ -68,11 +60,9 @@ struct Inner {
     touched: Instant,
     /// What it reads, and since when: the newest state at its first statement.
     snapshot: Option<(Arc<ClusterState>, Instant)>,
-    /// It is about to take its snapshot.
-    is_starting: bool,
+    /// Keeps automatic swaps away, from just before the snapshot is taken.
+    claim: Option<Claim>,
     own: OwnWrites,
-    /// The tables of `own`, also while that is being committed.
-    written: BTreeSet<TableId>,
     /// Rows that its statements were told.
     rows: u64,
     /// Why nothing of it will be applied.
@@ -99,9 +89,8 @@ impl Transaction {
         let inner = Inner {
             touched: Instant::now(),
             snapshot: None,
-            is_starting: false,
+            claim: None,
             own: OwnWrites::default(),
-            written: BTreeSet::new(),
             rows: 0,
             failed: None,
             chosen: None,
@@ -161,7 +150,9 @@ impl Transaction {
     #[must_use]
     pub fn sees(&self, newest: &Arc<ClusterState>) -> Arc<ClusterState> {
         let mut inner = self.inner.lock();
-        inner.is_starting = false;
+        if let Some(claim) = &inner.claim {
+            claim.narrow_to(newest);
+        }
         if std::mem::take(&mut inner.is_suspended) {
             inner.is_outdated |= !self.reads.is_current_in(newest);
         }
@@ -208,7 +199,8 @@ impl Transaction {
 
     /// What it reads from now on is the newest state.
     pub(crate) fn renew(&self) {
-        self.inner.lock().snapshot = None;
+        let mut inner = self.inner.lock();
+        (inner.snapshot, inner.claim) = (None, None);
     }
 
     /// What it has staged in which partition.
@@ -227,7 +219,7 @@ impl Transaction {
         inner.touched = Instant::now();
         // Statements without a pause between them leave `suspend` no turn.
         if inner.own.is_empty() && inner.snapshot.take_if(|(_, since)| since.elapsed() >= MAX_AGE).is_some() {
-            inner.is_suspended = true;
+            (inner.claim, inner.is_suspended) = (None, true);
         }
         inner.failed.as_ref().map_or(Ok(turn), |failed| Err(after_failure(failed)))
     }
@@ -236,7 +228,6 @@ impl Transaction {
     pub(crate) fn staged_more(&self, new: OwnWrite) -> u64 {
         let rows = new.sent.values().map(|sent| sent.rows + sent.removed).sum();
         let mut inner = self.inner.lock();
-        inner.written.insert(new.target.table_id);
         inner.own.push(new);
         inner.rows += rows;
         inner.touched = Instant::now();
@@ -252,7 +243,7 @@ impl Transaction {
     pub(crate) fn fail(&self, error: &Error) {
         let mut inner = self.inner.lock();
         inner.failed.get_or_insert_with(|| error.clone());
-        inner.reserved = None;
+        (inner.reserved, inner.claim) = (None, None);
     }
 
     /// Whether it has run a statement and can still be committed. Every end sets `failed`.
@@ -261,31 +252,13 @@ impl Transaction {
         inner.snapshot.is_some() && inner.failed.is_none()
     }
 
-    fn usage(&self, table: TableId) -> Usage {
-        let is_running = self.turn.try_lock().is_err();
-        let inner = self.inner.lock();
-        if inner.failed.is_some() || (inner.snapshot.is_none() && !inner.is_starting) {
-            return Usage::Unused;
-        }
-        let mut tables = self.reads.table_ids();
-        tables.extend(inner.written.iter().copied());
-        let is_active = is_running || !inner.written.is_empty() || inner.touched.elapsed() < ACTIVE_FOR;
-        if tables.contains(&table) || (is_active && tables.is_empty()) {
-            Usage::Used
-        } else if is_active {
-            Usage::Possible
-        } else {
-            Usage::Unused
-        }
-    }
-
     /// Lets go of the snapshot of one that has only read, unless a statement runs. Returns whether it stays open.
     fn suspend(&self) -> bool {
         let turn = self.turn.try_lock();
         let mut inner = self.inner.lock();
         let stays = inner.snapshot.is_some() && inner.own.is_empty() && inner.failed.is_none();
         if stays && turn.is_ok() {
-            (inner.snapshot, inner.is_suspended) = (None, true);
+            (inner.snapshot, inner.claim, inner.is_suspended) = (None, None, true);
         }
         stays
     }
@@ -331,8 +304,6 @@ struct Known {
     order: VecDeque<String>,
     /// The owner and the DDL of those that ran some. A client may roll back long after a timeout has done so.
     applied: HashMap<String, (String, Applied)>,
-    /// For the copy that the leader last wanted to swap in.
-    gaps: Option<(TableId, Gaps)>,
 }
 
 /// How a transaction ended.
@@ -515,48 +486,18 @@ impl Transactions {
         self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
-    /// The most that one of them has to do with a table.
-    pub(crate) fn usage(&self, table: TableId) -> Usage {
-        let open: Vec<Arc<Transaction>> = self.known.lock().open.values().cloned().collect();
-        open.iter().map(|open| open.usage(table)).max().unwrap_or_default()
-    }
-
-    /// Starts to leave gaps for a table's relayout. The leader asks for open work only once the copy is ready.
-    pub(crate) fn expect_swap(&self, table: TableId) {
-        let state = self.writer.node.state();
-        let Some(copy) = state.relayout(table).filter(|job| job.is_active()).and_then(|job| job.copy) else { return };
-        let mut known = self.known.lock();
-        if known.gaps.as_ref().is_none_or(|(id, _)| *id != copy) {
-            known.gaps = Some((copy, Gaps::new(now_ms())));
-        }
-    }
-
-    /// Lets an automatic swap go before a transaction takes its snapshot, or else makes the swap wait for it.
-    pub(crate) async fn yield_to_swap(&self, transaction: &Transaction) -> Result<()> {
-        if transaction.inner.lock().snapshot.is_some() {
+    /// Claims the layouts of all tables for a transaction that is about to take its snapshot.
+    pub(crate) async fn keep_layouts(&self, transaction: &Transaction) -> Result<()> {
+        let has_snapshot = transaction.inner.lock().snapshot.is_some();
+        // Those of change streams are not listed, and run again by themselves.
+        if has_snapshot || self.get(&transaction.id).is_err() {
             return Ok(());
         }
-        let node = &self.writer.node;
-        let state = node.state();
-        let running =
-            state.relayouts().find(|(_, job)| job.automatic && job.is_active() && job.phase != RelayoutPhase::Waiting);
-        let Some((table, job)) = running else {
-            transaction.inner.lock().is_starting = true;
-            return Ok(());
-        };
-        let gap = match &mut self.known.lock().gaps {
-            Some((copy, gaps)) if job.copy == Some(*copy) => gaps.wait_at(now_ms()),
-            _ => Duration::ZERO,
-        };
-        if !gap.is_zero() {
-            let is_clear =
-                |state: &ClusterState| state.relayout(table).is_none_or(|job| job.phase != RelayoutPhase::CatchingUp);
-            let _ = wait_until(node.watch(), is_clear, tokio::time::Instant::now() + gap).await;
+        let claim = self.writer.keep_layout(Purpose::Transaction).await?;
+        let mut inner = transaction.inner.lock();
+        if inner.snapshot.is_none() && inner.failed.is_none() {
+            inner.claim = Some(claim);
         }
-        self.writer.wait_for_swap(&node.state(), table).await;
-        transaction.inner.lock().is_starting = true;
-        // The leader asks for transactions after it has begun a hold, so one of the two sees the other.
-        self.writer.wait_for_swap(&*node.linearizable().await?, table).await;
         Ok(())
     }
 

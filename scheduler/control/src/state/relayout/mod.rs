@@ -20,7 +20,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
     partition::PartitionSpec,
-    table_options::cold::is_of_cold_tier,
+    table_options::{INDEXES, TableOptions, cold::is_of_cold_tier, index_list},
 };
 use serde::{Deserialize, Serialize};
 
@@ -123,6 +123,10 @@ pub enum RelayoutStep {
     /// Also ends a hold.
     CatchUp {
         rounds: u64,
+    },
+    /// Gives the copy an index, which the table does not take over.
+    Index {
+        column: String,
     },
     /// Holds the table's commits for [`MAX_HOLD`].
     Close,
@@ -350,6 +354,15 @@ impl ClusterState {
             RelayoutStep::CatchUp { rounds } => self.enter_phase(table, RelayoutPhase::CatchingUp, now_ms, |job| {
                 (job.rounds, job.rows_copied) = (rounds, copy.rows());
             }),
+            RelayoutStep::Index { column } => {
+                let (mut indexes, own) = (TableOptions::parse(&copy.params).indexes, vec![column]);
+                indexes.retain(|index| *index != own);
+                // Of equally wide indexes, a scan uses the first.
+                indexes.insert(0, own);
+                if let Some(copy) = self.tables.get_mut(&copy.id).map(Arc::make_mut) {
+                    copy.params.insert(INDEXES.to_owned(), index_list(&indexes));
+                }
+            }
             RelayoutStep::Close => self.enter_phase(table, RelayoutPhase::Closing, now_ms, |_| ()),
             RelayoutStep::Swap { version, uploaded } => return self.swap(table, &copy, version, uploaded, now_ms),
         }

@@ -1,9 +1,11 @@
-//! When new transactions wait, so that an automatic swap finds a moment without any. Pure.
+//! When new transactions and ingests wait, so that a swap finds a moment without any. Pure.
 use std::time::Duration;
 
 /// With the hold that follows, a transaction waits less than 2 s.
 const GAP_MS: u64 = 700;
 const MIN_PERIOD_MS: u64 = 2048;
+/// A swap that an idle transaction has delayed still gets its gap soon.
+const MAX_PERIOD_MS: u64 = 32_768;
 
 /// The gaps that one scheduler leaves for one swap. Times are milliseconds since the epoch.
 #[derive(Debug)]
@@ -22,7 +24,7 @@ impl Gaps {
     /// The first one in each period of the clock opens a gap, so those of busy schedulers coincide. The periods grow, so a
     /// swap that lingers costs little.
     pub(super) fn wait_at(&mut self, now_ms: u64) -> Duration {
-        let period = (now_ms.saturating_sub(self.since_ms) / 4).max(MIN_PERIOD_MS).next_power_of_two();
+        let period = (now_ms.saturating_sub(self.since_ms) / 4).clamp(MIN_PERIOD_MS, MAX_PERIOD_MS).next_power_of_two();
         if now_ms / period != self.opened_ms / period {
             self.opened_ms = now_ms;
         }
