@@ -39,7 +39,7 @@ use crate::{
     server,
     session::{DiskGauge, Lease, Session, SessionLinks, SessionStatus},
     statistics::StatisticsService,
-    worker::{cluster_worker, forward::ForwardService, stable_scan::StableScanService},
+    worker::{SchedulerAssigner, cluster_worker, forward::ForwardService, stable_scan::StableScanService},
 };
 
 /// How long a stop waits for senders and running requests.
@@ -232,10 +232,10 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());
-    let forwarded =
-        ForwardService::server(&running.url, Arc::clone(running.host.cluster()), Arc::clone(&runtime.memory_pool));
+    let assigner = SchedulerAssigner::new(Arc::clone(running.host.cluster()));
+    let forwarded = ForwardService::server(&running.url, Arc::clone(&assigner), Arc::clone(&runtime.memory_pool));
     let forwarded = OnCompute::new(forwarded, compute.clone()).tracked_by(running.task_calls.clone());
-    let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
+    let worker = cluster_worker(host, assigner, runtime, queries);
     let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));

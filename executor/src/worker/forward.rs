@@ -3,8 +3,8 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    ipc::expanded_size,
     plan::{
-        channels::Channels,
         fitting::Fitting,
         forward::{reply, write_of},
         router::{RowRouter, chunks::EncodedChunk},
@@ -25,7 +25,6 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::SchedulerAssigner;
 use crate::{
-    cluster::KnownCluster,
     ingest::{MAX_MESSAGE, decode},
     metric,
 };
@@ -35,26 +34,27 @@ const COPIES: usize = 3;
 
 /// See the module.
 pub(crate) struct ForwardService {
-    /// What errors call this executor.
-    name: String,
+    url: String,
     assigner: Arc<SchedulerAssigner>,
     pool: Arc<dyn MemoryPool>,
 }
 
 impl ForwardService {
-    pub(crate) fn server(url: &str, cluster: Arc<KnownCluster>, pool: Arc<dyn MemoryPool>) -> ForwardServer<Self> {
-        let assigner = Arc::new(SchedulerAssigner { cluster, channels: Channels::default() });
-        ForwardServer::new(Self { name: format!("executor {url}"), assigner, pool })
-            .max_decoding_message_size(MAX_MESSAGE)
+    pub(crate) fn server(
+        url: &str,
+        assigner: Arc<SchedulerAssigner>,
+        pool: Arc<dyn MemoryPool>,
+    ) -> ForwardServer<Self> {
+        ForwardServer::new(Self { url: url.to_owned(), assigner, pool }).max_decoding_message_size(MAX_MESSAGE)
     }
 
     async fn encode(&self, request: ForwardRequest) -> Result<EncodedChunk> {
         let (target, checks) = write_of(&request)?;
         let batches = decode::batches(request.ipc).await?;
         let first = batches.first().ok_or_else(|| Error::invalid("a forwarded chunk has no batches"))?;
-        let fitting = Fitting::new(&target.table, first.schema_ref(), &target.schema)?;
+        let fitting = Fitting::new(&target.table, first.schema_ref(), &checks.generated.input_schema(&target.schema))?;
         let router = RowRouter::try_new(Arc::new(target), self.assigner.clone(), self.assigner.channels.clone())?;
-        EncodedChunk::new(router.called_by(self.name.clone()), &fitting, &checks, batches).await
+        EncodedChunk::new(router.called_by(self.url.clone()), &fitting, &checks, batches).await
     }
 }
 
@@ -69,7 +69,7 @@ impl Forward for ForwardService {
         let withdrawn = || Error::unavailable("the scheduler withdrew a forwarded chunk");
         let mut requests = request.into_inner();
         let first = requests.message().await?.ok_or_else(withdrawn)?;
-        let (bytes, memory) = (first.ipc.len(), MemoryConsumer::new("forwarded rows").register(&self.pool));
+        let (bytes, memory) = (expanded_size(&first.ipc), MemoryConsumer::new("forwarded rows").register(&self.pool));
         memory.try_grow(COPIES * bytes).map_err(Error::from)?;
         let chunk = self.encode(first).await?;
         let sending = async move {

@@ -30,18 +30,22 @@ use crate::cluster::KnownCluster;
 pub fn query_worker(host: Arc<dyn ScanHost>, scheduler_urls: Vec<String>, runtime: Arc<RuntimeEnv>) -> Worker {
     let cluster = KnownCluster::default();
     cluster.set_schedulers(scheduler_urls);
-    Arc::unwrap_or_clone(cluster_worker(host, Arc::new(cluster), runtime, RunningQueries::default()))
+    Arc::unwrap_or_clone(cluster_worker(
+        host,
+        SchedulerAssigner::new(Arc::new(cluster)),
+        runtime,
+        RunningQueries::default(),
+    ))
 }
 
 /// As [`query_worker`], with the schedulers that the session learns of.
 pub(crate) fn cluster_worker(
     host: Arc<dyn ScanHost>,
-    cluster: Arc<KnownCluster>,
+    assigner: Arc<SchedulerAssigner>,
     runtime: Arc<RuntimeEnv>,
     running: RunningQueries,
 ) -> Arc<Worker> {
-    let channels = Channels::default();
-    let assigner = Arc::new(SchedulerAssigner { cluster, channels: channels.clone() });
+    let channels = assigner.channels.clone();
     let parts = WorkerParts { host: Some(host), assigner, channels: channels.clone(), runtime, running };
     let worker = Arc::new(worker_with_sources(parts, Some(ancho_sources::READER)));
     channels.set_own_worker(&worker);
@@ -50,8 +54,9 @@ pub(crate) fn cluster_worker(
 
 /// Asks the schedulers for partitions; any of them forwards to the leader.
 #[derive(Debug)]
-struct SchedulerAssigner {
+pub(crate) struct SchedulerAssigner {
     cluster: Arc<KnownCluster>,
+    /// Tasks and forwarded chunks use them too.
     channels: Channels,
 }
 
@@ -67,6 +72,10 @@ impl PartitionAssigner for SchedulerAssigner {
 }
 
 impl SchedulerAssigner {
+    pub(crate) fn new(cluster: Arc<KnownCluster>) -> Arc<Self> {
+        Arc::new(Self { cluster, channels: Channels::default() })
+    }
+
     async fn ask(&self, table: TableId, schema_version: Option<u64>, keys: &[PartitionKey]) -> Result<Vec<Route>> {
         let keys = keys
             .iter()

@@ -1,4 +1,4 @@
-//! Constraints, `NOT IN` and `COPY … TO` a directory, whose rows stay on the executors.
+//! Windows, constraints, generated columns, sorted writes, `NOT IN` and `COPY … TO` a directory, whose rows stay on the executors.
 use std::sync::Arc;
 
 use ancho_integration::{
@@ -16,6 +16,7 @@ use crate::{
 
 const BUCKETS: &str = "PARTITION BY (bucket(4, k))";
 const GATHERING: &str = "/*+ disable_rules(ancho_spread_not_in) */";
+const ONE_STREAM: &str = "/*+ disable_rules(ancho_spread_sorted_writes) */";
 
 /// Heartbeats and progress reports come with time, not with rows. The additional rows take 576 kB in each column.
 const NOISE_BYTES: usize = 64 << 10;
@@ -25,15 +26,26 @@ fn statements(rows: usize) -> Vec<(String, bool)> {
     let (source, checked) = (format!("s{rows}"), format!("c{rows}"));
     let columns = "(k BIGINT CHECK (k >= 0), v BIGINT UNIQUE)";
     let unmatched = |test: &str| format!("SELECT count(*) FROM {source} WHERE v {test} (SELECT v + 1 FROM {source})");
+    let window = |call: &str| {
+        let joined = format!("{source} a JOIN {source} b USING (k)");
+        format!("SELECT max(w) FROM (SELECT {call} OVER (PARTITION BY k % 100 ORDER BY a.v) AS w FROM {joined})")
+    };
     vec![
+        (window("lag(b.v) IGNORE NULLS"), false),
+        (window("max(b.v) FILTER (WHERE k % 3 = 0)"), false),
         (format!("CREATE TABLE {checked} {columns} {BUCKETS} AS SELECT * FROM {source}"), false),
         (format!("INSERT OVERWRITE {checked} SELECT * FROM {source}"), false),
         (format!("UPDATE {checked} SET v = v + 1"), false),
         (format!("INSERT INTO {checked} SELECT * FROM {source}"), false),
+        (format!("CREATE TABLE g{rows} (k INT, v BIGINT, w BIGINT AS (v + k)) PARTITION BY (bucket(8, k))"), false),
+        (format!("INSERT INTO g{rows} (k, v) SELECT * FROM {source}"), false),
+        (format!("UPDATE g{rows} SET v = v + 1"), false),
+        (format!("INSERT INTO g{rows} (k, v) SELECT * FROM {source} ORDER BY v DESC"), false),
         (unmatched("NOT IN"), false),
         (unmatched("<> ALL"), false),
         (format!("COPY {source} TO 's3://lake/{source}/' (format parquet)"), false),
         // These show that the measurement sees rows.
+        (format!("{ONE_STREAM} INSERT INTO g{rows} (k, v) SELECT * FROM {source} ORDER BY v DESC"), true),
         (format!("{GATHERING} {}", unmatched("NOT IN")), true),
         (format!("COPY {source} TO 's3://lake/{source}.parquet'"), true),
     ]
@@ -60,6 +72,7 @@ fn bytes_into_the_scheduler_stay_level_at_ten_times_the_rows() {
                 measured.push((sql, passes, relays.received(0) - before));
             }
             holds(&client, &format!("SELECT count(DISTINCT v) FROM c{rows}"), &(2 * rows).to_string()).await?;
+            holds(&client, &format!("SELECT count(*) FROM g{rows} WHERE w = v + k"), &(3 * rows).to_string()).await?;
         }
         let (small, large) = measured.split_at(measured.len() / 2);
         for ((_, _, few), (sql, passes, many)) in small.iter().zip(large) {
@@ -82,6 +95,14 @@ async fn listed_files(server: &S3Server, directory: &str, rows: u64) -> Result<u
     let total: u64 = files.iter().filter_map(|file| file["rows"].as_u64()).sum();
     ensure!(found == expected && manifest["rows"] == rows && total == rows, "{found:?} {manifest}");
     Ok(files.len())
+}
+
+fn without_random_names(manifest: &[u8]) -> Result<serde_json::Value> {
+    let mut manifest: serde_json::Value = serde_json::from_slice(manifest)?;
+    for file in manifest["files"].as_array_mut().into_iter().flatten() {
+        file["name"] = file["name"].as_str().map(|name| name.replace(|c: char| c.is_ascii_hexdigit(), "0")).into();
+    }
+    Ok(manifest)
 }
 
 async fn directories(client: &Client, server: &S3Server) -> Result<()> {
@@ -108,6 +129,9 @@ async fn directories(client: &Client, server: &S3Server) -> Result<()> {
     for key in server.keys("sorted").await?.iter().filter(|key| key.contains("part-")) {
         ensure!(server.read(key).await? == format!("k\n{}\n", descending.join("\n")), "{key} is not in order");
     }
+    let (written, stored) =
+        (server.read("sorted/_manifest.json").await?, include_bytes!("../../fixtures/copy_manifest/_manifest.json"));
+    ensure!(without_random_names(&written)? == without_random_names(stored)?, "{}", String::from_utf8_lossy(&written));
     ensure!(server.read("failed/_manifest.json").await.is_err());
     Ok(())
 }
@@ -150,6 +174,12 @@ fn not_in_minds_nulls_and_empty_subqueries_on_all_executors() {
                 }
             }
         }
+        // This subquery reads 40 rows for each that would be gathered: too many for two executors, but not for three.
+        client.update(&format!("CREATE TABLE large {BUCKETS} AS SELECT value AS k FROM range(480000)")).await?;
+        let sql = "SELECT count(*) FROM t WHERE v NOT IN (SELECT max(k % 3) FROM large)";
+        holds(&client, sql, "10798").await?;
+        let text = plan(&client, sql).await?;
+        ensure!(!text.contains("null_aware"), "{text}");
         // A second run of these could give other rows.
         for subquery in ["SELECT v FROM t LIMIT 9", "SELECT v FROM t WHERE random() < 0.5"] {
             let text = plan(&client, &format!("SELECT k FROM t WHERE v NOT IN ({subquery})")).await?;
@@ -181,6 +211,77 @@ fn tasks_evaluate_a_check_as_the_scheduler_does() {
                 check(&client, &[(&format!("INSERT INTO c{n} VALUES (0, {value})"), from_here)]).await?;
             }
             holds(&client, &format!("SELECT count(*) FROM c{n}"), "9").await?;
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn tasks_compute_generated_columns_as_the_scheduler_does() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).start().await?;
+        let client = cluster.client()?;
+        client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range(8)")).await?;
+        let cases = [
+            ("TEXT", "'Ab'", "TEXT AS (lower(x) || '!')", "ab!"),
+            ("DECIMAL(9, 2)", "2.5", "DECIMAL(9, 1) AS (CASE WHEN x > 0 THEN x * 3 END)", "7.5"),
+            ("DOUBLE", "2.7", "INT AS (round(x))", "3"),
+            ("TEXT", "'A0EEBC999C0B4EF8BB6D6BB9BD380A11'", "UUID AS (x)", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"),
+            ("TIMESTAMPTZ", "'2024-01-01T11:00:00Z'", "INT AS (extract(hour FROM x))", "11"),
+            ("INT", "4", "BIGINT[] AS ([x, x + 1])", "[4, 5]"),
+        ];
+        for (n, (data_type, value, generated, expected)) in cases.into_iter().enumerate() {
+            client.update(&format!("CREATE TABLE g{n} (k BIGINT, x {data_type}, y {generated})")).await?;
+            client.update(&format!("INSERT INTO g{n} (k, x) SELECT k, {value} FROM s")).await?;
+            client.update(&format!("INSERT INTO g{n} (k, x) VALUES (0, {value})")).await?;
+            holds(&client, &format!("SELECT count(*), y FROM g{n} GROUP BY y"), &format!("9 {expected}")).await?;
+        }
+        let columns = "(k BIGINT, y BIGINT AS (nullif(k, 20) * 2) NOT NULL UNIQUE CHECK (y < 100))";
+        client.update(&format!("CREATE TABLE c {columns} PARTITION BY (bucket(4, y))")).await?;
+        let steps = [
+            ("INSERT INTO c (k) SELECT k FROM s", "8"),
+            ("INSERT INTO c (k) SELECT k + 7 FROM s", "!23505 (14)"),
+            ("INSERT INTO c (k) SELECT k + 20 FROM s", "!23502 column y"),
+            ("INSERT INTO c (k) SELECT k + 43 FROM s", "!23514 c_y_check"),
+            ("UPDATE c SET k = k + 8", "8"),
+            ("SELECT count(*), sum(y) FROM c", "8 184"),
+            ("SELECT k FROM c WHERE y = 30", "15"),
+        ];
+        check(&client, &steps).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn the_last_row_of_a_key_wins_wherever_a_write_is_sorted() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).start().await?;
+        let client = cluster.client()?;
+        client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range(40000)")).await?;
+        // Each with the number of buckets, and what stays in the scheduler's part of the plan.
+        let tables = [
+            ("(k BIGINT PRIMARY KEY, v BIGINT)", 8, Some("CoalescePartitionsExec")),
+            ("(v BIGINT CHECK (v >= 0), k INT PRIMARY KEY)", 8, Some("CoalescePartitionsExec")),
+            ("(k INT PRIMARY KEY, v BIGINT)", 2, Some("SortPreservingMergeExec")),
+            ("(k INT PRIMARY KEY, v INT CHECK (v >= 0))", 8, None),
+        ];
+        for (n, (columns, buckets, kept)) in tables.into_iter().enumerate() {
+            client.update(&format!("CREATE TABLE t{n} {columns} PARTITION BY (bucket({buckets}, k))")).await?;
+            let insert = format!("INSERT INTO t{n} (k, v) SELECT k % 100 AS r, k AS v FROM s ORDER BY v");
+            for (hint, order, last) in
+                [("", "DESC", "0 99"), (ONE_STREAM, "", "39900 39999"), ("", "LIMIT 500", "400 499")]
+            {
+                client.update(&format!("{hint} {insert} {order}")).await?;
+                holds(&client, &format!("SELECT min(v), max(v) FROM t{n}"), last).await?;
+            }
+            if let Some(kept) = kept {
+                let text = plan(&client, &insert).await?;
+                let here = text.split('└').next().unwrap_or_default();
+                ensure!(here.contains(kept) && !here.contains("SortExec"), "{text}");
+                ensure!(here.contains("PartitionWriteExec") == (buckets == 2), "{text}");
+            }
         }
         cluster.stop().await
     });

@@ -19,6 +19,7 @@ use ancho_common::{
         scan::CayenneScanExec,
         write::{PartitionWriteExec, WriteTarget, checked_output_schema},
     },
+    workarounds::logical::unaliased,
 };
 use ancho_control::state::{Partition, Table};
 use async_trait::async_trait;
@@ -205,6 +206,29 @@ pub fn is_sorted(mut plan: &LogicalPlan) -> bool {
             (Projection(_) | SubqueryAlias(_) | Filter(_) | Limit(_) | Unnest(_), &[input]) => input,
             (LogicalPlan::Distinct(Distinct::On(distinct)), _) => return distinct.sort_expr.is_some(),
             _ => return matches!(plan, Sort(_)),
+        };
+    }
+}
+
+/// Whether the plan ends with an `ORDER BY` of columns that it returns unchanged, which its write then follows.
+#[doc(hidden)]
+#[must_use]
+pub fn keeps_order(mut plan: &LogicalPlan) -> bool {
+    let position =
+        |expr: &Expr, input: &LogicalPlan| input.schema().maybe_index_of_column(unaliased(expr).try_as_col()?);
+    let mut returned: Vec<usize> = (0..plan.schema().fields().len()).collect();
+    loop {
+        plan = match plan {
+            LogicalPlan::Projection(projection) => {
+                let input = projection.input.as_ref();
+                returned = returned.iter().filter_map(|n| position(projection.expr.get(*n)?, input)).collect();
+                input
+            }
+            LogicalPlan::SubqueryAlias(alias) => alias.input.as_ref(),
+            LogicalPlan::Sort(sort) => {
+                return sort.expr.iter().all(|key| position(&key.expr, plan).is_some_and(|n| returned.contains(&n)));
+            }
+            _ => return false,
         };
     }
 }

@@ -83,8 +83,9 @@ impl Writer {
             None => None,
         };
         let needs_rows = generator.is_some() || entries.is_some();
-        let mut guard =
-            Guard { table: name, generator, checks: RowChecks::default(), seen: Vec::new(), keys: None, entries };
+        let generated = generator.as_ref().map(|(generator, _)| generator.expressions.clone()).unwrap_or_default();
+        let checks = RowChecks { generated, ..RowChecks::default() };
+        let mut guard = Guard { table: name, generator, checks, seen: Vec::new(), keys: None, entries };
         if constraints.is_empty() {
             return Ok(needs_rows.then_some(guard));
         }
@@ -163,7 +164,7 @@ impl Guard {
     pub(super) fn can_delegate(&self, table: &Table, version: ClusterVersion) -> bool {
         // Older executors cannot read a staged overwrite.
         (self.seen.is_empty() || version >= ClusterVersion::V3)
-            && self.generator.is_none()
+            && self.generator.as_ref().is_none_or(|(generator, _)| !generator.has_identities())
             && self.entries.is_none()
             && self.checks.can_be_sent(&table.schema.0)
     }

@@ -1,6 +1,6 @@
 //! Deals the rows of a large ingestion to the executors, in chunks, which they convert, check and route.
 //!
-//! Several chunks are encoded at once, but they go to the owners one after the other, so the last row of a key still wins.
+//! Several chunks are encoded and sent at once. With a primary key they are sent one after the other, so its last row wins.
 //! A chunk that an executor could not encode is routed from here, which also gives a bad value its row number.
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,11 @@ use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::split::encoded_bytes;
 use arrow::{array::RecordBatch, datatypes::Schema};
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter};
-use futures::{StreamExt, TryStreamExt, future::try_join, stream};
+use futures::{
+    FutureExt, StreamExt, TryStreamExt,
+    future::{BoxFuture, try_join},
+    stream,
+};
 use parking_lot::Mutex;
 use tokio::{
     sync::mpsc,
@@ -49,6 +53,8 @@ const COLUMN_BYTES: usize = 256;
 const CHUNK_WAIT: Duration = Duration::from_secs(1);
 /// Chunks that wait for their turn.
 const AHEAD: usize = 3;
+/// Chunks on their way to the owners, if their order does not matter.
+const SENT_AT_ONCE: usize = 3;
 
 /// Consecutive batches of the client.
 #[derive(Default)]
@@ -104,6 +110,9 @@ pub(super) fn pays_off(
 /// A chunk, and the call to its executor if it has one.
 type Dealt = (Chunk, Option<(String, AbortOnDropHandle<Result<ForwardedChunk>>)>);
 
+/// A chunk on its way to the owners.
+type Sending = BoxFuture<'static, Result<Vec<SentRows>>>;
+
 /// One ingestion.
 pub(super) struct Forwarding<'a> {
     pub(super) writer: &'a Writer,
@@ -129,7 +138,7 @@ impl Forwarding<'_> {
         rest: SendableRecordBatchStream,
     ) -> Result<BTreeMap<PartitionId, SentRows>> {
         let ((queue, dealt), progress) = (mpsc::channel(AHEAD), Mutex::default());
-        try_join(self.deal(first, rest, queue, &progress), self.send_in_order(dealt, &progress)).await?;
+        try_join(self.deal(first, rest, queue, &progress), self.send(dealt, &progress)).await?;
         Ok(progress.into_inner().sent)
     }
 
@@ -162,10 +171,10 @@ impl Forwarding<'_> {
         }
         let url = urls.swap_remove(turn % urls.len());
         let (channels, caller, to) = (self.writer.channels.clone(), scheduler_name(&self.writer.node), url.clone());
-        let (target, checks, batches, bytes) =
-            (self.routed(progress), self.checks.clone(), chunk.batches.clone(), chunk.bytes);
+        let (target, checks, batches) = (self.routed(progress), self.checks.clone(), chunk.batches.clone());
         let call = tokio::spawn(async move {
-            ForwardedChunk::new(channels, caller, to, request(&target, &checks, &batches, bytes)?).await
+            let request = request(&target, &checks, &batches, (caller.as_str(), to.as_str()))?;
+            ForwardedChunk::new(channels, caller, to, request).await
         });
         (chunk, Some((url, AbortOnDropHandle::new(call))))
     }
@@ -178,10 +187,14 @@ impl Forwarding<'_> {
         }
     }
 
-    async fn send_in_order(&self, mut dealt: mpsc::Receiver<Dealt>, progress: &Mutex<Progress>) -> Result<()> {
+    async fn send(&self, mut dealt: mpsc::Receiver<Dealt>, progress: &Mutex<Progress>) -> Result<()> {
         let mut owners = self.writer.router(self.table, self.target, self.delivery)?;
-        while let Some(next) = dealt.recv().await {
-            let report = self.send(next, progress).await?;
+        let at_once = if self.table.primary_key.is_empty() { SENT_AT_ONCE } else { 1 };
+        let mut reports = stream::poll_fn(move |context| dealt.poll_recv(context))
+            .then(|next| self.start(next, progress))
+            .try_buffered(at_once)
+            .boxed();
+        while let Some(report) = reports.try_next().await? {
             for sent in &report {
                 owners.keep_open(&sent.route).await?;
             }
@@ -190,19 +203,15 @@ impl Forwarding<'_> {
         owners.finish().await.map(drop)
     }
 
-    async fn send(&self, (chunk, call): Dealt, progress: &Mutex<Progress>) -> Result<Vec<SentRows>> {
+    /// Chunks start in the client's order, by which errors number rows.
+    async fn start(&self, (chunk, call): Dealt, progress: &Mutex<Progress>) -> Result<Sending> {
         if let Some((url, call)) = call {
             match call.await.map_err(|e| Error::internal(format!("forwarding rows ended abnormally: {e}")))? {
-                Ok(forwarded) => {
-                    if let Some(report) = forwarded.send().await? {
+                Ok(mut forwarded) => {
+                    if forwarded.start().await {
                         let rows: usize = chunk.batches.iter().map(RecordBatch::num_rows).sum();
-                        if report.iter().map(|sent| sent.rows).sum::<u64>() != rows as u64 {
-                            return Err(Error::unavailable(format!(
-                                "executor {url} did not route all rows; nothing was written"
-                            )));
-                        }
                         self.fitting.skip(rows);
-                        return Ok(report);
+                        return Ok(all_sent(forwarded, url, rows).boxed());
                     }
                 }
                 Err(error) => {
@@ -213,6 +222,14 @@ impl Forwarding<'_> {
         }
         let target = Arc::new(self.routed(&progress.lock()));
         let router = self.writer.router(self.table, &target, self.delivery)?;
-        EncodedChunk::new(router, self.fitting, &self.checks, chunk.batches).await?.send().await
+        Ok(EncodedChunk::new(router, self.fitting, &self.checks, chunk.batches).await?.send().boxed())
     }
+}
+
+async fn all_sent(chunk: ForwardedChunk, url: String, rows: usize) -> Result<Vec<SentRows>> {
+    let report = chunk.finish().await?;
+    if report.iter().map(|sent| sent.rows).sum::<u64>() != rows as u64 {
+        return Err(Error::unavailable(format!("executor {url} did not route all rows; nothing was written")));
+    }
+    Ok(report)
 }

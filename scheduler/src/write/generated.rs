@@ -1,9 +1,12 @@
-//! Computes identity and generated columns for the rows of a write, which pass through the scheduler for that.
+//! Computes identity and generated columns for the rows of a write that pass through the scheduler.
 //!
 //! NULL in an identity column stands for its next value. A generated column is computed whatever the row has in it.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    plan::row_checks::GeneratedColumns,
+};
 use ancho_control::{
     raft::submit::propose,
     state::{Command, Draw, Outcome, Sequence, Table, is_internal_schema},
@@ -73,8 +76,7 @@ pub(crate) struct Generator {
     writer: Writer,
     table: Table,
     identities: Vec<IdentityColumn>,
-    /// With the positions of their columns.
-    expressions: Option<(Evaluator, Vec<usize>)>,
+    pub(super) expressions: GeneratedColumns,
 }
 
 impl Writer {
@@ -92,18 +94,23 @@ impl Writer {
                 identities.push(IdentityColumn { index, sequence: table.sequence(&name)?, name, skips_given });
             }
         }
-        let (declared, mut expressions) = (expressions(table)?, None);
+        let (declared, mut expressions) = (expressions(table)?, GeneratedColumns::default());
         if !declared.is_empty() {
             // Not the statement's session, whose settings must not change a stored value.
             let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
             let values = Box::pin(planned(&session, &table.schema.0, &declared)).await?;
-            expressions = Some((Evaluator::new(&session, values)?, declared.iter().map(|(index, _)| *index).collect()));
+            expressions.0 = declared.iter().map(|(index, _)| *index).zip(Evaluator::new(&session, values)?.0).collect();
         }
         Ok(Some(Box::new(Generator { writer: self.clone(), table: table.clone(), identities, expressions })))
     }
 }
 
 impl Generator {
+    /// Only a scheduler can draw their values.
+    pub(super) fn has_identities(&self) -> bool {
+        !self.identities.is_empty()
+    }
+
     /// Completes rows that begin with the table's columns. Doing it again changes nothing.
     pub(crate) fn complete<'a>(&'a self, rows: &'a RecordBatch) -> BoxFuture<'a, Result<RecordBatch>> {
         Box::pin(async move {
@@ -112,13 +119,7 @@ impl Generator {
                 let numbered = self.numbered(identity, rows.column(identity.index)).await?;
                 columns[identity.index] = numbered;
             }
-            if let Some((evaluator, positions)) = &self.expressions {
-                let numbered = RecordBatch::try_new(Arc::clone(&schema), columns.clone()).map_err(failed)?;
-                for (values, index) in evaluator.evaluate(&numbered)?.into_iter().zip(positions) {
-                    columns[*index] = values;
-                }
-            }
-            RecordBatch::try_new(schema, columns).map_err(failed)
+            self.expressions.compute(&RecordBatch::try_new(schema, columns).map_err(failed)?)
         })
     }
 

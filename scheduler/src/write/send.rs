@@ -17,7 +17,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,
     refusal::PlanResult,
-    write::{is_sorted, without_final_sort},
+    write::{is_sorted, keeps_order, without_final_sort},
 };
 use arrow::array::RecordBatch;
 use datafusion::{
@@ -90,8 +90,10 @@ impl Writer {
             let mut guard = Box::pin(self.guard(table, kind)).await?;
             let staged = Staged::new(self, &target);
             let version = self.node.state().cluster_version();
-            let is_guarded = target.form != WriteForm::Deletes
-                && guard.as_ref().is_some_and(|guard| is_sorted(&input) || !guard.can_delegate(table, version));
+            let is_guarded = match guard.as_ref().filter(|_| target.form != WriteForm::Deletes) {
+                Some(guard) => !guard.can_delegate(table, version) || loses_order(&input, &target)?,
+                None => false,
+            };
             // Rows that are returned are in this scheduler already.
             let passes_here = from_here || is_guarded || caller.returned().is_some();
             let rows = match literal::rows(attempt.session(), &input, &target) {
@@ -119,8 +121,8 @@ impl Writer {
             drop(staged);
             let adds_only = target.form == WriteForm::Rows;
             if failure.error.condition == Some(Condition::ManyNewPartitions) && !from_here {
-                // Keys that differ from one run to the next can only be counted as the rows pass.
-                from_here = are_keys_counted || !adds_only;
+                // Keys that are generated, or differ from one run to the next, can only be counted as the rows pass.
+                from_here = are_keys_counted || !adds_only || table.generates();
                 are_keys_counted = true;
                 if !from_here {
                     let creating = Box::pin(self.create_partitions(attempt, table, fitted(input.clone(), &target)?));
@@ -297,6 +299,11 @@ impl Writer {
         add_report(&mut sent, report)?;
         Ok((sent, unsent))
     }
+}
+
+/// Whether the plan of a write might drop a part of its input's `ORDER BY`.
+fn loses_order(input: &LogicalPlan, target: &WriteTarget) -> Result<bool> {
+    Ok(is_sorted(input) && !(target.form == WriteForm::Rows && keeps_order(&fitted(input.clone(), target)?)))
 }
 
 /// One batch as a stream.

@@ -1,7 +1,7 @@
 //! The call by which a scheduler has an executor convert and route one chunk of a client's rows.
 use ancho_core::error::{Error, Result};
 use ancho_proto::v1::{ForwardReply, ForwardRequest, ForwardedRows, forward_client::ForwardClient};
-use arrow::{array::RecordBatch, error::ArrowError, ipc::writer::StreamWriter};
+use arrow::array::RecordBatch;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -9,26 +9,25 @@ use tonic::Streaming;
 use super::{
     channels::Channels,
     codec::{decode_target, encode_target},
-    router::{Route, SentRows},
+    router::{
+        Route, SentRows,
+        encoding::{ipc_stream, is_on_other_host},
+    },
     row_checks::RowChecks,
     session::plan_key,
     write::WriteTarget,
 };
 
-/// The first message of a call, for batches of about `bytes`.
+/// The first message of a call from `caller` to the executor at `url`.
 pub fn request(
     target: &WriteTarget,
     checks: &RowChecks,
     batches: &[RecordBatch],
-    bytes: usize,
+    (caller, url): (&str, &str),
 ) -> Result<ForwardRequest> {
-    let failed = |e: ArrowError| Error::internal(format!("rows cannot be encoded: {e}"));
-    let first = batches.first().ok_or_else(|| Error::internal("a chunk has no batches"))?;
-    let mut writer =
-        StreamWriter::try_new(Vec::with_capacity(bytes + bytes / 8), first.schema_ref()).map_err(failed)?;
-    batches.iter().try_for_each(|batch| writer.write(batch)).map_err(failed)?;
+    let ipc = ipc_stream(batches, is_on_other_host(caller, url))?;
     let write = [encode_target(target), checks.encode(&target.schema)?].concat();
-    Ok(ForwardRequest { plan_key: plan_key(), write: write.into(), ipc: writer.into_inner().map_err(failed)?.into() })
+    Ok(ForwardRequest { plan_key: plan_key(), write: write.into(), ipc: ipc.into() })
 }
 
 /// The write that a first message belongs to.
@@ -52,7 +51,7 @@ pub fn reply(sent: &[SentRows]) -> ForwardReply {
     }
 }
 
-/// A chunk that an executor has encoded. Dropping it has no effect on the write.
+/// A chunk that an executor has encoded. Until it is started, dropping it has no effect on the write.
 pub struct ForwardedChunk {
     caller: String,
     url: String,
@@ -71,11 +70,13 @@ impl ForwardedChunk {
         Ok(Self { caller, url, requests, replies })
     }
 
-    /// Has the rows sent to their owners. `None` if the executor went away before it could be told.
-    pub async fn send(mut self) -> Result<Option<Vec<SentRows>>> {
-        if self.requests.send(ForwardRequest::default()).await.is_err() {
-            return Ok(None);
-        }
+    /// Has the rows sent to their owners. `false` if the executor went away before it could be told.
+    pub async fn start(&mut self) -> bool {
+        self.requests.send(ForwardRequest::default()).await.is_ok()
+    }
+
+    /// Waits until the owners have the rows of a started chunk.
+    pub async fn finish(mut self) -> Result<Vec<SentRows>> {
         drop(self.requests);
         let mut sent = Vec::new();
         // To the end: many reset streams would make the server close the connection.
@@ -89,6 +90,6 @@ impl ForwardedChunk {
                 });
             }
         }
-        Ok(Some(sent))
+        Ok(sent)
     }
 }

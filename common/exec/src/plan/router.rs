@@ -3,6 +3,7 @@
 //! and every name is counted on both sides; a difference fails the write.
 #[doc(hidden)]
 pub mod chunks;
+pub(super) mod encoding;
 
 use std::{
     cmp::Reverse,
@@ -15,7 +16,6 @@ use ancho_core::{
     compute::refresh,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
-    ipc::string_views,
     partition::{PartitionKey, Partitioner, limit::MAX_PARTITIONS},
     row_ids, text_types,
     trace::TraceContext,
@@ -24,14 +24,9 @@ use ancho_proto::v1::{
     StageBatch, StageEnd, StageHeader, StageReply, StageRequest, executor_client::ExecutorClient, stage_request::Body,
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array},
-    buffer::Buffer,
+    array::{AsArray, RecordBatch, UInt32Array},
     compute::take_record_batch,
     datatypes::UInt64Type,
-    ipc::{
-        CompressionType,
-        writer::{IpcWriteOptions, StreamWriter},
-    },
 };
 use async_trait::async_trait;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
@@ -39,8 +34,8 @@ use http::HeaderMap;
 use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, metadata::MetadataMap};
-use url::{Host, Url};
 
+use self::encoding::{LARGEST_ROW, encode, is_on_other_host, own_texts};
 use super::{
     changes::{WriteForm, added_by_origin},
     channels::Channels,
@@ -151,7 +146,7 @@ pub struct RowRouter {
     round_robin: Option<RoundRobin>,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
-    /// What errors call this node.
+    /// What errors call this node: an executor's URL, which also tells its host, or a scheduler's name.
     caller: String,
     trace: TraceContext,
     sender_id: String,
@@ -447,8 +442,7 @@ impl RowRouter {
             Content::Deletes => sent.deletes += held.rows as u64,
         }
         let route = sent.route.clone();
-        let compresses = self.unsent.is_none() && is_on_other_host(&self.caller, &route.url);
-        for (rows, ipc) in encode(&held.batches, compresses)? {
+        for (rows, ipc) in encode(&held.batches, is_on_other_host(&self.caller, &route.url))? {
             if rows == 1 && ipc.len() > LARGEST_ROW {
                 return Err(Error::invalid(format!(
                     "table {}: a row has {} MiB, and one may have {} MiB; nothing was written: split its values",
@@ -542,84 +536,14 @@ fn by_partition(names: &RecordBatch) -> Result<Vec<(PartitionId, RecordBatch)>> 
     rows.into_iter().map(part).collect()
 }
 
-/// The rows of one partition with texts of their own. Views share the texts of the whole batch, which would otherwise
-/// go to every partition.
-fn own_texts(batch: &RecordBatch, is_split: bool) -> Result<RecordBatch> {
-    // A part waits for others, and must not keep a whole message alive meanwhile.
-    let must_copy = |buffer: &Buffer| is_split && buffer.capacity() > 2 * buffer.len();
-    let own = |column: &ArrayRef| string_views::compact(column, &must_copy).unwrap_or_else(|| Arc::clone(column));
-    RecordBatch::try_new(batch.schema(), batch.columns().iter().map(own).collect())
-        .map_err(|e| Error::internal(format!("rows cannot be made compact: {e}")))
-}
-
 async fn ended(call: JoinHandle<Result<StageReply>>) -> Result<StageReply> {
     call.await.map_err(|e| Error::internal(format!("a call that sends rows was aborted: {e}")))?
 }
 
-/// Largest encoded message; a batch above it is halved until it fits or has one row.
-const MAX_MESSAGE: usize = 32 << 20;
-
-/// The sizes in memory at which a batch is compressed. The limits on messages and rows count uncompressed bytes.
-const COMPRESSED_BYTES: std::ops::Range<usize> = (16 << 10)..MAX_MESSAGE / 2;
-
-/// A caller whose name is no URL, as a scheduler's, knows only loopback addresses to be its own.
-fn is_on_other_host(caller: &str, owner: &str) -> bool {
-    let host = |url: &str| Some(Url::parse(url).ok()?.host()?.to_owned());
-    match (host(caller), host(owner)) {
-        (_, None) => false,
-        (Some(caller), Some(owner)) => caller != owner,
-        (None, Some(Host::Domain(name))) => name != "localhost",
-        (None, Some(Host::Ipv4(address))) => !address.is_loopback(),
-        (None, Some(Host::Ipv6(address))) => !address.is_loopback(),
-    }
-}
-
-/// Messages with their numbers of rows.
-fn encode(batches: &[RecordBatch], compresses: bool) -> Result<Vec<(usize, Vec<u8>)>> {
-    let failed = |e: arrow::error::ArrowError| Error::internal(format!("rows cannot be encoded: {e}"));
-    let Some(first) = batches.first() else { return Ok(Vec::new()) };
-    let mut pending = vec![arrow::compute::concat_batches(&first.schema(), batches).map_err(failed)?];
-    let mut out = Vec::new();
-    while let Some(batch) = pending.pop() {
-        let mut bytes = Vec::with_capacity(batch.columns().iter().map(encoded_bytes).sum::<usize>() + 1024);
-        // The estimate leaves out the strings of nested views.
-        let size = |c: &ArrayRef| {
-            if c.to_data().child_data().is_empty() { encoded_bytes(c) } else { c.get_array_memory_size() }
-        };
-        let pays = compresses && COMPRESSED_BYTES.contains(&batch.columns().iter().map(size).sum::<usize>());
-        let options = IpcWriteOptions::default().try_with_compression(pays.then_some(CompressionType::LZ4_FRAME));
-        let options = options.map_err(failed)?;
-        let mut writer = StreamWriter::try_new_with_options(&mut bytes, &batch.schema(), options).map_err(failed)?;
-        writer.write(&batch).and_then(|()| writer.finish()).map_err(failed)?;
-        drop(writer);
-        if bytes.len() > MAX_MESSAGE && batch.num_rows() > 1 {
-            let half = batch.num_rows() / 2;
-            pending.push(batch.slice(half, batch.num_rows() - half));
-            pending.push(batch.slice(0, half));
-        } else {
-            out.push((batch.num_rows(), bytes));
-        }
-    }
-    Ok(out)
-}
-
-/// About what a column takes in a message. Its buffers may be slices of a much larger allocation.
-fn encoded_bytes(column: &ArrayRef) -> usize {
-    let data = column.to_data();
-    let own = match data.child_data() {
-        [] => data.buffers().iter().map(|buffer| buffer.len() + 128).sum(),
-        _ => data.get_slice_memory_size().unwrap_or(0),
-    };
-    own + column.len() / 8 + 512
-}
-
-/// Bytes of the largest row: it must fit one message to its owner.
-const LARGEST_ROW: usize = 63 << 20;
-
 #[cfg(test)]
 mod tests {
     use arrow::{
-        array::{Int64Array, StringViewArray, UInt64Array},
+        array::{ArrayRef, Int64Array, StringViewArray, UInt64Array},
         datatypes::{DataType, Field, Schema},
     };
 
@@ -671,42 +595,6 @@ mod tests {
         assert_eq!(*assigner.0.lock(), [5]);
         assert_eq!(sent.iter().map(|part| part.rows).collect::<Vec<_>>(), [1, 2, 2, 2, 1]);
         assert_eq!(unsent[&ExecutorId("e".into())].len(), 5);
-    }
-
-    #[test]
-    fn a_part_of_a_batch_takes_only_its_own_texts_along() {
-        let schema =
-            Schema::new(vec![Field::new("k", DataType::Int64, false), Field::new("s", DataType::Utf8View, true)]);
-        let texts: StringViewArray =
-            (0..1000).map(|i| (i % 3 != 0).then(|| format!("a rather long text {i}"))).collect();
-        let keys = Int64Array::from_iter_values(0..1000);
-        let whole = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(keys), Arc::new(texts)]).unwrap();
-        let part = take_record_batch(&whole, &UInt32Array::from(vec![1, 2, 3])).unwrap();
-        let own = own_texts(&part, true).unwrap();
-        assert_eq!(own, part);
-        let messages = |batch| encode(std::slice::from_ref(batch), false).unwrap();
-        let (shared, compact) = (messages(&part), messages(&own));
-        assert_eq!((compact[0].0, shared[0].0), (3, 3));
-        assert!(compact[0].1.len() * 10 < shared[0].1.len(), "{} of {}", compact[0].1.len(), shared[0].1.len());
-    }
-
-    #[test]
-    fn rows_are_compressed_for_other_hosts_and_tell_their_full_size() {
-        for (caller, owner, expected) in [
-            ("http://a:1", "http://a:2", false),
-            ("http://a:1", "http://b:1", true),
-            ("scheduler 1", "http://b:1", true),
-            ("scheduler 1", "http://127.0.0.1:1", false),
-            ("scheduler 1", "https://[::1]:1", false),
-        ] {
-            assert_eq!(is_on_other_host(caller, owner), expected, "{caller} to {owner}");
-        }
-        for (length, shrinks) in [(100_000, true), (MAX_MESSAGE / 2, false)] {
-            let column: ArrayRef = Arc::new(StringViewArray::from_iter_values(["x".repeat(length)]));
-            let (_, message) = encode(&[RecordBatch::try_from_iter([("s", column)]).unwrap()], true).unwrap().remove(0);
-            assert_eq!(message.len() < length, shrinks);
-            assert!((length..length + 2000).contains(&ancho_core::ipc::expanded_size(&message)));
-        }
     }
 
     #[test]

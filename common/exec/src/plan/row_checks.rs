@@ -1,4 +1,7 @@
-//! What the sender of a write does for a table's constraints: it evaluates `CHECK`, and lists the values of `UNIQUE` columns.
+//! What the sender of a write does for a table's constraints: it computes generated columns, evaluates `CHECK`, and lists
+//! the values of `UNIQUE` columns.
+mod generated;
+
 use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
@@ -15,6 +18,7 @@ use arrow::{
 use datafusion::{execution::TaskContext, physical_expr::PhysicalExpr};
 use prost::Message;
 
+pub use self::generated::GeneratedColumns;
 use super::stable_scan::wire::to_ipc;
 
 /// Most rows whose values are listed in a filter.
@@ -27,6 +31,8 @@ static DEFAULTS: LazyLock<Arc<TaskContext>> =
 /// For rows in the columns of their table.
 #[derive(Debug, Clone, Default)]
 pub struct RowChecks {
+    /// Computed before the conditions are evaluated.
+    pub generated: GeneratedColumns,
     /// Each `CHECK` with the message of its violation.
     pub conditions: Vec<(Arc<dyn PhysicalExpr>, String)>,
     /// The columns whose values are listed.
@@ -42,6 +48,10 @@ struct Wire {
     violations: Vec<String>,
     #[prost(string, repeated, tag = "142")]
     key_columns: Vec<String>,
+    #[prost(string, repeated, tag = "143")]
+    generated_columns: Vec<String>,
+    #[prost(bytes = "vec", repeated, tag = "144")]
+    generated_values: Vec<Vec<u8>>,
 }
 
 impl RowChecks {
@@ -65,7 +75,7 @@ impl RowChecks {
         Ok(KeyList::of(vec![rows.project(&self.key_columns).map_err(malformed)?]))
     }
 
-    /// Whether a plan can carry all conditions.
+    /// Whether a plan can carry all expressions.
     #[must_use]
     pub fn can_be_sent(&self, table: &Schema) -> bool {
         self.encode(table).and_then(|bytes| Self::decode(&bytes, table)).is_ok()
@@ -78,6 +88,10 @@ impl RowChecks {
             wire.conditions.push(encode_expr(condition)?);
             wire.violations.push(violation.clone());
         }
+        for (column, value) in &self.generated.0 {
+            wire.generated_columns.push(table.field(*column).name().clone());
+            wire.generated_values.push(encode_expr(value)?);
+        }
         Ok(wire.encode_to_vec())
     }
 
@@ -87,8 +101,12 @@ impl RowChecks {
         for (condition, violation) in wire.conditions.iter().zip(wire.violations) {
             conditions.push((decode_expr(condition, table, &DEFAULTS)?, violation));
         }
+        let mut generated = GeneratedColumns::default();
+        for (name, value) in wire.generated_columns.iter().zip(&wire.generated_values) {
+            generated.0.push((table.index_of(name).map_err(malformed)?, decode_expr(value, table, &DEFAULTS)?));
+        }
         let key_columns = wire.key_columns.iter().map(|name| table.index_of(name).map_err(malformed));
-        Ok(Self { conditions, key_columns: key_columns.collect::<Result<_>>()? })
+        Ok(Self { generated, conditions, key_columns: key_columns.collect::<Result<_>>()? })
     }
 }
 

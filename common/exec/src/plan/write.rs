@@ -105,7 +105,8 @@ pub fn checked_output_schema(checks: &RowChecks) -> SchemaRef {
 pub struct PartitionWriteExec {
     input: Arc<dyn ExecutionPlan>,
     target: Arc<WriteTarget>,
-    pub(super) checks: Arc<RowChecks>,
+    #[doc(hidden)]
+    pub checks: Arc<RowChecks>,
     /// Only the optimizer needs it, so it does not travel with the plan.
     order: Option<LexOrdering>,
     properties: Arc<PlanProperties>,
@@ -273,10 +274,9 @@ impl Sending {
         self.baseline.record_output(batch.num_rows());
         let changes = self.target.form.split(batch)?;
         if let Some(rows) = changes.added {
-            refuse_nulls(&rows, &self.target.schema, &self.target.table)?;
-            let rows = RecordBatch::try_new(Arc::clone(&self.target.schema), rows.columns().to_vec())
-                .map_err(|e| DataFusionError::from(Error::invalid(format!("a row does not fit the table: {e}"))))?;
-            let rows = normalized(&self.target.schema, &rows)?;
+            let (generated, target) = (&self.checks.generated, &self.target);
+            let rows = conformed(&rows, &generated.input_schema(&target.schema), &target.table)?;
+            let rows = generated.complete(rows, target)?;
             self.checks.verify(&rows)?;
             self.keys.append(self.checks.keys(&rows)?);
             self.router.push_added(&rows, batch).await?;
@@ -307,6 +307,14 @@ fn since<'a>(
         }),
     };
     totals.filter_map(more).collect()
+}
+
+/// Rows that have the types of `schema`, with its names and with normalized values.
+pub(super) fn conformed(rows: &RecordBatch, schema: &SchemaRef, table: &str) -> Result<RecordBatch> {
+    refuse_nulls(rows, schema, table)?;
+    let rows = RecordBatch::try_new(Arc::clone(schema), rows.columns().to_vec())
+        .map_err(|e| DataFusionError::from(Error::invalid(format!("a row does not fit the table: {e}"))))?;
+    Ok(normalized(schema, &rows)?.into_owned())
 }
 
 /// Names the first column that must not hold NULL and does.

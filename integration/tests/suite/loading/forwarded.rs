@@ -2,8 +2,13 @@
 use std::sync::Arc;
 
 use ancho_common::error::{Condition, ErrorKind};
-use ancho_integration::{Client, client::single_integer, cluster::processes::ProcessBuilder, run, turns};
-use anyhow::{Context, ensure};
+use ancho_integration::{
+    Client,
+    client::single_integer,
+    cluster::{network::Network, processes::ProcessBuilder, relays::Relays},
+    run, turns,
+};
+use anyhow::{Context, bail, ensure};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 
 const FORWARDED: &str = "ancho_executor_forwarded_bytes_total";
@@ -75,6 +80,36 @@ fn four_executors_share_an_ingestion_and_the_last_row_of_a_key_wins() {
         cluster.kill_executor((0..4).find(|n| before[n + 1] == after[n + 1]).context("only one is the owner")?)?;
         ensure!(client.append("one", rows(18_000, None)?).await? == 18_000);
         expect(&client, "SELECT sum(n) FROM one", (18_000 - KEYS..18_000).sum()).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn executors_complete_keyless_rows_and_compress_them_between_hosts() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let network = Arc::new(Network::Relays(Relays::on_separate_hosts()));
+        let Network::Relays(relays) = network.as_ref() else { bail!("the network has no relays") };
+        let cluster = ProcessBuilder::default().executors(4).network(Some(Arc::clone(&network))).start().await?;
+        let client = cluster.client(0)?;
+        client
+            .update(
+                "CREATE TABLE t (k INT, n BIGINT, pad TEXT, g BIGINT AS (n + k) NOT NULL) PARTITION BY (bucket(8, g))",
+            )
+            .await?;
+        let count = 18_000;
+        ensure!(client.append("t", rows(count, None)?).await? == count);
+        // The scheduler takes all loopback addresses for its own host, so only the second hop shrinks,
+        // to the quarter that each executor sends to itself.
+        let (forwarded, received) =
+            (cluster.metric(FORWARDED).await?, (1..=4).map(|host| relays.received(host)).sum::<usize>());
+        ensure!(forwarded >= count as f64 * ROW_BYTES as f64, "{forwarded}");
+        ensure!((1.2..1.35).contains(&(received as f64 / forwarded)), "{received} bytes for {forwarded}");
+
+        let failure = client.append("t", rows(count, Some("many"))?).await.err().context("no number")?;
+        ensure!(failure.error.message.contains("column n, row 18000"), "{failure}");
+        expect(&client, "SELECT count(*) FROM t", count).await?;
+        expect(&client, "SELECT sum(g) FROM t", (0..count).map(|row| row + row % KEYS).sum()).await?;
         cluster.stop().await
     });
 }

@@ -19,6 +19,7 @@ pub(crate) mod recursion;
 pub(crate) mod reduce;
 pub mod rules;
 pub(crate) mod shared;
+mod sorted_writes;
 pub mod stages;
 mod sum_arguments;
 mod time_ranges;

@@ -1,4 +1,4 @@
-//! One chunk of a stream that several routers share. It is encoded at once, and sent when those before it have arrived.
+//! One chunk of a stream that several routers share. It is encoded at once, and sent in its turn.
 use std::collections::VecDeque;
 
 use ancho_core::{error::Result, ids::PartitionId};
@@ -23,7 +23,7 @@ impl EncodedChunk {
     ) -> Result<Self> {
         (router.sender_id, router.unsent) = (SENDER.to_owned(), Some(UnsentRows::new()));
         for batch in batches {
-            let rows = fitting.fit(&batch)?;
+            let rows = checks.generated.complete(fitting.fit(&batch)?, &router.target)?;
             checks.verify(&rows)?;
             router.push_normalized(&rows).await?;
         }

@@ -19,15 +19,18 @@ use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// Fewer rows are gathered sooner than the stages of the counts start.
 const MIN_GATHERED_ROWS: f64 = 10_000.0;
-/// The rows that a second run of the subquery may process for each row that is no longer gathered.
-const PROCESSED_PER_GATHERED: f64 = 32.0;
+/// The rows that a second run of the subquery may process in each task, for each row that is no longer gathered.
+const PROCESSED_PER_GATHERED: f64 = 16.0;
 
 const ROWS: &str = "__ancho_not_in_rows";
 const VALUES: &str = "__ancho_not_in_values";
 
 /// The rule. It runs before anti joins are moved.
 #[derive(Debug)]
-pub(crate) struct SpreadNotIn;
+pub(crate) struct SpreadNotIn {
+    /// They share the second run, whereas gathering gets no faster with more of them.
+    pub tasks: usize,
+}
 
 impl Rule for SpreadNotIn {
     fn name(&self) -> &'static str {
@@ -38,7 +41,7 @@ impl Rule for SpreadNotIn {
         let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if join.null_aware);
         rewrite_candidates(plan, is_candidate, |node| match node {
             LogicalPlan::Join(join)
-                if is_deterministic(node) && is_repeatable(&join.right) && pays(join, estimator) =>
+                if is_deterministic(node) && is_repeatable(&join.right) && pays(join, self.tasks, estimator) =>
             {
                 with_counts(join)
             }
@@ -47,9 +50,10 @@ impl Rule for SpreadNotIn {
     }
 }
 
-fn pays(join: &Join, estimator: &Estimator) -> bool {
+fn pays(join: &Join, tasks: usize, estimator: &Estimator) -> bool {
     let gathered = estimator.rows(&join.left) + estimator.rows(&join.right);
-    gathered >= MIN_GATHERED_ROWS && processed_rows(&join.right, estimator) <= PROCESSED_PER_GATHERED * gathered
+    gathered >= MIN_GATHERED_ROWS
+        && processed_rows(&join.right, estimator) <= PROCESSED_PER_GATHERED * tasks.max(2) as f64 * gathered
 }
 
 fn with_counts(join: &Join) -> Result<Option<LogicalPlan>> {
