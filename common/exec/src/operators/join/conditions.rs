@@ -148,6 +148,11 @@ impl Conditions {
         self.branches.iter().all(|branch| !branch.is_partial)
     }
 
+    /// Whether this is an ASOF join that compares its sides only by equalities and its own inequality.
+    pub(super) fn can_merge(&self) -> bool {
+        self.is_asof && self.is_exact() && matches!(&self.branches[0].dimensions[..], [only] if only.bounds.len() == 1)
+    }
+
     /// Whether the whole filter is a `<>` that was read as two inequalities.
     pub(super) fn is_unequal(&self) -> bool {
         let comparison = self.filter.expression().downcast_ref::<BinaryExpr>();

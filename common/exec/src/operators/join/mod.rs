@@ -5,7 +5,10 @@
 //! ([`spilled`]). The probe side is polled only after the build side has ended and the [`dynamic_filter`] is published.
 //!
 //! Ranges and alternatives in the filter ([`conditions`]) get further indexes ([`search`]), if there are no keys or many
-//! rows share one. An ASOF join takes the first row that such an index finds.
+//! rows share one. An ASOF join takes the first row that such an index finds, or merges if it has spilled ([`asof`]).
+mod asof;
+#[cfg(test)]
+mod asof_tests;
 mod bands;
 mod build;
 mod codes;

@@ -30,6 +30,8 @@ pub(super) struct Metrics {
     build_bytes: Gauge,
     probe_rows: Count,
     tested_pairs: Option<Count>,
+    /// For ASOF joins. It leaves out the runs of their sorts.
+    pub(super) spill_read_rows: Option<Count>,
 }
 
 impl Metrics {
@@ -41,6 +43,7 @@ impl Metrics {
             build_bytes: MetricBuilder::new(all).peak_memory_usage("build_mem_used", stream),
             probe_rows: MetricBuilder::new(all).counter("input_rows", stream),
             tested_pairs: spec.filter.as_ref().map(|_| MetricBuilder::new(all).counter("tested_pairs", stream)),
+            spill_read_rows: spec.asof().map(|_| MetricBuilder::new(all).counter("spill_read_rows", stream)),
         }
     }
 }
@@ -118,7 +121,7 @@ impl Join {
         mut report: Option<Report>,
         streams: usize,
     ) -> Result<BuildSide> {
-        let mut collected = Collected::new(&self.spec, &self.context);
+        let mut collected = Collected::new(&self.spec, &self.context).shared_by(streams);
         let mut fits = true;
         while fits && let Some(batch) = self.next_build(&mut input, &mut report).await? {
             fits = self.timed(|| collected.push(&batch))?;
@@ -137,7 +140,11 @@ impl Join {
                 self.scatter(&mut parts, &batch).await?;
             }
             drop(input);
-            Stored::Disk(parts.finish()?)
+            let parts = parts.finish()?;
+            Stored::Disk(match self.spec.presorted() {
+                Some(conditions) => vec![self.sort_build(conditions, &parts).await?],
+                None => parts,
+            })
         };
         if let Some(report) = report {
             report.deliver().await;

@@ -148,12 +148,29 @@ fn exclude(groups: &mut [u32], live: &BooleanBuffer) {
     (!live).set_indices().for_each(|row| groups[row] = NONE);
 }
 
-/// One side's operand of the first inequality, such as that of an ASOF join.
+/// One side's operand of the first inequality.
 pub(super) fn compared_values(conditions: &Conditions, side: JoinSide, batch: &RecordBatch) -> Result<ArrayRef> {
     let (branch, all) = (&conditions.branches[0], BooleanBuffer::new_set(batch.num_rows()));
     let Dimension { build, bounds } = &branch.dimensions[0];
     let operand = if side == JoinSide::Left { build } else { &bounds[0].probe };
     Side::new(&conditions.filter, branch, side, batch, all)?.values(operand, true)
+}
+
+/// One side's operands of an ASOF join's equalities and of its inequality, and the `live` rows that can still match.
+pub(super) fn compared_operands(
+    conditions: &Conditions,
+    side: JoinSide,
+    batch: &RecordBatch,
+    live: BooleanBuffer,
+) -> Result<(Vec<ArrayRef>, ArrayRef, BooleanBuffer)> {
+    let (branch, is_build) = (&conditions.branches[0], side == JoinSide::Left);
+    let (mut rows, mut keys) = (Side::new(&conditions.filter, branch, side, batch, live)?, Vec::new());
+    for key in &branch.keys {
+        keys.push(rows.values(if is_build { &key.build } else { &key.probe }, key.nulls_match)?);
+    }
+    let Dimension { build, bounds } = &branch.dimensions[0];
+    let value = rows.values(if is_build { build } else { &bounds[0].probe }, false)?;
+    Ok((keys, value, rows.live))
 }
 
 /// What a branch computes of the build side, in chunks.

@@ -75,7 +75,7 @@ const FILTERS: [(&str, bool); 38] = [
 ];
 
 /// A row number, a key of two values, and random values, of which one in eight is NULL. The batch is a slice.
-fn rows(prefix: &str, seed: u64, count: usize) -> RecordBatch {
+pub(super) fn rows(prefix: &str, seed: u64, count: usize) -> RecordBatch {
     let mut state = seed;
     let mut next = || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -98,14 +98,14 @@ fn rows(prefix: &str, seed: u64, count: usize) -> RecordBatch {
     RecordBatch::try_from_iter_with_nullable(columns).unwrap().slice(1, count)
 }
 
-fn leaf(rows: &RecordBatch, streams: usize) -> Arc<dyn ExecutionPlan> {
+pub(super) fn leaf(rows: &RecordBatch, streams: usize) -> Arc<dyn ExecutionPlan> {
     let of =
         |stream: usize| (stream * 10..rows.num_rows()).step_by(streams * 10).map(|at| rows.slice(at, 10)).collect();
     MemorySourceConfig::try_new_exec(&(0..streams).map(of).collect::<Vec<_>>(), rows.schema(), None).unwrap()
 }
 
-struct Inputs {
-    build: RecordBatch,
+pub(super) struct Inputs {
+    pub(super) build: RecordBatch,
     probe: RecordBatch,
     /// All pairs, by probe row.
     pairs: RecordBatch,
@@ -113,7 +113,7 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn new(seed: u64, builds: u32, probes: u32) -> Self {
+    pub(super) fn new(seed: u64, builds: u32, probes: u32) -> Self {
         let (build, probe) = (rows("b", seed, builds as usize), rows("p", !seed, probes as usize));
         let left =
             take_record_batch(&build, &(0..builds * probes).map(|n| n % builds).collect::<UInt32Array>()).unwrap();
@@ -132,7 +132,7 @@ impl Inputs {
         self.context.create_physical_expr(self.context.parse_sql_expr(sql, &schema).unwrap(), &schema).unwrap()
     }
 
-    fn expected(&self, kind: JoinType, sql: &str, keyed: bool) -> Vec<Outcome> {
+    pub(super) fn expected(&self, kind: JoinType, sql: &str, keyed: bool) -> Vec<Outcome> {
         let values = self.filter(&format!("({sql}) AND (bk = pk OR NOT {keyed})")).evaluate(&self.pairs).unwrap();
         let passed = holds(&values.into_array(self.pairs.num_rows()).unwrap()).unwrap();
         let numbered = |rows: &RecordBatch| (0..rows.num_rows() as i64).map(|id| (None, id)).collect::<Vec<_>>();
@@ -140,7 +140,7 @@ impl Inputs {
         nested_loops(kind, &build, &probe, &|b, p| passed.value(p.1 as usize * build.len() + b.1 as usize))
     }
 
-    fn join(&self, kind: JoinType, sql: &str, keyed: bool, streams: usize) -> HashJoin {
+    pub(super) fn join(&self, kind: JoinType, sql: &str, keyed: bool, streams: usize) -> HashJoin {
         use JoinType::{LeftAnti, LeftSemi, RightAnti, RightSemi};
         let columns = |side| (0..WIDTH).map(move |index| ColumnIndex { index, side });
         let columns = columns(JoinSide::Left).chain(columns(JoinSide::Right)).collect();

@@ -15,7 +15,7 @@ use datafusion::{
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
         joins::{
-            HashJoinExec, NestedLoopJoinExec,
+            HashJoinExec, NestedLoopJoinExec, PartitionMode,
             utils::{ColumnIndex, JoinFilter, build_join_schema},
         },
     },
@@ -72,6 +72,7 @@ impl Spec {
         }
         let (build_keys, probe_keys) = join.on().iter().cloned().unzip();
         let (ordered, build) = (passes_order_on(join), join.left());
+        let streams = join.right().output_partitioning().partition_count();
         let spec = Self {
             build_keys,
             probe_keys,
@@ -80,10 +81,16 @@ impl Spec {
             null_aware: join.null_aware,
             ordered,
             matches_ordered: ordered && (build.output_ordering().is_some() || passes_order_on(build.as_ref())),
-            parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
+            parts: (TOTAL_PARTS / streams.max(1)).clamp(4, 16),
             ..Self::without_keys(join, *join.join_type(), join.projection.as_deref(), switches)
         };
-        spec.with_keys_from_probe().with_conditions(switches)
+        let mut spec = spec.with_keys_from_probe().with_conditions(switches)?;
+        // One sort serves all streams, each of which would otherwise split, index or sort every part.
+        let is_shared = *join.partition_mode() == PartitionMode::CollectLeft && streams > 1;
+        if is_shared && spec.asof().is_some_and(|conditions| conditions.can_merge()) {
+            spec.parts = 1;
+        }
+        Some(spec)
     }
 
     /// An inner join's integer keys are the same on both sides, and the build side then need not keep them.
@@ -162,6 +169,11 @@ impl Spec {
     /// The conditions, if this is an ASOF join.
     pub(super) fn asof(&self) -> Option<&Arc<Conditions>> {
         self.conditions.as_ref().filter(|conditions| conditions.is_asof)
+    }
+
+    /// The same, if its build side is spilled as one part, which is sorted before any stream probes it.
+    pub(super) fn presorted(&self) -> Option<&Arc<Conditions>> {
+        self.asof().filter(|_| self.parts == 1)
     }
 
     /// Whether the output or the filter has this column of the build side.

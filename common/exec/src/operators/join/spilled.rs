@@ -2,8 +2,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, BooleanArray, BooleanBufferBuilder, RecordBatch, UInt64Array},
-    compute::{SortOptions, filter_record_batch},
+    array::{BooleanArray, BooleanBufferBuilder, RecordBatch, UInt64Array},
+    compute::filter_record_batch,
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -19,12 +19,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     build::{Build, Collected},
-    conditions::Conditions,
     gather::{batch_of, unpaired},
     output::{Output, Turn},
     probe::Probe,
     run::{Join, Seen},
-    search::compared_values,
     spec::{Spec, evaluate},
 };
 use crate::operators::{
@@ -95,9 +93,12 @@ impl Join {
     }
 
     /// The rows of the files, the same each time, in batches of at most the batch size.
-    fn read(&self, files: &[Spilled]) -> stream::BoxStream<'static, Result<RecordBatch>> {
-        let (files, size) = (files.to_vec(), self.batch_size());
+    pub(super) fn read(&self, files: &[Spilled]) -> stream::BoxStream<'static, Result<RecordBatch>> {
+        let (files, size, count) = (files.to_vec(), self.batch_size(), self.metrics.spill_read_rows.clone());
         let slices = move |batch: RecordBatch| {
+            if let Some(count) = &count {
+                count.add(batch.num_rows());
+            }
             let starts = (0..batch.num_rows()).step_by(size);
             stream::iter(starts.map(move |start| -> Result<RecordBatch> {
                 Ok(batch.slice(start, size.min(batch.num_rows() - start)))
@@ -157,33 +158,6 @@ impl Join {
         Ok(filter_record_batch(batch, &BooleanArray::new(!&found, None))?)
     }
 
-    /// Sorts the build rows of an ASOF join, so that the first pass to match a probe row finds its nearest one.
-    async fn nearest_first(&self, conditions: &Arc<Conditions>, build: &Spilled) -> Result<Spilled> {
-        const NAME: &str = "__ancho_nearest";
-        let (plain, conditions) = (&self.spec.build_schema, Arc::clone(conditions));
-        let (width, values) = (
-            plain.fields().len(),
-            compared_values(&conditions, JoinSide::Left, &RecordBatch::new_empty(plain.clone()))?,
-        );
-        let schema = with_field(plain, Field::new(NAME, values.data_type().clone(), true));
-        let descending = conditions.branches[0].dimensions[0].bounds[0].is_upper;
-        let key = PhysicalSortExpr::new(Arc::new(Column::new(NAME, width)), SortOptions::new(descending, false));
-        let target = Arc::clone(&schema);
-        let rows = build.read()?.map(move |batch| {
-            let batch = batch?;
-            let mut columns = batch.columns().to_vec();
-            columns.push(compared_values(&conditions, JoinSide::Left, &batch)?);
-            batch_of(&target, columns, batch.num_rows())
-        });
-        let mut sorted = self.sort(Box::pin(RecordBatchStreamAdapter::new(schema, rows)), LexOrdering::from([key]))?;
-        let (mut writer, mut turn) = (self.build_writer()?, Turn::start());
-        while let Some(batch) = sorted.try_next().await? {
-            writer.push(&batch_of(plain, batch.columns()[..width].to_vec(), batch.num_rows())?)?;
-            turn.yield_if_due().await;
-        }
-        writer.finish()
-    }
-
     pub(super) async fn join_parts(
         &self,
         builds: &[Spilled],
@@ -197,6 +171,10 @@ impl Join {
             if (part.build.rows() == 0 && !self.spec.tracks_probe())
                 || (part.probes.is_empty() && !self.spec.tracks_build())
             {
+                continue;
+            }
+            if let Some(conditions) = self.spec.presorted() {
+                self.join_sorted(conditions, &part.build, &part.probes, output).await?;
                 continue;
             }
             let mut rest = self.read(std::slice::from_ref(&part.build));
@@ -216,10 +194,8 @@ impl Join {
                 open.extend(paired(&builds, &[probes], part.level + 1));
             } else if let Some(conditions) = self.spec.asof() {
                 drop((chunk, rest));
-                let sorted = self.nearest_first(conditions, &part.build).await?;
-                let mut rest = self.read(&[sorted]);
-                let chunk = self.load(&mut rest).await?;
-                self.join_in_passes(chunk, rest, &part.probes, seen, output).await?;
+                let sorted = self.sort_build(conditions, std::slice::from_ref(&part.build)).await?;
+                self.join_sorted(conditions, &sorted, &part.probes, output).await?;
             } else {
                 self.join_in_passes(chunk, rest, &part.probes, seen, output).await?;
             }
@@ -228,7 +204,7 @@ impl Join {
     }
 
     /// As many build rows as fit, and at least one batch.
-    async fn load(&self, rows: &mut stream::BoxStream<'static, Result<RecordBatch>>) -> Result<Collected> {
+    pub(super) async fn load(&self, rows: &mut stream::BoxStream<'static, Result<RecordBatch>>) -> Result<Collected> {
         let (mut chunk, mut fits) = (Collected::new(&self.spec, &self.context), true);
         while fits && let Some(batch) = rows.try_next().await? {
             fits = self.timed(|| chunk.push(&batch))?;
@@ -237,7 +213,7 @@ impl Join {
     }
 
     /// One pass over the probe rows for each chunk of the build rows, and one for those that come out unpaired.
-    async fn join_in_passes(
+    pub(super) async fn join_in_passes(
         &self,
         mut chunk: Collected,
         mut rest: stream::BoxStream<'static, Result<RecordBatch>>,
@@ -337,7 +313,11 @@ impl Join {
         self.sort(Box::pin(RecordBatchStreamAdapter::new(schema, rows)), order)
     }
 
-    fn sort(&self, rows: SendableRecordBatchStream, order: LexOrdering) -> Result<SendableRecordBatchStream> {
+    pub(super) fn sort(
+        &self,
+        rows: SendableRecordBatchStream,
+        order: LexOrdering,
+    ) -> Result<SendableRecordBatchStream> {
         let node: Arc<dyn ExecutionPlan> = Arc::new(SortExec::new(order, spill::once(rows)));
         match operator_for(&node, &Switches::default()) {
             Some(operator) => operator.execute(0, Arc::clone(&self.context)),
@@ -347,10 +327,7 @@ impl Join {
 }
 
 fn with_number(schema: &Schema) -> SchemaRef {
-    with_field(schema, Field::new(format!("__ancho_row_{}", schema.fields().len()), DataType::UInt64, false))
-}
-
-fn with_field(schema: &Schema, field: Field) -> SchemaRef {
+    let field = Field::new(format!("__ancho_row_{}", schema.fields().len()), DataType::UInt64, false);
     let fields: Vec<_> = schema.fields().iter().cloned().chain([Arc::new(field)]).collect();
     Arc::new(Schema::new(fields))
 }
