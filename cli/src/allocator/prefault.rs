@@ -1,7 +1,7 @@
 //! Faults in part of an executor's heap while it starts, so that its first queries do not wait for the kernel to clear pages.
 use std::{hint::black_box, path::PathBuf, sync::mpsc, thread, time::Duration};
 
-use ancho_common::machine::directory_bytes;
+use ancho_common::machine::directory_bytes_up_to;
 
 use super::limit::{SMALL_MEMORY, free_without_purge};
 
@@ -17,7 +17,8 @@ const PAGE_BYTES: usize = 4096;
 pub(crate) fn prefault(memory: u64, data_dir: PathBuf) {
     let (running, ended) = mpsc::channel::<()>();
     let work = move || {
-        let mut block = Vec::<u8>::with_capacity(wanted_bytes(memory, directory_bytes(&data_dir)) as usize);
+        let wanted = wanted_bytes(memory, |limit| directory_bytes_up_to(&data_dir, limit));
+        let mut block = Vec::<u8>::with_capacity(wanted as usize);
         for byte in block.spare_capacity_mut().iter_mut().step_by(PAGE_BYTES) {
             byte.write(0);
         }
@@ -29,12 +30,14 @@ pub(crate) fn prefault(memory: u64, data_dir: PathBuf) {
     let _ = ended.recv_timeout(MAX_WAIT);
 }
 
-/// Enough to cache the stored data, and twice that for operators.
-fn wanted_bytes(memory: u64, stored: u64) -> u64 {
-    if memory < SMALL_MEMORY || stored < MIN_STORED {
+/// Enough to cache the stored data, and twice that for operators. `stored` measures the data up to a limit.
+fn wanted_bytes(memory: u64, stored: impl FnOnce(u64) -> u64) -> u64 {
+    if memory < SMALL_MEMORY {
         return 0;
     }
-    stored.saturating_mul(3).min(memory / 3).min(MAX_BYTES)
+    let most = (memory / 3).min(MAX_BYTES);
+    let stored = stored(most.div_ceil(3).max(MIN_STORED));
+    if stored < MIN_STORED { 0 } else { (3 * stored).min(most) }
 }
 
 #[cfg(test)]
@@ -44,6 +47,8 @@ mod tests {
     #[test]
     fn the_size_follows_the_data_and_the_limit() {
         let cases = [(8192, 10), (8192, 100), (8192, 9000), (900, 9000), (256, 9000)];
-        assert_eq!(cases.map(|(memory, stored)| wanted_bytes(memory << 20, stored << 20) >> 20), [0, 300, 512, 300, 0]);
+        let wanted = |(memory, stored): (u64, u64)| wanted_bytes(memory << 20, |limit| limit.min(stored << 20)) >> 20;
+        assert_eq!(cases.map(wanted), [0, 300, 512, 300, 0]);
+        assert_eq!(wanted_bytes(256 << 20, |_| panic!("a small executor does not measure its data")), 0);
     }
 }

@@ -99,11 +99,23 @@ pub fn spill_limit(dir: &Path) -> u64 {
 #[doc(hidden)]
 #[must_use]
 pub fn directory_bytes(dir: &Path) -> u64 {
-    let bytes = |entry: fs::DirEntry| match entry.file_type() {
-        Ok(kind) if kind.is_dir() => directory_bytes(&entry.path()),
-        _ => entry.metadata().map_or(0, |meta| meta.len()),
-    };
-    fs::read_dir(dir).into_iter().flatten().flatten().map(bytes).sum()
+    directory_bytes_up_to(dir, u64::MAX)
+}
+
+/// The same, but at most `limit`, at which the walk ends.
+#[doc(hidden)]
+#[must_use]
+pub fn directory_bytes_up_to(dir: &Path, limit: u64) -> u64 {
+    let (mut entries, mut bytes) = (fs::read_dir(dir).into_iter().flatten().flatten(), 0);
+    while bytes < limit
+        && let Some(entry) = entries.next()
+    {
+        bytes += match entry.file_type() {
+            Ok(kind) if kind.is_dir() => directory_bytes_up_to(&entry.path(), limit - bytes),
+            _ => entry.metadata().map_or(0, |meta| meta.len().min(limit - bytes)),
+        };
+    }
+    bytes
 }
 
 #[cfg(test)]
