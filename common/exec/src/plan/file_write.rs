@@ -32,6 +32,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 use uuid::Uuid;
 
+use super::exchange::only_input;
+
 /// Where files go, and in what form.
 #[derive(Debug)]
 pub struct FileTarget {
@@ -106,13 +108,8 @@ impl FileWriteExec {
             serde_json::from_slice(bytes)
                 .map_err(|e| Error::internal(format!("a file write cannot be decoded: {e}")))?;
         let target = FileTarget { directory, options, prefix, schema: schema::from_ipc(&schema::from_hex(&columns)?)? };
-        Ok(Self::new(only(inputs)?, Arc::new(target)))
+        Ok(Self::new(only_input(inputs)?, Arc::new(target)))
     }
-}
-
-fn only(inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let [input] = inputs else { return Err(Error::internal("a file write needs one input").into()) };
-    Ok(Arc::clone(input))
 }
 
 async fn write_stream(target: Arc<FileTarget>, mut rows: SendableRecordBatchStream) -> Result<RecordBatch> {
@@ -160,7 +157,7 @@ impl ExecutionPlan for FileWriteExec {
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(Arc::new(Self::new(only(&children)?, Arc::clone(&self.target))))
+        Ok(Arc::new(Self::new(only_input(&children)?, Arc::clone(&self.target))))
     }
 
     fn execute(&self, number: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

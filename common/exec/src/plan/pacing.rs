@@ -123,7 +123,10 @@ fn with_paced_stage(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPla
     replace_children_if_necessary(node, heads)
 }
 
-fn with_turns(node: &Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
+/// The node, made to yield cooperatively.
+#[doc(hidden)]
+#[must_use]
+pub fn with_turns(node: &Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
     if node.downcast_ref::<PacedExec>().is_some_and(|paced| paced.pace() == Pace::Turns) {
         return Arc::clone(node);
     }

@@ -8,7 +8,8 @@ use ancho_common::{
     plan::{
         bucket_route::in_two_steps,
         exchange::{ReceiveExec, SendExec, Sending, can_pack},
-        pace::{Pace, PacedExec},
+        pace::PacedExec,
+        pacing::with_turns,
     },
     workarounds::barrier::BarrierExec,
 };
@@ -167,7 +168,7 @@ impl Exchanges<'_> {
         let lanes = self.narrowed(streams);
         if let Some(merge) = consumer.operator.downcast_ref::<SortPreservingMergeExec>().filter(|_| lanes < streams) {
             let merge = SortPreservingMergeExec::new(merge.expr().clone(), rows).with_fetch(consumer.operator.fetch());
-            (rows, streams) = (paced(Arc::new(merge)), 1);
+            (rows, streams) = (with_turns(&(Arc::new(merge) as Plan)), 1);
         } else if consumer.operator.is::<CoalescePartitionsExec>() {
             streams = lanes;
         }
@@ -232,7 +233,8 @@ fn merge_groups(mut input: &Plan, partitioned: &Plan) -> Option<Plan> {
     );
     let fits =
         |node: &AggregateExec| node.schema() == input.schema() && *node.input_order_mode() == InputOrderMode::Linear;
-    Some(paced(Arc::new(merged.ok().filter(fits)?)))
+    let merged: Plan = Arc::new(merged.ok().filter(fits)?);
+    Some(with_turns(&merged))
 }
 
 fn keeps_all_rows(node: &Plan) -> bool {
@@ -250,8 +252,4 @@ fn streams_of(node: &Plan) -> usize {
 
 fn repartition(input: &Plan, partitioning: Partitioning) -> Result<Plan> {
     Ok(Arc::new(RepartitionExec::try_new(Arc::clone(input), partitioning)?))
-}
-
-fn paced(node: Plan) -> Plan {
-    Arc::new(PacedExec::new(node, Pace::Turns))
 }

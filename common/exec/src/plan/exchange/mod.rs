@@ -51,7 +51,7 @@ fn convert(
     Box::pin(RecordBatchStreamAdapter::new(schema, batches))
 }
 
-fn only_input(inputs: &[Plan]) -> Result<Plan> {
-    let [input] = inputs else { return internal_err!("an end of an exchange needs one input") };
+pub(super) fn only_input(inputs: &[Plan]) -> Result<Plan> {
+    let [input] = inputs else { return internal_err!("a plan node needs one input, and has {}", inputs.len()) };
     Ok(Arc::clone(input))
 }
