@@ -29,8 +29,8 @@ use datafusion::{
 use crate::{
     ast::{
         booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
-        inner_values, join_using, named_windows, outer_tables, output_names, row_values, shorthands, subquery_names,
-        time_forms, wildcards,
+        inner_values, join_using, named_windows, outer_tables, output_names, repeated_series, row_values, shorthands,
+        subquery_names, time_forms, wildcards,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
@@ -79,6 +79,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("row_values", Pass::Query(|query| row_values::take_apart(&mut Shared(query)))),
     // Before casts are named: clients see the text that they wrote.
     (DUPLICATE_COLUMNS, Pass::Query(|query| done(|| duplicate_columns::mark_duplicates(query)))),
+    ("repeated_series", Pass::Query(|query| done(|| repeated_series::add_aliases(query)))),
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(&mut Shared(query))))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(&mut Shared(query))))),

@@ -19,6 +19,7 @@ pub mod named_windows;
 pub mod outer_tables;
 pub(crate) mod output_names;
 pub mod parameters_in_values;
+pub(crate) mod repeated_series;
 pub mod row_values;
 pub mod sampling;
 pub(crate) mod shorthands;

@@ -150,3 +150,24 @@ impl VisitorMut for Numbering {
         ControlFlow::Continue(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::prelude::SessionContext;
+
+    #[tokio::test]
+    async fn canary_aggregates_over_different_subqueries_have_one_name() {
+        let sql = "SELECT count(k IN (SELECT 1)) AS a, count(k IN (SELECT 2)) AS b FROM (VALUES (1)) AS t(k)";
+        let error = SessionContext::new().sql(sql).await.map(drop).expect_err("remove `number_all`").to_string();
+        assert!(error.contains("duplicate"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn canary_different_unnests_get_the_same_values() {
+        for (one, other) in [("(SELECT 1 AS k)", "(SELECT 2 AS k)"), ("DATE '2024-01-01'", "TIMESTAMP '2024-01-01'")] {
+            let sql = format!("SELECT unnest([{one}]) AS a, unnest([{other}]) AS b");
+            let rows = SessionContext::new().sql(&sql).await.unwrap().collect().await.unwrap();
+            assert_eq!(rows[0].column(0), rows[0].column(1), "remove the workaround for {sql}");
+        }
+    }
+}

@@ -10,6 +10,7 @@ pub mod identity;
 pub mod like;
 pub mod positions;
 pub mod precedence;
+mod quantified_values;
 #[doc(hidden)]
 pub mod statement;
 #[cfg(test)]
@@ -64,6 +65,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
     let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
+    let tokens = quantified_values::wrapped(tokens);
     Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
 }
 
