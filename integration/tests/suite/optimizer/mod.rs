@@ -1,6 +1,7 @@
 //! What the optimizer's rules save, in rows between operators, with each rule on and off.
 mod buckets;
 mod clustering;
+mod distribution;
 mod exchanges;
 mod implementations;
 mod index_joins;

@@ -7,7 +7,7 @@
 //! * `table`, `sample` – what is collected
 //! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
 //! * `frequencies` – hot join keys; `scan_keys` – the estimate above a scan that a copy of join keys has filtered
-//! * `sample_filters` – evaluates predicates on samples
+//! * `sample_filters` – evaluates predicates on samples; `group_totals` – those on counts and sums
 mod cache;
 mod collection;
 mod common_exprs;
@@ -15,6 +15,7 @@ mod estimator;
 mod filtered_scans;
 mod frequencies;
 mod generations;
+mod group_totals;
 mod joins;
 mod needs;
 mod operators;

@@ -13,6 +13,7 @@ use datafusion::{
 use super::common_exprs::inlined;
 use super::{
     filtered_scans::FilteredScans,
+    group_totals::GroupTotal,
     joins, predicates,
     profile::{ColumnProfile, Profile, Relation, Scope, Source, bounded, combinations},
     sample_filters::SampleFilters,
@@ -61,7 +62,7 @@ impl Model {
             }
             (LogicalPlan::Projection(projection), [input]) => projected(projection, input),
             (LogicalPlan::Join(join), [left, right]) => joins::join(&self.samples, join, left, right),
-            (LogicalPlan::Aggregate(aggregate), [input]) => grouped(aggregate, input),
+            (LogicalPlan::Aggregate(aggregate), [input]) => grouped(node, aggregate, input),
             (LogicalPlan::Distinct(Distinct::All(_)), [input]) => {
                 input.clone().with_rows(combinations(&input.columns, input.rows))
             }
@@ -152,12 +153,22 @@ fn projected(projection: &Projection, input: &Profile) -> Profile {
     Profile { rows: input.rows, columns }
 }
 
-fn grouped(aggregate: &Aggregate, input: &Profile) -> Profile {
+fn grouped(node: &LogicalPlan, aggregate: &Aggregate, input: &Profile) -> Profile {
     let scope = Scope::of(aggregate.input.schema(), input);
     let keys = grouping_set_to_exprlist(&aggregate.group_expr).unwrap_or_default();
-    let columns: Vec<_> = keys.into_iter().map(|key| scope.expression(key)).collect();
-    let sets = if matches!(aggregate.group_expr.first(), Some(Expr::GroupingSet(_))) { GROUPING_SETS } else { 1.0 };
-    Profile { rows: combinations(&columns, input.rows) * sets, columns }
+    let mut columns: Vec<_> = keys.into_iter().map(|key| scope.expression(key)).collect();
+    let rows = combinations(&columns, input.rows);
+    if matches!(aggregate.group_expr.first(), Some(Expr::GroupingSet(_))) {
+        return Profile { rows: rows * GROUPING_SETS, columns };
+    }
+    // Otherwise `rows` is only an upper bound, and groups would seem too small.
+    if matches!(columns.as_slice(), [key] if key.measured) {
+        columns.extend(aggregate.aggr_expr.iter().map(|call| ColumnProfile {
+            total: GroupTotal::of(call, &scope, input.rows / rows),
+            ..ColumnProfile::at_most(rows, relation(node, rows))
+        }));
+    }
+    Profile { rows, columns }
 }
 
 /// The inputs are taken to draw from one domain, except where each has a constant of its own.

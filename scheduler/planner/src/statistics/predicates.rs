@@ -220,6 +220,12 @@ impl Predicates<'_> {
         end.is_finite().then_some((column, Interval { from, to, not_null: 1.0 - profile.nulls }))
     }
 
+    /// The selectivity of a lower limit on a count or a sum.
+    fn large_groups(&self, predicate: &Expr) -> Option<f64> {
+        let (column, op @ (Operator::Gt | Operator::GtEq), limit) = comparison(predicate)? else { return None };
+        self.scope.column(column)?.total?.share_above(number(limit)?, op == Operator::GtEq)
+    }
+
     fn single(&self, predicate: &Expr, depth: usize) -> f64 {
         let inner = |expr: &Expr| self.nested(expr, depth + 1);
         let negated_if = |negated: bool, selectivity: f64| if negated { 1.0 - selectivity } else { selectivity };
@@ -246,7 +252,9 @@ impl Predicates<'_> {
                     }
                     Operator::Eq | Operator::IsNotDistinctFrom => equal(),
                     Operator::NotEq | Operator::IsDistinctFrom => (1.0 - equal()).max(NULL),
-                    Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq => INEQUALITY,
+                    Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq => {
+                        self.large_groups(predicate).map_or(INEQUALITY, |share| share.min(INEQUALITY))
+                    }
                     _ => OTHER,
                 }
             }

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, expr::ScalarFunction},
 };
 
-use super::sample::Sample;
+use super::{group_totals::GroupTotal, sample::Sample};
 
 /// Estimates are cut here, so that their products stay finite.
 const MAX_ROWS: f64 = 1e30;
@@ -41,6 +41,7 @@ pub(super) struct ColumnProfile {
     pub(super) relation: Relation,
     /// The scan and the table column whose values it holds unchanged.
     pub(super) origin: Option<(Arc<Source>, usize)>,
+    pub(super) total: Option<GroupTotal>,
 }
 
 /// The relation whose rows bound the value combinations of its columns.
@@ -66,7 +67,16 @@ pub(super) struct Source {
 impl ColumnProfile {
     /// A column with at most this many values.
     pub(super) fn at_most(distinct: f64, relation: Relation) -> Self {
-        Self { distinct, domain: distinct, candidates: distinct, measured: false, nulls: 0.0, relation, origin: None }
+        Self {
+            distinct,
+            domain: distinct,
+            candidates: distinct,
+            measured: false,
+            nulls: 0.0,
+            relation,
+            origin: None,
+            total: None,
+        }
     }
 }
 
@@ -133,7 +143,7 @@ impl<'a> Scope<'a> {
 
     fn nested(&self, expr: &Expr, depth: usize) -> ColumnProfile {
         let inner = |expr: &Expr| self.nested(expr, depth + 1);
-        let converted = |expr: &Expr| ColumnProfile { origin: None, ..inner(expr) };
+        let converted = |expr: &Expr| ColumnProfile { origin: None, total: None, ..inner(expr) };
         let at_most = |distinct: f64| ColumnProfile::at_most(distinct.min(self.rows()), Relation::default());
         match expr {
             Expr::Column(column) => self.column(column).cloned().unwrap_or_else(|| at_most(f64::INFINITY)),

@@ -3,7 +3,7 @@ use std::{collections::HashMap, rc::Rc};
 
 use super::{
     graph::{Graph, Set, contains},
-    size::{Cluster, Exchange, Size},
+    size::{Cluster, Exchange, MIN_ROUTED_TASKS, Size},
 };
 
 /// Most relations for which all trees are considered.
@@ -13,6 +13,8 @@ const MAX_EXHAUSTIVE: usize = 10;
 const BUILD: f64 = 3.0;
 const OUTPUT: f64 = 1.0;
 const SEND: f64 = 3.0;
+/// A row that changes its stream, but not its executor.
+const REPARTITION: f64 = 1.0;
 /// A row that the scan drops because the build side lacks its key.
 const SKIP: f64 = 0.2;
 /// A pair of a join without keys. An index may skip it.
@@ -114,12 +116,23 @@ fn join(graph: &Graph, cluster: &Cluster, left: &Rc<Tree>, right: &Rc<Tree>, siz
     // Without a shuffle in between, the build side's keys filter the scan that the probe side starts with.
     let filters_scan = graph.keys.iter().any(|key| key.connects(build.set, 1 << probe.driver));
     let lookups = if filters_scan { probed.min(size.rows + SKIP * probed) } else { probed };
+    // An input that is bucketed on a key of this join stays where it is, and the other is sent to its buckets.
+    let stays = |input: &Tree| {
+        cluster.colocate
+            && cluster.tasks >= MIN_ROUTED_TASKS
+            && input.buckets.is_some_and(|(key, _)| graph.keys[key].connects(build.set, probe.set))
+    };
     let (work, buckets) = if graph.joins_on_filters && !graph.has_key(build.set, probe.set) {
         (built * (BUILD + SEND) * cluster.tasks as f64 + build.size.rows * probed * PAIR, probe.buckets)
     } else if broadcast {
-        (built * (BUILD + SEND) * cluster.tasks as f64 + lookups, probe.buckets)
+        let copies = if stays(probe) { 1.0 } else { cluster.tasks as f64 };
+        (built * (BUILD + SEND) * copies + lookups, probe.buckets)
     } else if colocated {
         (built * BUILD + lookups, probe.buckets)
+    } else if stays(probe) {
+        (built * (BUILD + SEND) + volume(&probe.size) * REPARTITION + probed, probe.buckets)
+    } else if stays(build) {
+        (built * (BUILD + REPARTITION) + volume(&probe.size) * SEND + probed, build.buckets)
     } else {
         (built * (BUILD + SEND) + volume(&probe.size) * SEND + probed, None)
     };
@@ -194,6 +207,15 @@ mod tests {
                 }
             }
             assert_eq!(joins(&cheapest(&graph, &CLUSTER).unwrap())[0], first);
+        }
+    }
+
+    #[test]
+    fn a_table_is_joined_on_its_bucket_column_before_it_is_shuffled() {
+        for (key, member, first) in [(0, 1, 0b011), (1, 0, 0b110)] {
+            let mut graph = graph(&[(1e7, 1e7); 3], &[(&[0, 1], 1e7), (&[1, 2], 1e7)]);
+            graph.keys[key].members[member].buckets = Some(8);
+            assert_eq!(joins(&cheapest(&graph, &Cluster { tasks: 4, ..CLUSTER }).unwrap())[0], first);
         }
     }
 

@@ -16,6 +16,8 @@ use crate::{
 
 /// A build side of fewer rows is broadcast in any case: then the scan on the other side can skip by its keys.
 pub const FEW_ROWS: usize = 1 << 17;
+/// With fewer tasks, half of the rows stay on their executor anyway, and sending rows to buckets saves little.
+pub(crate) const MIN_ROUTED_TASKS: usize = 3;
 /// Bytes that a hash table adds to each row.
 const ROW_OVERHEAD: f64 = 32.0;
 

@@ -30,6 +30,16 @@ impl Exchanges {
         }
     }
 
+    /// The rows that the joins of a plan shuffle.
+    pub(super) fn shuffled_rows(&self, plan: &LogicalPlan, estimator: &Estimator) -> f64 {
+        let shuffles = matches!(plan, LogicalPlan::Join(join) if !self.is_colocated(join)
+            && JoinPlan::of(join, estimator).is_some_and(|join| !join.is_broadcast(&self.cluster)));
+        let of_input = |input: &LogicalPlan| {
+            self.shuffled_rows(input, estimator) + if shuffles { estimator.rows(input) } else { 0.0 }
+        };
+        plan.inputs().into_iter().map(of_input).sum()
+    }
+
     /// Whether a pair of the join's keys comes from tables that are bucketed alike on it.
     fn is_colocated(&self, join: &Join) -> bool {
         let buckets = |input: &LogicalPlan, key: &Expr| {

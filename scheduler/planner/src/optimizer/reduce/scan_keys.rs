@@ -165,7 +165,8 @@ impl Search<'_> {
         let source = |key: Key<'a>| {
             let copy = key.place.node;
             let copies = self.estimator.rows(copy) * self.exchanges.cluster.tasks as f64;
-            let cost = processed_rows(copy, self.estimator) * SCAN + copies * BROADCAST;
+            let shuffled = self.exchanges.shuffled_rows(copy, self.estimator);
+            let cost = processed_rows(copy, self.estimator) * SCAN + shuffled * EXCHANGE + copies * BROADCAST;
             Source { distinct: self.estimator.distinct(copy, &key.value), key, cost }
         };
         places(input, key).into_iter().filter(is_fit).filter_map(|place| Key::at(place, key)).map(source).collect()

@@ -63,9 +63,9 @@ impl Broadcasts<'_> {
 
     /// A build side for the join that needs no broadcast.
     fn local_build(&self, join: &Plan, tasks: usize) -> Result<Option<Plan>> {
-        let Some((build, producers)) = broadcast_input(join) else { return Ok(None) };
+        let Some((build, stage)) = broadcast_input(join) else { return Ok(None) };
         if self.colocate
-            && producers == tasks
+            && stage.task_count() == tasks
             && join.downcast_ref::<HashJoinExec>().is_some_and(|join| inputs_are_colocated(join, build))
         {
             return Ok(Some(Arc::new(CoalescePartitionsExec::new(Arc::clone(build)))));
@@ -146,14 +146,14 @@ pub(super) fn merge_streams(node: &Plan) -> Result<Plan> {
     Ok(node)
 }
 
-/// What is broadcast to a join, and by how many tasks.
-fn broadcast_input(join: &Plan) -> Option<(&Plan, usize)> {
+/// What is broadcast to a join, and by which stage.
+pub(super) fn broadcast_input(join: &Plan) -> Option<(&Plan, &Stage)> {
     if !(join.is::<HashJoinExec>() || join.is::<NestedLoopJoinExec>() || join.is::<CrossJoinExec>()) {
         return None;
     }
     let build = join.children().into_iter().next().filter(|build| build.fetch().is_none())?;
     let stage = build.downcast_ref::<CoalescePartitionsExec>()?.input().as_network_boundary()?.input_stage();
-    Some((stage.local_plan()?.downcast_ref::<BroadcastExec>()?.input(), stage.task_count()))
+    Some((stage.local_plan()?.downcast_ref::<BroadcastExec>()?.input(), stage))
 }
 
 /// Whether an operator gives the same rows in every task, for work in proportion to its input and output.

@@ -1,6 +1,6 @@
 //! Optional rules that remove stages and tasks from a distributed plan. Each task costs milliseconds, however few its rows.
 //!
-//! * `broadcasts` – build sides that each task can make itself
+//! * `broadcasts` – build sides that each task can make itself; `routed_builds` – those that it needs a part of
 //! * `shuffles` – inputs that stay on the executors of their buckets
 //! * `streams` – how many streams a task gets, decided before the plan is made
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
@@ -8,6 +8,7 @@
 //! Network nodes have their number of streams fixed, so only a rule that makes a new node can change it.
 mod broadcasts;
 mod estimates;
+mod routed_builds;
 mod shuffles;
 pub(crate) mod streams;
 mod tasks;
@@ -84,6 +85,7 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let sizes = sizes_stages(session);
     let estimates = sizes.then(|| Estimates::new(logical, estimator));
     let plan = Tasks { state, prune: has(PRUNE_TASKS), estimates }.rewrite(&plan, 1, false)?;
+    let plan = if colocate::is_on(session) && shuffles.one_side { routed_builds::rewrite(&plan, 1)? } else { plan };
     if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
 }
 

@@ -129,19 +129,28 @@ impl<'a> Shuffle<'a> {
         Some(Self { node, stage, input, keys, streams: *streams })
     }
 
-    fn repartition(&self, keys: Vec<Arc<dyn PhysicalExpr>>, outputs: usize) -> Result<Plan> {
-        Ok(Arc::new(RepartitionExec::try_new(Arc::clone(self.input), Partitioning::Hash(keys, outputs))?))
-    }
-
     fn routed(&self, route: &BucketRoute) -> Result<Plan> {
-        let key = vec![route.shuffle_key(self.keys)];
-        // A boundary takes its number of streams from a head with one consumer.
-        let boundary =
-            NetworkShuffleExec::try_new(self.repartition(key.clone(), self.streams)?, self.stage.task_count())?;
-        let boundary: Plan = boundary.with_input_stage(self.stage.clone())?;
-        let boundary = with_children(&boundary, vec![self.repartition(key, route.tokens.len())?])?;
+        let boundary = to_buckets(self.input, self.stage, self.keys, route)?;
         Ok(Arc::new(BarrierExec::partitioned_by(boundary, self.keys.to_vec())))
     }
+}
+
+fn repartition(input: &Plan, keys: Vec<Arc<dyn PhysicalExpr>>, outputs: usize) -> Result<Plan> {
+    Ok(Arc::new(RepartitionExec::try_new(Arc::clone(input), Partitioning::Hash(keys, outputs))?))
+}
+
+/// A shuffle along `route` of the rows that `input` makes in `stage`.
+pub(super) fn to_buckets(
+    input: &Plan,
+    stage: &Stage,
+    keys: &[Arc<dyn PhysicalExpr>],
+    route: &BucketRoute,
+) -> Result<Plan> {
+    let key = vec![route.shuffle_key(keys)];
+    // A boundary takes its number of streams from a head with one consumer.
+    let head = repartition(input, key.clone(), route.streams as usize)?;
+    let boundary: Plan = NetworkShuffleExec::try_new(head, stage.task_count())?.with_input_stage(stage.clone())?;
+    with_children(&boundary, vec![repartition(input, key, route.tokens.len())?])
 }
 
 /// The shuffles that feed `top`; `None` if anything else does, apart from broadcasts.
@@ -166,7 +175,7 @@ fn is_broadcast(node: &Plan) -> bool {
 fn apply(node: &Plan, choice: &Choice<'_>) -> Result<Plan> {
     if let Some(shuffle) = Shuffle::of(node) {
         return match choice.local.iter().any(|local| Arc::ptr_eq(local, node)) {
-            true => shuffle.repartition(shuffle.keys.to_vec(), shuffle.streams),
+            true => repartition(shuffle.input, shuffle.keys.to_vec(), shuffle.streams),
             false => shuffle.routed(&choice.route),
         };
     }
