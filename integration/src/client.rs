@@ -314,6 +314,18 @@ impl Client {
     /// # Errors
     /// The server's error or a broken connection.
     pub async fn append(&self, table: &str, rows: RecordBatch) -> Result<i64> {
+        self.append_stream(table, stream::iter([rows])).await
+    }
+
+    /// As [`append`](Self::append), for as long as batches come.
+    ///
+    /// # Errors
+    /// The server's error or a broken connection.
+    pub async fn append_stream(
+        &self,
+        table: &str,
+        rows: impl futures::Stream<Item = RecordBatch> + Send + 'static,
+    ) -> Result<i64> {
         let options = TableDefinitionOptions {
             if_not_exist: TableNotExistOption::Fail.into(),
             if_exists: TableExistsOption::Append.into(),
@@ -324,7 +336,7 @@ impl Client {
             transaction_id: self.transaction.clone(),
             ..CommandStatementIngest::default()
         };
-        Ok(self.inner.clone().execute_ingest(command, stream::iter([Ok(rows)])).await?)
+        Ok(self.inner.clone().execute_ingest(command, futures::StreamExt::map(rows, Ok)).await?)
     }
 
     /// Begins a transaction: the same connection, with its statements inside.

@@ -49,6 +49,9 @@ pub struct RecoverArgs {
     /// Take nothing from a journal or snapshot
     #[arg(long)]
     empty: bool,
+    /// Take all partitions of an automatically partitioned table without a primary key back to its journal or snapshot
+    #[arg(long, conflicts_with = "empty")]
+    whole_table: bool,
     #[command(flatten)]
     target: ConnectArgs,
 }
@@ -131,9 +134,13 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
 
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let mut connection = args.target.connect().await?;
-    let body = serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty })
-        .to_string();
-    let reply = connection.act("ancho.recover", body.into_bytes()).await?;
+    let mut body =
+        serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty });
+    // Earlier releases refuse the key.
+    if args.whole_table {
+        body["whole_table"] = true.into();
+    }
+    let reply = connection.act("ancho.recover", body.to_string().into_bytes()).await?;
     let Recovered { table, rows, snapshot_id, restored_rows } =
         serde_json::from_slice(&reply).context("read the cluster's answer")?;
     let mut out = io::stdout().lock();
@@ -142,7 +149,8 @@ async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
         None if restored_rows > 0 => format!("one with the {} rows of its journal", grouped(restored_rows)),
         None => "an empty one".to_owned(),
     };
-    writeln!(out, "table {table}: partition {} with {} rows was given up for {now}", args.partition, grouped(rows))?;
+    let lost = if args.whole_table { "the whole table".to_owned() } else { format!("partition {}", args.partition) };
+    writeln!(out, "table {table}: {lost} with {} rows was given up for {now}", grouped(rows))?;
     Ok(())
 }
 

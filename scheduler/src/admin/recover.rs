@@ -6,7 +6,7 @@ use ancho_common::{
     durability::DURABILITY,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
-    partition::PartitionSpec,
+    partition::{PartitionKey, PartitionSpec},
     plan::snapshot_scan::{SnapshotPart, SnapshotSource},
     release::ClusterVersion,
     snapshot::{names, policy::OPTIONS},
@@ -44,7 +44,13 @@ struct Recover {
     /// Nothing is taken from a snapshot.
     #[serde(default)]
     empty: bool,
+    /// All partitions of its table go back, also those that are served.
+    #[serde(default)]
+    whole_table: bool,
 }
+
+/// The ID and version of each partition in a source.
+type Versions = BTreeMap<PartitionKey, (PartitionId, u64)>;
 
 /// Rows of a snapshot or a journal that are ready to take a partition's place.
 #[derive(Debug, Clone, Copy)]
@@ -97,10 +103,18 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
             table.name, partition.rows
         )));
     }
+    let is_whole = wanted.whole_table;
+    if is_whole && (wanted.empty || !table.partition_spec.is_numbered()) {
+        return Err(Error::invalid(
+            "--whole-table needs an automatically partitioned table without a primary key, and excludes --empty",
+        ));
+    }
     let needless = wanted.empty || state.serving_owner(partition).is_some();
-    let older = if needless { Ok(None) } else { Box::pin(substitute(engine, &state, table, partition)).await };
+    let older =
+        if needless { Ok(None) } else { Box::pin(substitute(engine, &state, table, partition, is_whole)).await };
     let older =
         older.map_err(|e| e.context("nothing was given up, as its snapshot cannot be used (--empty does without)"))?;
+    let rows = if is_whole { table.rows() } else { partition.rows };
     let why = unserved(&state, table, partition).message;
     let command = Command::AcceptLoss {
         partition: id,
@@ -117,10 +131,10 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
     let Outcome::Partitions { partitions } = accepted? else {
         return Err(Error::internal("the answer to a loss that was accepted is of another kind"));
     };
-    tracing::warn!(table = %table.name, partition = %id, rows = partition.rows, why, "rows were given up");
+    tracing::warn!(table = %table.name, partition = %id, rows, why, "rows were given up");
 
     Ok(json!({
-        "table": table.name.to_string(), "key": partition.key.display(), "partition": id, "rows": partition.rows,
+        "table": table.name.to_string(), "key": partition.key.display(), "partition": id, "rows": rows,
         "new_partition": partitions.first().map(|p| p.partition),
         "snapshot_id": older.and_then(|older| older.snapshot), "restored_rows": older.map_or(0, |older| older.rows),
     }))
@@ -132,30 +146,29 @@ async fn substitute(
     state: &ClusterState,
     table: &Table,
     lost: &Partition,
+    is_whole: bool,
 ) -> Result<Option<Substitute>> {
     let mut damage = None;
     for candidate in candidates(state, table, lost).into_iter().rev() {
         let Candidate { source, version, copied } = candidate;
         // Its keys then mean other rows, so all are loaded, and the new partition is found among them.
         let has_former_layout = version < state.layout_since(table.id);
+        let only = (!has_former_layout && !is_whole).then_some(lost);
+        let is_newest = damage.is_none();
         let loaded = async {
-            let (rows, snapshot) = match source {
-                Source::Backup(backup) => {
-                    (backed_up(state, table, backup, (!has_former_layout).then_some(lost)).map(Arc::new), None)
-                }
-                Source::Upload(beside) => (uploaded(table, lost, beside, version).await?.map(Arc::new), None),
-                Source::Snapshot(id) => {
-                    let all = engine.publisher().contents(state, table, id).await?;
-                    let part = all.set.partitions.iter().find(|part| part.key == lost.key);
-                    let own = part.map(|part| Arc::new(all.rows.only(part.partition)));
-                    (if has_former_layout { Some(all.rows) } else { own }, Some(id))
-                }
-            };
+            let (rows, stored, snapshot) = open(engine, state, table, source, only).await?;
             let Some(rows) = rows else { return Ok(None) };
-            if table.partition_spec.is_numbered() && !takes_rows(state, table, lost, candidate)? {
-                return Ok(None);
+            if table.partition_spec.is_numbered()
+                && !is_whole
+                && (has_former_layout || may_duplicate_rows(state, table, lost, &stored, is_newest))
+            {
+                return Err(Error::unsupported(format!(
+                    "table {} has no primary key, and rows may have moved between its partitions since it was stored, \
+                     so they could appear twice; --whole-table takes all partitions back from version {} to {version}",
+                    table.name, table.version
+                )));
             }
-            Box::pin(load(engine, table, lost, rows, version, snapshot)).await.map(Some)
+            Box::pin(load(engine, table, (!is_whole).then_some(lost), rows, version, snapshot)).await.map(Some)
         };
         match loaded.await {
             Ok(None) => break,
@@ -169,7 +182,40 @@ async fn substitute(
             loaded => return loaded,
         }
     }
-    damage.map_or(Ok(None), Err)
+    let nothing =
+        is_whole.then(|| Error::not_found(format!("no snapshot or journal has rows of table {}", table.name)));
+    damage.or(nothing).map_or(Ok(None), Err)
+}
+
+/// The rows of a source, or of only one partition; its versions; and its ID if it is a snapshot.
+async fn open(
+    engine: &StatementContext,
+    state: &ClusterState,
+    table: &Table,
+    source: Source<'_>,
+    only: Option<&Partition>,
+) -> Result<(Option<Arc<PublishedTable>>, Versions, Option<Uuid>)> {
+    match source {
+        Source::Backup(backup) => {
+            let stored = backup.partitions.values().map(|p| (p.key.clone(), (p.id, p.version))).collect();
+            Ok((backed_up(state, table, backup, only).map(Arc::new), stored, None))
+        }
+        Source::Upload(beside) => {
+            let rows = uploaded(table, only, beside, state.layout_since(table.id)).await?;
+            let stored = |p: &Partition| Some((p.key.clone(), (p.id, beside.partitions.get(&p.id)?.version)));
+            Ok((Some(Arc::new(rows)), table.partitions.values().filter_map(stored).collect(), None))
+        }
+        Source::Snapshot(id) => {
+            let all = engine.publisher().contents(state, table, id).await?;
+            let stored: Versions =
+                all.set.partitions.iter().map(|p| (p.key.clone(), (p.partition, p.version))).collect();
+            let rows = match only {
+                Some(only) => stored.get(&only.key).map(|(partition, _)| Arc::new(all.rows.only(*partition))),
+                None => Some(all.rows),
+            };
+            Ok((rows, stored, Some(id)))
+        }
+    }
 }
 
 /// Oldest first.
@@ -194,65 +240,56 @@ fn candidates<'a>(state: &'a ClusterState, table: &Table, lost: &Partition) -> V
     all
 }
 
-/// Whether a numbered partition gets the rows of a candidate. Those of a former layout all go to the last one recovered.
-///
-/// # Errors
-/// `Unsupported` where rows may have moved between it and a partition that is served.
-fn takes_rows(state: &ClusterState, table: &Table, lost: &Partition, candidate: Candidate<'_>) -> Result<bool> {
-    let others = table.partitions.values().filter(|other| other.id != lost.id && other.version > 0);
-    let (served, also_lost): (Vec<&Partition>, Vec<&Partition>) =
-        others.partition(|other| state.serving_owner(other).is_some());
-    // Partitions that were recovered since then do not count.
-    let survives = |version: u64| served.iter().any(|other| may_have_committed(other, 1, version));
-    let (swap, overwrite) = (state.layout_since(table.id), state.last_overwrite(table.id));
-    let has_former_layout = candidate.version < swap;
-    let mixes = if has_former_layout {
-        served.iter().any(|other| other.rows > 0)
-    } else {
-        // Catching up moves updated rows too.
-        let lacks_a_round = candidate.copied.is_some_and(|stored| may_have_committed(lost, stored + 1, swap));
-        (lacks_a_round && survives(swap)) || (candidate.version < overwrite && survives(overwrite))
-    };
-    if mixes {
-        return Err(Error::unsupported(format!(
-            "table {} has no primary key and was overwritten or repartitioned since it was stored, so rows would be \
-             duplicated or missing; recover its lost partitions with --empty, then use RESTORE TABLE",
-            table.name
-        )));
-    }
-    Ok(!has_former_layout || also_lost.is_empty())
-}
-
-/// Whether a partition had reached a version by a version of its table, or no longer remembers.
-fn may_have_committed(partition: &Partition, version: u64, table_version: u64) -> bool {
-    let commit = partition.commits.iter().find(|commit| commit.version == version);
-    version <= partition.version && commit.is_none_or(|commit| commit.table_version <= table_version)
-}
-
-/// The rows that were uploaded of a partition for its swap. No set describes them.
-async fn uploaded(
+/// Asks for all lost partitions, so that the refusal comes before any of them is given up.
+fn may_duplicate_rows(
+    state: &ClusterState,
     table: &Table,
     lost: &Partition,
+    stored: &Versions,
+    is_newest: bool,
+) -> bool {
+    let is_lost = |p: &&Partition| {
+        p.id == lost.id
+            || (stored.get(&p.key).is_some_and(|(id, _)| *id == p.id)
+                && state.serving_owner(p).is_none()
+                && !state.is_restorable(table, p))
+    };
+    table.partitions.values().filter(is_lost).any(|p| state.may_duplicate_rows(table, p, stored, is_newest))
+}
+
+/// The rows that were uploaded for a swap, or those of only one partition. No set describes them.
+async fn uploaded(
+    table: &Table,
+    only: Option<&Partition>,
     beside: &PublishedSnapshot,
     swap: u64,
-) -> Result<Option<PublishedTable>> {
+) -> Result<PublishedTable> {
     #[derive(Deserialize)]
     struct Manifest {
         rows: u64,
     }
-    let Some(part) = beside.partitions.get(&lost.id) else { return Ok(None) };
-    let (store, manifest) = (beside.location.open()?, part.manifest.clone());
-    let json = store.read_checked(&manifest).await?;
-    let Manifest { rows } =
-        serde_json::from_slice::<Manifest>(&json).map_err(|e| Error::corrupt(format!("{}: {e}", manifest.key)))?;
+    if only.is_none() && beside.damaged && beside.partitions.len() < table.partitions.len() {
+        return Err(Error::not_found("some partitions that were uploaded for the repartitioning are no longer known"));
+    }
+    let (store, mut parts) = (beside.location.open()?, Vec::new());
+    for (id, part) in &beside.partitions {
+        if only.is_some_and(|only| only.id != *id) {
+            continue;
+        }
+        let manifest = part.manifest.clone();
+        let json = store.read_checked(&manifest).await?;
+        let Manifest { rows } =
+            serde_json::from_slice::<Manifest>(&json).map_err(|e| Error::corrupt(format!("{}: {e}", manifest.key)))?;
+        parts.push(SnapshotPart { partition: *id, version: part.version, rows, manifest });
+    }
     let altered = table.alterations.iter().find(|alteration| alteration.version > swap);
-    Ok(Some(PublishedTable::new(SnapshotSource {
+    Ok(PublishedTable::new(SnapshotSource {
         table: table.name.to_string(),
         location: serde_json::to_string(&beside.location).map_err(|e| Error::internal(e.to_string()))?,
         folder: beside.folder.clone(),
         schema: Arc::clone(&altered.map_or(&table.schema, |alteration| &alteration.before).0),
-        parts: vec![SnapshotPart { partition: lost.id, version: part.version, rows, manifest }],
-    })))
+        parts,
+    }))
 }
 
 /// The rows that the asynchronous journals have of a table, or of only one partition.
@@ -275,11 +312,11 @@ fn backed_up(state: &ClusterState, table: &Table, backup: &Table, only: Option<&
     Some(PublishedTable::of_journals(source, Arc::new(replays)))
 }
 
-/// Loads the rows that a partition had at a version of its table.
+/// Loads the rows that a table had at a version, for all its partitions or only one.
 async fn load(
     engine: &StatementContext,
     table: &Table,
-    lost: &Partition,
+    only: Option<&Partition>,
     rows: Arc<PublishedTable>,
     version: u64,
     snapshot: Option<Uuid>,
@@ -297,10 +334,11 @@ async fn load(
     }
     let alike =
         new_table(table.name.recovered(), Arc::clone(&table.schema.0), Vec::new(), table.primary_key.clone(), params)?;
-    let partitions = vec![NewPartition { key: lost.key.clone(), owners: Vec::new() }];
-    let load = engine
-        .begin_load(NewTable { partition_spec: substitute_spec(table, lost), partitions, or_replace: true, ..alike })
-        .await?;
+    let is_wanted = |partition: &&Partition| only.is_none_or(|only| only.key == partition.key);
+    let new = |old: &Partition| NewPartition { key: old.key.clone(), owners: Vec::new() };
+    let partitions = table.partitions.values().filter(is_wanted).map(new).collect();
+    let partition_spec = only.map_or_else(|| table.partition_spec.clone(), |lost| substitute_spec(table, lost));
+    let load = engine.begin_load(NewTable { partition_spec, partitions, or_replace: true, ..alike }).await?;
     let id = load.id();
     let written = engine.attempts(|state, attempt| async move {
         let table = loadable(&state, id)?;
@@ -308,7 +346,7 @@ async fn load(
     });
     load.run(written).await?;
     let state = engine.node().linearizable().await?;
-    let rows = loadable(&state, id)?.partition(&lost.key).map_or(0, |partition| partition.rows);
+    let rows = loadable(&state, id)?.partitions.values().filter(is_wanted).map(|partition| partition.rows).sum();
     Ok(Substitute { table: id, snapshot, rows })
 }
 

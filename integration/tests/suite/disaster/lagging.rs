@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{PATIENCE, check_rows, cluster_of, create, insert, restore};
 
-pub(super) async fn set_store(client: &Client, dir: &Path) -> Result<()> {
+pub(crate) async fn set_store(client: &Client, dir: &Path) -> Result<()> {
     client.apply(&format!("runtime:\n  state:\n    location: file://{}\ndatasets: []\n", dir.display())).await?;
     Ok(())
 }
@@ -24,7 +24,7 @@ pub(super) fn protection<'a>(status: &'a Value, name: &str) -> Result<&'a Value>
 }
 
 /// Returns the first status in which every journal is up to date.
-pub(super) async fn wait_for_journals(client: &Client) -> Result<Value> {
+pub(crate) async fn wait_for_journals(client: &Client) -> Result<Value> {
     wait_until("the journals", PATIENCE, || async {
         let status = client.status().await?;
         for table in status["tables"].as_array().into_iter().flatten() {
@@ -46,12 +46,12 @@ fn printed_status(cluster: &Processes) -> Result<String> {
 }
 
 /// Puts a file in place of a directory.
-fn block(dir: &Path) -> Result<()> {
+pub(crate) fn block(dir: &Path) -> Result<()> {
     fs::rename(dir, dir.with_extension("away"))?;
     Ok(fs::write(dir, "no directory")?)
 }
 
-fn unblock(dir: &Path) -> Result<()> {
+pub(crate) fn unblock(dir: &Path) -> Result<()> {
     fs::remove_file(dir)?;
     Ok(fs::rename(dir.with_extension("away"), dir)?)
 }

@@ -3,7 +3,7 @@ mod columns;
 mod default_replicas;
 mod definitions;
 mod drill;
-mod lagging;
+pub(crate) mod lagging;
 mod relocation;
 mod seeded;
 mod with_store;

@@ -72,9 +72,17 @@ fn a_stored_table_spreads_only_after_finalizing() {
         fixture.ancho(&["up", "--spread-rows", "1000"])?;
         fixture.sql("CREATE TABLE loaded AS SELECT * FROM indexed")?;
         fails_with(fixture.sql("ALTER TABLE loaded SET (spread = 'off')"), "version 3")?;
+        fails_with(fixture.sql("ALTER TABLE indexed PARTITION BY (bucket(2, k))"), "version 3")?;
+        fixture.write("more/a.csv", &format!("k\n{}", "3\n".repeat(2000)))?;
+        let spec =
+            "datasets: [{name: dataset, from: 'file:///proc/self/cwd/more/a.csv', acceleration: {enabled: true}}]";
+        fixture.write("more.yaml", spec)?;
+        let apply = || fixture.ancho(&["apply", "-f", &fixture.dir().join("more.yaml").to_string_lossy()]);
+        apply()?;
         let rows = fixture.sql("SELECT * FROM indexed ORDER BY k")?;
         let have = |partitions: &str| {
-            let sql = "SELECT DISTINCT partitions FROM system.tables WHERE table_name IN ('indexed', 'loaded')";
+            let sql =
+                "SELECT DISTINCT partitions FROM system.tables WHERE table_name IN ('indexed', 'loaded', 'dataset')";
             fixture.sql(sql).map(|found| found.lines().eq(["partitions", partitions]))
         };
         ensure!(have("1")?);
@@ -85,6 +93,9 @@ fn a_stored_table_spreads_only_after_finalizing() {
             std::thread::sleep(std::time::Duration::from_millis(300));
         }
         ensure!(fixture.sql("SELECT * FROM indexed ORDER BY k")? == rows);
+        let said = apply()?;
+        ensure!(said.contains("nothing to change") && have("16")?, "{said}");
+        ensure!(fixture.sql("SELECT sum(k) AS n FROM dataset")?.lines().eq(["n", "6000"]));
         Ok(())
     });
 }

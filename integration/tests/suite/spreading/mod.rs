@@ -2,6 +2,8 @@
 mod compatible;
 mod growth;
 mod loads;
+mod loss;
+mod obstacles;
 mod snapshots;
 mod statements;
 

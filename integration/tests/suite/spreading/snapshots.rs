@@ -1,15 +1,15 @@
-//! Snapshots, mirrors and accepted loss across a change of layout.
+//! Snapshots and mirrors across a change of layout.
 use std::{fs, path::Path};
 
 use ancho_common::snapshot::SnapshotSet;
-use ancho_integration::{Failure, run, turns};
+use ancho_integration::{run, turns};
 
 use super::*;
 
-const SUMS: &str = "SELECT count(*), sum(k) FROM t";
+pub(super) const SUMS: &str = "SELECT count(*), sum(k) FROM t";
 
 /// A table of the keys below 1,000, with a snapshot.
-async fn published(client: &Client, key: &str, store: &Path) -> anyhow::Result<()> {
+pub(super) async fn published(client: &Client, key: &str, store: &Path) -> anyhow::Result<()> {
     let script = format!(
         "CREATE TABLE t (k BIGINT {key}) WITH (snapshots_location = 'file://{}', durability = 'local');
          INSERT INTO t SELECT * FROM range(0, 1000);
@@ -19,9 +19,17 @@ async fn published(client: &Client, key: &str, store: &Path) -> anyhow::Result<(
     execute(client, &script).await
 }
 
-async fn grow(client: &Client) -> anyhow::Result<()> {
+pub(super) async fn grow(client: &Client) -> anyhow::Result<()> {
     execute(client, "INSERT INTO t SELECT * FROM range(1000, 2000)").await?;
     eventually(client, &about("t", "partitions"), "16").await
+}
+
+fn mirror_of(store: &Path) -> String {
+    format!(
+        "datasets: [{{name: t, from: 'file://{}/', params: {{file_format: snapshot}}, \
+         acceleration: {{refresh_check_interval: 1s}}}}]",
+        store.display()
+    )
 }
 
 #[test]
@@ -33,12 +41,7 @@ fn mirrors_and_restores_read_snapshots_of_any_layout() {
         published(&client, "", store.path()).await?;
         let newest = "SELECT snapshot_id FROM system.snapshots ORDER BY version DESC LIMIT 1";
         let before = text(&client, newest).await?;
-        let spec = format!(
-            "datasets: [{{name: t, from: 'file://{}/', params: {{file_format: snapshot}}, \
-             acceleration: {{refresh_check_interval: 1s}}}}]",
-            store.path().display()
-        );
-        mirror.apply(&spec).await?;
+        mirror.apply(&mirror_of(store.path())).await?;
         let id = text(&mirror, &about("t", "table_id")).await?;
         grow(&client).await?;
         execute(&client, "CREATE SNAPSHOT OF t").await?;
@@ -81,75 +84,33 @@ fn a_current_snapshot_is_taken_again_of_the_new_partitions() {
     });
 }
 
-/// Stops one of two executors, and accepts the loss of its partitions.
-async fn lose_half(cluster: &mut Cluster, client: &Client) -> anyhow::Result<Result<(), Failure>> {
-    cluster.stop_executor(1).await;
-    recover(client, "8").await
-}
-
-async fn recover(client: &Client, count: &str) -> anyhow::Result<Result<(), Failure>> {
-    let lost = "FROM system.partitions WHERE table_name = 't' AND state <> 'served'";
-    eventually(client, &format!("SELECT count(*) {lost}"), count).await?;
-    for id in text(client, &format!("SELECT partition_id {lost}")).await?.split("; ") {
-        if let Err(failure) =
-            client.action("ancho.recover", format!(r#"{{"partition": {id}, "accept_loss": true}}"#)).await
-        {
-            return Ok(Err(failure));
-        }
-    }
-    Ok(Ok(()))
-}
-
-#[test]
-fn a_lost_numbered_partition_gets_its_own_rows_back() {
-    run(async {
-        let _turn = turns::shared().await?;
-        let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
-        published(&client, "", store.path()).await?;
-        grow(&client).await?;
-        execute(&client, "CREATE SNAPSHOT OF t; INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
-        execute(&client, "UPDATE t SET k = k WHERE k % 3 = 0; UPDATE t SET k = k WHERE k = 7").await?;
-        lose_half(&mut cluster, &client).await??;
-        expect(&client, &format!("{SUMS} WHERE k < 2000"), "2000 1999000").await?;
-        cluster.stop().await
-    });
-}
-
 mod full {
+    use ancho_integration::cluster::processes::ProcessBuilder;
+
     use super::*;
 
     #[test]
-    fn a_lost_partition_gets_the_rows_that_were_uploaded_for_its_swap() {
+    fn the_last_release_mirrors_a_table_before_and_after_it_spreads() {
         run(async {
             let _turn = turns::shared().await?;
+            let old = std::env::var_os("ANCHO_RELEASED_BINARY")
+                .context("set ANCHO_RELEASED_BINARY, or run `make test-full`")?;
             for key in ["PRIMARY KEY", ""] {
-                let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
+                let ((publishing, client), store) = (start(2).await?, tempfile::tempdir()?);
+                let reading =
+                    ProcessBuilder::default().binary(Path::new(&old)).schedulers(1).executors(1).start().await?;
+                let mirror = reading.client(0)?;
                 published(&client, key, store.path()).await?;
+                mirror.apply(&mirror_of(store.path())).await?;
+                expect(&mirror, SUMS, "1000 499500").await?;
                 grow(&client).await?;
-                execute(&client, "INSERT INTO t SELECT * FROM range(2000, 3000)").await?;
-                lose_half(&mut cluster, &client).await??;
-                expect(&client, &format!("{SUMS} WHERE k < 2000"), "2000 1999000").await?;
-                cluster.stop().await?;
+                execute(&client, "DELETE FROM t WHERE k = 1000; CREATE SNAPSHOT OF t").await?;
+                eventually(&mirror, SUMS, "1999 1998000").await?;
+                expect(&mirror, "SELECT k FROM t WHERE k = 1234", "1234").await?;
+                expect(&mirror, &about("t", "partitions"), "1").await?;
+                tokio::try_join!(publishing.stop(), reading.stop())?;
             }
             Ok(())
-        });
-    }
-
-    #[test]
-    fn rows_from_before_an_overwrite_come_back_only_if_all_partitions_are_lost() {
-        run(async {
-            let _turn = turns::shared().await?;
-            let ((mut cluster, client), store) = (start(2).await?, tempfile::tempdir()?);
-            published(&client, "", store.path()).await?;
-            grow(&client).await?;
-            execute(&client, "CREATE SNAPSHOT OF t; INSERT OVERWRITE t SELECT * FROM range(500, 2500)").await?;
-            let refused = lose_half(&mut cluster, &client).await?;
-            ensure!(refused.as_ref().is_err_and(|e| e.to_string().contains("RESTORE TABLE")), "{refused:?}");
-            cluster.stop_executor(0).await;
-            cluster.add_executor().await?;
-            recover(&client, "16").await??;
-            expect(&client, SUMS, "2000 1999000").await?;
-            cluster.stop().await
         });
     }
 

@@ -85,6 +85,9 @@ pub struct ClusterState {
     /// The latest relayout of each table.
     #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
     pub(crate) relayouts: SharedMap<TableId, super::relayout::Relayout>,
+    /// Of numbered partitions. The stored catalog leaves them out.
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) last_changes: SharedMap<PartitionId, super::numbered::LastChanges>,
     /// The cold tier's options of dropped tables, until their objects are deleted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,

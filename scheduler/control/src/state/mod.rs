@@ -31,6 +31,7 @@ mod loads;
 pub mod locations;
 pub mod lookup;
 mod moves;
+mod numbered;
 mod outbox;
 mod positions;
 mod reads;

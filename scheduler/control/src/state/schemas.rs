@@ -40,9 +40,6 @@ pub(crate) struct Objects {
     /// The swaps of each table, oldest first.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) layouts: BTreeMap<TableId, Vec<super::relayout::LayoutChange>>,
-    /// The version that the last overwrite made, of tables with numbered partitions.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) overwrites: BTreeMap<TableId, u64>,
 }
 
 /// A schema.
@@ -135,11 +132,7 @@ impl TableName {
 
 impl Objects {
     pub(super) fn is_empty(&self) -> bool {
-        self.schemas.is_empty()
-            && self.views.is_empty()
-            && self.comments.is_empty()
-            && self.layouts.is_empty()
-            && self.overwrites.is_empty()
+        self.schemas.is_empty() && self.views.is_empty() && self.comments.is_empty() && self.layouts.is_empty()
     }
 }
 

@@ -14,6 +14,7 @@ use super::{
     cluster::{Awaited, ClusterState, Load, Partition, Table, TableName},
     command::{AssignedPartition, NewPartition, NewTable, Outcome, Placement},
     layout::{check_layout, check_option_column},
+    numbered::LastChanges,
     partitions::Partitions,
     schemas::{check_move, check_temporary_options},
     statistics::empty_columns,
@@ -422,7 +423,7 @@ impl ClusterState {
     }
 
     /// Puts another partition in the place of one that nobody can serve. It has an id of its own: whoever comes back with the
-    /// rows of the former one has nothing to serve any more.
+    /// rows of the former one has nothing to serve any more. A substitute with numbered partitions replaces all of them.
     pub(super) fn accept_loss(
         &mut self,
         id: PartitionId,
@@ -448,29 +449,41 @@ impl ClusterState {
                 .tables
                 .get(&other)
                 .filter(|other| other.name == table.name.recovered() && other.schema == table.schema);
-            let found = other.and_then(|other| other.partition(&partition.key));
-            found
-                .cloned()
-                .ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was given up")))
+            let found: Option<Vec<Partition>> = other.and_then(|other| {
+                if other.partition_spec.is_numbered() {
+                    (other.partition_spec == table.partition_spec).then(|| other.partitions.values().cloned().collect())
+                } else {
+                    Some(vec![other.partition(&partition.key)?.clone()])
+                }
+            });
+            found.ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was given up")))
         });
         let prepared = prepared.transpose()?;
+        let replaced = prepared.iter().flatten().filter_map(|new| table.partition(&new.key));
+        let given_up: BTreeSet<PartitionId> = replaced.map(|old| old.id).chain([id]).collect();
+        let key = partition.key.clone();
         let mut table = Arc::clone(table);
         let changed = Arc::make_mut(&mut table);
-        let Some(lost) = changed.partitions.remove(&id) else { return Ok(Outcome::Done) };
-        let new = match prepared.zip(substitute) {
-            None => self.add_partition(changed, NewPartition { key: lost.key.clone(), owners }),
-            Some((mut prepared, other)) => {
-                self.remove_table(other);
+        for id in &given_up {
+            changed.partitions.remove(id);
+        }
+        if let Some((prepared, other)) = prepared.zip(substitute) {
+            self.remove_table(other);
+            for mut new in prepared {
                 // Its owners serve it again once they know of which table it is now.
-                prepared.epoch += 1;
-                for commit in &mut prepared.commits {
+                new.epoch += 1;
+                for commit in &mut new.commits {
                     commit.table_version = changed.version + 1;
                 }
-                let new = prepared.id;
-                changed.partitions.insert(new, prepared);
-                new
+                // It has only its own stored rows, which count as no change.
+                if changed.partition_spec.is_numbered() && given_up.len() == 1 {
+                    self.last_changes.put(new.id, LastChanges::default());
+                }
+                changed.partitions.insert(new.id, new);
             }
-        };
+        } else {
+            self.add_partition(changed, NewPartition { key: key.clone(), owners });
+        }
         if let Some(dataset) = &mut changed.dataset {
             // How far it had come in its source holds no longer: the next load reads all of that.
             (dataset.refreshed_at_ms, dataset.position, dataset.served) = (None, None, None);
@@ -484,19 +497,22 @@ impl ClusterState {
         }
         changed.version += 1;
         changed.columns = merged_columns(changed);
-        let partitions = changed.partitions.get(&new).map(|p| AssignedPartition {
+        let partitions = changed.partition(&key).map(|p| AssignedPartition {
             key: p.key.clone(),
             partition: p.id,
             epoch: p.epoch,
             owners: p.owners.clone(),
         });
-        // What a snapshot has of it is of another past than the new one's.
-        self.snapshots.distrust(id);
         // Without its outbox, a dataset would keep rows that its source never gets.
         self.forget_source_position(table.name.outbox_owner().unwrap_or(table.id));
         self.tables.insert(table.id, table);
-        self.moves.remove(&id);
-        self.forget_loaded(id);
+        for id in given_up {
+            // What a snapshot has of it is of another past than the new one's.
+            self.snapshots.distrust(id);
+            self.moves.remove(&id);
+            self.last_changes.remove(&id);
+            self.forget_loaded(id);
+        }
         Ok(Outcome::Partitions { partitions: partitions.into_iter().collect() })
     }
 
@@ -528,6 +544,7 @@ impl ClusterState {
             for (id, partition) in &table.partitions {
                 self.forget_loaded_by(&partition.owners, *id);
                 self.moves.remove(id);
+                self.last_changes.remove(id);
             }
             self.snapshots.forget(&table);
             self.note_dropped_cold_tier(&table);

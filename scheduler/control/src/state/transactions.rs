@@ -100,6 +100,7 @@ impl ClusterState {
         let mut committed = Vec::with_capacity(parts.len());
         let mut by_table: BTreeMap<TableId, Vec<TransactionPart>> = BTreeMap::new();
         for part in parts {
+            self.note_changes(part.table, &part.staged, false);
             by_table.entry(part.table).or_default().push(part);
         }
         for (id, parts) in by_table {

@@ -111,6 +111,9 @@ impl ClusterState {
         if overwrite {
             self.forget_source_position(id);
         }
+        for part in &parts {
+            self.note_changes(id, part, overwrite);
+        }
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished during its commit")));
         };
@@ -122,9 +125,6 @@ impl ClusterState {
         } else if let Some(dataset) = table.dataset.as_mut().filter(|_| overwrite) {
             // Its rows are not those of any position in a log of changes now.
             dataset.position = None;
-        }
-        if overwrite {
-            self.note_overwrite(id);
         }
         self.log_commit(id, at_ms, committed.iter().map(|part| part.partition));
         Ok(Outcome::Committed { parts: committed })

@@ -422,6 +422,7 @@ paths:
               properties:
                 partition: { type: integer, minimum: 0 }
                 accept_loss: { type: boolean, description: Must be true. }
+                whole_table: { type: boolean, description: Take all partitions of an automatically partitioned table without a primary key back to its journal or snapshot. }
                 empty: { type: boolean, default: false, description: Takes nothing from a snapshot. }
       responses:
         "200":

@@ -35,22 +35,6 @@ impl ClusterState {
         self.layout_changes(table).last().map_or(0, |change| change.at.version)
     }
 
-    /// The version at which an overwrite last moved rows between a table's numbered partitions; 0 without one.
-    #[must_use]
-    pub fn last_overwrite(&self, table: TableId) -> u64 {
-        self.objects.overwrites.get(&table).copied().unwrap_or(0)
-    }
-
-    /// Numbered partitions need cluster version 3, so no earlier state gets an entry.
-    pub(in crate::state) fn note_overwrite(&mut self, id: TableId) {
-        let table = self.tables.get(&id).filter(|table| table.version > 1 && table.partition_spec.is_numbered());
-        let Some(version) = table.map(|table| table.version) else { return };
-        let mut overwrites = std::mem::take(&mut self.objects_mut().overwrites);
-        overwrites.retain(|table, _| self.live_or_dropped(*table).is_some());
-        overwrites.insert(id, version);
-        self.objects_mut().overwrites = overwrites;
-    }
-
     /// How many of a table's versions swaps have made, as far as these are remembered.
     #[must_use]
     pub fn swap_count(&self, table: TableId) -> u64 {

@@ -115,6 +115,7 @@ impl ClusterState {
             self.next_partition = self.next_partition.max(replica.partition.0);
             self.next_table = self.next_table.max(replica.table.unwrap_or_default().0);
         }
+        self.last_changes.clear();
         self.unverify_sequences();
         self.snapshots.last_epoch += LEASE_EPOCH_GAP;
         // Those that did not answer say so again when they are back.
