@@ -194,10 +194,7 @@ async fn dial(uri: Uri, is_pinned: bool) -> io::Result<TokioIo<TcpStream>> {
     if is_pinned {
         return Err(io::Error::new(io::ErrorKind::ConnectionReset, "the connection was lost"));
     }
-    let port = uri.port_u16().unwrap_or(if is_tls(&uri) { 443 } else { 80 });
-    let stream = TcpStream::connect(format!("{}:{port}", uri.host().unwrap_or_default())).await?;
-    stream.set_nodelay(true)?;
-    Ok(TokioIo::new(stream))
+    tls::connect_tcp(&uri).await.map(TokioIo::new)
 }
 
 /// Also checks that somebody serves the connection: the system accepts one for a process that is stopped, too.

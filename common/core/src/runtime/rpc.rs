@@ -119,7 +119,7 @@ pub async fn connect(endpoint: Endpoint) -> Result<Channel, tonic::transport::Er
 }
 
 fn with_connector(endpoint: Endpoint) -> (Endpoint, Option<NodeConnector>) {
-    match NodeConnector::of_process(endpoint.get_connect_timeout().unwrap_or(CONNECT_TIMEOUT)) {
+    match NodeConnector::of_process(endpoint.uri(), endpoint.get_connect_timeout().unwrap_or(CONNECT_TIMEOUT)) {
         // The connector's own timeouts must come first: tonic's is not a `ConnectError`, which tells that nothing was sent.
         Some(connector) => (endpoint.connect_timeout(connector.time_bound()), Some(connector)),
         None => (endpoint, None),

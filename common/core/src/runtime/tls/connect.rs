@@ -1,6 +1,7 @@
 //! Opens TLS connections: from a node to a node, and from a client to a scheduler.
 use std::{
     io,
+    net::IpAddr,
     path::Path,
     sync::Arc,
     task::{Context, Poll},
@@ -17,6 +18,7 @@ use tokio::{
     time::timeout,
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_util::either::Either;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::{
@@ -24,6 +26,7 @@ use super::{
     pem::PemFile,
     setup::{Tls, installed},
     socket::buffered,
+    tcp::{connect_tcp, host},
     verifier::node_name,
 };
 use crate::runtime::error::{Error, Result};
@@ -34,6 +37,7 @@ const CLIENT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 static WARNINGS: Throttle = Throttle::new(Duration::from_secs(5));
 
 type Stream = TlsStream<BufReader<TcpStream>>;
+type NodeStream = TokioIo<Either<TcpStream, Stream>>;
 
 /// Makes a client's endpoint verify the scheduler against the CAs in the file `ca`, or else against the system's.
 ///
@@ -62,14 +66,16 @@ fn system_roots() -> Result<RootCertStore> {
 
 /// Connects a channel to another node, each time with the current certificates.
 pub(crate) struct NodeConnector {
-    pub(super) tls: Arc<Tls>,
+    pub(super) tls: Option<Arc<Tls>>,
     pub(super) tcp_timeout: Duration,
 }
 
 impl NodeConnector {
-    /// `None` if this process calls other nodes in plaintext.
-    pub(crate) fn of_process(tcp_timeout: Duration) -> Option<Self> {
-        installed().filter(|tls| tls.client().is_some()).map(|tls| Self { tls, tcp_timeout })
+    /// `None` where tonic's own connector serves: for plaintext to another host.
+    pub(crate) fn of_process(uri: &Uri, tcp_timeout: Duration) -> Option<Self> {
+        let tls = installed().filter(|tls| tls.client().is_some());
+        let is_loopback = host(uri).parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        (tls.is_some() || is_loopback).then_some(Self { tls, tcp_timeout })
     }
 
     /// No attempt takes so long.
@@ -79,7 +85,7 @@ impl NodeConnector {
 }
 
 impl tower::Service<Uri> for NodeConnector {
-    type Response = TokioIo<Stream>;
+    type Response = NodeStream;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<Self::Response>>;
 
@@ -92,16 +98,15 @@ impl tower::Service<Uri> for NodeConnector {
     }
 }
 
-async fn connect(uri: Uri, tls: Arc<Tls>, tcp_timeout: Duration) -> io::Result<TokioIo<Stream>> {
-    let config = tls.client().ok_or_else(|| io::Error::other("this node has no certificate"))?;
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let stream = timeout(tcp_timeout, TcpStream::connect((host, uri.port_u16().unwrap_or(80))))
+async fn connect(uri: Uri, tls: Option<Arc<Tls>>, tcp_timeout: Duration) -> io::Result<NodeStream> {
+    let stream = timeout(tcp_timeout, connect_tcp(&uri))
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         .map_err(|e| io::Error::new(e.kind(), format!("tcp connect error: {e}")))?;
-    stream.set_nodelay(true)?;
+    let Some(tls) = tls else { return Ok(TokioIo::new(Either::Left(stream))) };
+    let config = tls.client().ok_or_else(|| io::Error::other("this node has no certificate"))?;
     let cause = match timeout(NODE_HANDSHAKE_TIMEOUT, handshake(stream, config)).await {
-        Ok(Ok(stream)) => return Ok(TokioIo::new(stream)),
+        Ok(Ok(stream)) => return Ok(TokioIo::new(Either::Right(stream))),
         Ok(Err(error)) => of_handshake(&error),
         Err(_) => format!("no answer within {NODE_HANDSHAKE_TIMEOUT:?}"),
     };

@@ -26,6 +26,7 @@ use super::{
     plaintext,
     setup::{Port, Tls, installed},
     socket::{Socket, buffered},
+    tcp::avoid_pacing,
 };
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,10 +61,8 @@ impl Listener {
     }
 
     pub(super) fn with_tls(tcp: TcpListener, port: Port, tls: Option<Arc<Tls>>) -> Self {
-        // Loopback has no congestion, and BBR's pacing costs a timer for each segment. Any user may choose Reno.
-        #[cfg(target_os = "linux")]
-        if tcp.local_addr().is_ok_and(|address| address.ip().is_loopback()) {
-            let _ = rustix::net::sockopt::set_tcp_congestion(&tcp, "reno");
+        if let Ok(address) = tcp.local_addr() {
+            avoid_pacing(&tcp, address);
         }
         Self {
             tcp: TcpIncoming::from(tcp).with_nodelay(Some(true)).with_keepalive(Some(TCP_KEEPALIVE)),

@@ -14,9 +14,12 @@ mod plaintext;
 mod reload;
 mod setup;
 mod socket;
+mod tcp;
 mod verifier;
 
 pub(crate) use self::connect::NodeConnector;
+#[doc(hidden)]
+pub use self::tcp::connect_tcp;
 pub use self::{
     connect::client_endpoint,
     connection::Connection,

@@ -61,7 +61,7 @@ async fn answer(channel: Channel) -> String {
 async fn call(address: SocketAddr, tls: Option<Arc<Tls>>) -> String {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
     let channel = match tls.filter(|tls| tls.client().is_some()) {
-        Some(tls) => endpoint.connect_with_connector_lazy(NodeConnector { tls, tcp_timeout: LIMIT }),
+        Some(tls) => endpoint.connect_with_connector_lazy(NodeConnector { tls: Some(tls), tcp_timeout: LIMIT }),
         None => endpoint.connect_lazy(),
     };
     answer(channel).await
