@@ -63,6 +63,15 @@ fn clustered_keys_need_no_hash_table_until_they_return_often() {
 }
 
 #[test]
+fn gaps_between_stretches_take_no_memory() {
+    let stretches = |n: i64| n / 4000 % 4 * 15_000_000 + (n / 16_000 * 4000 + n % 4000) * 8 - 20_000_000;
+    assert!(assert_numbered(64_000, |n| [stretches(n)]) < 18);
+    assert!(
+        assert_numbered(40_000, |n| [if n < 16_000 { stretches(n) } else { random(n, 40_000_000) - 20_000_000 }]) < 40
+    );
+}
+
+#[test]
 fn stretches_that_begin_far_apart_are_not_taken_for_sparse_keys() {
     for (step, is_sparse) in [(60, false), (1 << 20, true)] {
         let mut table = WordTable::new(1);

@@ -188,7 +188,9 @@ impl WordTable {
     fn look_up(&mut self, columns: &[Vec<i64>], groups: &mut [usize]) {
         let is_suitable = match &self.lookup {
             Lookup::Array { fields, .. } => locate(fields, columns, &mut self.positions),
-            Lookup::Ascending(ascending) => self.may_ascend && vectorized!(ascending.covers(&columns[0])),
+            Lookup::Ascending(ascending) => {
+                self.may_ascend && vectorized!(ascending.covers(self.groups(), &columns[0]))
+            }
             Lookup::Hashed(_) => self.groups() < self.review_at,
         };
         if !is_suitable {
