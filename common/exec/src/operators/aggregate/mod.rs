@@ -44,6 +44,7 @@ use datafusion::{
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
     },
 };
+use datafusion_distributed::DistributedTaskContext;
 
 use self::{program::Program, ungrouped::Ungrouped};
 use super::{Operator, Switches};
@@ -185,7 +186,9 @@ impl HashAggregate {
 impl Operator for HashAggregate {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let input = self.input.execute(partition, Arc::clone(&context))?;
-        stream::aggregate(Arc::clone(&self.spec), input, context, &self.metrics, partition)
+        let tasks = DistributedTaskContext::from_ctx(&context).task_count;
+        let streams = tasks * self.input.properties().partitioning.partition_count();
+        stream::aggregate(Arc::clone(&self.spec), input, context, &self.metrics, partition, streams)
     }
 
     fn implementation(&self) -> Option<(&'static str, bool)> {

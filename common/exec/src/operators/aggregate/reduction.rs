@@ -16,6 +16,15 @@ const SAMPLE_SHARE: usize = 8;
 /// Passing rows through lasts until the input is this many times as long.
 const SKIP_FACTOR: usize = 4;
 
+/// More streams than this share the rows of their first samples.
+const FULL_SAMPLES: usize = 4;
+const MIN_SAMPLE: usize = 16_384;
+
+/// The rows after which each of so many streams first judges its table. A short stream must not be all sample.
+pub(super) fn first_sample(rows: usize, streams: usize) -> usize {
+    (rows.saturating_mul(FULL_SAMPLES) / streams.max(1)).max(MIN_SAMPLE).min(rows)
+}
+
 pub(super) struct Reduction {
     min_rows: usize,
     /// Of groups to rows.
@@ -91,6 +100,16 @@ mod tests {
             }
         }
         (skipped / 2e7, (skipped + emitted + groups_after(rows)) / 2e7, largest)
+    }
+
+    #[test]
+    fn many_short_streams_of_unique_keys_pass_most_rows_through() {
+        let skipped = |streams: usize| {
+            let mut reduction = Reduction::new(first_sample(100_000, streams), 0.8);
+            let last = (1..=80).find(|batch| !reduction.skips(1000) && reduction.ends_table(batch * 1000, false));
+            (last.unwrap_or(80)..80).filter(|_| reduction.skips(1000)).count()
+        };
+        assert_eq!([skipped(4), skipped(16), skipped(256)], [0, 54, 54]);
     }
 
     #[test]

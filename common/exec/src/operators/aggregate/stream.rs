@@ -27,7 +27,7 @@ use futures::{StreamExt, stream::try_unfold};
 use super::{
     Spec,
     partitioned::{Partitioned, Phase},
-    reduction::Reduction,
+    reduction::{Reduction, first_sample},
     sets::{Expansion, SETS_IN_MEMORY},
     table::{Output, Table},
 };
@@ -53,17 +53,19 @@ const MAX_GROUPS: usize = 1 << 30;
 /// Longest time between two returns to the runtime.
 pub(super) const TURN: Duration = Duration::from_millis(10);
 
+/// `streams` are those of all tasks of the stage.
 pub(super) fn aggregate(
     spec: Arc<Spec>,
     input: SendableRecordBatchStream,
     context: Arc<TaskContext>,
     metrics: &ExecutionPlanMetricsSet,
     partition: usize,
+    streams: usize,
 ) -> Result<SendableRecordBatchStream> {
     let schema = Arc::clone(&spec.schema);
     let options = &context.session_config().options().execution;
     let reduction = spec.is_partial.then(|| {
-        let min_rows = options.skip_partial_aggregation_probe_rows_threshold;
+        let min_rows = first_sample(options.skip_partial_aggregation_probe_rows_threshold, streams);
         let reduction = Reduction::new(min_rows, options.skip_partial_aggregation_probe_ratio_threshold);
         (reduction, MetricBuilder::new(metrics).counter("skipped_aggregation_rows", partition))
     });
