@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 /// Most bytes of all entries.
 const CAPACITY: usize = 32 << 20;
 /// Most bytes of one entry. Stored bytes do not bound it, since values may compress very well.
-const MAX_ENTRY_BYTES: usize = CAPACITY / 4;
+const MAX_ENTRY_BYTES: usize = CAPACITY / 2;
 /// Charged for each entry besides its key and rows, which bounds the number of entries.
 const ENTRY_OVERHEAD: usize = 16 << 10;
 
