@@ -28,6 +28,8 @@ pub mod masks;
 #[doc(hidden)]
 pub mod narrow;
 #[doc(hidden)]
+pub mod number_hash;
+#[doc(hidden)]
 pub mod points;
 mod prefetch;
 #[doc(hidden)]

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use ancho_core::partition::hash;
+use ancho_kernels::number_hash::remainder;
 use arrow::{
     array::{ArrayRef, UInt32Array},
     datatypes::{DataType, Field},
@@ -70,7 +71,7 @@ impl BucketRoute {
         let streams = u64::from(self.streams);
         let rows = buckets.values().iter().zip(shuffle_hashes(keys, key.len())?);
         Ok(UInt32Array::from_iter_values(rows.map(|(bucket, hash)| {
-            self.tokens[(u64::from(self.tasks[*bucket as usize]) * streams + hash % streams) as usize]
+            self.tokens[(u64::from(self.tasks[*bucket as usize]) * streams + remainder(hash, streams)) as usize]
         })))
     }
 }

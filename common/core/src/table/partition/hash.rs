@@ -16,6 +16,7 @@
 //! | decimals | `n` | scale after removing trailing zeros (1 byte), then that value as 16 bytes |
 //!
 //! NULL goes to bucket 0; other values to `hash mod N`.
+use ancho_kernels::number_hash::{self, hash_number};
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int32Array},
     compute::cast,
@@ -67,13 +68,6 @@ pub fn is_hashable(data_type: &DataType) -> bool {
     }
 }
 
-fn hash_number(class: u8, value: i128) -> u64 {
-    let mut payload = [0u8; 17];
-    payload[0] = class;
-    payload[1..].copy_from_slice(&value.to_le_bytes());
-    xxh64(&payload, 0)
-}
-
 fn hash_bytes(class: u8, value: &[u8], scratch: &mut Vec<u8>) -> u64 {
     scratch.clear();
     scratch.push(class);
@@ -103,6 +97,10 @@ fn hash_decimal(mut value: i128, mut scale: i8) -> u64 {
 /// The hash version is unknown, or the type cannot be bucketed.
 pub fn buckets(version: u32, values: &ArrayRef, buckets: u32) -> Result<Int32Array> {
     let n = u64::from(buckets.max(1));
+    if version == HASH_VERSION && values.data_type().is_signed_integer() && values.null_count() == 0 {
+        let values = cast(values, &DataType::Int64).map_err(|e| Error::internal(e.to_string()))?;
+        return Ok(number_hash::buckets(b'i', values.as_primitive::<Int64Type>().values(), n).into());
+    }
     let bucket = |hash: u64| -> i32 {
         // Below MAX_BUCKETS, so it fits.
         i32::try_from(hash % n).unwrap_or(0)
@@ -211,6 +209,20 @@ mod tests {
     }
     const PINNED_INTS: [i32; 6] = [3, 11, 2, 5, 13, 10];
     const PINNED_STRINGS: [i32; 3] = [258, 421, 0];
+
+    #[test]
+    fn numbers_hash_as_their_bytes_do() {
+        let expected = |value: i128| hash_bytes(b'i', &value.to_le_bytes(), &mut Vec::new());
+        let values: Vec<i128> =
+            (0..128).flat_map(|bit| [1_i128 << bit, !(1 << bit), i128::MIN >> bit, (i128::MAX / 7) >> bit]).collect();
+        assert!(values.iter().all(|value| hash_number(b'i', *value) == expected(*value)));
+        let narrow: Vec<i64> = values.into_iter().filter_map(|value| value.try_into().ok()).collect();
+        for count in [1, 7, 16, MAX_BUCKETS] {
+            let found = buckets(1, &(Arc::new(Int64Array::from(narrow.clone())) as ArrayRef), count).unwrap();
+            let wanted = narrow.iter().map(|value| (expected(i128::from(*value)) % u64::from(count)) as i32);
+            assert_eq!(found, Int32Array::from_iter_values(wanted));
+        }
+    }
 
     #[test]
     fn equal_values_of_different_types_share_a_hash() {
