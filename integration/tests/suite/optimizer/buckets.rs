@@ -10,7 +10,7 @@ use ancho_integration::{
 };
 use anyhow::ensure;
 
-use super::{JOIN, analyzed_without, metric_in, rows_in};
+use super::{JOIN, SCAN, analyzed_without, metric_in, rows_in};
 
 const SHUFFLE: &str = "NetworkShuffleExec";
 /// Without it a query has all 32 streams, as over large tables.
@@ -105,6 +105,41 @@ async fn join_filters_pass_a_local_repartition(client: &Client) -> anyhow::Resul
     Ok(())
 }
 
+/// Build sides that end in an aggregate, a join and a shuffle.
+async fn any_build_side_filters_split_buckets(client: &Client) -> anyhow::Result<()> {
+    for build in [
+        "SELECT k FROM large GROUP BY k HAVING sum(v) = 7",
+        "SELECT x.k FROM large x LEFT JOIN large y ON x.k = y.k WHERE x.v + coalesce(y.v, 0) = 14",
+        "SELECT k + 1 AS k FROM large WHERE v = 6",
+    ] {
+        let sql = format!("SELECT sum(b.k) FROM ({build}) a LEFT JOIN large b ON a.k = b.k");
+        let disabled = format!("{SIZE}, ancho_push_keys_to_scans");
+        let plan = plan(client, &disabled, &sql).await?;
+        let scans = plan.lines().filter(|line| line.contains(SCAN));
+        let scanned = scans.map(|line| rows_in(line, SCAN)).collect::<anyhow::Result<Vec<_>>>()?;
+        // Only the shuffled build side has a filter of its own.
+        let filtered = scanned.iter().filter(|rows| **rows == LARGE_ROWS / 1000).count();
+        ensure!(filtered == 1 + plan.matches(SHUFFLE).count() && !plan.contains("by_bucket"), "{scanned:?}\n{plan}");
+        let sum = single_integer(&client.query(&format!("/*+ disable_rules({disabled}) */ {sql}")).await?)?;
+        ensure!(sum == (7..LARGE_ROWS as i64).step_by(1000).sum::<i64>(), "{build}: {sum}");
+    }
+    Ok(())
+}
+
+/// The build side has rows for two threads, with repeated and NULL keys.
+async fn threads_share_the_build_of_a_broadcast(client: &Client) -> anyhow::Result<()> {
+    for key in ["* 1000000007", "|| 'x'"] {
+        let sql = format!(
+            "SELECT sum(a.k) FROM large a JOIN large b ON nullif(a.k % 50000, 9) {key} = b.k {key} WHERE a.k <= 66000"
+        );
+        let plan = plan(client, SIZE, &sql).await?;
+        ensure!(metric_in(&plan, "CollectLeft", "build_input_rows")? == 2 * 66_000, "{plan}");
+        let sum = single_integer(&client.query(&format!("/*+ disable_rules({SIZE}) */ {sql}")).await?)?;
+        ensure!(sum == (1..=66_000_i64).filter(|k| ![0, 9].contains(&(k % 50_000))).sum::<i64>(), "{key}: {sum}");
+    }
+    Ok(())
+}
+
 async fn start() -> anyhow::Result<(Cluster, Client)> {
     let cluster = ClusterBuilder::default().executors(2).executor_streams(32).start().await?;
     let client = cluster.client()?;
@@ -126,6 +161,8 @@ fn joins_on_buckets_are_local_and_even() {
         only_rows_away_from_their_bucket_move(&client).await?;
         streams_share_a_join(&client, 2).await?;
         join_filters_pass_a_local_repartition(&client).await?;
+        any_build_side_filters_split_buckets(&client).await?;
+        threads_share_the_build_of_a_broadcast(&client).await?;
         cluster.stop().await
     });
 }

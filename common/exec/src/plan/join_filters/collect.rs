@@ -5,6 +5,7 @@ use std::{
     pin::Pin,
     sync::{Arc, OnceLock},
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use ancho_core::key_filter::{KeyFilter, KeySet, MAX_KEYS};
@@ -26,12 +27,17 @@ use datafusion::{
         execution_plan::CardinalityEffect,
         metrics::{ExecutionPlanMetricsSet, MetricsSet},
         statistics::{ChildStats, StatisticsArgs},
+        stream::RecordBatchStreamAdapter,
     },
 };
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use super::index_keys::{DistinctKeys, IndexSubscription, TableIndex};
+
+/// Longest wait of a stream for the keys of the others, which their consumer may not be polling yet.
+const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// A filter that is to get the values of one column in one stream.
 #[derive(Debug)]
@@ -106,7 +112,7 @@ impl JoinKeysExec {
         });
         let lookups = self.index_subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream);
         let distinct = lookups.cloned().map(DistinctKeys::new).collect();
-        Arc::new(Mutex::new(Collector { open, keys, distinct }))
+        Arc::new(Mutex::new(Collector { open, keys, distinct, settled: CancellationToken::new() }))
     }
 
     /// As [`subscribe_once`](Self::subscribe_once).
@@ -169,8 +175,13 @@ impl ExecutionPlan for JoinKeysExec {
             }
             None => self.collector(stream, 1, &context),
         };
+        let settled = self.merged.get().map(|_| collector.lock().settled.clone());
         let collecting = Collecting { input: self.input.execute(stream, context)?, collector: Some(collector) };
-        Ok(counted(Box::pin(collecting), Figures::of_passage(&self.metrics, stream)))
+        let rows = counted(Box::pin(collecting), Figures::of_passage(&self.metrics, stream));
+        Ok(match settled {
+            Some(settled) => ending_after(settled, rows),
+            None => rows,
+        })
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
@@ -188,6 +199,17 @@ impl ExecutionPlan for JoinKeysExec {
     fn cardinality_effect(&self) -> CardinalityEffect {
         CardinalityEffect::Equal
     }
+}
+
+/// Delays the end of `rows`: the first stream of a join to poll its probe side starts the scans for all.
+fn ending_after(settled: CancellationToken, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    let end = stream::once(async move {
+        if tokio::time::timeout(MAX_WAIT, settled.cancelled()).await.is_err() {
+            settled.cancel();
+        }
+        stream::empty::<Result<RecordBatch>>()
+    });
+    Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.chain(end.flatten())))
 }
 
 #[derive(Default)]
@@ -233,6 +255,8 @@ struct Collector {
     keys: Option<Keys>,
     /// The keys for indexes, as long as they are few.
     distinct: Vec<DistinctKeys>,
+    /// Cancelled when there is nothing more to wait for.
+    settled: CancellationToken,
 }
 
 impl fmt::Debug for Collector {
@@ -257,6 +281,9 @@ impl Collector {
                 self.distinct.drain(..).for_each(DistinctKeys::publish);
             }
         }
+        if self.keys.is_none() && self.distinct.is_empty() {
+            self.settled.cancel();
+        }
     }
 }
 
@@ -279,6 +306,14 @@ impl Stream for Collecting {
     }
 }
 
+impl Drop for Collecting {
+    fn drop(&mut self) {
+        if let Some(collector) = &self.collector {
+            collector.lock().settled.cancel();
+        }
+    }
+}
+
 impl RecordBatchStream for Collecting {
     fn schema(&self) -> SchemaRef {
         self.input.schema()
@@ -291,6 +326,7 @@ mod tests {
     use datafusion::{
         datasource::memory::MemorySourceConfig, execution::runtime_env::RuntimeEnvBuilder, physical_plan::collect,
     };
+    use futures::FutureExt;
 
     use super::*;
 
@@ -305,6 +341,25 @@ mod tests {
         let context = Arc::new(TaskContext::default().with_runtime(Arc::clone(&runtime)));
         assert_eq!(collect(node.clone(), context).await.unwrap(), [batch]);
         (filter.keys().is_some(), runtime.memory_pool.reserved())
+    }
+
+    #[tokio::test]
+    async fn merged_streams_end_together_unless_one_is_dropped() {
+        for is_read in [true, false] {
+            let batch = |key: i64| {
+                RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![key])) as ArrayRef)]).unwrap()
+            };
+            let input =
+                MemorySourceConfig::try_new_exec(&[vec![batch(1)], vec![batch(9)]], batch(0).schema(), None).unwrap();
+            let (node, filter) = (JoinKeysExec::new(input), Arc::new(KeyFilter::default()));
+            node.merge_streams();
+            node.subscribe_once(|| vec![Subscription { stream: 0, column: 0, keys: Arc::clone(&filter) }]);
+            let [mut first, second] = [0, 1].map(|stream| node.execute(stream, Arc::default()).unwrap());
+            assert!(first.next().await.is_some() && first.next().now_or_never().is_none());
+            second.take(if is_read { 2 } else { 0 }).count().await;
+            assert!(matches!(first.next().now_or_never(), Some(None)));
+            assert_eq!(filter.keys().map(|keys| keys.bounds()), is_read.then_some((1, 9)));
+        }
     }
 
     #[test]

@@ -2,11 +2,12 @@
 //!
 //! [`insert`] puts a [`JoinKeysExec`] above the build side of each join that has such a scan in its own stage. Only that
 //! node travels. Where the task runs, `link` finds the scans again and gives them empty filters, which the node fills
-//! when its input ends. A join polls its probe side only after that. Nothing waits for a filter: a file that is opened
+//! when its input ends. A join polls its probe side only after that. No scan waits for a filter: a file that is opened
 //! earlier is read in full, and so is every file if the memory pool has no room for the filter.
 //!
-//! A broadcast join has one set of keys for all streams. A co-located join has one for each stream, unless its build
-//! side is repartitioned locally: then one set is collected below the repartition.
+//! A broadcast join has one set of keys for all streams. A join whose streams read whole buckets has one for each stream.
+//! In any other, the streams of a task collect one set together, and wait for each other at their end. If the build side
+//! ends in a local repartition, they do so below it.
 //!
 //! Where the scanned table has a secondary index, a few keys of any type take the same way, and the scan looks them up.
 mod collect;
@@ -74,7 +75,7 @@ pub(super) fn link(node: &Arc<dyn ExecutionPlan>) {
     let repartition = targets::build_repartition(join);
     let build = targets::unpaced(repartition.map_or(join.left(), RepartitionExec::input));
     if let Some(collector) = build.downcast_ref::<JoinKeysExec>() {
-        if repartition.is_some() {
+        if !targets::is_per_stream(join) && build.output_partitioning().partition_count() > 1 {
             collector.merge_streams();
         }
         collector.subscribe_once(|| subscribe(join));

@@ -32,7 +32,7 @@ use datafusion::{
         windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
-use datafusion_distributed::DistributedLeafExec;
+use datafusion_distributed::{DistributedLeafExec, NetworkBoundaryExt};
 
 use super::JoinKeysExec;
 use crate::plan::{pace::PacedExec, scan::CayenneScanExec};
@@ -83,7 +83,23 @@ pub(super) fn unpaced(mut node: &Plan) -> &Plan {
 
 /// Whether each stream of the join has a set of keys of its own.
 pub(super) fn is_per_stream(join: &HashJoinExec) -> bool {
-    join.left().output_partitioning().partition_count() > 1 && build_repartition(join).is_none()
+    join.left().output_partitioning().partition_count() > 1
+        && build_repartition(join).is_none()
+        && reads_whole_buckets(join.right())
+}
+
+/// Whether each stream of a probe side is made of whole buckets, so that a scan knows which stream a row is for.
+fn reads_whole_buckets(mut node: &Plan) -> bool {
+    while !node.is::<RepartitionExec>() && !node.is_network_boundary() {
+        let leaf = node.downcast_ref::<DistributedLeafExec>().map_or(node, DistributedLeafExec::original);
+        match leaf.children().pop() {
+            Some(input) => node = input,
+            None => {
+                return leaf.downcast_ref::<CayenneScanExec>().is_some_and(|scan| scan.bucketed_columns().is_some());
+            }
+        }
+    }
+    false
 }
 
 /// The scans that a join may filter.
