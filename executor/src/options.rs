@@ -20,7 +20,7 @@ pub struct ExecutorOptions {
     pub memory_bytes: u64,
     /// Share of the memory that is compaction's, between 0.05 and 0.5.
     pub compaction_memory_fraction: f64,
-    /// Partitions that are compacted at the same time.
+    /// Partitions that are compacted at the same time; 0 lets the streams and the memory decide.
     pub compaction_threads: usize,
     /// Memory in bytes for footers of data files, beside the other memory.
     pub footer_cache_bytes: u64,
@@ -67,7 +67,7 @@ impl ExecutorOptions {
             streams: u32::try_from(cores).unwrap_or(u32::MAX),
             memory_bytes: 0,
             compaction_memory_fraction: cayenne::DEFAULT_MEMORY_FRACTION,
-            compaction_threads: 1,
+            compaction_threads: 0,
             footer_cache_bytes: 128 << 20,
             segment_cache_bytes: None,
             disk_reserve_bytes: None,

@@ -40,6 +40,9 @@ const KEY_SHARE: usize = 8;
 const SEGMENT_SHARE: u64 = 4;
 /// So much of the segment cache comes on top of the memory, so that a small executor keeps a usable pool.
 const UNCOUNTED_SEGMENT_BYTES: u64 = 32 << 20;
+/// By default, each compaction thread takes so many streams and bytes of compaction's memory.
+const STREAMS_PER_COMPACTION: usize = 8;
+const BYTES_PER_COMPACTION: usize = 1 << 30;
 /// Where what does not fit into memory goes, below the data directory. Emptied at each start.
 const SPILL: &str = "spill";
 /// Below it, for queries and for compaction.
@@ -90,7 +93,7 @@ impl Resources {
             compaction,
             keys,
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),
-            threads: options.compaction_threads,
+            threads: compaction_threads(options, compaction),
             footers: usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX),
             segments,
             spill: emptied(data_dir.path().join(SPILL))?,
@@ -155,6 +158,7 @@ impl Resources {
         tracing::info!(
             memory_mib = self.memory >> 20,
             compaction_mib = self.compaction >> 20,
+            compaction_threads = self.threads,
             keys_mib = self.keys >> 20,
             footers_mib = self.footers >> 20,
             segments_mib = self.segments >> 20,
@@ -162,6 +166,13 @@ impl Resources {
             spill = %self.spill.as_deref().unwrap_or(Path::new("(temporary directory of the system)")).display(),
             "memory and disk"
         );
+    }
+}
+
+fn compaction_threads(options: &ExecutorOptions, bytes: usize) -> usize {
+    match options.compaction_threads {
+        0 => (options.streams as usize / STREAMS_PER_COMPACTION).min(bytes / BYTES_PER_COMPACTION).max(1),
+        threads => threads,
     }
 }
 
@@ -217,6 +228,17 @@ mod tests {
         let mib = [(32, 128), (0, 4096), (1024, 4096), (8192, 4096)]
             .map(|(segments, memory): (u64, usize)| counted(segments << 20, memory << 20) >> 20);
         assert_eq!(mib, [0, 0, 992, 992]);
+    }
+
+    #[test]
+    fn compaction_threads_follow_streams_and_memory_unless_given() {
+        for (given, streams, gib, expected) in
+            [(0, 2, 64, 1), (0, 32, 64, 4), (0, 64, 2, 2), (0, 64, 0, 1), (1, 64, 64, 1)]
+        {
+            let options =
+                ExecutorOptions { compaction_threads: given, streams, ..ExecutorOptions::new("", Vec::new()) };
+            assert_eq!(compaction_threads(&options, gib << 30), expected);
+        }
     }
 
     /// Spills four bytes under a reserve that follows from the disk's space, and reads them back.

@@ -1,8 +1,11 @@
 //! Maps the 64-bit codes of a join's keys to the first row that has each.
 //!
 //! Look-ups take no branch on the data, so the processor overlaps the cache misses of many rows.
+mod parallel;
+
 use std::hint::{black_box, select_unpredictable};
 
+pub use self::parallel::on_threads;
 use crate::{dispatch::vectorized, prefetch::prefetch};
 
 /// No row.
@@ -203,7 +206,7 @@ fn insert(layout: &mut Layout, range: u64, codes: &[u64], rows: &mut [u32]) {
         }
         Layout::Hashed(slots, marks) => {
             for (codes, rows) in codes.chunks(GROUP).zip(rows.chunks_mut(GROUP)) {
-                let (homes, bits) = hash(slots, codes);
+                let (homes, bits) = hash(slots.len(), codes);
                 for (home, bit) in homes[..codes.len()].iter().zip(bits) {
                     marks[*home as usize] |= bit;
                 }
@@ -260,7 +263,7 @@ fn look_up(layout: &Layout, codes: &[u64], found: &mut [u32]) {
         Layout::Hashed(slots, marks) => {
             let mut often_misses = true;
             for (codes, found) in codes.chunks(GROUP).zip(found.chunks_mut(GROUP)) {
-                let (mut places, bits) = hash(slots, codes);
+                let (mut places, bits) = hash(slots.len(), codes);
                 let (mut open, mut count): ([u8; GROUP], _) = (std::array::from_fn(|row| row as u8), codes.len());
                 if often_misses {
                     found.fill(NONE);
@@ -299,12 +302,12 @@ impl Slot {
 
 /// The slots where the codes belong, and their bits.
 #[inline(always)]
-fn hash(slots: &[Slot], codes: &[u64]) -> ([u32; GROUP], [u8; GROUP]) {
+fn hash(slots: usize, codes: &[u64]) -> ([u32; GROUP], [u8; GROUP]) {
     let (mut homes, mut bits) = ([0_u32; GROUP], [0_u8; GROUP]);
     for ((home, bit), code) in homes.iter_mut().zip(&mut bits).zip(codes) {
         let product = u128::from(*code) * 0x9e37_79b9_7f4a_7c15;
         let hash = (product as u64 ^ (product >> 64) as u64).wrapping_mul(0xd6e8_feb8_6659_fd93);
-        *home = (((hash >> 32) * slots.len() as u64) >> 32) as u32;
+        *home = (((hash >> 32) * slots as u64) >> 32) as u32;
         *bit = 1_u8 << ((hash >> 29) & 7);
     }
     (homes, bits)

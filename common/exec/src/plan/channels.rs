@@ -1,12 +1,14 @@
-//! Connections between processes: lazily connected, self-healing HTTP/2 channels, two per address.
+//! Connections between processes: lazily connected, self-healing HTTP/2 channels.
 //!
-//! The tasks of queries have one to themselves, so that results that nobody fetches cannot hold up a commit.
+//! The tasks of queries have their own, so that results that nobody fetches cannot hold up a commit. One thread drives a
+//! connection, so on many cores they take turns among several.
 //!
 //! A connection attempt ends after two seconds and a silent peer is noticed by keep-alive within fifteen, so that no
 //! query waits for a host that is gone.
 use std::{
-    collections::HashMap,
-    sync::{Arc, OnceLock, Weak},
+    collections::{HashMap, VecDeque},
+    num::NonZero,
+    sync::{Arc, LazyLock, OnceLock, Weak},
 };
 
 use ancho_core::{compute::network, error::Result, rpc};
@@ -30,6 +32,15 @@ pub use ancho_core::rpc::MAX_HEADER_LIST;
 pub use ancho_core::rpc::STREAM_WINDOW;
 pub use ancho_core::rpc::endpoint;
 
+/// Connections to each address for tasks.
+static TASK_CONNECTIONS: LazyLock<usize> =
+    LazyLock::new(|| task_connections(std::thread::available_parallelism().map_or(1, NonZero::get)));
+
+/// Odd, since calls that send a plan alternate with those that fetch its rows.
+fn task_connections(cores: usize) -> usize {
+    (cores / 4).min(7) | 1
+}
+
 /// Channels by address; cheap to clone, shared by everything in a process.
 #[derive(Debug, Clone, Default)]
 pub struct Channels {
@@ -41,7 +52,7 @@ pub struct Channels {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Pool(Arc<Mutex<HashMap<String, Channel>>>);
+struct Pool(Arc<Mutex<HashMap<String, VecDeque<Channel>>>>);
 
 impl Channels {
     /// The channel to an address such as `http://10.0.0.1:50052`. Connects with the first use.
@@ -49,7 +60,7 @@ impl Channels {
     /// # Errors
     /// The address is not a URL.
     pub fn get(&self, url: &str) -> Result<Channel> {
-        self.calls.get(url)
+        self.calls.get(url, 1)
     }
 
     /// Lets the tasks of this process read each other's rows without a connection, while `worker` lives.
@@ -64,22 +75,24 @@ impl Channels {
 
     /// The channel that the tasks of queries use, for other calls whose results may stay unread.
     pub(super) fn for_results(&self, url: &str) -> Result<Channel> {
-        self.tasks.get(url)
+        self.tasks.get(url, *TASK_CONNECTIONS)
     }
 }
 
 impl Pool {
-    fn get(&self, url: &str) -> Result<Channel> {
+    /// The next of so many channels to an address.
+    fn get(&self, url: &str, connections: usize) -> Result<Channel> {
         let mut open = self.0.lock();
-        if let Some(channel) = open.get(url) {
-            return Ok(channel.clone());
+        if let Some(channels) = open.get_mut(url).filter(|channels| channels.len() >= connections) {
+            channels.rotate_left(1);
+            return Ok(channels[channels.len() - 1].clone());
         }
         let endpoint = endpoint(url)?;
         // The connection's tasks belong to the network runtime, also when a query needs it first.
         let network = network();
         let _entered = network.as_ref().map(tokio::runtime::Handle::enter);
         let channel = rpc::connect_lazy(endpoint);
-        open.insert(url.to_owned(), channel.clone());
+        open.entry(url.to_owned()).or_default().push_back(channel.clone());
         Ok(channel)
     }
 }
@@ -88,16 +101,33 @@ impl Pool {
 impl ChannelResolver for Channels {
     async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>, DataFusionError> {
         // `Url` adds a slash to a bare authority; the same address must be the same channel.
-        let channel = self.tasks.get(url.as_str().trim_end_matches('/'))?;
+        let channel = self.for_results(url.as_str().trim_end_matches('/'))?;
         Ok(Box::new(Reporting(create_worker_client(BoxCloneSyncChannel::new(channel)))))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
+    use tokio::{net::TcpListener, time::timeout};
 
     use super::*;
+
+    #[tokio::test]
+    async fn calls_take_turns_among_connections_that_follow_the_cores() {
+        assert_eq!([1, 2, 4, 8, 16, 64].map(task_connections), [1, 1, 1, 3, 5, 7]);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (url, pool) = (format!("http://{}", listener.local_addr().unwrap()), Pool::default());
+        // Channels connect with their first call, so only the last three do.
+        for channel in (0..9).map(|_| pool.get(&url, 3).unwrap()).skip(6) {
+            tokio::spawn(async move { SchedulerClient::new(channel).probe(ProbeRequest::default()).await.is_ok() });
+        }
+        let mut accepted = Vec::new();
+        while accepted.len() < 3 {
+            accepted.push(timeout(KEEP_ALIVE_INTERVAL, listener.accept()).await.expect("a connection is missing"));
+        }
+        assert_eq!(pool.0.lock()[&url].len(), 3);
+    }
 
     #[tokio::test]
     async fn tasks_do_not_share_the_connection_of_other_calls() {

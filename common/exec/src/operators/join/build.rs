@@ -38,6 +38,8 @@ use super::{
 pub(super) struct Collected {
     spec: Arc<Spec>,
     spills: bool,
+    /// The streams that wait for the table.
+    streams: usize,
     batches: Vec<RecordBatch>,
     rows: usize,
     bytes: usize,
@@ -55,6 +57,7 @@ impl Collected {
         Self {
             spec: Arc::clone(spec),
             spills: spec.spills && context.runtime_env().disk_manager.tmp_files_enabled(),
+            streams: 1,
             batches: Vec::new(),
             rows: 0,
             bytes: 0,
@@ -63,6 +66,10 @@ impl Collected {
             reservation: MemoryConsumer::new("HashJoinInput").register(&pool),
             pool,
         }
+    }
+
+    pub(super) fn shared_by(self, streams: usize) -> Self {
+        Self { streams, ..self }
     }
 
     pub(super) fn rows(&self) -> usize {
@@ -135,7 +142,7 @@ impl Collected {
 
     pub(super) async fn index(self) -> Result<Build> {
         let (spare, mut turn) = (self.minimum(), Turn::start());
-        let Self { spec, spills, batches, rows, mut bytes, reservation, .. } = self;
+        let Self { spec, spills, streams, batches, rows, mut bytes, reservation, .. } = self;
         let fields = spec.build_schema.fields();
         let mut pieces: Vec<Vec<ArrayRef>> = vec![Vec::new(); fields.len()];
         for batch in batches {
@@ -150,7 +157,7 @@ impl Collected {
         let mut batch = batch_of(&spec.build_schema, columns, rows)?;
         let keys = evaluate(&spec.build_keys, &batch)?;
         let key_nulls = keys.first().filter(|_| spec.null_aware).and_then(|key| key.logical_nulls());
-        let table = Table::new(keys, rows, spec.nulls_match, spare, &mut turn).await?;
+        let table = Table::shared_by(streams, keys, rows, spec.nulls_match, spare, &mut turn).await?;
         // The filter may never reach a row that fails here. If it does, it raises the error itself.
         let (search, unequal) = match worth_indexing(&spec, &table, rows, &reservation) {
             None => (None, None),

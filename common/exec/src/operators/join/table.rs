@@ -1,6 +1,6 @@
 //! The index over a build side's keys. It finds the first row with a key; rows with equal keys are chained in their order.
 pub(super) use ancho_kernels::code_index::NONE;
-use ancho_kernels::code_index::{CodeIndex, follow};
+use ancho_kernels::code_index::{CodeIndex, follow, on_threads};
 use arrow::{
     array::{Array, ArrayRef, UInt32Array, make_comparator},
     buffer::BooleanBuffer,
@@ -22,6 +22,12 @@ pub(super) const MAX_ROWS: usize = 1 << 30;
 
 /// Rows that are indexed at a time.
 pub(super) const CHUNK_ROWS: usize = 8192;
+
+/// The same for each thread of a table that several fill.
+const THREAD_ROWS: usize = 4 * CHUNK_ROWS;
+
+/// Each thread looks at all codes, so more would gain little.
+const MAX_THREADS: usize = 8;
 
 /// Differs from the seeds by which rows are dealt out to streams and to spilled parts.
 const SEED: u64 = 0x6a6f_696e_5f6b_6579;
@@ -68,21 +74,36 @@ impl Table {
         spare: usize,
         turn: &mut Turn,
     ) -> Result<Self> {
+        Self::shared_by(1, columns, rows, nulls_match, spare, turn).await
+    }
+
+    /// The same for so many waiting streams, whose idle cores help to fill it.
+    pub(super) async fn shared_by(
+        streams: usize,
+        columns: Vec<ArrayRef>,
+        rows: usize,
+        nulls_match: bool,
+        spare: usize,
+        turn: &mut Turn,
+    ) -> Result<Self> {
         let packing = Packing::of(&columns, nulls_match);
         let index = CodeIndex::new(rows, packing.as_ref().map_or(NO_CODE, |packing| packing.range), spare);
         let keys = packing.map_or_else(|| Keys::Values(columns.clone()), Keys::Integers);
         let mut table = Self { keys, nulls_match, index, rows, next: Vec::new(), is_empty: true };
         let mut scratch = Scratch::default();
         let announcements = table.index.announcements();
+        let threads =
+            if table.index.is_hashed() { (streams / 2).min(rows / THREAD_ROWS).clamp(1, MAX_THREADS) } else { 1 };
+        let step = if threads > 1 { threads * THREAD_ROWS } else { CHUNK_ROWS };
         for pass in 0..=announcements {
-            for start in (0..rows).step_by(CHUNK_ROWS) {
-                let count = CHUNK_ROWS.min(rows - start);
-                let chunk: Vec<ArrayRef> = columns.iter().map(|column| column.slice(start, count)).collect();
-                table.encode(&chunk, count, &mut scratch)?;
+            for start in (0..rows).step_by(step) {
+                let count = step.min(rows - start);
+                let chunk = sliced(&columns, start, count);
+                table.encode_in_parallel(&chunk, count, &mut scratch)?;
                 if pass < announcements {
                     table.index.announce(pass, &scratch.codes);
                 } else {
-                    table.insert(&chunk, start as u32, &mut scratch.codes)?;
+                    table.insert(&chunk, start as u32, &mut scratch.codes, threads)?;
                 }
                 turn.yield_if_due().await;
             }
@@ -112,9 +133,23 @@ impl Table {
         Ok(())
     }
 
-    fn insert(&mut self, keys: &[ArrayRef], start: u32, codes: &mut [u64]) -> Result<()> {
+    /// As [`encode`](Self::encode), hashing on one thread for every [`THREAD_ROWS`].
+    fn encode_in_parallel(&self, keys: &[ArrayRef], rows: usize, scratch: &mut Scratch) -> Result<()> {
+        if rows <= THREAD_ROWS || matches!(self.keys, Keys::Integers(_)) {
+            return self.encode(keys, rows, scratch);
+        }
+        scratch.codes.resize(rows, 0);
+        let encoded = on_threads(scratch.codes.chunks_mut(THREAD_ROWS).enumerate(), |(n, codes)| {
+            let mut own = Scratch::default();
+            let keys = sliced(keys, n * THREAD_ROWS, codes.len());
+            self.encode(&keys, codes.len(), &mut own).map(|()| codes.copy_from_slice(&own.codes))
+        });
+        encoded.into_iter().collect()
+    }
+
+    fn insert(&mut self, keys: &[ArrayRef], start: u32, codes: &mut [u64], threads: usize) -> Result<()> {
         let mut first: Vec<u32> = (start..start + codes.len() as u32).collect();
-        self.index.insert(codes, &mut first);
+        self.index.insert_on(threads, codes, &mut first);
         self.is_empty &= first.iter().all(|row| *row == NONE);
         let is_repeat = |at: u32, first: u32| first != NONE && first != start + at;
         if let Keys::Values(built) = &self.keys {
@@ -218,6 +253,10 @@ impl Table {
             Keys::Values(columns) => columns.iter().map(|column| column.get_array_memory_size()).sum(),
         }
     }
+}
+
+fn sliced(columns: &[ArrayRef], start: usize, rows: usize) -> Vec<ArrayRef> {
+    columns.iter().map(|column| column.slice(start, rows)).collect()
 }
 
 /// The positions that `keep` accepts along with their entry. It takes no branch: a rejected one is overwritten.
