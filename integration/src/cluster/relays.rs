@@ -80,6 +80,12 @@ impl Relays {
         self.rules.send_modify(|rules| rules.broken.extend([(from, to)]));
     }
 
+    /// Turns every cut around in one step: what was held back passes, and nothing does the other way.
+    #[doc(hidden)]
+    pub fn reverse_cuts(&self) {
+        self.rules.send_modify(|rules| rules.cut = rules.cut.iter().map(|(from, to)| (*to, *from)).collect());
+    }
+
     /// Opens a relay to a port of a host, and answers where it is.
     pub(super) fn open(&self, host: usize, port: u16) -> anyhow::Result<SocketAddr> {
         let last = if self.separate_hosts { u8::try_from(host + 1)? } else { 1 };

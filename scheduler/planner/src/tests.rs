@@ -5,6 +5,7 @@ use ancho_common::{
     ids::{ExecutorId, RequestId, TableId, WriteId},
     partition::PartitionKey,
     plan::{
+        bucket_route::BucketRoute,
         channels::Channels,
         router::{PartitionAssigner, Route},
         running::RunningQueries,
@@ -18,15 +19,22 @@ use ancho_control::{
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 use async_trait::async_trait;
-use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion_distributed::display_plan_ascii;
+use datafusion::{
+    common::tree_node::{Transformed, TreeNode},
+    execution::runtime_env::RuntimeEnv,
+    physical_plan::{ExecutionPlan, Partitioning, repartition::RepartitionExec},
+};
+use datafusion_distributed::{NetworkShuffleExec, display_plan_ascii};
 use url::Url;
 
 use super::{
     refusal::{PlanResult, Replan},
     session::Sessions,
 };
-use crate::{attempt::Attempt, catalog::definition::new_table, options::PlanOptions};
+use crate::{
+    attempt::Attempt, catalog::definition::new_table, distribute::guard, optimizer::hints::DisabledRules,
+    options::PlanOptions,
+};
 
 #[derive(Debug)]
 struct NoWrites;
@@ -134,6 +142,15 @@ async fn plan_for(
     options: PlanOptions,
     streams: Option<usize>,
 ) -> PlanResult<String> {
+    Ok(display_plan_ascii(physical(state, sql, options, streams).await?.as_ref(), false))
+}
+
+async fn physical(
+    state: &Arc<ClusterState>,
+    sql: &str,
+    options: PlanOptions,
+    streams: Option<usize>,
+) -> PlanResult<Arc<dyn ExecutionPlan>> {
     let parts = WorkerParts {
         host: None,
         assigner: Arc::new(NoWrites),
@@ -145,10 +162,10 @@ async fn plan_for(
     let url = Url::parse("http://127.0.0.9:1").unwrap();
     let sessions = Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), streams)?;
     let (session, running) = sessions.open(state, options)?;
-    let attempt = Attempt::new(session, running);
+    let attempt = Attempt::new(DisabledRules::of(sql)?.apply(session)?, running);
     let statement = of_query(parse_query(sql)?)?;
     let logical = attempt.logical(statement, None).await?;
-    Ok(display_plan_ascii(attempt.physical(logical).await?.as_ref(), false))
+    attempt.physical(logical).await
 }
 
 #[tokio::test]
@@ -222,6 +239,41 @@ async fn only_inputs_away_from_the_buckets_are_shuffled() {
         let counts = ["ancho_bucket_route", "NetworkShuffleExec"].map(|name| text.matches(name).count());
         // Streams of whole buckets would not meet those of a shuffle.
         assert!(counts == [routed, shuffles] && !text.contains("by_bucket"), "{from}\n{text}");
+    }
+}
+
+/// The plan with a change to the route of each shuffle.
+fn rerouted(plan: Arc<dyn ExecutionPlan>, change: fn(&mut BucketRoute)) -> Arc<dyn ExecutionPlan> {
+    let changed = plan.transform_up(|node| {
+        let (true, Partitioning::Hash(keys, streams)) =
+            (node.is::<NetworkShuffleExec>(), node.properties().partitioning.clone())
+        else {
+            return Ok(Transformed::no(node));
+        };
+        let mut route = BucketRoute::of(&keys[0]).unwrap();
+        change(&mut route);
+        let key = route.shuffle_key(&[Arc::clone(keys[0].children()[1])]);
+        let head = RepartitionExec::try_new(Arc::clone(node.children()[0]), Partitioning::Hash(vec![key], streams))?;
+        Ok(Transformed::yes(Arc::new(NetworkShuffleExec::try_new(Arc::new(head), 2)?) as _))
+    });
+    changed.unwrap().data
+}
+
+#[tokio::test]
+async fn the_guard_rejects_a_wrong_route() {
+    let sql = "/*+ disable_rules(ancho_pack_rows) */ select * from a join b on a.k = b.v";
+    let plan = physical(&cluster(), sql, PlanOptions::default(), Some(4)).await.unwrap();
+    guard::check(&rerouted(Arc::clone(&plan), |_| {})).unwrap();
+    let mistakes: [fn(&mut BucketRoute); 4] = [
+        |route| route.tasks[1] ^= 1,
+        |route| route.tasks.push(0),
+        |route| route.streams /= 2,
+        |route| route.tokens.push(0),
+    ];
+    for mistake in mistakes {
+        let error = guard::check(&rerouted(Arc::clone(&plan), mistake)).unwrap_err().error;
+        assert_eq!(error.kind, ancho_common::error::ErrorKind::Internal);
+        assert!(error.message.contains("misses the readers of its buckets"), "{error}");
     }
 }
 

@@ -128,6 +128,34 @@ fn three_executors_exchange_as_much_at_32_streams_as_at_2() {
     run(streams_cost_no_traffic(3));
 }
 
+/// First only the scheduler may send, and then only the executors. A second round trip could never end.
+#[test]
+fn a_scan_takes_one_round_trip() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let Counted { cluster, client, network } = Counted::start(2, 2, Relays::default()).await?;
+        let Network::Relays(relays) = network.as_ref() else { bail!("the network has no relays") };
+        let scan = || holds(&client, "SELECT k FROM t WHERE v = 7919", "1");
+        // A busy scheduler may need longer to send its calls.
+        for pause in [250, 1000, 3000].map(Duration::from_millis) {
+            // Opens all connections.
+            for _ in 0..4 {
+                scan().await?;
+            }
+            network.cut(1, 0).and(network.cut(2, 0))?;
+            let mut answer = Box::pin(scan());
+            ensure!(tokio::time::timeout(pause, &mut answer).await.is_err(), "the scan needed no executor");
+            relays.reverse_cuts();
+            let answer = tokio::time::timeout(2 * pause, answer).await;
+            network.heal()?;
+            if let Ok(answer) = answer {
+                return answer.and(cluster.stop().await);
+            }
+        }
+        bail!("the scan waits for a second round trip")
+    });
+}
+
 /// The scheduler gets one row from each stream.
 async fn windows_with_clauses_stay_on_the_executors(counted: &Counted) -> anyhow::Result<()> {
     for (call, expected) in [
