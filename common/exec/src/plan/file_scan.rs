@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::split_scan::{Batches, SplitScan, SplitScanExec};
 
 /// A task is added when each stream has this much to read.
-const BYTES_PER_STREAM: u64 = 16 << 20;
+const BYTES_PER_STREAM: u64 = 4 << 20;
 
 /// Assumed where a file does not tell its number of rows.
 const BYTES_PER_ROW: u64 = 100;
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn one_large_file_uses_every_stream_of_every_task() {
-        let large = file("t/a.csv", 12, 16 << 20, 100_000);
+        let large = file("t/a.csv", 12, BYTES_PER_STREAM, 100_000);
         let planned = scan(std::slice::from_ref(&large), 2);
         assert_eq!(planned.desired_tasks(), 6);
         let variants = planned.variants(3);
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_divided_asks_for_one_task() {
-        let large = file("t/a.csv", 12, 16 << 20, 100_000);
+        let large = file("t/a.csv", 12, BYTES_PER_STREAM, 100_000);
         assert_eq!(scan(&[file("t/a.csv", 1, 100, 3)], 2).desired_tasks(), 1);
         assert_eq!(scan(&[], 2).desired_tasks(), 1);
         assert_eq!(scan(std::slice::from_ref(&large), 1).desired_tasks(), 1);

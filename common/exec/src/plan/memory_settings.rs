@@ -16,8 +16,10 @@ const ARRAY_JOIN_SHARE: usize = 64;
 /// The batch size that a scheduler asks for where a plan's rows are narrow.
 pub const LARGE_BATCH_ROWS: usize = 32_768;
 
-/// Free memory per stream below which a task keeps the defaults: most batches are outside of the pool, and operators that
-/// spill can fill a small pool before a join asks for its array.
+/// Free memory per stream that large batches need, since most of them are outside of the pool.
+const LARGE_BATCH_MEMORY: usize = 256 << 20;
+
+/// The same for a join's arrays: operators that spill can fill a small pool before a join asks for its array.
 const AMPLE_MEMORY: usize = 512 << 20;
 
 /// A connection to another task buffers at most the pool's size divided by this, but at least `MIN_CONNECTION_BUFFER`.
@@ -43,7 +45,7 @@ pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
         // Each stream of a partitioned join has an array over the whole range.
         let range = per_stream / ARRAY_JOIN_SHARE / size_of::<u32>();
         execution.perfect_hash_join_small_build_threshold = range.min(MAX_ARRAY_JOIN_RANGE);
-    } else if execution.batch_size.get() == LARGE_BATCH_ROWS {
+    } else if per_stream < LARGE_BATCH_MEMORY && execution.batch_size.get() == LARGE_BATCH_ROWS {
         execution.batch_size = ExecutionOptions::default().batch_size;
     }
 }
@@ -84,7 +86,7 @@ mod tests {
     #[test]
     fn large_batches_need_free_memory() {
         let rows = |asked, limit| fitted(SessionConfig::new().with_batch_size(asked), 2, limit, 0).batch_size();
-        assert_eq!(rows(LARGE_BATCH_ROWS, 1024 * MIB), LARGE_BATCH_ROWS);
+        assert_eq!(rows(LARGE_BATCH_ROWS, 512 * MIB), LARGE_BATCH_ROWS);
         assert_eq!(rows(LARGE_BATCH_ROWS, 128 * MIB), 8192);
         assert_eq!(rows(8192, 1024 * MIB), 8192);
     }

@@ -31,6 +31,7 @@ use datafusion_distributed::{
     NetworkCoalesceExec, NetworkShuffleExec, Stage,
 };
 
+use super::cost::size::largest_input;
 use super::{hints::is_enabled, rules::Origin};
 
 pub(super) const NARROW: &str = "ancho_narrow_exchanges";
@@ -49,6 +50,9 @@ const STREAMS_PER_HASHER: usize = 2;
 const MAX_TIMERS: usize = 64;
 /// A smaller result does not pay for two more nodes.
 const MIN_RESULT_ROWS: f64 = 20_000.0;
+/// On one host, packing pays where most rows of a table this large change their process.
+const MIN_LOCAL_ROWS: f64 = 1e6;
+const MIN_LOCAL_TASKS: usize = 3;
 /// A further key of the first step. With the same hash in both steps, most streams would stay empty.
 const SALT: i32 = 0x5bd1_e995;
 
@@ -94,6 +98,12 @@ impl Exchanges<'_> {
         is_enabled(self.origin.session, rule)
     }
 
+    fn is_large(&self, consumer: Consumer<'_>) -> bool {
+        let Origin { logical, estimator, .. } = self.origin;
+        (consumer.is_result && estimator.rows(logical) >= MIN_RESULT_ROWS)
+            || (consumer.tasks >= MIN_LOCAL_TASKS && largest_input(logical).is_some_and(|rows| rows >= MIN_LOCAL_ROWS))
+    }
+
     /// It depends on nothing else, so that both inputs of a join send a key to the same task.
     fn narrowed(&self, streams: usize) -> usize {
         let pays = streams >= MIN_STREAMS && streams * self.executors >= MIN_CLUSTER_STREAMS && self.has(NARROW);
@@ -110,8 +120,7 @@ impl Exchanges<'_> {
         let children = node.children().into_iter().map(|child| self.rewrite(child, below));
         let children = children.collect::<Result<Vec<_>>>()?;
         if let (Some(stage), [head]) = (stage, children.as_slice()) {
-            let is_large = || consumer.is_result && self.origin.estimator.rows(self.origin.logical) >= MIN_RESULT_ROWS;
-            let packs = can_pack(&node.schema()) && self.has(PACK) && (self.crosses_hosts || is_large());
+            let packs = can_pack(&node.schema()) && self.has(PACK) && (self.crosses_hosts || self.is_large(consumer));
             let exchange = Exchange { boundary: node, stage, head, consumer, packs };
             let changed = if node.is::<NetworkShuffleExec>() {
                 self.shuffle(&exchange)?

@@ -230,7 +230,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_narrow_exchanges", Part, "Tasks with many streams exchange their rows in a few"),
         optional("ancho_merge_partial_groups", Part, "Such a task merges the groups of its streams before a shuffle"),
         optional("ancho_pack_rows", Part,
-            "Narrows numbers and encodes repeated strings, between hosts and in large results"),
+            "Narrows numbers and encodes repeated strings, between hosts and for many rows"),
         optional("ancho_reuse_physical_plans", Part,
             "A repeated query keeps its distributed plan while its tables and their placement are unchanged"),
     ]),
