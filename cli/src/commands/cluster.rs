@@ -2,6 +2,7 @@
 mod disks;
 mod protection;
 mod schedulers;
+mod zones;
 
 mod upgrade;
 
@@ -187,6 +188,7 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
     }
     print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &mut out)?;
     disks::print(&reply, &mut out)?;
+    zones::print(&reply, &mut out)?;
     protection::print(&reply, &mut out)?;
     let problems: ExecutorProblems = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     for line in problems.lines() {

@@ -11,7 +11,7 @@ use super::{
     server,
     tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
 };
-use crate::values::{bytes, fraction, http_url};
+use crate::values::{bytes, fraction, http_url, zone};
 
 /// Options of an executor.
 #[derive(Debug, clap::Args)]
@@ -47,9 +47,9 @@ pub struct Args {
     /// Share of the memory that is compaction's, from 0.05 to 0.5
     #[arg(long, value_name = "FRACTION", default_value_t = 0.2, value_parser = fraction)]
     compaction_memory_fraction: f64,
-    /// Partitions that are compacted at the same time
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
-    compaction_threads: u32,
+    /// Partitions that are compacted at the same time; by default one per 8 streams, if each gets 1GiB of compaction's memory
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=256))]
+    compaction_threads: Option<u32>,
     /// Memory for footers of data files, beside the other memory; by default an eighth of that, at most 128MiB
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     footer_cache: Option<u64>,
@@ -71,7 +71,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..))]
     restores: u16,
     /// What it fails together with, as a rack or an availability zone: replicas are spread over zones
-    #[arg(long, value_name = "NAME", env = "ANCHO_ZONE")]
+    #[arg(long, value_name = "NAME", env = "ANCHO_ZONE", value_parser = zone)]
     zone: Option<String>,
     /// Port for /metrics, /health and /v1/ready, at the address it listens on; without it nothing is served
     #[arg(long, value_name = "PORT")]
@@ -120,7 +120,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.streams = args.streams.unwrap_or(options.streams);
     options.memory_bytes = memory;
     options.compaction_memory_fraction = args.compaction_memory_fraction;
-    options.compaction_threads = usize::try_from(args.compaction_threads)?;
+    options.compaction_threads = args.compaction_threads.map_or(Ok(options.compaction_threads), usize::try_from)?;
     options.footer_cache_bytes = args.footer_cache.unwrap_or(options.footer_cache_bytes.min(memory / 8));
     options.segment_cache_bytes = args.segment_cache;
     options.disk_reserve_bytes = args.disk_reserve;

@@ -64,6 +64,9 @@ executor:
   # Drain the executors with the highest ordinals before lowering this.
   replicas: 3
   args: []
+  # The field of the pod that names its zone. Kubernetes copies this label from the node since 1.35.
+  # spec.nodeName makes each node a zone, and "" sets none.
+  zoneField: metadata.labels['topology.kubernetes.io/zone']
   resources:
     requests: {cpu: "2", memory: 8Gi}
     limits: {memory: 8Gi}

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use ancho_common::rpc;
 use ancho_control::{
+    placement::zones,
     raft::RaftNode,
     sessions::hindrance,
     state::{ClusterState, Table},
@@ -101,7 +102,7 @@ fn executors(state: &ClusterState) -> Vec<Value> {
             let held: Vec<_> = partitions().filter(|p| p.owners.contains(&e.id)).collect();
             json!({
                 "id": e.id, "url": e.url, "state": liveness(e.liveness), "draining": e.draining, "version": e.release(), "streams": e.streams,
-                "partitions": held.len(), "bytes": held.iter().map(|p| p.bytes).sum::<u64>(),
+                "partitions": held.len(), "bytes": held.iter().map(|p| p.bytes).sum::<u64>(), "zone": e.zone,
             })
         })
         .collect()
@@ -133,6 +134,7 @@ fn table(state: &ClusterState, table: &Table) -> Value {
         "name": table.name.to_string(), "partitions": table.partitions.len(), "rows": table.rows(),
         "bytes": table.bytes(), "unassigned": unassigned, "version": table.version,
         "protection": state.coverage(table, ancho_common::clock::now_ms()),
+        "critical_zones": zones::critical(state, table),
     })
 }
 

@@ -1,4 +1,7 @@
 {{- $mode := include "ancho.mode" . }}
+{{- /* `helm upgrade --reuse-values` brings no new defaults. */}}
+{{- $zoneField := dig "zoneField" "metadata.labels['topology.kubernetes.io/zone']" .Values.executor }}
+{{- range .Values.env }}{{ if eq .name "ANCHO_ZONE" }}{{ $zoneField = "" }}{{ end }}{{ end }}
 {{- range $role := list "scheduler" "executor" }}
 {{- $values := get $.Values $role }}
 {{- $name := printf "%s-%s" (include "ancho.name" $) $role }}
@@ -65,6 +68,13 @@ spec:
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
       nodeSelector: {{ toJson $values.nodeSelector }}
       tolerations: {{ toJson $values.tolerations }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          # Nodes may have no zone, and existing volumes tie their pods to one.
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- $selector | nindent 14 }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -111,6 +121,10 @@ spec:
             - name: ANCHO_JOIN
               valueFrom:
                 fieldRef: {fieldPath: "metadata.annotations['ancho/join']"}
+            {{- else if $zoneField }}
+            - name: ANCHO_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: {{ quote $zoneField }}}
             {{- end }}
             {{- if ne $mode "insecure" }}
             - {name: ANCHO_TLS_DIR, value: /etc/ancho/tls}

@@ -139,6 +139,7 @@ fn pods(set: &Value, objects: &[Value], deployment: &Deployment) -> anyhow::Resu
                 "" => text(&variable["value"])?.to_owned(),
                 "metadata.name" => pod_name.clone(),
                 "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
+                "metadata.labels['topology.kubernetes.io/zone']" => format!("zone-{ordinal}"),
                 "metadata.annotations['ancho/join']" => String::new(),
                 other => bail!("the test does not know the field {other}"),
             };
@@ -222,6 +223,29 @@ fn the_helm_chart_forms_a_cluster() {
             deployment.containers.extend(pods);
         }
         deployment.check().await
+    });
+}
+
+#[test]
+fn the_helm_chart_sets_zones() {
+    run(async {
+        let server = ApiServer::start().await?;
+        for (values, expected) in [
+            ("executor.replicas=3", Some("metadata.labels['topology.kubernetes.io/zone']")),
+            ("executor.zoneField=spec.nodeName", Some("spec.nodeName")),
+            ("executor.zoneField=", None),
+            ("env[0].name=ANCHO_ZONE,env[0].value=own", None),
+        ] {
+            let objects = render(&server, values).await?;
+            let pod = &find(&objects, "StatefulSet", "test-ancho-executor")?["spec"]["template"];
+            let variable = items(&pod["spec"]["containers"][0]["env"]).iter().find(|v| v["name"] == "ANCHO_ZONE");
+            let field = variable.and_then(|v| v["valueFrom"]["fieldRef"]["fieldPath"].as_str());
+            ensure!(field == expected, "{values}: {pod}");
+            let spread = &pod["spec"]["topologySpreadConstraints"][0];
+            ensure!(spread["topologyKey"] == "topology.kubernetes.io/zone", "{spread}");
+            ensure!(spread["labelSelector"]["matchLabels"] == pod["metadata"]["labels"], "{spread}");
+        }
+        Ok(())
     });
 }
 

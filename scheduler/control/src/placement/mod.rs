@@ -23,6 +23,8 @@ pub mod replicas;
 mod shape;
 mod spread;
 mod units;
+#[doc(hidden)]
+pub mod zones;
 
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 //! [`due`] is asked by the leader on its own: an executor that has joined gets its share, one that is being emptied loses what
 //! it has. [`rebalance`] is asked by an operator. Both give the same plan: every family of tables is spread evenly by
 //! bytes, then all bytes are, and what need not move stays. A plan that was carried out is followed by an empty one.
+//! Replicas that share a zone are moved apart first, in plans of their own.
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -15,8 +16,8 @@ use super::{
     PlacementPolicy,
     groups::is_automatic,
     load::LEAST_WEIGHT,
-    spread::neighbours,
     units::{Family, Unit, reunite, units},
+    zones::{self, neighbours, zone_of},
 };
 use crate::state::{ClusterState, Command, NewMove, Relieves};
 
@@ -94,11 +95,17 @@ pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     // Those that are over but for the former owner cannot be moved again yet, and a plan without them would not be even.
     let busy = !state.moves.is_empty();
     let is_full = state.live_executors().any(|executor| !state.has_room(&executor.id, 0));
-    if busy || !(is_full || lacks(state) || leaves(state) || has_uneven_table(state) || has_strays(state)) {
+    if busy {
         MovePlan::default()
-    } else {
+    } else if is_full || lacks(state) || leaves(state) || has_uneven_table(state) || has_strays(state) {
         rebalance(state, policy)
+    } else {
+        separate(state, policy)
     }
+}
+
+fn separate(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
+    MovePlan { moves: zones::separate(state).into_iter().take(policy.max_placements).collect() }
 }
 
 /// An executor has far too little of a table with enough partitions, or too much of an automatic layout. Totals hide that
@@ -142,6 +149,10 @@ fn lacks(state: &ClusterState) -> bool {
 /// All moves that make the cluster even, and empty executors that are being emptied.
 #[must_use]
 pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
+    let apart = separate(state, policy);
+    if !apart.is_empty() {
+        return apart;
+    }
     let mut units = units(state);
     let received = reunite(state, &mut units);
     let mut scales = Scales { received, ..Scales::of(state, &units) };
@@ -225,8 +236,9 @@ impl<'a> Scales<'a> {
 
     /// Whether a unit can go to an executor without bringing replicas together, there or in its zone.
     fn keeps_apart(&self, unit: &Unit, to: &ExecutorId) -> bool {
-        let near = |executor| neighbours(self.state, executor, &unit.peers);
-        !unit.peers.contains(to) && near(to) <= near(&unit.owner)
+        let state = self.state;
+        !unit.peers.contains(to)
+            && unit.peer_sets.iter().all(|peers| neighbours(state, to, peers) <= neighbours(state, &unit.owner, peers))
     }
 
     fn has_room(&self, executor: &ExecutorId, bytes: u64) -> bool {
@@ -234,13 +246,24 @@ impl<'a> Scales<'a> {
         self.state.has_room(executor, received.saturating_add(bytes))
     }
 
-    /// The gaps to the lightest executor. If that is short of disk space, those to the next one follow, and so on.
+    /// The gaps in the cluster, then those in each zone, since a replica may be unable to leave its zone.
     fn gaps(&self, weights: &BTreeMap<ExecutorId, u64>, tolerance: u8) -> Vec<Gap> {
+        let mut by_zone: BTreeMap<&str, BTreeMap<ExecutorId, u64>> = BTreeMap::new();
+        for (id, weight) in weights {
+            if let Some(zone) = zone_of(self.state, id) {
+                by_zone.entry(zone).or_default().insert(id.clone(), *weight);
+            }
+        }
+        [weights].into_iter().chain(by_zone.values()).flat_map(|among| self.gaps_among(among, tolerance)).collect()
+    }
+
+    /// The gaps to the lightest executor. If that is short of disk space, those to the next one follow, and so on.
+    fn gaps_among(&self, weights: &BTreeMap<ExecutorId, u64>, tolerance: u8) -> Vec<Gap> {
         let mut gaps = Gap::all(weights, &self.total, tolerance);
         if let Some(short) = gaps.first().map(|gap| &gap.to).filter(|to| !self.has_room(to, u64::MAX)) {
             let mut others = weights.clone();
             others.remove(short);
-            gaps.extend(self.gaps(&others, tolerance));
+            gaps.extend(self.gaps_among(&others, tolerance));
         }
         gaps.retain(|gap| self.has_room(&gap.to, 0));
         gaps
@@ -302,7 +325,8 @@ impl<'a> Scales<'a> {
                 .filter(|(id, _)| !unit.fixed && !unit.peers.contains(id) && self.state.has_room(id, 0))
                 .min_by_key(|(id, total)| {
                     let is_tight = !self.has_room(id, unit.disk_bytes);
-                    (neighbours(self.state, id, &unit.peers), is_tight, self.of_family(&unit.family, id), **total)
+                    let near: usize = unit.peer_sets.iter().map(|peers| neighbours(self.state, id, peers)).sum();
+                    (near, is_tight, self.of_family(&unit.family, id), **total)
                 })
                 .map(|(id, _)| id.clone());
             if let Some(to) = lightest {

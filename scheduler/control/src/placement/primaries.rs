@@ -6,6 +6,7 @@ use ancho_core::{ids::ExecutorId, release::ClusterVersion};
 use super::{
     PlacementPolicy,
     units::{Family, Position, positions, standing},
+    zones,
 };
 use crate::state::{ClusterState, Command, Partition, ReplicaChange};
 
@@ -53,15 +54,16 @@ pub fn even_out(state: &ClusterState, policy: &PlacementPolicy) -> Option<Comman
             let (Some((least, next)), Some(&own)) = (lightest, counts.get(primary)) else { continue };
             if own > least + 1 && changes.len() < policy.max_placements {
                 counts.extend([(*primary, own - 1), (next, least + 1)]);
-                changes.extend(set.partitions.iter().map(|partition| promote(partition, next)));
+                changes.extend(set.partitions.iter().map(|partition| promote(state, partition, next)));
             }
         }
     }
     (!changes.is_empty()).then_some(Command::ChangeReplicas { changes })
 }
 
-fn promote(partition: &Partition, primary: &ExecutorId) -> ReplicaChange {
+fn promote(state: &ClusterState, partition: &Partition, primary: &ExecutorId) -> ReplicaChange {
     let mut owners = partition.owners.clone();
     owners.sort_by_key(|owner| owner != primary);
+    zones::order(state, &mut owners);
     ReplicaChange { partition: partition.id, epoch: partition.epoch, owners }
 }

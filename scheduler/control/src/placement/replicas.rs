@@ -1,7 +1,7 @@
 //! Keeps each partition at as many replicas as its table asks for: pure functions of the state.
 use ancho_core::ids::ExecutorId;
 
-use super::{PlacementPolicy, by_key, is_live, spread::Spread};
+use super::{PlacementPolicy, by_key, is_live, spread::Spread, units::standing, zones};
 use crate::state::{ClusterState, Command, MovePhase, NewMove, Partition, Relieves, ReplicaChange, Table};
 
 /// The next step, if one is needed: first what needs no copy (the lost go, the eligible come back, the surplus goes), then
@@ -10,7 +10,7 @@ use crate::state::{ClusterState, Command, MovePhase, NewMove, Partition, Relieve
 pub fn repair(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
     let changes = state.tables.values().flat_map(|table| {
         let wanted = table.replicas();
-        table.partitions.values().filter_map(move |partition| change(state, partition, wanted))
+        table.partitions.values().filter_map(move |partition| change(state, table, partition, wanted))
     });
     let changes: Vec<ReplicaChange> = changes.take(policy.max_placements).collect();
     if !changes.is_empty() {
@@ -22,7 +22,7 @@ pub fn repair(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command>
     (!moves.is_empty()).then_some(Command::StartMoves { moves })
 }
 
-fn change(state: &ClusterState, partition: &Partition, wanted: usize) -> Option<ReplicaChange> {
+fn change(state: &ClusterState, table: &Table, partition: &Partition, wanted: usize) -> Option<ReplicaChange> {
     if partition.owners.len() + partition.eligible.len() < 2 {
         return None;
     }
@@ -33,6 +33,10 @@ fn change(state: &ClusterState, partition: &Partition, wanted: usize) -> Option<
         owners.retain(|id| !is_lost(state, partition, id));
     }
     if owners.iter().all(serves) {
+        // A new order alone is not worth interrupting a move, load or relayout.
+        if owners.len() > wanted || (owners.len() > 2 && !standing(state, table, partition, &owners[0]).1) {
+            zones::order(state, &mut owners);
+        }
         owners.truncate(wanted);
     }
     for executor in partition.eligible.iter().filter_map(|id| state.executors.get(id)) {

@@ -90,9 +90,3 @@ impl<'a> Spread<'a> {
         }
     }
 }
-
-/// How many of `others` are in the zone of an executor. One that names no zone is alone in its own.
-pub(super) fn neighbours(state: &ClusterState, executor: &ExecutorId, others: &[ExecutorId]) -> usize {
-    let zone = |id: &ExecutorId| state.executors.get(id).map(|e| e.zone.as_str()).filter(|zone| !zone.is_empty());
-    zone(executor).map_or(0, |own| others.iter().filter(|other| zone(other) == Some(own)).count())
-}

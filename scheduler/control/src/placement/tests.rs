@@ -2,6 +2,7 @@
 mod groups;
 mod moves;
 mod replicas;
+mod zones;
 
 use std::collections::BTreeMap;
 

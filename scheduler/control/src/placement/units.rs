@@ -49,6 +49,8 @@ pub(super) struct Unit {
     pub(super) fixed: bool,
     /// Who has other replicas of its partitions, and so cannot take it.
     pub(super) peers: Vec<ExecutorId>,
+    /// The same by partition, without repeats. Co-located tables can differ in their replicas.
+    pub(super) peer_sets: BTreeSet<Vec<ExecutorId>>,
     position: Position,
     /// It has a partition of an automatic layout.
     is_automatic: bool,
@@ -104,14 +106,19 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 parts: Vec::new(),
                 fixed,
                 peers: Vec::new(),
+                peer_sets: BTreeSet::new(),
                 position: position.clone(),
                 is_automatic: false,
             });
             unit.is_automatic |= automatic.contains(&table.id);
-            for peer in partition.owners.iter().filter(|peer| *peer != holder) {
+            let peers: Vec<ExecutorId> = partition.owners.iter().filter(|peer| *peer != holder).cloned().collect();
+            for peer in &peers {
                 if !unit.peers.contains(peer) {
                     unit.peers.push(peer.clone());
                 }
+            }
+            if !peers.is_empty() {
+                unit.peer_sets.insert(peers);
             }
             unit.weight = unit.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
             unit.disk_bytes = unit.disk_bytes.saturating_add(table.disk_bytes(partition));

@@ -31,6 +31,7 @@ pub(super) fn layout_differs(former: &ClusterState, state: &ClusterState) -> boo
             && (before.journal.is_some() == after.journal.is_some() || state.serving_owner(after).is_some())
     };
     moves_differ(former, state)
+        || state.cluster_version() != former.cluster_version()
         || state.tables.keys().any(|table| snapshot_differs(former, state, *table))
         || state.tables_changed_since(former).iter().any(|change| {
             !change.before.zip(change.after).is_some_and(|(before, after)| same_table(before, after))

@@ -960,6 +960,7 @@ components:
               draining: { type: boolean }
               version: { type: string }
               streams: { type: integer }
+              zone: { type: string, description: Empty if it names none. }
               partitions: { type: integer }
               bytes: { type: integer }
               problem: { type: string }
@@ -985,6 +986,10 @@ components:
               rows: { type: integer }
               bytes: { type: integer }
               unassigned: { type: integer }
+              critical_zones:
+                type: array
+                items: { type: string }
+                description: The zones that hold every replica of one of its partitions.
               protection:
                 type: object
                 required: [copies, journal, restores, restorable_rows, at_risk]

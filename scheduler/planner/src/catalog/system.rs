@@ -6,6 +6,7 @@ use std::{
 
 use ancho_common::{partition::Partitioner, redact::urls_in};
 use ancho_control::{
+    placement::zones,
     sessions,
     state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot, Written},
 };
@@ -232,6 +233,7 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("replicas", number(&|t| t.replicas() as u64)),
         ("durability", text(all.iter().map(|t| t.durability().as_str().to_owned()).collect())),
         ("undo_retention_seconds", number(&|t| state.undo_retention(t).as_secs())),
+        ("critical_zones", text(all.iter().map(|t| zones::critical(state, t).join(",")).collect())),
     ])
 }
 

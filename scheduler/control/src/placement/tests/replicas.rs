@@ -15,7 +15,7 @@ use crate::{
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 impl Cluster {
-    fn table_with(&mut self, name: &str, buckets: u32, (option, value): (&str, &str)) -> TableId {
+    pub(super) fn table_with(&mut self, name: &str, buckets: u32, (option, value): (&str, &str)) -> TableId {
         let mut table = new_table(name, buckets, &["a"]);
         table.partitions.iter_mut().for_each(|partition| partition.owners.clear());
         table.params = BTreeMap::from([(option.to_owned(), value.to_owned())]);
@@ -27,7 +27,7 @@ impl Cluster {
     }
 
     /// Lets all moves arrive; answers where.
-    fn finish_moves(&mut self) -> Vec<ExecutorId> {
+    pub(super) fn finish_moves(&mut self) -> Vec<ExecutorId> {
         let moves = self.0.moves.clone();
         for (partition, known) in &moves {
             let version = self.0.find_partition(*partition).unwrap().1.version;
@@ -38,7 +38,7 @@ impl Cluster {
         moves.into_values().map(|known| known.to).collect()
     }
 
-    fn held(&self, table: TableId, name: &str) -> usize {
+    pub(super) fn held(&self, table: TableId, name: &str) -> usize {
         self.0.tables[&table].partitions.values().filter(|p| p.owners.contains(&id(name))).count()
     }
 }
