@@ -43,6 +43,7 @@ use crate::{
     plan_cache::PlanCache,
     queries::Queries,
     snapshot::Publisher,
+    spool::{self, Budget},
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
@@ -68,6 +69,7 @@ pub struct Engine {
     pub(crate) plans: PlanCache,
     pub(crate) temporary: Arc<TemporarySchemas>,
     pub(crate) version_pins: Arc<crate::version_pins::VersionPins>,
+    pub(crate) spools: Arc<Budget>,
     patience: Patience,
     pub(crate) transactions: Transactions,
     /// Folders with local files that statements may read and write.
@@ -88,6 +90,8 @@ pub struct StatementContext {
     pub(crate) permit: Arc<Mutex<Permit>>,
     /// The transaction whose statements it runs; otherwise each commits by itself.
     within: Option<Arc<Transaction>>,
+    /// The state whose versions it reads, if it repeats a query.
+    snapshot: Option<Arc<ClusterState>>,
     /// Optimizer rules that the statement at hand switches off.
     disabled_rules: DisabledRules,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
@@ -142,6 +146,7 @@ impl Engine {
             plans: PlanCache::default(),
             temporary: Arc::default(),
             version_pins: Arc::default(),
+            spools: Budget::new(spool::DEFAULT_BYTES),
             patience,
             transactions,
             local_files: LocalFiles { directories: local_files, ..LocalFiles::default() },
@@ -162,6 +167,7 @@ impl Engine {
             request: request.clone(),
             permit: Arc::default(),
             within: None,
+            snapshot: None,
             disabled_rules: DisabledRules::default(),
             kept_files: None,
         }
@@ -281,6 +287,11 @@ impl StatementContext {
         Self { within: Some(Arc::clone(transaction)), ..self.clone() }
     }
 
+    /// The same outside any transaction, reading the versions of `snapshot` from their current owners.
+    pub(crate) fn reading(&self, snapshot: &Arc<ClusterState>) -> Self {
+        Self { within: None, snapshot: Some(Arc::clone(snapshot)), ..self.clone() }
+    }
+
     /// The same, for a statement that may begin with a hint.
     pub(crate) fn hinted(&self, sql: &str) -> Result<Cow<'_, Self>> {
         let disabled_rules = DisabledRules::of(sql)?;
@@ -323,6 +334,9 @@ impl StatementContext {
 
     /// What statements read, the newest state being this.
     fn seen(&self, newest: Arc<ClusterState>) -> Arc<ClusterState> {
+        if let Some(snapshot) = &self.snapshot {
+            return Arc::new(newest.as_of(snapshot));
+        }
         self.within.as_ref().map_or_else(|| Arc::clone(&newest), |transaction| transaction.sees(&newest))
     }
 

@@ -18,6 +18,7 @@
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
 //! * `retry`, `plan_cache` – planning again, and not planning again
+//! * `spool` – what a result or an ingestion keeps for its next attempt
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
 //! * `version_pins` – keeps the versions that long statements read
@@ -57,6 +58,7 @@ mod scrub;
 mod service;
 mod short;
 mod snapshot;
+mod spool;
 mod spreading;
 mod statements;
 mod temporary;

@@ -42,6 +42,7 @@ use crate::{
     service::SchedulerSql,
     short,
     snapshot::{self, Publisher},
+    spool,
     write::{assigner::RaftAssigner, transaction::Transactions},
 };
 
@@ -143,6 +144,9 @@ pub struct StartOptions {
     /// When a table without `PARTITION BY` gets partitions.
     #[doc(hidden)]
     pub growth: placement::growth::GrowthPolicy,
+    /// Disk space with which results and ingestions survive the loss of an executor; zero turns that off.
+    #[doc(hidden)]
+    pub spool_bytes: u64,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
@@ -168,6 +172,7 @@ impl Default for StartOptions {
             default_replicas: 1,
             growth: placement::growth::GrowthPolicy::default(),
             advertise_flight_url: None,
+            spool_bytes: spool::DEFAULT_BYTES,
             refresh_concurrency: 4,
             auth: None,
             audit_log: None,
@@ -232,6 +237,7 @@ impl Scheduler {
             join,
             default_replicas,
             growth,
+            spool_bytes,
             refresh_concurrency,
             auth,
             audit_log,
@@ -315,6 +321,7 @@ impl Scheduler {
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
         engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
         engine.set_growth(growth);
+        engine.spools = spool::Budget::new(spool_bytes);
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
@@ -330,6 +337,7 @@ impl Scheduler {
             streams::metrics::describe();
             crate::service::describe_metrics();
             short::describe_metrics();
+            spool::describe_metrics();
         }
         let mut extras = FrontendExtras::default();
         extras.transaction_idle = options.transaction_idle;

@@ -10,6 +10,9 @@ use tokio::time::Instant;
 /// Pause before the next try, unless the state changes first.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// Losses that a result or an ingestion survives once it has begun. Each repeats its work.
+pub(crate) const MAX_RESUMPTIONS: usize = 5;
+
 /// What the failures of a statement's earlier attempts change for the next.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Retry {
@@ -122,9 +125,16 @@ fn random() -> f64 {
 }
 
 /// The cluster recovers by itself within moments; a source may not.
-fn passes(error: &Error) -> bool {
+pub(crate) fn passes(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute)
         && error.condition != Some(Condition::SourceUnavailable)
+}
+
+/// The error of a loss, with the reason why the statement did not survive it.
+pub(crate) fn not_resumed(loss: &Error, cause: &Error) -> Error {
+    let mut error = loss.clone();
+    error.message = format!("{}; the statement could not be resumed: {}", loss.message, cause.message);
+    error
 }
 
 /// What a client sees: an outdated route is nothing it knows of.

@@ -22,7 +22,7 @@ use ancho_control::{
 use ancho_planner::attempt::used_tables::UsedTables;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Between renewals; also the age from which an attempt gets them.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -50,6 +50,14 @@ impl VersionPins {
         }
         readers.push(Reader { since: Instant::now(), ended: attempt.end(), used: Arc::clone(&used) });
         used
+    }
+
+    /// Pins the tables of an attempt that has ended, until the guard is dropped.
+    pub(crate) fn keep(&self, used: &Arc<UsedTables>) -> DropGuard {
+        let (now, ended) = (Instant::now(), CancellationToken::new());
+        let since = now.checked_sub(INTERVAL).unwrap_or(now);
+        self.0.lock().push(Reader { since, ended: ended.clone(), used: Arc::clone(used) });
+        ended.drop_guard()
     }
 
     /// Renews the pins until it is dropped.

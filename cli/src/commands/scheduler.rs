@@ -59,6 +59,9 @@ pub struct Args {
     /// Longest time that a query waits for a partition without a loaded owner
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     partition_wait: Duration,
+    /// Space in TMPDIR with which results and ingestions of replicated tables survive the loss of an executor; 0 turns that off
+    #[arg(long, value_name = "SIZE", default_value = "8GiB", env = "ANCHO_SPOOL_SIZE", value_parser = bytes_or_zero)]
+    spool_size: u64,
     /// Directory with files that COPY and the read_* functions may use on this machine and on those of the executors; repeatable
     #[arg(long, value_name = "FOLDER", env = "ANCHO_LOCAL_FILES", value_delimiter = ':')]
     local_files: Vec<PathBuf>,
@@ -148,6 +151,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.audit_log = args.audit_log.clone();
     more.default_replicas = args.default_replicas;
     more.growth = GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size };
+    more.spool_bytes = args.spool_size;
     more.auth = args.auth.options()?;
     args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;
@@ -221,6 +225,10 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         streams: args.streams,
         memory_bytes: args.memory.or_else(|| usize::try_from(DefaultMemory::alone().scheduler).ok()),
     })
+}
+
+fn bytes_or_zero(text: &str) -> Result<u64, String> {
+    if text == "0" { Ok(0) } else { bytes(text) }
 }
 
 fn memory(text: &str) -> Result<usize, String> {

@@ -24,6 +24,7 @@
 //! * `fuzz` – mutated input for the parsers and decoders
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
+//! * `surviving` – results and ingestions that go on after the loss of an executor
 //! * `disaster` – schedulers that are lost or put back from a backup; `SHOW CREATE TABLE`
 //! * `without_majority` – what a scheduler that reaches no majority shows
 //! * `membership` – schedulers that are added, removed, replaced and moved
@@ -40,6 +41,7 @@
 //! * `rolling` – rolling upgrades, graceful stops and `ancho upgrade`
 //! * `relayout` – tables that are repartitioned while they are in use
 //! * `scaling` – executors that join and leave while statements run
+//! * `zones` – replicas in failure domains, and the loss of one
 //! * `shipping` – the archive, the Compose file and the Helm chart
 //! * `manual` – the examples of the README and the guides
 //! * `reference_pages` – the generated tables of the manual
@@ -97,6 +99,8 @@ mod slt_format;
 mod snapshots;
 mod spreading;
 mod steering;
+mod surviving;
 mod tidy;
 mod transactions;
 mod without_majority;
+mod zones;

@@ -24,7 +24,7 @@ use crate::{
 };
 
 impl StatementContext {
-    /// Writes the rows as one write. They come once, so a write that other writes come between is not run again.
+    /// Writes the rows as one write.
     pub(crate) async fn ingest_rows(&self, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let state = self.state().await?;
         // Inside a transaction the id is that of the commit.
@@ -71,7 +71,7 @@ impl StatementContext {
             return Box::pin(self.ingest_through(&table, ingest.rows, caller)).await;
         }
         let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
-        self.append_stream((&state, &table), rows, caller).await
+        self.ingest_replaying((&state, &table), rows, WriteKind::Append, caller).await
     }
 
     /// Adds rows as a write of their own, or as a part of the transaction.
@@ -106,7 +106,7 @@ impl StatementContext {
                 Ok((state, table))
             });
             let (state, table) = ready.await?;
-            self.writer().ingest(&state, &table, ingest.rows, WriteKind::Fill, caller).await
+            self.ingest_replaying((&state, &table), ingest.rows, WriteKind::Fill, caller).await
         };
         load.run(filled).await
     }

@@ -21,6 +21,8 @@ mod partition_by;
 mod parts;
 pub(crate) mod prepare;
 mod query;
+mod replay;
+mod resume;
 mod serializable;
 pub mod settings;
 mod show_create;

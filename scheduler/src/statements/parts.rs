@@ -17,7 +17,7 @@ use ancho_planner::attempt::Attempt;
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
 
-use super::{query::delivered, show_create::resolved, statement::Statement};
+use super::{caching::Call, query::delivered, show_create::resolved, statement::Statement};
 use crate::context::StatementContext;
 
 /// A scheduler that takes longer to answer gets no part.
@@ -65,20 +65,34 @@ impl StatementContext {
             return Err(Error::invalid("the ticket names no part of a result"));
         }
         self.attempts(|state, mut attempt| async move {
-            let plan = Box::pin(self.authorized_plan((&attempt, &state), sql, row)).await?.ok_or_else(outdated)?;
-            let query = Box::pin(attempt.divisible(plan, Some(part.version))).await?;
-            let query = query.filter(|query| query.basis == part.basis).ok_or_else(outdated)?;
-            // In turn, so that a filter on a range of partitions leaves rows in every part.
-            attempt.restrict_to(query.partitions.into_iter().skip(part.index).step_by(part.count));
-            let schema = attempt.announced(&query.plan)?;
-            let stream = attempt.stream(query.plan).await;
-            delivered(schema, stream, attempt).await
+            let plan = self.plan_part(&mut attempt, &state, sql, row, part).await?;
+            let schema = attempt.announced(&plan)?;
+            let stream = attempt.stream(plan.clone()).await;
+            let resumption = self.resumption((&attempt, &state), Call { sql, parameters: row }, &plan);
+            delivered(schema, stream, attempt, resumption).await
         })
         .await
     }
 
+    /// Also restricts the attempt to the part's partitions.
+    pub(super) async fn plan_part(
+        &self,
+        attempt: &mut Attempt,
+        state: &Arc<ClusterState>,
+        sql: &Text,
+        row: Option<&RecordBatch>,
+        part: ResultPart,
+    ) -> Result<LogicalPlan> {
+        let plan = Box::pin(self.authorized_plan((&*attempt, state), sql, row)).await?.ok_or_else(outdated)?;
+        let query = Box::pin(attempt.divisible(plan, Some(part.version))).await?;
+        let query = query.filter(|query| query.basis == part.basis).ok_or_else(outdated)?;
+        // In turn, so that a filter on a range of partitions leaves rows in every part.
+        attempt.restrict_to(query.partitions.into_iter().skip(part.index).step_by(part.count));
+        Ok(query.plan)
+    }
+
     /// `None` for a statement that is no query.
-    async fn authorized_plan(
+    pub(super) async fn authorized_plan(
         &self,
         (attempt, state): (&Attempt, &Arc<ClusterState>),
         sql: &Text,

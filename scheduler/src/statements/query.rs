@@ -16,6 +16,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     caching::{Call, Logical, Query},
+    resume::Resumption,
     statement::Statement,
 };
 use crate::{context::StatementContext, retry::surface};
@@ -92,7 +93,12 @@ impl StatementContext {
                     None => attempt.stream(LogicalPlan::clone(plan)).await,
                 },
             };
-            delivered(Arc::clone(&query.plan.schema), stream, attempt).await
+            let plan: &LogicalPlan = match &query.plan.logical {
+                Logical::Reusable(plan) => plan.plan(),
+                Logical::Once(plan) => plan,
+            };
+            let resumption = self.resumption((&attempt, &state), call, plan);
+            delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await
         })
         .await
     }
@@ -103,13 +109,20 @@ pub(super) async fn delivered(
     schema: SchemaRef,
     stream: PlanResult<SendableRecordBatchStream>,
     attempt: Attempt,
+    resumption: Option<Box<Resumption>>,
 ) -> PlanResult<QueryStream> {
     let stream = match stream {
         Ok(stream) => started(stream).await,
         Err(error) => Err(error),
     };
     match stream {
-        Ok(rows) => Ok(QueryStream { schema, stream: blaming(rows, attempt) }),
+        Ok((rows, is_complete)) => {
+            let mut stream = blaming(rows, attempt);
+            if let Some(resumption) = resumption.filter(|_| !is_complete) {
+                stream = resumption.protect(stream);
+            }
+            Ok(QueryStream { schema, stream })
+        }
         Err(error) => Err(attempt.blame(error).await),
     }
 }
@@ -137,8 +150,8 @@ pub(super) fn single(batch: RecordBatch) -> QueryStream {
 /// The time covers an executor that is killed after its last row, whose connections close only when its threads have ended.
 const HOLD_BACK: (Duration, usize) = (Duration::from_secs(2), 1 << 20);
 
-/// Waits for the first rows: until they go out, a failed query can be planned again.
-async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
+/// Waits for the first rows: until they go out, a failed query can be planned again. Also says whether they are all.
+async fn started(rows: SendableRecordBatchStream) -> PlanResult<(SendableRecordBatchStream, bool)> {
     let schema = rows.schema();
     let mut rows = rows.fuse();
     let mut first = Vec::from_iter(rows.next().await.transpose()?);
@@ -152,12 +165,13 @@ async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBa
         bytes += batch.get_array_memory_size();
         first.push(batch);
     }
+    let is_complete = rows.is_done();
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
-    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
+    Ok((Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))), is_complete))
 }
 
 /// An error after the first rows also names the partition whose executor was lost.
-fn blaming(rows: SendableRecordBatchStream, attempt: Attempt) -> SendableRecordBatchStream {
+pub(super) fn blaming(rows: SendableRecordBatchStream, attempt: Attempt) -> SendableRecordBatchStream {
     let (schema, attempt) = (rows.schema(), Arc::new(attempt));
     let rows = rows.or_else(move |error| {
         let attempt = Arc::clone(&attempt);
@@ -191,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_answer_is_not_held_back() {
-        let mut rows = started(lost_after(200_000)).await.expect("rows go out");
+        let (mut rows, _) = started(lost_after(200_000)).await.expect("rows go out");
         assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 200_000);
         assert!(rows.next().await.unwrap().is_err());
     }

@@ -29,7 +29,7 @@ use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
     common::ScalarValue,
     execution::{SendableRecordBatchStream, SessionState, TaskContext},
-    logical_expr::{LogicalPlan, LogicalPlanBuilder},
+    logical_expr::{LogicalPlan, LogicalPlanBuilder, execution_props::ExecutionProps},
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
@@ -126,6 +126,14 @@ impl Attempt {
     #[must_use]
     pub fn with_extension<T: Send + Sync + 'static>(mut self, extension: Arc<T>) -> Self {
         self.session.config_mut().set_extension(extension);
+        self
+    }
+
+    /// The same attempt, with the `now()` of an earlier one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_time_of(mut self, earlier: &ExecutionProps) -> Self {
+        self.session.execution_props_mut().query_execution_start_time = earlier.query_execution_start_time;
         self
     }
 

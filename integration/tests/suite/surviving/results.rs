@@ -1,0 +1,107 @@
+//! Each result is too long for all buffers, so the executors are still sending when one is killed.
+use ancho_common::error::ErrorKind;
+use ancho_integration::{Client, Failure, cluster::processes::Processes, run, turns};
+use anyhow::{Context, Result, ensure};
+use arrow::{
+    array::{AsArray, RecordBatch},
+    datatypes::Int64Type,
+};
+use arrow_flight::decode::FlightRecordBatchStream;
+use futures::TryStreamExt;
+
+use super::{RESUMED, SPOOLED, replicated, wait_for_metric};
+
+const ROWS: i64 = 400_000;
+const WIDE: &str = "repeat(s, 20) AS wide";
+
+/// A result whose first batch was read, and the values of its first column so far.
+struct Begun {
+    rest: FlightRecordBatchStream,
+    values: Vec<i64>,
+}
+
+impl Begun {
+    async fn new(client: &Client, sql: &str) -> Result<Self> {
+        let mut begun = Self { rest: client.stream(sql).await.context(sql.to_owned())?, values: Vec::new() };
+        begun.read(1).await?;
+        Ok(begun)
+    }
+
+    async fn read(&mut self, rows: usize) -> Result<(), Failure> {
+        while self.values.len() < rows {
+            let batch: Option<RecordBatch> = self.rest.try_next().await?;
+            let Some(batch) = batch else { break };
+            self.values.extend_from_slice(batch.column(0).as_primitive::<Int64Type>().values());
+        }
+        Ok(())
+    }
+
+    async fn all(mut self) -> Result<Vec<i64>, Failure> {
+        self.read(usize::MAX).await.map(|()| self.values)
+    }
+
+    async fn fails(self, text: &str) -> Result<()> {
+        let failure = self.all().await.err().with_context(|| format!("all rows came, instead of: {text}"))?;
+        ensure!(failure.kind() == ErrorKind::Unavailable && failure.error.message.contains(text), "{failure}");
+        Ok(())
+    }
+}
+
+fn sorted(mut values: Vec<i64>) -> Vec<i64> {
+    values.sort_unstable();
+    values
+}
+
+async fn start(flags: &str) -> Result<Processes> {
+    let cluster = replicated(3, flags).start().await?;
+    let client = cluster.client(0)?;
+    client.update("CREATE TABLE t (k BIGINT, s VARCHAR) PARTITION BY (bucket(6, k))").await?;
+    client.update(&format!("INSERT INTO t SELECT value, 'some text ' || (value % 2) FROM range(0, {ROWS})")).await?;
+    Ok(cluster)
+}
+
+#[test]
+fn results_go_on_at_their_versions_with_each_row_once() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = start("").await?;
+        let sql = format!("SELECT k % 1000, now(), 'NaN'::DOUBLE * (k % 2), [nullif(k % 2, 0)], {WIDE} FROM t");
+        let mut duplicates = Begun::new(&cluster.client(0)?, &sql).await?;
+        let ties = Begun::new(&cluster.client(0)?, &format!("SELECT k, {WIDE} FROM t ORDER BY k % 7")).await?;
+        let limited = Begun::new(&cluster.client(0)?, &format!("SELECT k, {WIDE} FROM t LIMIT 300000")).await?;
+        let random = Begun::new(&cluster.client(0)?, &format!("SELECT k, random(), {WIDE} FROM t")).await?;
+        let transaction = cluster.client(0)?.begin().await?;
+        let within = Begun::new(&transaction, &format!("SELECT k, {WIDE} FROM t")).await?;
+        cluster.client(0)?.update("UPDATE t SET k = -1 - k WHERE k % 999 = 0").await?;
+        cluster.kill_executor(0)?;
+
+        random.fails("table t: partition").await?;
+        ensure!(sorted(within.all().await.context("in a transaction")?).into_iter().eq(0..ROWS));
+        transaction.commit().await?;
+        let ties = ties.all().await.context("ORDER BY")?;
+        ensure!(ties.is_sorted_by_key(|k| k % 7) && sorted(ties).into_iter().eq(0..ROWS));
+        let limited = sorted(limited.all().await.context("LIMIT")?);
+        ensure!(limited.len() == 300_000 && limited[0] >= 0 && limited.is_sorted_by(|a, b| a < b));
+        duplicates.read(150_000).await.context("duplicates")?;
+        cluster.kill_executor(1)?;
+        let duplicates = sorted(duplicates.all().await.context("a second loss")?);
+        ensure!(duplicates.into_iter().eq((0..ROWS).map(|row| row / (ROWS / 1000))));
+        let resumed = cluster.metric(RESUMED).await?;
+        ensure!(resumed >= 4.0, "only {resumed} results were resumed");
+        wait_for_metric(&cluster, SPOOLED, |bytes| bytes == 0.0).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_result_fails_past_the_budget() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = start("--spool-size 1MiB").await?;
+        let mut long = Begun::new(&cluster.client(0)?, "SELECT k + unnest(range(0, 100)) FROM t").await?;
+        long.read(2_500_000).await?;
+        cluster.kill_executor(0)?;
+        long.fails("--spool-size").await?;
+        cluster.stop().await
+    });
+}

@@ -1,0 +1,286 @@
+//! Batches that a statement keeps for its next attempt: the last few in memory, the others in a temporary file.
+//!
+//! Unlike an operator's spill file, this one has no name, so no statement can open it and no crash leaves it behind.
+use std::{
+    fmt::Display,
+    fs::File,
+    io::{self, BufWriter, Write},
+    ops::Range,
+    os::unix::fs::FileExt,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
+
+use ancho_common::{
+    disk::Disk,
+    error::{Error, Result},
+    functions::vectorized::views::compacted,
+};
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    ipc::{reader::StreamReader, writer::StreamWriter},
+};
+use datafusion::common::utils::memory::get_record_batch_memory_size;
+use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+use tokio::task::{JoinHandle, spawn_blocking};
+
+pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
+/// Batches are written in segments of this size. One fills while the one before is written.
+const SEGMENT_BYTES: usize = 8 << 20;
+/// The memory of an array beside its buffers.
+const COLUMN_BYTES: usize = 256;
+/// Spools leave this much free, or a tenth of a smaller disk, for the writes that cannot do without.
+const RESERVE_BYTES: u64 = 4 << 30;
+
+const USED: &str = "ancho_scheduler_spool_bytes";
+const OVERFLOWS: &str = "ancho_scheduler_spool_overflows_total";
+pub(crate) const RESUMED: &str = "ancho_scheduler_resumed_statements_total";
+
+pub(crate) fn describe_metrics() {
+    describe_gauge!(USED, "Disk space that results and ingestions use to survive the loss of an executor");
+    describe_counter!(OVERFLOWS, "Spools that were discarded for lack of budget or disk space");
+    describe_counter!(RESUMED, "Times that a result was resumed or an ingestion was replayed with success");
+}
+
+/// The disk space that all spools of a scheduler share.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    directory: PathBuf,
+    limit: u64,
+    used: AtomicU64,
+}
+
+impl Budget {
+    pub(crate) fn new(limit: u64) -> Arc<Self> {
+        Arc::new(Self { directory: std::env::temp_dir(), limit, used: AtomicU64::new(0) })
+    }
+
+    pub(crate) fn is_zero(&self) -> bool {
+        self.limit == 0
+    }
+}
+
+/// A sequence of batches. One that cannot keep them all discards them all, and only reading it fails.
+pub(crate) struct Spool {
+    budget: Arc<Budget>,
+    content: Result<Content>,
+}
+
+#[derive(Default)]
+struct Content {
+    file: Option<Arc<SpoolFile>>,
+    segments: Vec<Range<u64>>,
+    writing: Option<JoinHandle<Result<Range<u64>>>>,
+    tail: Vec<RecordBatch>,
+    tail_bytes: usize,
+}
+
+impl Spool {
+    pub(crate) fn new(budget: &Arc<Budget>) -> Self {
+        Self { budget: Arc::clone(budget), content: Ok(Content::default()) }
+    }
+
+    /// Fails if the batches were discarded.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.content.as_ref().map(|_| ()).map_err(Error::clone)
+    }
+
+    pub(crate) fn discard(&mut self, reason: Error) {
+        self.content = Err(reason);
+    }
+
+    /// Call [`Self::make_room`] between batches.
+    pub(crate) fn push(&mut self, batch: RecordBatch) {
+        if let Ok(content) = &mut self.content
+            && batch.num_rows() > 0
+        {
+            content.tail_bytes += get_record_batch_memory_size(&batch) + COLUMN_BYTES * (batch.num_columns() + 1);
+            content.tail.push(batch);
+        }
+    }
+
+    /// Starts to write a full segment, and waits only for the one before it. Cancel safe.
+    pub(crate) async fn make_room(&mut self) {
+        if let Ok(content) = &mut self.content
+            && content.tail_bytes >= SEGMENT_BYTES
+            && let Err(error) = content.finish_write().await.and_then(|()| content.start_write(&self.budget))
+        {
+            self.overflow(error);
+        }
+    }
+
+    /// The batches so far, in order. More can be pushed afterwards.
+    pub(crate) async fn read(&mut self) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        if let Ok(content) = &mut self.content
+            && let Err(error) = content.finish_write().await
+        {
+            self.overflow(error);
+        }
+        let content = self.content.as_ref().map_err(Error::clone)?;
+        let tail = stream::iter(content.tail.clone()).map(Ok::<_, Error>);
+        let Some(file) = content.file.clone() else { return Ok(tail.boxed()) };
+        let written = stream::iter(content.segments.clone()).then(move |segment| {
+            let file = Arc::clone(&file);
+            async move {
+                let batches = spawn_blocking(move || file.read(segment)).await.map_err(failed)??;
+                Ok::<_, Error>(stream::iter(batches).map(Ok::<_, Error>))
+            }
+        });
+        Ok(written.try_flatten().chain(tail).boxed())
+    }
+
+    fn overflow(&mut self, error: Error) {
+        tracing::info!(%error, "a statement will not survive the loss of an executor");
+        counter!(OVERFLOWS).increment(1);
+        self.discard(error);
+    }
+}
+
+impl Content {
+    fn start_write(&mut self, budget: &Arc<Budget>) -> Result<()> {
+        let file = self.file.take().map_or_else(|| SpoolFile::create(budget), Ok)?;
+        let batches = std::mem::take(&mut self.tail);
+        (self.file, self.tail_bytes) = (Some(Arc::clone(&file)), 0);
+        self.writing = Some(spawn_blocking(move || file.append(&batches)));
+        Ok(())
+    }
+
+    async fn finish_write(&mut self) -> Result<()> {
+        let Some(writing) = &mut self.writing else { return Ok(()) };
+        let written = writing.await;
+        self.writing = None;
+        self.segments.push(written.map_err(failed)??);
+        Ok(())
+    }
+}
+
+impl Drop for Content {
+    fn drop(&mut self) {
+        // Closing a large file blocks while its pages are freed.
+        if let (Some(file), Ok(runtime)) = (self.file.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn_blocking(move || drop(file));
+        }
+    }
+}
+
+/// Each segment is an Arrow IPC stream.
+struct SpoolFile {
+    file: File,
+    /// Also what it has taken from the budget.
+    length: AtomicU64,
+    budget: Arc<Budget>,
+}
+
+impl SpoolFile {
+    fn create(budget: &Arc<Budget>) -> Result<Arc<Self>> {
+        let file = tempfile::tempfile_in(&budget.directory).map_err(failed)?;
+        Ok(Arc::new(Self { file, length: AtomicU64::new(0), budget: Arc::clone(budget) }))
+    }
+
+    fn append(&self, batches: &[RecordBatch]) -> Result<Range<u64>> {
+        let disk = Disk::of(&self.budget.directory, 0).map_err(failed)?;
+        if disk.free_bytes < RESERVE_BYTES.min(disk.total_bytes / 10) {
+            return Err(failed("the scheduler's temporary directory is nearly full"));
+        }
+        let start = self.length.load(Relaxed);
+        let output = BufWriter::with_capacity(32 << 10, self);
+        let mut writer = StreamWriter::try_new(output, batches[0].schema_ref()).map_err(failed)?;
+        for batch in batches {
+            let mut columns = Vec::new();
+            for column in batch.columns() {
+                columns.push(compacted(column)?.unwrap_or_else(|| Arc::clone(column)));
+            }
+            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+            writer.write(&RecordBatch::try_new_with_options(batch.schema(), columns, &options)?).map_err(failed)?;
+        }
+        writer.finish().and_then(|()| writer.flush()).map_err(failed)?;
+        Ok(start..self.length.load(Relaxed))
+    }
+
+    fn read(&self, segment: Range<u64>) -> Result<Vec<RecordBatch>> {
+        let mut bytes = vec![0; (segment.end - segment.start) as usize];
+        self.file.read_exact_at(&mut bytes, segment.start).map_err(failed)?;
+        StreamReader::try_new(bytes.as_slice(), None).map_err(failed)?.map(|batch| batch.map_err(failed)).collect()
+    }
+}
+
+impl Write for &SpoolFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let (count, budget) = (bytes.len() as u64, &self.budget);
+        if budget.used.fetch_add(count, Relaxed) + count > budget.limit {
+            budget.used.fetch_sub(count, Relaxed);
+            return Err(io::Error::other(format!("--spool-size ({} MiB) is used up", budget.limit >> 20)));
+        }
+        gauge!(USED).increment(count as f64);
+        self.file.write_all_at(bytes, self.length.fetch_add(count, Relaxed))?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for SpoolFile {
+    fn drop(&mut self) {
+        let length = self.length.load(Relaxed);
+        self.budget.used.fetch_sub(length, Relaxed);
+        gauge!(USED).decrement(length as f64);
+    }
+}
+
+fn failed(cause: impl Display) -> Error {
+    Error::exhausted(format!("spooling failed: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Int64Array;
+
+    use super::*;
+
+    /// Pushes batches of 3 MiB.
+    async fn fill(spool: &mut Spool, values: Range<i64>) -> Vec<RecordBatch> {
+        let batch = |n| RecordBatch::try_from_iter([("n", Arc::new(Int64Array::from(vec![n; 3 << 17])) as _)]).unwrap();
+        let batches: Vec<_> = values.map(batch).collect();
+        for batch in &batches {
+            spool.make_room().await;
+            spool.push(batch.clone());
+        }
+        batches
+    }
+
+    fn budget(directory: PathBuf, limit: u64) -> Arc<Budget> {
+        Arc::new(Budget { directory, limit, used: AtomicU64::new(0) })
+    }
+
+    #[tokio::test]
+    async fn batches_come_back_in_order_from_a_file_without_a_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let budget = budget(directory.path().into(), 20 << 20);
+        let (mut spool, mut pushed) = (Spool::new(&budget), Vec::new());
+        for (values, mebibytes) in [(0..2, 0), (2..4, 9), (4..8, 18)] {
+            pushed.extend(fill(&mut spool, values).await);
+            assert!(spool.read().await.unwrap().try_collect::<Vec<_>>().await.unwrap() == pushed);
+            assert_eq!(budget.used.load(Relaxed) >> 20, mebibytes);
+        }
+        assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+
+        let mut other = Spool::new(&budget);
+        fill(&mut other, 0..4).await;
+        assert!(other.read().await.err().unwrap().message.contains("--spool-size (20 MiB)"));
+        assert!(spool.read().await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_spool_that_cannot_write_gives_no_batch() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut spool = Spool::new(&budget(directory.path().join("missing"), DEFAULT_BYTES));
+        fill(&mut spool, 0..5).await;
+        assert!(spool.read().await.is_err());
+    }
+}
