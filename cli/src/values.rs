@@ -46,14 +46,6 @@ pub fn fraction(text: &str) -> Result<f64, String> {
     if (0.05..=0.5).contains(&share) { Ok(share) } else { Err(wrong()) }
 }
 
-/// The name of a zone. It may be empty, which is what Kubernetes passes for a missing label.
-pub(crate) fn zone(text: &str) -> Result<String, String> {
-    if text.len() > 255 || text.trim() != text || text.contains(char::is_control) {
-        return Err("a zone has at most 255 bytes, no control characters, and no space at either end".to_owned());
-    }
-    Ok(text.to_owned())
-}
-
 fn split_number(text: &str) -> (&str, &str) {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

@@ -11,7 +11,7 @@ use super::{
     server,
     tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
 };
-use crate::values::{bytes, fraction, http_url, zone};
+use crate::values::{bytes, fraction, http_url};
 
 /// Options of an executor.
 #[derive(Debug, clap::Args)]
@@ -71,7 +71,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..))]
     restores: u16,
     /// What it fails together with, as a rack or an availability zone: replicas are spread over zones
-    #[arg(long, value_name = "NAME", env = "ANCHO_ZONE", value_parser = zone)]
+    #[arg(long, value_name = "NAME", env = "ANCHO_ZONE")]
     zone: Option<String>,
     /// Port for /metrics, /health and /v1/ready, at the address it listens on; without it nothing is served
     #[arg(long, value_name = "PORT")]

@@ -69,19 +69,3 @@ fn replicas_move_apart_and_survive_the_loss_of_a_zone() {
         cluster.stop().await
     });
 }
-
-#[test]
-fn invalid_zones_are_refused() {
-    run(async {
-        let long = "z".repeat(256);
-        for (zone, is_valid) in
-            [("", true), ("rack 1/ü", true), ("east ", false), ("a\nb", false), (long.as_str(), false)]
-        {
-            // With a valid zone it stops at the missing flags.
-            let output = Command::new(binary()?).arg("executor").env_clear().env("ANCHO_ZONE", zone).output().await?;
-            let cause = if is_valid { "required arguments" } else { "a zone has at most 255 bytes" };
-            ensure!(String::from_utf8_lossy(&output.stderr).contains(cause), "{zone:?}: {output:?}");
-        }
-        Ok(())
-    });
-}
