@@ -321,6 +321,7 @@ impl Client {
     ///
     /// # Errors
     /// The server's error or a broken connection.
+    #[doc(hidden)]
     pub async fn append_stream(
         &self,
         table: &str,
