@@ -8,6 +8,7 @@
 #   make test-full     the same with the long series in full, and an upgrade from the last release
 #   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
+#   make test-history  transactions under random faults, checked for serializability (MINUTES=30 SEED=1)
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: an hour on 2 cores, cold)
 #   make install  it, with systemd units and shell completions                      (PREFIX=/usr/local)
 #   make dist     the same as an archive
@@ -48,7 +49,7 @@ FEATURES = $(if $(filter all,$(CONNECTORS)),,--no-default-features $(addprefix -
 ifeq ($(TEST_PROFILE),gate)
 TEST_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
 endif
-build-tests test test-crate test-full test-ignored nightly docs: export RUSTC_WORKSPACE_WRAPPER = $(TEST_COMPILER)
+build-tests test test-crate test-full test-ignored test-history nightly docs: export RUSTC_WORKSPACE_WRAPPER = $(TEST_COMPILER)
 # Direct calls, and code that fits huge pages (docs/decisions/0010-quick-profile-and-features.md). This is how `cargo clippy --`
 # passes flags: unlike RUSTFLAGS, they reach only the workspace's crates.
 ifeq ($(shell uname -sm),Linux x86_64)
@@ -117,6 +118,13 @@ nightly: $(ANCHO_RELEASED_BINARY) build-tests
 	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) ANCHO_SIM_RUNS=$(RUNS) \
 	  ANCHO_FAULT_ROUNDS=5 ANCHO_GATE=full NEXTEST_PROFILE=nightly \
 	  .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored all $(TEST_ARGS)
+
+# See "Histories under faults" in integration/README.md.
+MINUTES ?= 30
+.PHONY: test-history
+test-history: build-tests
+	ANCHO_HISTORY_SECONDS=$$(($(MINUTES) * 60)) ANCHO_HISTORY_SEED=$(SEED) NEXTEST_PROFILE=nightly \
+	  .ci/test --cargo-profile $(TEST_PROFILE) --no-capture faults::histories::full::faults_
 
 # Rewrites the generated parts of the manual: flags, table options and errors.
 docs: build-tests

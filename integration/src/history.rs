@@ -11,6 +11,8 @@
 //!
 //! [`cycles`] checks that a history is also serializable.
 pub mod cycles;
+#[doc(hidden)]
+pub mod lists;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +29,7 @@ pub struct Seen {
 }
 
 /// What a client knows of the end of a transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Outcome {
     /// Applied.
     Applied,

@@ -50,7 +50,7 @@ pub struct Committed {
 }
 
 /// For each transaction, those that must come after it, and why.
-type Graph = BTreeMap<u64, BTreeMap<u64, &'static str>>;
+pub(super) type Graph = BTreeMap<u64, BTreeMap<u64, &'static str>>;
 
 /// The writer and the group of each version of a row.
 type Versions = BTreeMap<u64, (u64, Option<u64>)>;
@@ -74,11 +74,7 @@ fn graph(history: &[Committed]) -> Result<Graph, String> {
         }
     }
     let mut graph = Graph::new();
-    let mut edge = |from: u64, to: u64, why: &'static str| {
-        if from != to {
-            graph.entry(from).or_default().entry(to).or_insert(why);
-        }
-    };
+    let mut edge = |from: u64, to: u64, why: &'static str| add_edge(&mut graph, from, to, why);
     for versions in rows.values() {
         for (earlier, later) in versions.values().zip(versions.values().skip(1)) {
             edge(earlier.0, later.0, "ww");
@@ -100,11 +96,30 @@ fn graph(history: &[Committed]) -> Result<Graph, String> {
                 }
             }
         }
-        for later in history.iter().filter(|later| reader.ended < later.began) {
-            edge(reader.number, later.number, "time");
+    }
+    add_real_time(&mut graph, history.iter().map(|t| (t.began, t.ended, t.number)).collect());
+    Ok(graph)
+}
+
+pub(super) fn add_edge(graph: &mut Graph, from: u64, to: u64, why: &'static str) {
+    if from != to {
+        graph.entry(from).or_default().entry(to).or_insert(why);
+    }
+}
+
+/// Orders transactions, given as beginning, end and number, that do not overlap. Implied edges are left out.
+pub(super) fn add_real_time(graph: &mut Graph, mut spans: Vec<(u64, u64, u64)>) {
+    spans.sort_unstable();
+    for &(_, ended, number) in &spans {
+        let mut first_end = u64::MAX;
+        for &(began, end, later) in &spans[spans.partition_point(|span| span.0 <= ended)..] {
+            if began > first_end {
+                break;
+            }
+            first_end = first_end.min(end);
+            add_edge(graph, number, later, "time");
         }
     }
-    Ok(graph)
 }
 
 /// The oldest and the newest version of a row that a read may have seen.
@@ -116,27 +131,22 @@ fn seen(versions: &Versions, key: Key, predicate: Predicate, returned: Option<u6
     Some((0, newest.map_or(0, |(version, _)| *version)))
 }
 
-fn cycle(mut graph: Graph) -> Option<String> {
-    // A transaction that nothing follows is in no cycle.
-    loop {
-        let remaining: BTreeSet<u64> = graph.keys().copied().collect();
-        graph.retain(|_, later| {
-            later.retain(|number, _| remaining.contains(number));
-            !later.is_empty()
-        });
-        if graph.len() == remaining.len() {
-            break;
+/// A depth-first search that removes each edge as it follows it.
+pub(super) fn cycle(mut graph: Graph) -> Option<String> {
+    let (mut path, mut on_path) = (Vec::<(u64, &str)>::new(), BTreeSet::new());
+    let mut at = *graph.keys().next()?;
+    while !on_path.contains(&at) {
+        if let Some((next, why)) = graph.get_mut(&at).and_then(BTreeMap::pop_first) {
+            path.push((at, why));
+            on_path.insert(at);
+            at = next;
+        } else {
+            graph.remove(&at);
+            at = path.pop().map(|(number, _)| number).or_else(|| graph.keys().next().copied())?;
+            on_path.remove(&at);
         }
     }
-    // Now every path goes on, so it comes back to one of its steps.
-    let (mut at, mut path) = (*graph.keys().next()?, Vec::<(u64, &str)>::new());
-    loop {
-        if let Some(start) = path.iter().position(|(number, _)| *number == at) {
-            let steps: Vec<String> = path[start..].iter().map(|(number, why)| format!("{number} -{why}->")).collect();
-            return Some(format!("dependency cycle: {} {at}", steps.join(" ")));
-        }
-        let (next, why) = graph.get(&at)?.first_key_value()?;
-        path.push((at, *why));
-        at = *next;
-    }
+    let steps = path.iter().skip_while(|(number, _)| *number != at);
+    let steps: Vec<String> = steps.map(|(number, why)| format!("{number} -{why}->")).collect();
+    Some(format!("dependency cycle: {} {at}", steps.join(" ")))
 }

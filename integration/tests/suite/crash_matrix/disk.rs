@@ -39,13 +39,13 @@ pub(super) fn check_tidy(partitions: &Path) -> anyhow::Result<()> {
 
 /// A disk of its own for a folder.
 #[derive(Debug)]
-pub(super) struct SmallDisk {
+pub(crate) struct SmallDisk {
     dir: PathBuf,
 }
 
 impl SmallDisk {
     /// Mounts an empty disk in memory over a folder and copies there what the folder holds.
-    pub(super) fn mount_over(dir: &Path, bytes: u64) -> anyhow::Result<Self> {
+    pub(crate) fn mount_over(dir: &Path, bytes: u64) -> anyhow::Result<Self> {
         let aside = dir.with_extension("aside");
         fs::rename(dir, &aside)?;
         fs::create_dir(dir)?;
@@ -65,7 +65,7 @@ impl SmallDisk {
     }
 
     /// Takes all of it but `free` bytes.
-    pub(super) fn fill(&self, free: u64) -> anyhow::Result<()> {
+    pub(crate) fn fill(&self, free: u64) -> anyhow::Result<()> {
         fs::write(self.ballast(), [])?;
         let bytes = ancho_common::disk::Disk::of(&self.dir, free)?.usable_bytes();
         match fs::write(self.ballast(), vec![0; usize::try_from(bytes)?]) {
@@ -81,7 +81,7 @@ impl SmallDisk {
     }
 
     /// Takes away what fills it.
-    pub(super) fn make_room(&self) -> anyhow::Result<()> {
+    pub(crate) fn make_room(&self) -> anyhow::Result<()> {
         fs::remove_file(self.ballast()).context("take the ballast away")
     }
 }

@@ -1,6 +1,6 @@
 //! An executor dies, or its disk becomes full, exactly at each durable step of the storage engine while statements of every
 //! kind run. Afterwards the tables hold what was asked for, once, and its disk no file that nothing names.
-mod disk;
+pub(crate) mod disk;
 mod full;
 mod load;
 mod upkeep;

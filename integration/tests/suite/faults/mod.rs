@@ -2,6 +2,7 @@
 //! there exactly once, no read is wrong or short, and every statement ends.
 mod aggregates;
 mod cold;
+mod histories;
 mod index_joins;
 mod journals;
 pub(crate) mod ledger;
