@@ -97,6 +97,11 @@ impl Bench<'_> {
                 self.clusters.select(None).await?;
                 self.clusters.start(executors, self.args.streams).await?;
                 let mut connection = Connection::open(self.clusters.url()).await?;
+                for run in 0..self.args.warmup {
+                    let mut warmup = datasets.clone();
+                    warmup[0]["name"] = format!("warmup_{run}").into();
+                    apply(&mut connection, &warmup).await?;
+                }
                 model = self.clusters.attach(self.limit)?;
                 self.clusters.enforce(true)?;
                 let (before, start) = (self.clusters.clocks()?, Instant::now());
