@@ -216,10 +216,21 @@ impl Feed {
                 }
                 self.lineage_is_stale |= outline_differs(before, after);
             }
+            // The copy of a relayout is assigned under its table's name.
+            if change.before.zip(change.after).is_some_and(|(before, after)| before.name != after.name)
+                && let Some(copy) = state.relayout(change.id).and_then(|job| job.copy)
+                && let Some(is_current) = self.tables.get_mut(&copy)
+            {
+                *is_current = false;
+                found.extend(self.told_of(copy));
+            }
             for (id, before, after) in change.partitions() {
                 let is_party = |p: &Partition| p.owners.contains(&self.executor) || p.eligible.contains(&self.executor);
+                // A swap takes a partition to another table, and its move goes on unchanged.
+                let is_mover = |known: &Move| known.from == self.executor || known.to == self.executor;
                 if before.is_some_and(is_party)
                     || after.is_some_and(is_party)
+                    || state.moves.get(id).is_some_and(is_mover)
                     || self.told.contains_key(&(change.id, *id))
                 {
                     found.push((change.id, *id));
