@@ -26,6 +26,8 @@ pub struct Client {
     pub only_reads: bool,
     reads: u32,
     now: Option<Asked>,
+    /// Writes that were sent beside it and are not repeated, by call.
+    beside: BTreeMap<u64, Operation>,
 }
 
 #[derive(Debug)]
@@ -43,7 +45,7 @@ impl Client {
     pub fn start(schedulers: usize, context: &mut Context<'_>) -> Self {
         let wait = context.between(500, 3_000);
         context.after(wait, Timer::Operate);
-        Self { schedulers, only_reads: false, reads: 0, now: None }
+        Self { schedulers, only_reads: false, reads: 0, now: None, beside: BTreeMap::new() }
     }
 
     /// Handles a message.
@@ -96,13 +98,31 @@ impl Client {
 
     fn send(&mut self, context: &mut Context<'_>) {
         let scheduler = Node::Scheduler(context.rng.random_range(0..self.schedulers));
-        if let Some(asked) = &mut self.now {
-            asked.attempts += 1;
-            asked.call = context.call(scheduler, Call::Ask(asked.ask.clone()), CLIENT_LIMIT);
+        let Some(asked) = &mut self.now else { return };
+        asked.attempts += 1;
+        asked.call = context.call(scheduler, Call::Ask(asked.ask.clone()), CLIENT_LIMIT);
+        let Ask::Write { table, shape, .. } = &asked.ask else { return };
+        if shape.is_small_insert() {
+            for _ in 0..context.rng.random_range(0..3) {
+                let operation = context.number();
+                let ask = Ask::Write { operation, table: table.clone(), shape: *shape };
+                self.beside.insert(context.call(scheduler, Call::Ask(ask), CLIENT_LIMIT), operation);
+            }
+        }
+        // A proxy sends it a second time, and drops that answer.
+        if context.rng.random_ratio(1, 10) {
+            asked.failed = false;
+            let other = Node::Scheduler(context.rng.random_range(0..self.schedulers));
+            context.call(other, Call::Ask(asked.ask.clone()), CLIENT_LIMIT);
         }
     }
 
     fn told(&mut self, call: u64, told: Told, context: &mut Context<'_>) {
+        match (self.beside.remove(&call), &told) {
+            (Some(operation), Told::Done) => context.oracle.told_done(operation),
+            (Some(operation), Told::Failed(..)) => context.oracle.told_failed(operation),
+            _ => {}
+        }
         let Some(asked) = self.now.as_mut().filter(|asked| asked.call == call) else { return };
         asked.failed &= matches!(told, Told::Failed(..));
         let pause = context.between(20, if self.only_reads { 1_500 } else { 600 });

@@ -1,10 +1,10 @@
 //! What survives the crash of an executor: its identity and its partitions, each a list of versions and a set of staged
-//! writes. A row is the number of the operation that added it.
+//! writes. A row is a number: that of the operation that added it, and one more digit.
 use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_common::ids::{ExecutorId, PartitionId, WriteId};
 
-/// A client's operation; also the value of the row that it adds.
+/// A client's operation; also the type of a row.
 pub type Operation = u64;
 
 /// What a write does to one partition.

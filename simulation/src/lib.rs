@@ -10,16 +10,16 @@
 //! |---|---|
 //! | `ClusterState::apply`, its stored form, `violations`, the memory of requests | applied by each scheduler from its own log |
 //! | `placement::{plan, stamp, moves, replicas}`, `sessions::absence` | the leader, before it writes |
+//! | `commit` | any scheduler, from a prepared write to its end |
 //! | `sessions::moving` | the leader, who carries moves on |
 //! | `sessions::{ledger, claims, assignments}` | the leader's end of a session |
 //! | `snapshot::{change::step, Head}` | any scheduler, when it publishes or pins in the simulated [`store`] |
 //! | `Lease`, `Unacknowledged`, `Assignments`, `host::tenure` | the executor's end of it, and its partitions |
 //!
-//! The log under it is a model ([`raft`]) with the rules of the library, as are the steps of a write and of a read between these
+//! The log under it is a model ([`raft`]) with the rules of the library, as are the calls of a write and of a read between these
 //! decisions ([`scheduler`]) and the disk ([`disk`]).
 //!
-//! `tests/seeds.rs` runs 50 seeds in `make test` and 200 in `make test-full`. `ANCHO_SIM_RUNS` sets another number,
-//! `ANCHO_SIM_SEED` runs one with its trace.
+//! The README says how to run seeds, and how to remove a fencing check.
 //!
 //! A new command of the state needs a place that proposes it ([`scheduler`]) and, where it promises something, a check in the
 //! [`oracle`]; everything it does to assignments and epochs is checked without being named.
@@ -29,6 +29,8 @@ pub mod context;
 pub mod disk;
 pub mod executor;
 pub mod fault;
+#[doc(hidden)]
+pub mod fence;
 pub mod message;
 pub mod network;
 pub mod oracle;

@@ -151,6 +151,13 @@ pub enum Shape {
     Overwrite { seed: u64 },
 }
 
+impl Shape {
+    /// Whether it joins a group commit.
+    pub(crate) fn is_small_insert(self) -> bool {
+        matches!(self, Self::Insert { seed } if seed % 5 < 2)
+    }
+}
+
 /// An answer.
 #[derive(Debug, Clone)]
 pub enum Answer {

@@ -1,20 +1,5 @@
-//! Knows everything that happened, and says when something must not have. The named checks:
-//!
-//! | id | what must hold |
-//! |---|---|
-//! | `STATE` | the state machine's own invariants ([`violations`]) hold after every entry; versions and epochs never go back |
-//! | `AGREE` | all schedulers apply the same entries and get the same state, also from a stored copy |
-//! | `DURABLE` | when a write is committed, every part of it is on the disk of each owner that the state names |
-//! | `ONCE` | an operation is applied once, whatever its request goes through, and a row is deleted once |
-//! | `ANSWER` | what a client was told is so: done is applied, failed never is |
-//! | `READ` | a read shows exactly the rows committed up to its versions, and all that was acknowledged before it began |
-//! | `LEASE` | an executor that is given up serves nothing any more, by its own clock |
-//! | `FENCE` | partitions are taken only from executors that serve nothing any more, or that hand them over |
-//! | `MOVE` | who a partition is handed over to has every committed row of it |
-//! | `PUBLISH` | a head never goes back, lists each snapshot once and in order, and keeps its pin and what restores need |
-//! | `SNAPSHOT` | a snapshot holds exactly what its table held at one commit |
-//! | `RESTORE` | a partition is failed over only if the store has every committed row, from each place that a restore may begin at |
-//! | `SETTLE` | once faults stop, everything is up, placed and served again, and nothing is left staged |
+//! Knows everything that happened, and says when something must not have. The README lists the checks.
+pub(crate) mod commits;
 mod snapshots;
 
 use std::{
@@ -22,7 +7,10 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId};
+use ancho_common::{
+    ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
+    release::ClusterVersion,
+};
 use ancho_control::state::{
     ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response, TableName, violations,
 };
@@ -31,6 +19,8 @@ use ancho_executor::session::Lease;
 use crate::{
     clock::{Clock, Time},
     disk::{Change, ExecutorDisk, Operation, rows},
+    fence::Fence,
+    message::Node,
     store::Store,
 };
 
@@ -112,6 +102,20 @@ pub struct Oracle {
     newest_term: u64,
     /// The versions of its partitions at each version of a table.
     cuts: BTreeMap<(TableId, u64), BTreeMap<PartitionId, u64>>,
+    /// The last event of its source that each dataset has.
+    events: BTreeMap<TableId, u64>,
+    /// Names that a table got by a rename.
+    renamed: BTreeSet<TableName>,
+    pub(crate) promises: BTreeMap<WriteId, commits::Promise>,
+    /// The nodes that are not upgraded yet, with the newest cluster version that they support.
+    pub(crate) old_releases: BTreeMap<Node, ClusterVersion>,
+    /// That version for each incarnation of an executor.
+    pub(crate) executor_releases: BTreeMap<String, ClusterVersion>,
+    /// The checks that this run does without.
+    pub(crate) removed: Vec<Fence>,
+    pub(crate) reached: BTreeMap<&'static str, u64>,
+    /// Applied entries that the trace has not taken yet, if there is one.
+    pub(crate) untraced: Option<Vec<String>>,
 }
 
 impl Oracle {
@@ -200,7 +204,12 @@ impl Oracle {
             if !self.requests.insert(request.id) {
                 self.fail("ONCE", format!("request {} is applied again by entry {index}", request.id));
             }
+            if let Some(lines) = &mut self.untraced {
+                lines.push(format!("entry {index}: {:?} => {:?}", request.command, response.outcome));
+            }
             self.command(&before, request, response, (disks, store), time);
+            self.check_outcome(&before, &request.command, response);
+            self.check_model(&before);
         }
         if let Some(violation) = violations(state).first() {
             self.fail("STATE", format!("after entry {index}: {violation}"));
@@ -216,7 +225,7 @@ impl Oracle {
         time: Time,
     ) {
         let state = Arc::clone(&self.state);
-        match (&request.command, &response.outcome) {
+        match (commits::layers(&request.command).last().unwrap_or(&request.command), &response.outcome) {
             (Command::CommitWrite { write_id, .. }, Ok(Outcome::Committed { parts })) => {
                 self.committed(&state, *write_id, parts, disks);
             }
@@ -236,6 +245,9 @@ impl Oracle {
                         self.fail("LEASE", format!("executor {executor} is marked down while its session lasts"));
                     }
                 }
+            }
+            (Command::RenameTable { to, .. }, Ok(_)) => {
+                self.renamed.insert(to.clone());
             }
             (Command::RecordSnapshot { table, snapshot }, Ok(_)) => self.recorded(*table, snapshot, store),
             _ => {}
@@ -263,8 +275,17 @@ impl Oracle {
                 continue;
             }
             if matches!(request.command, Command::ChangeReplicas { .. }) {
-                // Those who go are fenced by the epoch; that those who stay have everything, `DURABLE` has seen to.
+                // Those who go are fenced by the epoch, so they may still hold a lease.
                 self.counts.replica_changes += 1;
+                for (rank, owner) in former.owners.iter().enumerate().filter(|(_, o)| !partition.owners.contains(o)) {
+                    self.replica_dropped(partition, disks);
+                    if partition.version > 0
+                        && before.serving(owner, former).is_some()
+                        && self.serves(owner, None, time)
+                    {
+                        self.reach(if rank == 0 { "live primary dropped" } else { "live follower dropped" });
+                    }
+                }
                 continue;
             }
             if partition.version > 0 {
@@ -312,14 +333,10 @@ impl Oracle {
             return;
         }
         self.counts.commits += 1;
-        let operation = intent.operation;
-        if let Some(former) = self.done.insert(operation, write) {
-            self.fail("ONCE", format!("operation {operation} is applied by write {former} and by write {write}"));
-        }
-        if self.never.contains(&operation) {
-            self.fail("ANSWER", format!("operation {operation} is applied after its client was told that it is not"));
-        }
-        if !parts.iter().map(|p| &p.partition).eq(intent.parts.keys()) {
+        self.operation_applied(intent.operation, write);
+        self.check_promise(write);
+        if parts.len() != intent.parts.len() || !intent.parts.keys().all(|id| parts.iter().any(|p| p.partition == *id))
+        {
             self.fail("ONCE", format!("write {write} is committed with other parts than it has"));
         }
         let replaced = parts.first().filter(|_| intent.parts.values().any(|change| change.overwrite));
@@ -356,6 +373,15 @@ impl Oracle {
             if !held && !self.lost.contains(&id) {
                 self.fail("DURABLE", format!("write {write} is committed and not on the owner of partition {id}"));
             }
+        }
+    }
+
+    fn operation_applied(&mut self, operation: Operation, write: WriteId) {
+        if let Some(former) = self.done.insert(operation, write) {
+            self.fail("ONCE", format!("operation {operation} is applied by write {former} and by write {write}"));
+        }
+        if self.never.contains(&operation) {
+            self.fail("ANSWER", format!("operation {operation} is applied after its client was told that it is not"));
         }
     }
 
@@ -418,7 +444,10 @@ impl Oracle {
             }
         }
         let state = Arc::clone(&self.state);
-        if let Some(table) = state.table(table) {
+        // Another table with acknowledged rows may have got the name during the read.
+        if let Some(table) = state.table(table)
+            && (!self.renamed.contains(&table.name) || answer.keys().any(|id| table.partitions.contains_key(id)))
+        {
             for partition in table.partitions.keys().filter(|p| floors.contains_key(p) && !answer.contains_key(p)) {
                 self.fail("READ", format!("partition {partition} is missing in an answer"));
             }

@@ -1,12 +1,12 @@
 //! One run: a while of faults, then peace, then the question whether everything has settled.
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use ancho_control::{
     placement::{PlacementPolicy, plan},
     state::{Liveness, Partition},
 };
 
-use crate::{oracle::Counts, world::World};
+use crate::{fence::Fence, oracle::Counts, world::World};
 
 /// Things go wrong for so long.
 const FAULTS: Duration = Duration::from_secs(60);
@@ -31,8 +31,18 @@ pub struct Report {
 /// Runs a seed.
 #[must_use]
 pub fn run(seed: u64, traced: bool) -> Report {
-    let mut world = World::new(seed, traced);
+    run_without(&[], seed, traced).0
+}
+
+/// Runs a seed with some checks removed. Also returns how often it reached each situation.
+#[doc(hidden)]
+#[must_use]
+pub fn run_without(fences: &[Fence], seed: u64, traced: bool) -> (Report, BTreeMap<&'static str, u64>) {
+    let mut world = World::without(fences, seed, traced);
     world.run_with_faults_until(FAULTS);
+    if world.oracle.broken.is_some() {
+        return report(world);
+    }
     world.heal();
     world.run_until(FAULTS + PEACE);
     world.only_reads();
@@ -44,11 +54,32 @@ pub fn run(seed: u64, traced: bool) -> Report {
     }
     let reads = world.oracle.counts.reads;
     world.run_until(FAULTS + PEACE + SETTLING + READING);
-    let filled = world.oracle.state.tables.values().any(|table| !table.partitions.is_empty());
+    let filled = world.oracle.state.listed().any(|table| table.name.schema == "public" && !table.partitions.is_empty());
     if world.oracle.counts.reads == reads && world.oracle.lost.is_empty() && filled {
         world.oracle.fail("SETTLE", "no table can be read");
     }
-    Report { broken: world.oracle.broken.clone(), counts: world.oracle.counts, trace: world.trace().to_vec() }
+    report(world)
+}
+
+/// The trace of a failed run ends with the state and the disks.
+fn report(world: World) -> (Report, BTreeMap<&'static str, u64>) {
+    let (mut trace, state) = (world.trace().to_vec(), &world.oracle.state);
+    if world.oracle.broken.is_some() && !trace.is_empty() {
+        for table in state.tables.values() {
+            trace.push(format!("table {} {}: {:?}", table.id, table.name, table.params));
+            for Partition { id, epoch, version, owners, eligible, .. } in table.partitions.values() {
+                trace.push(format!(
+                    "  partition {id}: epoch {epoch}, version {version}, {owners:?}, eligible {eligible:?}"
+                ));
+                for (disk, held) in world.disks.iter().filter_map(|disk| Some((&disk.id, disk.partitions.get(id)?))) {
+                    trace.push(format!("    on {disk}: version {}, staged {:?}", held.version(), held.staged.keys()));
+                }
+            }
+        }
+        trace.extend(state.executors.values().map(|executor| format!("{executor:?}")));
+        trace.push(format!("moves: {:?}; lost with a disk: {:?}", state.moves, world.oracle.lost));
+    }
+    (Report { broken: world.oracle.broken, counts: world.oracle.counts, trace }, world.oracle.reached)
 }
 
 fn check_settled(world: &mut World) {
@@ -65,7 +96,9 @@ fn check_settled(world: &mut World) {
     if !todo.is_empty() {
         world.oracle.fail("SETTLE", format!("there is still work: {todo}"));
     }
-    if !state.moves.is_empty() {
+    // What there is of a partition that is lost stays until somebody accepts the loss.
+    let unserved = |id| state.find_partition(id).is_some_and(|(_, p)| state.serving_owner(p).is_none());
+    if state.moves.keys().any(|id| !(lost.contains(id) && unserved(*id))) {
         world.oracle.fail("SETTLE", format!("partitions still move: {:?}", state.moves));
     }
     for table in state.tables.values() {
@@ -87,8 +120,6 @@ fn check_settled(world: &mut World) {
         }
     }
     for disk in &world.disks {
-        // What there is of a partition that is lost stays until somebody accepts the loss.
-        let unserved = |id| state.find_partition(id).is_some_and(|(_, p)| state.serving_owner(p).is_none());
         let left: Vec<_> = disk.copies.keys().filter(|id| !(lost.contains(id) && unserved(**id))).collect();
         if !left.is_empty() {
             world.oracle.fail("SETTLE", format!("copies of {left:?} are left on {}", disk.id));

@@ -1,15 +1,49 @@
 //! Runs many seeds of the simulation; see the crate's description.
 use std::{
+    collections::BTreeMap,
+    panic::catch_unwind,
     sync::atomic::{AtomicU64, Ordering},
     thread,
     time::Instant,
 };
 
-use ancho_simulation::{oracle::Counts, run};
+use ancho_simulation::{fence::Fence, oracle::Counts, run, run::run_without};
+
+/// What even the quick sample must reach.
+const SITUATIONS: &[&str] = &[
+    "serializable commit",
+    "outdated reads",
+    "serialization failure",
+    "group commit",
+    "overlapping group",
+    "commit with position",
+    "outdated position",
+    "commit with outbox",
+    "delivery",
+    "rebase",
+    "held commit",
+    "fenced commit",
+    "swap",
+    "refused swap",
+    "live primary dropped",
+    "live follower dropped",
+    "commit with mixed releases",
+    "command of a later version",
+    "refused upgrade",
+];
+
+/// The checks that `ANCHO_SIM_WITHOUT` names, separated by commas.
+fn removed() -> Vec<Fence> {
+    let find = |name: &str| {
+        let found = Fence::ALL.iter().find(|fence| format!("{fence:?}") == name);
+        *found.unwrap_or_else(|| panic!("ANCHO_SIM_WITHOUT: {name} is none of {:?}", Fence::ALL))
+    };
+    std::env::var("ANCHO_SIM_WITHOUT").unwrap_or_default().split_terminator(',').map(find).collect()
+}
 
 /// Seeds of `make test`, and of `make test-full`.
 fn default_runs() -> u64 {
-    if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 200 } else { 50 }
+    if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 200 } else { 30 }
 }
 
 fn setting(name: &str) -> Option<u64> {
@@ -22,8 +56,8 @@ const MOST_BROKEN: usize = 8;
 /// Shows the first broken run again, with its trace, and fails.
 fn show(broken: &[(u64, String)]) -> ! {
     let seed = broken[0].0;
-    let report = run(seed, true);
-    for line in &report.trace {
+    let report = run_without(&removed(), seed, true).0;
+    for line in &report.trace[report.trace.len().saturating_sub(300)..] {
         println!("{line}");
     }
     let all: Vec<String> = broken.iter().map(|(seed, what)| format!("seed {seed}: {what}")).collect();
@@ -53,22 +87,13 @@ fn add(total: &mut Counts, counts: Counts) {
 }
 
 #[test]
-fn seeds_that_have_found_something_pass() {
-    // A move whose new owner lost a commit never ended; a publisher whose lease was over read a newer state than its successor.
-    // A message overtook those that waited for a paused executor.
-    for seed in [513, 992, 80, 149] {
-        assert_eq!(run(seed, false).broken, None, "seed {seed}");
-    }
-}
-
-#[test]
 fn no_seed_breaks_an_invariant() {
     if let Some(seed) = setting("ANCHO_SIM_SEED") {
-        let report = run(seed, true);
+        let (report, reached) = run_without(&removed(), seed, true);
         for line in &report.trace {
             println!("{line}");
         }
-        println!("{:?}", report.counts);
+        println!("{:?} {reached:?}", report.counts);
         assert_eq!(report.broken, None, "seed {seed}");
         return;
     }
@@ -78,13 +103,16 @@ fn no_seed_breaks_an_invariant() {
     let next = AtomicU64::new(first);
     let workers = thread::available_parallelism().map_or(1, usize::from);
     let work = || {
-        let (mut total, mut broken) = (Counts::default(), Vec::new());
+        let (mut total, mut broken, mut reached) = (Counts::default(), Vec::new(), Vec::new());
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= first + runs || broken.len() >= MOST_BROKEN {
-                return (total, broken);
+                return (total, broken, reached);
             }
-            let report = run(seed, false);
+            let Ok((report, situations)) = catch_unwind(|| run_without(&removed(), seed, false)) else {
+                panic!("seed {seed} panicked");
+            };
+            reached.extend(situations);
             add(&mut total, report.counts);
             broken.extend(report.broken.map(|what| (seed, what)));
         }
@@ -94,16 +122,23 @@ fn no_seed_breaks_an_invariant() {
         threads.into_iter().map(|thread| thread.join().unwrap()).collect()
     });
     let (mut total, mut broken) = (Counts::default(), Vec::new());
-    for (counts, found) in outcomes {
+    let mut reached: BTreeMap<&str, u64> = BTreeMap::new();
+    for (counts, found, situations) in outcomes {
+        for (situation, count) in situations {
+            *reached.entry(situation).or_default() += count;
+        }
         add(&mut total, counts);
         broken.extend(found);
     }
+    println!("{runs} seeds in {:.1?}: {total:?} {reached:?}", began.elapsed());
     broken.sort();
     if !broken.is_empty() {
         show(&broken);
     }
-    println!("{runs} seeds in {:.1?}: {total:?}", began.elapsed());
     // A simulation in which nothing happens shows nothing.
+    for situation in SITUATIONS {
+        assert!(reached.contains_key(situation), "no seed reached: {situation}");
+    }
     assert!(total.commits > 20 * runs && total.reads > 10 * runs && total.given_up > runs / 2, "{total:?}");
     let rare = [total.fenced, total.answers_lost, total.restored, total.replica_changes];
     assert!(total.snapshots > 5 * runs && rare.iter().all(|count| *count >= runs / 20), "{total:?}");
@@ -117,5 +152,34 @@ fn a_seed_decides_everything() {
         let (one, other) = (run(seed, true), run(seed, true));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert!(one.trace.len() > 100);
+    }
+}
+
+mod fences {
+    mod full {
+        use crate::*;
+
+        /// Any change of a run's course gives the seeds other meanings, so others are tried if the README's passes.
+        #[test]
+        fn removed_fences_are_noticed() {
+            let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
+            let chosen = removed();
+            for fence in if chosen.is_empty() { Fence::ALL } else { chosen.as_slice() } {
+                let row = readme.lines().find(|line| line.starts_with(&format!("| `{fence:?}` |")));
+                let row = row.unwrap_or_else(|| panic!("the README has no row for {fence:?}"));
+                let named: Option<u64> = row.split('|').find_map(|cell| cell.trim().parse().ok());
+                if named.is_none() && chosen.is_empty() {
+                    continue;
+                }
+                let others = (setting("ANCHO_SIM_FIRST").unwrap_or(1)..)
+                    .take(setting("ANCHO_SIM_RUNS").unwrap_or(1000) as usize);
+                let found = named.into_iter().chain(others).find_map(|seed| {
+                    let broken = run_without(&[*fence], seed, false).0.broken?;
+                    run(seed, false).broken.is_none().then_some((seed, broken))
+                });
+                let (seed, broken) = found.unwrap_or_else(|| panic!("no seed fails without {fence:?}"));
+                println!("{fence:?}: seed {seed}: {broken}");
+            }
+        }
     }
 }

@@ -3,9 +3,12 @@
 //! * [`state`] – the replicated state and its pure transition function
 //! * [`placement`] – which executor should hold which partition, as a pure function of the state
 //! * [`refresh`] – when each dataset is refreshed next, likewise
+//! * `commit` – the steps of a commit, likewise
 //! * [`raft`] – the replicated log
 //! * [`sessions`] – executors' leases, heartbeats and assignments
 pub mod archive;
+#[doc(hidden)]
+pub mod commit;
 pub mod placement;
 pub mod raft;
 pub mod refresh;

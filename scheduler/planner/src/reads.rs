@@ -13,7 +13,7 @@ use ancho_common::{
     ids::{PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
 };
-use ancho_control::state::{ClusterState, CommittedPart, Partition, ReadVersions, Table, View, ViewRead};
+use ancho_control::state::{ClusterState, Partition, ReadVersions, Table, View, ViewRead};
 use datafusion::logical_expr::Expr;
 use parking_lot::Mutex;
 
@@ -239,16 +239,7 @@ impl TableReads {
     /// What the commit requires of the table.
     #[must_use]
     pub fn versions(&self) -> ReadVersions {
-        let table = &self.table;
-        let read = self.partitions.iter().filter_map(|id| table.partitions.get(id));
-        let read: Vec<CommittedPart> = read.map(|p| CommittedPart { partition: p.id, version: p.version }).collect();
-        ReadVersions {
-            table: table.id,
-            version: table.version,
-            schema_version: table.schema_version,
-            partitions: (read.len() < table.partitions.len()).then_some(read),
-            newest_partition: table.partitions.keys().next_back().copied().unwrap_or_default(),
-        }
+        ancho_control::commit::read_versions(&self.table, self.partitions.iter().copied())
     }
 
     /// The error of a commit whose reads of this table no longer hold.

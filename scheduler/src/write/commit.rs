@@ -10,9 +10,10 @@ use ancho_common::{
     plan::{router::SentRows, write::WriteTarget},
 };
 use ancho_control::{
+    commit::{Attachments, Coordinator, Round, Step, behind},
     raft::submit::propose,
     sessions::wait_until,
-    state::{ClusterState, Command, CommittedPart, Outcome, StagedPart, WriteRequest},
+    state::{ClusterState, Command, CommittedPart, StagedPart, TransactionPart, WriteRequest},
 };
 use ancho_frontend::caller::{Caller, REQUEST_ID_HEADER};
 use futures::future::join_all;
@@ -21,16 +22,10 @@ use tokio::time::Instant;
 use super::{
     Commit, Staged, WriteKind, Writer,
     calls::{Calls, finish_all},
-    serializable::{Unit, Validation, behind},
+    serializable::{Unit, Validation},
     transaction::{OwnWrite, OwnWrites},
     unique::WrittenKeys,
 };
-
-/// How often a commit is tried on a newer version before the statement starts again.
-const MOST_REBASES: usize = 16;
-
-/// The same for a transaction, which only its client can run again.
-const MOST_ROUNDS: usize = 32;
 
 /// Longest time to wait in one go for a partition to change hands.
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(10);
@@ -57,15 +52,15 @@ impl Writer {
         // It may wait for a reservation, which a timeout or KILL must be able to end.
         let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, searched, unit).await) };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
-        for _ in 0..MOST_REBASES {
-            if validation.is_needed() {
+        let mut coordinator = Coordinator::statement(commit.group.clone());
+        while let Some(round) = coordinator.next_round(validation.is_needed()) {
+            if round == Round::Validate {
                 let state = Box::pin(validation.next_state()).await?;
-                let outdated = behind(&state, target, &parts);
+                let outdated = behind(&state, target.table_id, target.schema_version, &parts);
                 let rebasing = self.rebase_write(&state, (target, sent), &mut parts, &outdated, keys);
                 Box::pin(validation.run(&state, rebasing)).await?;
             }
-            let is_shared = commit.group.len() > 1;
-            let mut command = Command::CommitWrite {
+            let command = Command::CommitWrite {
                 table: target.table_id,
                 write_id: target.write_id,
                 overwrite: commit.kind.overwrites(),
@@ -79,20 +74,19 @@ impl Writer {
                     _ => None,
                 },
                 based_on: commit.based_on,
-                request: (!is_shared).then(|| commit.request.clone()),
+                request: Some(commit.request.clone()),
                 schema_version: target.schema_version,
             };
-            if is_shared {
-                command = Command::CommitGroup { requests: commit.group.clone(), command: Box::new(command) };
-            }
+            let command = coordinator.proposal(command, self.attachments(&validation, entries.clone()));
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
-            let mut command = self.positioned(validation.guard(command));
-            if !entries.is_empty() {
-                command = Command::WithOutbox { command: Box::new(command), parts: entries.clone() };
+            let answer = propose(&self.node, command).await;
+            let step = coordinator.answered(answer, validation.is_needed());
+            if step.may_discard() {
+                staged.reopen();
             }
-            let outdated = match propose(&self.node, command).await {
-                Ok(Outcome::Committed { parts }) => {
+            match step {
+                Step::Publish(parts) => {
                     drop(validation);
                     if let Some(write) = &commit.entries {
                         Box::pin(self.publish_behind(&write.target, &write.sent, &parts)).await;
@@ -104,39 +98,17 @@ impl Writer {
                     }
                     return Ok(commit.request.rows);
                 }
-                // Of a shared commit this says that the very same write was committed before.
-                Ok(Outcome::Repeated { rows }) if is_shared => return Ok(rows),
-                Ok(Outcome::Repeated { rows }) if commit.group.is_empty() => {
-                    staged.reopen();
-                    return Ok(rows);
+                Step::Repeated { rows, .. } => return Ok(rows),
+                Step::Retry => {}
+                Step::Rebase(outdated) => {
+                    self.rebase_write(&self.node.state(), (target, sent), &mut parts, &outdated, keys).await?;
                 }
-                Ok(Outcome::Repeated { .. } | Outcome::Overlaps { .. }) => {
-                    staged.reopen();
-                    return Err(Error::conflict("a request of a group of inserts was applied before"));
+                Step::AwaitHandOver(partitions) => self.wait_for_hand_over(&partitions).await,
+                Step::Abort(error) => return Err(error),
+                // Each member of a group is told with its own request.
+                Step::InDoubt(error) => {
+                    return Err(in_doubt(commit.group.is_empty().then_some(&commit.request), error));
                 }
-                Ok(Outcome::Outdated { parts }) => parts,
-                Ok(Outcome::Closing { partitions }) => {
-                    staged.reopen();
-                    self.wait_for_hand_over(&partitions).await;
-                    continue;
-                }
-                Ok(other) => {
-                    return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
-                }
-                Err(error) => {
-                    // What may have been committed must stay staged: the owners learn the outcome from the state.
-                    if error.kind == ErrorKind::Unknown {
-                        // Each member of a group is told with its own request.
-                        let is_alone = commit.group.is_empty();
-                        return Err(if is_alone { unknown_outcome(&commit.request, &error) } else { error });
-                    }
-                    staged.reopen();
-                    return Err(error);
-                }
-            };
-            staged.reopen();
-            if !validation.is_needed() {
-                self.rebase_write(&self.node.state(), (target, sent), &mut parts, &outdated, keys).await?;
             }
         }
         Err(came_between(target))
@@ -188,35 +160,32 @@ impl Writer {
         let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
         let searched = own.keys().iter().filter(|(_, keys)| keys.depend_on_table()).map(|(table, _)| *table).collect();
         let mut validation = Box::pin(Validation::begin(self, &of_tables, searched, Unit::Transaction)).await;
-        for _ in 0..MOST_ROUNDS {
-            if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
+        let mut coordinator = Coordinator::transaction();
+        while let Some(round) = coordinator.next_round(validation.is_needed()) {
+            if round == Round::Validate
+                && let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await
+            {
                 drop(validation);
                 self.discard_transaction(own).await;
                 return Box::pin(self.unless_repeated(request.as_ref(), error)).await;
             }
             let command = Command::CommitTransaction { parts: own.parts(), request: request.clone() };
-            match propose(&self.node, self.positioned(validation.guard(command))).await {
-                Ok(Outcome::Committed { parts }) => {
+            let command = coordinator.proposal(command, self.attachments(&validation, Vec::new()));
+            let answer = propose(&self.node, command).await;
+            match coordinator.answered(answer, validation.is_needed()) {
+                Step::Publish(parts) => {
                     drop(validation);
                     join_all(own.iter().map(|write| self.publish(&write.target, &write.sent, &parts))).await;
                     return Ok(());
                 }
-                Ok(Outcome::Repeated { .. }) => {
+                Step::Repeated { .. } => {
                     self.discard_transaction(own).await;
                     return Ok(());
                 }
-                Ok(Outcome::Outdated { .. }) => {}
-                Ok(Outcome::Closing { partitions }) => self.wait_for_hand_over(&partitions).await,
-                Ok(other) => {
-                    return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
-                }
-                // What may have been committed must stay staged: the owners learn the outcome from the state.
-                Err(error) if error.kind == ErrorKind::Unknown => {
-                    return Err(request
-                        .as_ref()
-                        .map_or_else(|| error.clone(), |request| unknown_outcome(request, &error)));
-                }
-                Err(error) => {
+                Step::Retry | Step::Rebase(_) => {}
+                Step::AwaitHandOver(partitions) => self.wait_for_hand_over(&partitions).await,
+                Step::InDoubt(error) => return Err(in_doubt(request.as_ref(), error)),
+                Step::Abort(error) => {
                     self.discard_transaction(own).await;
                     return Err(super::transaction::given_up(error));
                 }
@@ -235,18 +204,17 @@ impl Writer {
         }
     }
 
-    fn positioned(&self, commit: Command) -> Command {
-        if self.positions.is_empty() {
-            return commit;
-        }
-        Command::WithPositions { command: Box::new(commit), positions: self.positions.clone() }
+    fn attachments(&self, validation: &Validation<'_>, outbox: Vec<TransactionPart>) -> Attachments {
+        Attachments { reads: validation.validated(), positions: self.positions.clone(), outbox }
     }
 
     /// Checks the writes and the reads of a transaction against the commits since its last round.
     async fn catch_up(&self, own: &mut OwnWrites, validation: &mut Validation<'_>) -> Result<()> {
         let state = validation.next_state().await?;
-        let outdated: Vec<CommittedPart> =
-            own.iter().flat_map(|write| behind(&state, &write.target, &write.parts)).collect();
+        let outdated: Vec<CommittedPart> = own
+            .iter()
+            .flat_map(|write| behind(&state, write.target.table_id, write.target.schema_version, &write.parts))
+            .collect();
         validation.run(&state, self.rebase_transaction(&state, own, &outdated)).await
     }
 
@@ -309,6 +277,13 @@ fn came_between(target: &WriteTarget) -> Error {
         "table {}: other writes came between; nothing was changed, run the statement again",
         target.table
     ))
+}
+
+fn in_doubt(request: Option<&WriteRequest>, error: Error) -> Error {
+    match request {
+        Some(request) if error.kind == ErrorKind::Unknown => unknown_outcome(request, &error),
+        _ => error,
+    }
 }
 
 /// What a client is told who is to find out by itself.

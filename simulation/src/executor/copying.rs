@@ -27,6 +27,8 @@ pub(super) struct Copying {
     rounds: u32,
     /// The call that is to bring it.
     asked: Option<u64>,
+    /// The last call brought nothing.
+    fails: bool,
 }
 
 impl Executor {
@@ -52,7 +54,7 @@ impl Executor {
         disk.copies.retain(|id, _| wanted.contains_key(id) || held(id));
         self.copies.retain(|id, _| wanted.contains_key(id));
         for (id, wanted) in wanted {
-            let fresh = Copying { wanted: wanted.clone(), rounds: 0, asked: None };
+            let fresh = Copying { wanted: wanted.clone(), rounds: 0, asked: None, fails: false };
             self.copies.entry(id).or_insert(fresh).wanted = wanted;
             self.copy_on(id, context);
         }
@@ -78,6 +80,7 @@ impl Executor {
         let Some((id, copying)) = found else { return };
         let id = *id;
         copying.asked = None;
+        copying.fails = !matches!(answer, Some(Answer::Exported(_)));
         let Some(Answer::Exported(versions)) = answer else {
             return context.after(PAUSE, Timer::Copy(id));
         };
@@ -122,7 +125,9 @@ impl Executor {
             }
             return Ok(());
         }
-        if assignment.source.is_some() { Err(("it is still being copied".into(), true)) } else { Ok(()) }
+        // If the former owner cannot give it either, it is restored or lost like any other.
+        let fails = self.copies.get(&id).is_some_and(|copying| copying.fails);
+        if assignment.source.is_some() && !fails { Err(("it is still being copied".into(), true)) } else { Ok(()) }
     }
 
     /// How far copies are.

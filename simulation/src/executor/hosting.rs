@@ -17,6 +17,7 @@ use super::{Executor, Slot};
 use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
+    fence::Fence,
     message::{Answer, Node, Read, Stage},
     settings::UNASSIGNED_GRACE,
     store,
@@ -198,6 +199,7 @@ impl Executor {
         }
         match self.slots.get(&id).map(|slot| slot.tenure.fit(epoch)) {
             Some(Fit::Held) => Ok(()),
+            Some(Fit::OtherEpoch(_)) if context.oracle.removed.contains(&Fence::ExecutorEpoch) => Ok(()),
             Some(Fit::OtherEpoch(_) | Fit::NotHeld) | None => Err(refused(ErrorKind::StaleRoute, "another epoch")),
         }
     }

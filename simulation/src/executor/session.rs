@@ -1,7 +1,7 @@
 //! The executor's end of a session.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::release::Release;
+use ancho_common::release::{ClusterVersion, VersionRange};
 use ancho_executor::{
     host::assigned::Pieces,
     session::{Reporter, Unacknowledged},
@@ -12,6 +12,7 @@ use rand::Rng;
 use super::{Executor, is_end};
 use crate::{
     context::{Context, Output, Timer},
+    fence::Fence,
     message::{Down, Message, Node, Up},
     settings::{TTL, WELCOME_LIMIT},
 };
@@ -45,14 +46,15 @@ impl Executor {
             unacknowledged: Unacknowledged::default(),
             copies: Vec::new(),
         };
-        // Now and then it speaks as release 0.1.0, which gets all its assignments each time.
-        let old = context.rng.random_ratio(1, 8);
+        // Release 0.1.0 gets all its assignments each time.
+        let versions = VersionRange { min: ClusterVersion::V1, max: context.oracle.release(context.me) };
+        context.oracle.executor_releases.insert(self.incarnation.clone(), versions.max);
         let hello = v1::Hello {
             executor_id: context.disks[self.index].id.0.clone(),
             incarnation: self.incarnation.clone(),
             url: format!("http://e{}", self.index),
             streams: 1,
-            version: if old { "0.1.0".into() } else { Release::BUILT.cluster_versions.tag("0.2.0") },
+            version: if versions.max == ClusterVersion::V1 { "0.1.0".into() } else { versions.tag("0.2.0") },
             ..v1::Hello::default()
         };
         context.send(Node::Scheduler(connection.to), Message::Up(id, Up::Hello(hello)));
@@ -81,7 +83,8 @@ impl Executor {
             }
             Down::Ack(sequence) => {
                 if let Some(sent) = connection.unacknowledged.acknowledged(sequence) {
-                    self.lease.renew(sent, TTL);
+                    let never_expires = context.oracle.removed.contains(&Fence::LeaseExpiry);
+                    self.lease.renew(sent, if never_expires { TTL * 100 } else { TTL });
                 }
             }
             Down::Assignments(assignments) => {
@@ -96,8 +99,14 @@ impl Executor {
                 }
                 let mut expected: Vec<v1::Assignment> = expected.partitions.iter().map(comparable).collect();
                 expected.sort_by_key(|assignment| assignment.partition_id);
-                if !self.assigned.all().map(Arc::as_ref).map(comparable).eq(expected) {
-                    context.oracle.fail("AGREE", "changes of assignments add up to others than the leader has");
+                let found: Vec<v1::Assignment> = self.assigned.all().map(Arc::as_ref).map(comparable).collect();
+                if found != expected {
+                    let (extra, missing) =
+                        (found.iter().find(|a| !expected.contains(a)), expected.iter().find(|a| !found.contains(a)));
+                    context.oracle.fail(
+                        "AGREE",
+                        format!("the assignments of {:?} lack {missing:?}, and have {extra:?}", context.me),
+                    );
                 }
                 context.oracle.counts.deltas += 1;
                 self.plan_reconciling(context);

@@ -1,9 +1,12 @@
 //! A simulated scheduler. Its state machine, its ledger of sessions, the claims and assignments of executors, the placement of
 //! partitions and their stamping are the real code; messages, timers and the log under them are simulated.
+mod commit;
+mod duties;
 mod index;
 mod moving;
 mod propose;
 mod publish;
+mod relayout;
 mod session;
 mod statement;
 mod write;
@@ -37,9 +40,10 @@ use self::{
 };
 use crate::{
     context::{Context, Timer},
+    fence::Fence,
     message::{Answer, Call, Message, Node},
     raft::{Raft, Stored},
-    settings::{DEBOUNCE, MARGIN, RESTART_GRACE, TTL},
+    settings::{DEBOUNCE, MARGIN, OPERATOR_UNTIL, RESTART_GRACE, TTL},
 };
 
 /// Time between two looks at the clock.
@@ -85,6 +89,7 @@ pub struct Scheduler {
     moving: bool,
     /// Since when there is something to be moved.
     due_since: Option<Instant>,
+    relayout: relayout::Attempt,
 }
 
 impl Scheduler {
@@ -93,11 +98,12 @@ impl Scheduler {
         let state = stored.saved.as_ref().map(|saved| reread(&saved.state, context)).unwrap_or_default();
         let raft = Raft::new(index, members, stored, context.now, context.rng);
         context.after(TICK, Timer::Tick);
+        let lease_wait = if context.oracle.removed.contains(&Fence::LeaseWait) { TTL / 3 } else { TTL + MARGIN };
         Self {
             index,
             raft,
             state,
-            ledger: Ledger::new(TTL + MARGIN, sweep_interval(TTL)),
+            ledger: Ledger::new(lease_wait, sweep_interval(TTL)),
             swept: context.now,
             led: None,
             sessions: BTreeMap::new(),
@@ -116,6 +122,7 @@ impl Scheduler {
             copied: Copies::default(),
             moving: false,
             due_since: None,
+            relayout: relayout::Attempt::default(),
         }
     }
 
@@ -182,6 +189,11 @@ impl Scheduler {
                 self.tend_sessions(context);
                 self.move_on(context);
                 self.begin_publication(context);
+                self.tend_layouts(context);
+                if context.time <= OPERATOR_UNTIL {
+                    self.tend_datasets(context);
+                    self.suspect(context);
+                }
                 if self.look_again.take_if(|at| *at <= context.now).is_some() {
                     self.plan_placement(context);
                 }
@@ -191,7 +203,7 @@ impl Scheduler {
             Timer::Proposal { id, attempt } => self.proposal_due(id, attempt, context),
             Timer::Index(id) => self.index_due(id, context),
             Timer::Head(number) => self.change_head(number, context),
-            Timer::Commit(id) => self.commit(id, context),
+            Timer::Commit(id) => self.statement_due(id, context),
             Timer::Place => {
                 self.placing = false;
                 self.place(context);
@@ -227,7 +239,13 @@ impl Scheduler {
             self.lose_written_up_to(saved.index, context);
         }
         while let Some((index, entry)) = self.raft.next_committed() {
-            let response = entry.request.as_ref().map(|r| Arc::make_mut(&mut self.state).apply((**r).clone()));
+            let response = entry.request.as_deref().cloned().map(|mut request| {
+                context.oracle.decodes(context.me, &request.command);
+                for fence in &context.oracle.removed {
+                    fence.bypass(&self.state, &mut request.command);
+                }
+                Arc::make_mut(&mut self.state).apply(request)
+            });
             let request = entry.request.as_deref();
             let at = (index, entry.term);
             context.oracle.applied(

@@ -15,6 +15,7 @@ use tokio::time::Instant as WatchInstant;
 use super::{Scheduler, Then};
 use crate::{
     context::Context,
+    message::Node,
     settings::{OPERATOR_UNTIL, SETTLE},
 };
 
@@ -67,7 +68,10 @@ impl Scheduler {
             return;
         }
         let version = self.state.cluster_version();
-        if version < ClusterVersion::V3 && context.rng.random_ratio(1, 50) {
+        // The proposer asks the schedulers. The state machine checks the executors.
+        let mut old = context.oracle.old_releases.iter();
+        let is_supported = old.all(|(node, release)| matches!(node, Node::Executor(_)) || *release > version);
+        if version < ClusterVersion::V3 && is_supported && context.rng.random_ratio(1, 10) {
             self.propose(Command::RaiseClusterVersion { to: ClusterVersion(version.0 + 1) }, Then::Nothing, context);
         }
         if executors.is_empty() || !context.rng.random_ratio(1, 40) {

@@ -5,14 +5,16 @@ use std::{sync::Arc, time::Instant};
 use ancho_common::ids::{ExecutorId, RequestId};
 use ancho_control::{
     placement,
-    state::{Command, Request, Response},
+    state::{ClusterState, Command, Request, Response},
 };
+use rand::Rng;
 
 use super::{Scheduler, Waiting};
 use crate::{
     context::{Context, Timer},
+    fence::Fence,
     message::{Answer, Call, Node},
-    settings::{ATTEMPT_LIMIT, PROPOSE_LIMIT, PROPOSE_PAUSE},
+    settings::{ATTEMPT_LIMIT, OPERATOR_UNTIL, PROPOSE_LIMIT, PROPOSE_PAUSE},
 };
 
 /// What the outcome of a request is for.
@@ -30,6 +32,7 @@ pub(super) enum Then {
     Leased(u64),
     Recorded(u64),
     Placed,
+    Relayout,
 }
 
 /// How a request ended.
@@ -58,7 +61,8 @@ pub(super) struct Proposal {
 impl Scheduler {
     /// Applies what this scheduler decides as the leader of a term, in that term only.
     pub(super) fn propose_in_term(&mut self, term: u64, command: Command, then: Then, context: &mut Context<'_>) {
-        self.propose_by(Some(term), command, then, context);
+        let term = (!context.oracle.removed.contains(&Fence::LeaderTerm)).then_some(term);
+        self.propose_by(term, command, then, context);
     }
 
     /// Applies a command once, through whoever leads.
@@ -67,16 +71,22 @@ impl Scheduler {
     }
 
     fn propose_by(&mut self, term: Option<u64>, command: Command, then: Then, context: &mut Context<'_>) {
+        let changes_owners = matches!(command, Command::AdvanceMoves { .. } | Command::ChangeReplicas { .. });
         let request = Arc::new(Request { id: RequestId(context.uuid()), now_ms: 0, command });
         let deadline = context.now + PROPOSE_LIMIT;
         let id = context.number();
         self.proposals.insert(id, Proposal { request, deadline, attempt: 0, open: false, hint: None, term, then });
+        // The leader may stall between a decision and its entry.
+        if changes_owners && context.time <= OPERATOR_UNTIL && context.rng.random_ratio(1, 6) {
+            let stall = context.between(100, 2_000);
+            return context.after(stall, Timer::Proposal { id, attempt: 0 });
+        }
         self.attempt(id, context);
     }
 
     /// Writes a request that another scheduler sent, if this one leads.
     pub(super) fn propose_here(&mut self, request: Arc<Request>, then: Then, context: &mut Context<'_>) {
-        if !self.raft.leads() {
+        if !self.raft.leads() || is_too_new(&self.state, &request, context) {
             return self.conclude(then, Err(Answer::NotLeader(self.raft.leader())), context);
         }
         let id = context.number();
@@ -103,9 +113,9 @@ impl Scheduler {
         proposal.attempt += 1;
         let (attempt, request) = (proposal.attempt, Arc::clone(&proposal.request));
         let hint = proposal.hint.take();
-        if let Some(term) = proposal.term
-            && (attempt > 1 || !self.raft.leads() || self.raft.term() != term)
-        {
+        let is_deposed =
+            proposal.term.is_some_and(|term| attempt > 1 || !self.raft.leads() || self.raft.term() != term);
+        if is_deposed || (self.raft.leads() && is_too_new(&self.state, &request, context)) {
             let outcome = if proposal.open { Outcome::Unknown } else { Outcome::NotApplied };
             return self.finish(id, outcome, context);
         }
@@ -210,6 +220,7 @@ impl Scheduler {
             (Then::Verdict(executor), _) => {
                 self.verdicts.remove(&executor);
             }
+            (Then::Relayout, outcome) => self.layout_changed(outcome.ok()),
             (Then::Moved, _) => self.moving = false,
             (Then::Statement(statement), Ok(outcome)) => self.proposed(statement, outcome, context),
             (Then::Leased(number), Ok(outcome)) => self.leased(number, &outcome, context),
@@ -221,4 +232,13 @@ impl Scheduler {
             (Then::Nothing | Then::Registered(_) | Then::Statement(_), _) => {}
         }
     }
+}
+
+/// The leader keeps commands out of the log that the cluster version does not allow.
+fn is_too_new(state: &ClusterState, request: &Request, context: &mut Context<'_>) -> bool {
+    if context.oracle.removed.contains(&Fence::CommandVersion) || state.require(request.command.since(), "it").is_ok() {
+        return false;
+    }
+    context.oracle.reach("command of a later version");
+    true
 }

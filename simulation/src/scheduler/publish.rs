@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     context::{Context, Timer},
+    fence::Fence,
     message::{Answer, Call, Node},
     settings::{EXECUTOR_LIMIT, INDEX_LIMIT, SNAPSHOT_LEASE_MS},
     store,
@@ -48,7 +49,17 @@ impl Scheduler {
             return;
         }
         let is_idle = |table: &&Arc<Table>| self.publications.values().all(|running| running.table.id != table.id);
-        let Some(table) = self.state.tables.values().filter(is_idle).choose(context.rng).cloned() else { return };
+        let Some(table) = self
+            .state
+            .tables
+            .values()
+            .filter(|table| table.layout_owner().is_none())
+            .filter(is_idle)
+            .choose(context.rng)
+            .cloned()
+        else {
+            return;
+        };
         let last = self
             .state
             .snapshots
@@ -93,9 +104,14 @@ impl Scheduler {
     /// Asks the primaries for the versions that one state names.
     pub(super) fn upload(&mut self, number: u64, known: bool, context: &mut Context<'_>) {
         let Some(publication) = self.publications.get_mut(&number) else { return };
-        let held = self.state.check_lease(publication.table.id, publication.epoch).is_ok();
-        let Some(table) =
-            self.state.tables.get(&publication.table.id).filter(|table| known && held && table.version > 0).cloned()
+        let held = self.state.check_lease(publication.table.id, publication.epoch).is_ok()
+            || context.oracle.removed.contains(&Fence::SnapshotLease);
+        let Some(table) = self
+            .state
+            .tables
+            .get(&publication.table.id)
+            .filter(|table| known && held && table.partitions.values().any(|p| p.version > 0))
+            .cloned()
         else {
             return self.end_publication(number, context);
         };

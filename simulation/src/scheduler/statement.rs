@@ -1,48 +1,66 @@
-//! Statements of clients: tables, reads, and writes from their plan to their commit, step by step as the write path does it.
+//! Statements: definitions, reads, and the beginning and end of writes.
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
 use ancho_common::{
-    error::ErrorKind,
-    ids::{PartitionId, TableId, WriteId},
+    error::{Error, ErrorKind},
+    ids::{PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
+    release::ClusterVersion,
 };
 use ancho_control::state::{
-    ClusterState, Command, CommittedPart, Executor, NewPartition, NewTable, Outcome as Applied, Partition, Schema,
-    Table, TableName,
+    ClusterState, Command, Executor, NewPartition, NewTable, Partition, Schema, Table, TableName,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 use rand::{Rng, seq::IndexedRandom};
 
 use super::{
     AfterIndex, Scheduler, Then, Waiting,
+    duties::DATASET,
     propose::Outcome,
-    write::{Write, request_id},
+    write::{Job, Phase, Write, request},
 };
 use crate::{
     context::{Context, Timer},
     disk::Operation,
-    message::{Answer, Ask, Call, Message, Node, Read, Shape, Stage, Told},
+    message::{Answer, Ask, Call, Node, Read, Shape, Told},
     settings::{EXECUTOR_LIMIT, INDEX_LIMIT},
     store,
 };
 
-const MOST_REBASES: u32 = 16;
-
 /// A statement under way.
 #[derive(Debug)]
 pub(super) struct Statement {
-    client: Node,
-    call: u64,
-    work: Work,
+    /// Each with its call. A group has several, background work none.
+    clients: Vec<(Node, u64)>,
+    pub(super) work: Work,
 }
 
 #[derive(Debug)]
-enum Work {
+pub(super) enum Work {
     Definition,
-    Read { table: TableName, open: BTreeMap<PartitionId, u64>, rows: BTreeMap<PartitionId, (u64, BTreeSet<Operation>)> },
+    Read {
+        table: TableName,
+        open: BTreeMap<PartitionId, u64>,
+        rows: BTreeMap<PartitionId, (u64, BTreeSet<Operation>)>,
+    },
+    /// Inserts that wait for others.
+    Group {
+        table: TableName,
+        operations: Vec<Operation>,
+    },
+    /// A client's write that waits for its state.
+    Unplanned {
+        table: TableName,
+        job: Job,
+        operations: Vec<Operation>,
+    },
+    Background {
+        table: TableId,
+        job: Job,
+    },
     Write(Box<Write>),
 }
 
@@ -50,9 +68,12 @@ impl Scheduler {
     /// A client asks.
     pub(super) fn begin(&mut self, client: Node, call: u64, ask: Ask, context: &mut Context<'_>) {
         let id = context.number();
+        let has_v2 = self.state.cluster_version() >= ClusterVersion::V2;
         let (work, command) = match ask {
             Ask::Create { table, buckets, replace } => {
-                (Work::Definition, Some(Command::CreateTable(Box::new(new_table(table, buckets, replace, context)))))
+                let dataset = (has_v2 && context.rng.random_ratio(1, 4)).then(|| DATASET.clone());
+                let table = NewTable { dataset, ..new_table(table, buckets, replace, context) };
+                (Work::Definition, Some(Command::CreateTable(Box::new(table))))
             }
             Ask::Drop { table } => (Work::Definition, Some(Command::DropTable { name: table, if_exists: true })),
             Ask::Rename { table, to } => {
@@ -65,47 +86,65 @@ impl Scheduler {
                 (Work::Definition, Some(Command::EnsurePartitions { table, partitions }))
             }
             Ask::Read { table } => (Work::Read { table, open: BTreeMap::new(), rows: BTreeMap::new() }, None),
+            Ask::Write { operation, table, shape } if has_v2 && shape.is_small_insert() => {
+                for Statement { clients, work } in self.statements.values_mut() {
+                    if let Work::Group { table: name, operations } = work
+                        && *name == table
+                    {
+                        operations.push(operation);
+                        return clients.push((client, call));
+                    }
+                }
+                let work = Work::Group { table, operations: vec![operation] };
+                self.statements.insert(id, Statement { clients: vec![(client, call)], work });
+                let wait = context.between(1, 50);
+                return context.after(wait, Timer::Commit(id));
+            }
             Ask::Write { operation, table, shape } => {
-                let write = Write {
-                    operation,
-                    table,
-                    id: TableId(0),
-                    shape,
-                    write: WriteId(context.uuid()),
-                    parts: BTreeMap::new(),
-                    open: BTreeSet::new(),
-                    staged: false,
-                    rebases: 0,
-                };
-                (Work::Write(Box::new(write)), None)
+                (Work::Unplanned { table, job: Job::Client(shape), operations: vec![operation] }, None)
             }
         };
-        self.statements.insert(id, Statement { client, call, work });
+        self.statements.insert(id, Statement { clients: vec![(client, call)], work });
         match command {
             Some(command) => self.propose(command, Then::Statement(id), context),
             None => self.linearize(AfterIndex::Statement(id), INDEX_LIMIT, context),
         }
     }
 
-    fn tell_client(&mut self, id: u64, told: Told, context: &mut Context<'_>) {
-        if let Some(statement) = self.statements.remove(&id) {
-            context.answer(statement.client, statement.call, Answer::Told(told));
+    pub(super) fn begin_job(&mut self, job: Job, table: TableId, context: &mut Context<'_>) {
+        let id = context.number();
+        self.statements.insert(id, Statement { clients: Vec::new(), work: Work::Background { table, job } });
+        self.linearize(AfterIndex::Statement(id), INDEX_LIMIT, context);
+    }
+
+    /// A statement's pause is over.
+    pub(super) fn statement_due(&mut self, id: u64, context: &mut Context<'_>) {
+        let Some(Statement { work, .. }) = self.statements.get_mut(&id) else { return };
+        let Work::Group { table, operations } = &*work else { return self.advance(id, context) };
+        *work = Work::Unplanned { table: table.clone(), job: Job::Group, operations: operations.clone() };
+        self.linearize(AfterIndex::Statement(id), INDEX_LIMIT, context);
+    }
+
+    pub(super) fn tell_client(&mut self, id: u64, told: Told, context: &mut Context<'_>) {
+        let Some(Statement { clients, work }) = self.statements.remove(&id) else { return };
+        for (client, call) in clients {
+            context.answer(client, call, Answer::Told(told.clone()));
+        }
+        match work {
+            Work::Background { job: Job::Copy(_), .. } => self.round_ended(None, &told, context),
+            Work::Write(write) => match write.job {
+                Job::Copy(source) => self.round_ended(Some(write.snapshot.tables[&source].version), &told, context),
+                Job::Deliver if told == Told::Done => context.oracle.reach("delivery"),
+                _ => {}
+            },
+            _ => {}
         }
     }
 
     /// Ends a statement without effect; what it staged is dropped.
-    fn fail(&mut self, id: u64, kind: ErrorKind, text: &str, context: &mut Context<'_>) {
+    pub(super) fn fail(&mut self, id: u64, kind: ErrorKind, text: &str, context: &mut Context<'_>) {
         self.discard(id, context);
         self.tell_client(id, Told::Failed(kind, text.to_owned()), context);
-    }
-
-    fn discard(&mut self, id: u64, context: &mut Context<'_>) {
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get(&id) else { return };
-        let nodes: BTreeSet<usize> = write.parts.values().flat_map(|part| part.nodes.clone()).collect();
-        for node in nodes {
-            let call = context.number();
-            context.send(Node::Executor(node), Message::Call(call, Call::Discard { write: write.write }));
-        }
     }
 
     /// The state now includes everything acknowledged before the statement, or no leader could be asked.
@@ -115,8 +154,13 @@ impl Scheduler {
         }
         let state = Arc::clone(&self.state);
         let Some(statement) = self.statements.get_mut(&id) else { return };
-        let Some(name) = statement.work.table() else { return };
-        let Some(table) = state.table(name).cloned() else {
+        let table = match &statement.work {
+            Work::Read { table, .. } | Work::Unplanned { table, .. } => state.table(table),
+            Work::Background { table, .. } => state.tables.get(table),
+            Work::Write(_) => return self.advance(id, context),
+            Work::Definition | Work::Group { .. } => return,
+        };
+        let Some(table) = table.cloned() else {
             return self.fail(id, ErrorKind::NotFound, "no such table", context);
         };
         if table.load.is_some() {
@@ -128,8 +172,7 @@ impl Scheduler {
         if routes.is_empty() {
             return self.fail(id, ErrorKind::NotFound, "no partition yet", context);
         }
-        match &mut statement.work {
-            Work::Definition => {}
+        let (job, operations) = match &mut statement.work {
             Work::Read { open, .. } => {
                 open.extend(table.partitions.values().map(|p| (p.id, p.version)));
                 for (partition, nodes) in routes {
@@ -139,44 +182,27 @@ impl Scheduler {
                         self.read(id, node, partition, context);
                     }
                 }
+                return;
             }
-            Work::Write(write) => {
-                write.id = table.id;
-                let repeated = state.written.find(&request_id(write.operation)).is_some();
-                if repeated {
-                    return self.tell_client(id, Told::Done, context);
-                }
-                write.plan(&table, &routes);
-                match write.victim_in(&table) {
-                    Some(partition) => {
-                        self.read(id, routes[&partition.id][0], partition, context);
-                    }
-                    None => self.stage(id, context),
-                }
-            }
+            Work::Unplanned { job, operations, .. } => (*job, operations.clone()),
+            Work::Background { job, .. } => (*job, vec![context.number()]),
+            _ => return,
+        };
+        if operations.iter().all(|operation| state.written.find(&request(*operation).id).is_some()) {
+            return self.tell_client(id, Told::Done, context);
         }
+        if table.dataset.is_some() && matches!(job, Job::Client(Shape::Overwrite { .. })) {
+            return self.fail(id, ErrorKind::Unsupported, "an overwrite cannot be written back", context);
+        }
+        let write = Write::new(job, operations, state, table, context);
+        let inputs = write.inputs();
+        statement.work = Work::Write(Box::new(write));
+        self.enter_reading(id, Phase::Reads, inputs, Vec::new(), context);
     }
 
     fn read(&mut self, id: u64, node: usize, partition: &Partition, context: &mut Context<'_>) {
         let call = context.call(Node::Executor(node), Call::Read(read_of(partition)), EXECUTOR_LIMIT);
         self.calls.insert(call, Waiting::Statement(id, partition.id));
-    }
-
-    fn stage(&mut self, id: u64, context: &mut Context<'_>) {
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get_mut(&id) else { return };
-        write.staged = true;
-        write.open = write.parts.keys().copied().collect();
-        let changes = write.parts.iter().map(|(id, part)| (*id, part.change.clone())).collect();
-        context.oracle.intends(write.write, write.operation, changes);
-        for (partition, part) in &write.parts {
-            for node in &part.nodes {
-                let (epoch, change, journal) =
-                    (part.epoch, part.change.clone(), part.journal.filter(|_| *node == part.nodes[0]));
-                let stage = Stage { write: write.write, partition: *partition, epoch, change, journal };
-                let call = context.call(Node::Executor(*node), Call::Stage(stage), EXECUTOR_LIMIT);
-                self.calls.insert(call, Waiting::Statement(id, *partition));
-            }
-        }
     }
 
     /// An executor answered a call of a statement, or did not in time.
@@ -197,133 +223,39 @@ impl Scheduler {
                     self.tell_client(id, Told::Rows(rows), context);
                 }
             }
-            (Work::Write(write), Some(Answer::Rows(found))) if !write.staged => {
-                write.choose_victim(partition, &found);
-                self.stage(id, context);
-            }
-            (Work::Write(write), Some(Answer::Sealed { executor, incarnation, uploaded })) => {
-                let Some(part) = write.parts.get_mut(&partition) else { return };
-                if executor == part.owner {
-                    (part.incarnation, part.protection.uploaded) = (incarnation, uploaded.map(|uploaded| *uploaded));
-                } else {
-                    part.protection.followers.insert(executor, incarnation);
-                }
-                if !part.incarnation.is_empty() && part.protection.followers.len() + 1 == part.nodes.len() {
-                    self.part_ready(id, partition, context);
-                }
-            }
-            (Work::Write(write), Some(Answer::Rebased { base })) => {
-                if let Some(part) = write.parts.get_mut(&partition) {
-                    part.base = Some(base);
-                }
-                self.part_ready(id, partition, context);
-            }
             (_, Some(Answer::Refused(kind, text))) => self.fail(id, kind, &text, context),
+            (Work::Write(_), Some(answer)) => self.write_answered(id, partition, answer, context),
             _ => self.fail(id, ErrorKind::Unavailable, "an executor did not answer", context),
         }
     }
 
-    fn part_ready(&mut self, id: u64, partition: PartitionId, context: &mut Context<'_>) {
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get_mut(&id) else { return };
-        write.open.remove(&partition);
-        if !write.open.is_empty() {
-            return;
-        }
-        // Now and then the scheduler is busy with other things; much can happen meanwhile.
-        if context.rng.random_ratio(1, 8) {
-            let stall = context.between(100, 4_000);
-            context.after(stall, Timer::Commit(id));
-        } else {
-            self.commit(id, context);
-        }
-    }
-
-    /// Proposes the commit of a sealed write.
-    pub(super) fn commit(&mut self, id: u64, context: &mut Context<'_>) {
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get(&id) else { return };
-        let command = write.commit();
-        self.propose(command, Then::Statement(id), context);
-    }
-
     /// A command of a statement has its outcome.
     pub(super) fn proposed(&mut self, id: u64, outcome: Outcome, context: &mut Context<'_>) {
-        let response = match outcome {
-            // What may be committed stays staged.
-            Outcome::Unknown => return self.tell_client(id, Told::Unknown, context),
-            Outcome::NotApplied => return self.fail(id, ErrorKind::Unavailable, "no leader took it", context),
-            Outcome::Applied(response) => response,
+        let answer = match outcome {
+            Outcome::Unknown => Err(Error::unknown("no leader answered")),
+            Outcome::NotApplied => Err(Error::unavailable("no leader took it")),
+            Outcome::Applied(response) => response.outcome.map_err(Error::from),
         };
-        match response.outcome {
-            Err(refusal) => self.fail(id, refusal.kind, &refusal.message, context),
-            Ok(Applied::Committed { parts }) => {
-                self.tell_owners(id, &parts, context);
-                self.tell_client(id, Told::Done, context);
-            }
-            Ok(Applied::Repeated { .. }) => {
-                self.discard(id, context);
-                self.tell_client(id, Told::Done, context);
-            }
-            Ok(Applied::Outdated { parts }) => self.rebase(id, &parts, context),
-            // A partition is about to change hands; the same commit is asked for again until it has, or stays.
-            Ok(Applied::Closing { .. }) => {
-                let pause = context.between(50, 500);
-                context.after(pause, Timer::Commit(id));
-            }
-            Ok(_) => self.tell_client(id, Told::Done, context),
+        if matches!(self.statements.get(&id), Some(Statement { work: Work::Write(_), .. })) {
+            return self.commit_answered(id, answer, context);
         }
-    }
-
-    fn tell_owners(&mut self, id: u64, parts: &[CommittedPart], context: &mut Context<'_>) {
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get(&id) else { return };
-        for committed in parts {
-            for node in write.parts.get(&committed.partition).into_iter().flat_map(|part| &part.nodes) {
-                let (partition, version, write) = (committed.partition, committed.version, write.write);
-                let call = context.number();
-                let publish = Call::Publish { partition, version, write };
-                context.send(Node::Executor(*node), Message::Call(call, publish));
-            }
-        }
-    }
-
-    fn rebase(&mut self, id: u64, outdated: &[CommittedPart], context: &mut Context<'_>) {
-        let state = Arc::clone(&self.state);
-        let Some(Statement { work: Work::Write(write), .. }) = self.statements.get_mut(&id) else { return };
-        write.rebases += 1;
-        if write.rebases > MOST_REBASES || matches!(write.shape, Shape::Overwrite { .. }) {
-            return self.fail(id, ErrorKind::Conflict, "other writes came between", context);
-        }
-        write.open = outdated.iter().map(|part| part.partition).collect();
-        for CommittedPart { partition, version } in outdated.iter().copied() {
-            let Some(part) = write.parts.get(&partition) else { continue };
-            let made_by = state.find_partition(partition).and_then(|(_, p)| {
-                p.commits.iter().find(|commit| commit.version == version).map(|commit| commit.write_id)
-            });
-            let read = Read { partition, epoch: part.epoch, version, made_by };
-            let rebase = Call::Rebase { write: write.write, read };
-            let call = context.call(Node::Executor(part.nodes[0]), rebase, EXECUTOR_LIMIT);
-            self.calls.insert(call, Waiting::Statement(id, partition));
-        }
+        let told = match answer {
+            Ok(_) => Told::Done,
+            Err(error) if error.kind == ErrorKind::Unknown => Told::Unknown,
+            Err(error) => Told::Failed(error.kind, error.message),
+        };
+        self.tell_client(id, told, context);
     }
 }
 
-impl Work {
-    fn table(&self) -> Option<&TableName> {
-        match self {
-            Self::Definition => None,
-            Self::Read { table, .. } => Some(table),
-            Self::Write(write) => Some(&write.table),
-        }
-    }
+pub(super) fn routes(state: &ClusterState, table: &Table) -> Option<BTreeMap<PartitionId, Vec<usize>>> {
+    table.partitions.values().map(|partition| Some((partition.id, route(state, partition)?))).collect()
 }
 
-/// The owners of each partition, the primary first; none if one of them does not serve.
-fn routes(state: &ClusterState, table: &Table) -> Option<BTreeMap<PartitionId, Vec<usize>>> {
-    let route = |partition: &Partition| {
-        state.serving_primary(partition)?;
-        let nodes = partition.owners.iter().map(|id| node_of(state.serving(id, partition)?));
-        Some((partition.id, nodes.collect::<Option<_>>()?))
-    };
-    table.partitions.values().map(route).collect()
+/// The owners of a partition, the primary first; none if one of them does not serve.
+pub(super) fn route(state: &ClusterState, partition: &Partition) -> Option<Vec<usize>> {
+    state.serving_primary(partition)?;
+    partition.owners.iter().map(|id| node_of(state.serving(id, partition)?)).collect()
 }
 
 pub(super) fn node_of(executor: &Executor) -> Option<usize> {
@@ -337,13 +269,17 @@ pub(super) fn read_of(partition: &Partition) -> Read {
 }
 
 /// A partition whose owner the leader chooses.
-fn unplaced(value: u32) -> NewPartition {
+pub(super) fn unplaced(value: u32) -> NewPartition {
     NewPartition { key: PartitionKey(vec![Some(value.to_string())]), owners: Vec::new() }
 }
 
-fn new_table(name: TableName, buckets: u32, or_replace: bool, context: &mut Context<'_>) -> NewTable {
-    let replicas = if context.rng.random_ratio(1, 3) { "2" } else { "1" };
-    let durability = if context.rng.random_ratio(1, 3) { "object_store" } else { "local" };
+pub(super) fn new_table(name: TableName, buckets: u32, or_replace: bool, context: &mut Context<'_>) -> NewTable {
+    let replicas = ["1", "1", "2", "3"][context.rng.random_range(0..4)];
+    let durability = match context.rng.random_range(0..3) {
+        0 => "object_store",
+        1 if replicas != "1" && context.disks.len() > 1 => "replicated",
+        _ => "local",
+    };
     let params = [
         ("replicas", replicas),
         ("durability", durability),

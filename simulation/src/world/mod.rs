@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::ExecutorId;
+use ancho_common::{ids::ExecutorId, release::ClusterVersion};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use self::event::{Due, Event};
@@ -21,6 +21,7 @@ use crate::{
     disk::ExecutorDisk,
     executor::Executor,
     fault::{self, Weights},
+    fence::Fence,
     message::{Down, Message, Node},
     network::{Fate, Network},
     oracle::Oracle,
@@ -30,7 +31,7 @@ use crate::{
 };
 
 /// Lines of a trace that are kept.
-const TRACE_LINES: usize = 4_000;
+const TRACE_LINES: usize = 100_000;
 
 /// A process: running or not, with its clocks.
 struct Process<T> {
@@ -70,6 +71,10 @@ impl World {
     /// The world of a seed; with a trace of what happens, if it is wanted.
     #[must_use]
     pub fn new(seed: u64, traced: bool) -> Self {
+        Self::without(&[], seed, traced)
+    }
+
+    pub(crate) fn without(fences: &[Fence], seed: u64, traced: bool) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let members = [1, 3, 3, 3, 5][rng.random_range(0..5)];
         let executors = rng.random_range(1..=4);
@@ -119,7 +124,15 @@ impl World {
             .chain((0..executors).map(Node::Executor))
             .chain((0..clients).map(Node::Client))
             .collect();
+        world.oracle.removed = fences.to_vec();
+        world.oracle.untraced = traced.then(Vec::new);
+        let is_mixed = world.rng.random_ratio(1, 3);
         for node in all {
+            if is_mixed && !matches!(node, Node::Client(_)) && world.rng.random_bool(0.7) {
+                let release = ClusterVersion(world.rng.random_range(1..=2));
+                world.oracle.old_releases.insert(node, release);
+                world.say(|| format!("{node:?} supports cluster version {release}"));
+            }
             world.start(node);
         }
         world.say(|| format!("{members} schedulers, {executors} executors, {clients} clients, {weights:?}"));
@@ -164,6 +177,9 @@ impl World {
             let Some(Reverse(due)) = self.queue.pop() else { break };
             self.now = due.at;
             self.handle(due.event);
+            for line in self.oracle.untraced.as_mut().map(std::mem::take).unwrap_or_default() {
+                self.say(|| line);
+            }
         }
         self.now = self.now.max(end);
     }
@@ -173,6 +189,12 @@ impl World {
         while self.now < end && self.oracle.broken.is_none() {
             let wait = Duration::from_millis(self.rng.random_range(200..6_000));
             self.run_until((self.now + wait).min(end));
+            if self.oracle.broken.is_some() {
+                return;
+            }
+            if self.rng.random_bool(0.5) {
+                self.upgrade_one();
+            }
             let leader = self.leader();
             let fault = fault::draw(&self.weights, self.schedulers.len(), self.executors.len(), leader, &mut self.rng);
             if let Some(fault) = fault {

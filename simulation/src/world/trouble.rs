@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_common::ids::ExecutorId;
-use rand::Rng;
+use rand::{Rng, seq::IteratorRandom};
 
 use super::{Running, World, event::Event};
 use crate::{
@@ -58,9 +58,20 @@ impl World {
         }
     }
 
+    /// Restarts a node of an old release with the newest one.
+    pub(super) fn upgrade_one(&mut self) {
+        let Some(node) = self.oracle.old_releases.keys().copied().choose(&mut self.rng) else { return };
+        self.say(|| format!("--- {node:?} is upgraded"));
+        self.oracle.old_releases.remove(&node);
+        self.strike(Fault::Crash(vec![node], Duration::from_millis(300)));
+    }
+
     /// All faults end: what is down starts, what is stopped goes on, everything passes.
     pub fn heal(&mut self) {
         self.say(|| "--- all faults end".into());
+        while !self.oracle.old_releases.is_empty() {
+            self.upgrade_one();
+        }
         self.network.cut.clear();
         self.store.trouble.1 = self.now;
         self.network.clear();

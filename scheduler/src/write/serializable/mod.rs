@@ -28,7 +28,7 @@ use super::Writer;
 pub(crate) use self::reservation::Reserved;
 pub(super) use self::{
     queue::CommitQueue,
-    validation::{Unit, Validation, behind},
+    validation::{Unit, Validation},
 };
 
 /// A writer that has lost this much work to conflicts reserves its tables.

@@ -8,13 +8,13 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::{ExecutorId, PartitionId, TableId},
-    plan::{session::plan_key, write::WriteTarget},
+    plan::session::plan_key,
     release::ClusterVersion,
     trace,
 };
 use ancho_control::{
     sessions::unserved,
-    state::{ClusterState, Command, CommittedPart, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
+    state::{ClusterState, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
 };
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
@@ -158,13 +158,10 @@ impl<'a> Validation<'a> {
         Err(error)
     }
 
-    /// The commit, applied only if the validated versions are current.
-    pub(crate) fn guard(&self, commit: Command) -> Command {
-        if !self.is_needed() {
-            return commit;
-        }
-        let reads = self.tables.iter().map(TableReads::versions).chain(self.searched_at.iter().cloned()).collect();
-        Command::WithReads { command: Box::new(commit), reads, views: self.views.clone() }
+    /// What was validated, and must still be current at the commit.
+    pub(crate) fn validated(&self) -> Option<(Vec<ReadVersions>, Vec<ViewRead>)> {
+        let reads = self.tables.iter().map(TableReads::versions).chain(self.searched_at.iter().cloned());
+        self.is_needed().then(|| (reads.collect(), self.views.clone()))
     }
 
     /// Orders a statement before the drop or rename of its sources, as if that had waited for it. It could not run again,
@@ -282,17 +279,4 @@ fn encode(changed: &Changed<'_>) -> ValidatePartition {
         version: partition.version,
         version_write_id: commit.map(|commit| commit.write_id.to_string()).unwrap_or_default(),
     }
-}
-
-/// The parts that need a rebase in `state`, with their partitions' versions. Those that the commit refuses anyway are left
-/// to it, since its errors say why.
-pub(crate) fn behind(state: &ClusterState, target: &WriteTarget, parts: &[StagedPart]) -> Vec<CommittedPart> {
-    let table = state.tables.get(&target.table_id).filter(|table| table.schema_version == target.schema_version);
-    let outdated = |part: &StagedPart| {
-        let partition = table?.partitions.get(&part.partition).filter(|partition| partition.epoch == part.epoch)?;
-        state.executors.get(&part.executor).filter(|owner| owner.incarnation == part.incarnation)?;
-        (part.base? < partition.version)
-            .then_some(CommittedPart { partition: partition.id, version: partition.version })
-    };
-    parts.iter().filter_map(outdated).collect()
 }
