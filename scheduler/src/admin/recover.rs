@@ -109,9 +109,18 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
             "--whole-table needs an automatically partitioned table without a primary key, and excludes --empty",
         ));
     }
-    let needless = wanted.empty || state.serving_owner(partition).is_some();
-    let older =
-        if needless { Ok(None) } else { Box::pin(substitute(engine, &state, table, partition, is_whole)).await };
+    // Left to the command, this would empty a partition whose owner fails in between.
+    if let Some(owner) = state.serving_owner(partition).filter(|_| partition.version > 0) {
+        return Err(Error::conflict(format!(
+            "partition {} of table {} is served by executor {}; nothing was given up",
+            partition.key, table.name, owner.url
+        )));
+    }
+    let older = if wanted.empty || partition.version == 0 {
+        Ok(None)
+    } else {
+        Box::pin(substitute(engine, &state, table, partition, is_whole)).await
+    };
     let older =
         older.map_err(|e| e.context("nothing was given up, as its snapshot cannot be used (--empty does without)"))?;
     let rows = if is_whole { table.rows() } else { partition.rows };
@@ -148,6 +157,7 @@ async fn substitute(
     lost: &Partition,
     is_whole: bool,
 ) -> Result<Option<Substitute>> {
+    let replaces_served = is_whole && table.partitions.values().any(|p| p.rows > 0 && state.serving_owner(p).is_some());
     let mut damage = None;
     for candidate in candidates(state, table, lost).into_iter().rev() {
         let Candidate { source, version, copied } = candidate;
@@ -172,6 +182,8 @@ async fn substitute(
         };
         match loaded.await {
             Ok(None) => break,
+            // Surviving rows must not go back further than the operator was told.
+            Err(error) if replaces_served => return Err(error),
             Err(error)
                 if error.kind == ErrorKind::Corrupt || (error.kind == ErrorKind::NotFound && copied.is_some()) =>
             {

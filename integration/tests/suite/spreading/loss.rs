@@ -8,6 +8,7 @@ use super::{
     snapshots::{SUMS, grow, published},
     *,
 };
+use crate::snapshots::files;
 
 const APPEND: &str = "INSERT INTO t SELECT * FROM range(2000, 3000)";
 const REINSERT: &str = "DELETE FROM t WHERE k < 1500; INSERT INTO t SELECT 1499 - value FROM range(0, 1500)";
@@ -89,6 +90,25 @@ fn after_rows_were_reinserted_only_the_whole_table_goes_back() {
         let served = text(&client, "SELECT min(partition_id) FROM system.partitions WHERE table_name = 't'").await?;
         refused(&client, request(served.parse()?, true), ErrorKind::Conflict, "is served").await?;
         recover_whole(&client, &lose_half(&mut cluster, &client).await?, 2000).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn surviving_partitions_do_not_go_back_past_a_corrupt_snapshot() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client, store) = spread().await?;
+        let older = files(store.path())?;
+        execute(&client, &format!("{APPEND}; CREATE SNAPSHOT OF t; {REINSERT}")).await?;
+        let partitions = lose_half(&mut cluster, &client).await?;
+        for (name, size) in files(store.path())? {
+            if name.ends_with(".cayenne") && !older.contains_key(&name) {
+                std::fs::write(store.path().join(name), vec![0; size as usize])?;
+            }
+        }
+        refused(&client, request(partitions[0], true), ErrorKind::Corrupt, "nothing was given up").await?;
+        ensure!(lost(&client, 8).await? == partitions);
         cluster.stop().await
     });
 }
