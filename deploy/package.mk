@@ -2,8 +2,9 @@
 #
 #   make install  the binary, systemd units, monitoring files and shell completions below PREFIX; DESTDIR stages them elsewhere
 #   make dist     the same files and the third-party licenses, as an archive in DIST_DIR
+#   make test-deploy  runs that archive, the units, the image and the Compose file in a virtual machine; needs root
 #
-# Both build the release binary first, unless BINARY names one that is built already.
+# All build the release binary first, unless BINARY names one that is built already.
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 DIST_DIR ?= $(CARGO_TARGET_DIR)/dist
@@ -43,3 +44,13 @@ dist: $(if $(BINARY),,release)
 	tar -C "$$stage" --owner=0 --group=0 --sort=name -I '$(COMPRESS)' -cf "$$name.tar.gz" "$$name"; \
 	sha256sum "$$name.tar.gz" >"$$name.tar.gz.sha256"; \
 	echo "built $$PWD/$$name.tar.gz"
+
+# See "What is tested" in deploy/README.md.
+GUEST_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/guest
+.PHONY: test-deploy
+test-deploy:
+	@sh deploy/setup.sh guest
+	deploy/guest/build.sh "$(GUEST_DIR)"
+	rm -f "$(GUEST_DIR)"/ancho-*.tar.gz
+	$(MAKE) dist DIST_DIR="$(GUEST_DIR)" COMPRESS="gzip -1"
+	deploy/guest/run.sh "$(GUEST_DIR)" "$(GUEST_DIR)"/ancho-*.tar.gz
