@@ -39,6 +39,8 @@ pub(super) struct Reconciled {
     shares: Arc<Shares>,
     /// Assignments that are not carried out yet: copies, and partitions that could not be brought in line.
     unsettled: BTreeMap<PartitionId, Wanted>,
+    /// When it last had to copy a partition of which it has a stale copy.
+    pub(super) catching_up_at: Option<Instant>,
 }
 
 impl PartitionHost {
@@ -57,11 +59,12 @@ impl PartitionHost {
             return;
         }
         let Assignments { state_index, partitions } = assignments;
+        self.note_catching_up(&mut guard);
         let whole = removed.is_none();
         let mut gone = match removed {
             Some(removed) => removed,
             None => {
-                *guard = Reconciled::default();
+                *guard = Reconciled { catching_up_at: guard.catching_up_at, ..Reconciled::default() };
                 self.slots.read().keys().filter(|id| !partitions.contains_key(*id)).copied().collect()
             }
         };
@@ -98,6 +101,15 @@ impl PartitionHost {
         if whole || reshared {
             self.announce();
         }
+    }
+
+    /// Whether it is to copy a partition of which it has a stale copy.
+    pub(super) fn note_catching_up(&self, reconciled: &mut Reconciled) -> bool {
+        let catches_up = reconciled.unsettled.iter().any(|(id, wanted)| is_copy(wanted) && self.slot(*id).is_some());
+        if catches_up {
+            reconciled.catching_up_at = Some(Instant::now());
+        }
+        catches_up
     }
 
     async fn release(self: &Arc<Self>, slot: &Arc<Slot>) {

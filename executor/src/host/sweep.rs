@@ -1,5 +1,8 @@
 //! What is left behind goes: directories of partitions that nobody assigns any more, and versions that nobody reads.
-use std::{sync::Arc, time::SystemTime};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use ancho_common::error::ErrorKind;
 use cayenne::{Partition, remove_partition};
@@ -10,6 +13,9 @@ use super::{
     Duty, PartitionHost, open,
     slot::{Slot, Store},
 };
+
+/// How long catching up may keep an unassigned partition on disk.
+const MAX_STALE_AGE: Duration = Duration::from_secs(3600);
 
 impl PartitionHost {
     /// Removes what nobody needs. Called from time to time.
@@ -68,9 +74,14 @@ impl PartitionHost {
     }
 
     async fn remove_unassigned(&self, slot: &Arc<Slot>) {
-        let _one = self.reconciling.lock().await;
+        let mut reconciled = self.reconciling.lock().await;
         let _work = slot.work.lock().await;
-        let overdue = slot.unassigned_since().is_some_and(|since| since.elapsed() >= self.options.unassigned_grace);
+        // Copies link the files of stale ones. Only a few are assigned at a time, so any other may be next.
+        let grace = self.options.unassigned_grace;
+        let catches_up =
+            reconciled.catching_up_at.is_some_and(|at| at.elapsed() < grace) || self.note_catching_up(&mut reconciled);
+        let limit = if catches_up { grace.max(MAX_STALE_AGE) } else { grace };
+        let overdue = slot.unassigned_since().is_some_and(|since| since.elapsed() >= limit);
         if matches!(slot.store(), Store::Unsupported(error) if error.kind == ErrorKind::Unsupported) || !overdue {
             return;
         }

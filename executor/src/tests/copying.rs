@@ -125,3 +125,21 @@ async fn a_copy_that_is_not_wanted_any_more_leaves_nothing() {
     b.assign(5, vec![copy_of(&a, 1, &[(1, first)])]).await;
     eventually("the copy after all", || copied(&b) == Some(1)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stale_copies_stay_only_while_catching_up() {
+    let (dir_a, dir_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (a, b) = (Node::start(dir_a.path()).await, Node::start(dir_b.path()).await);
+    let kept = || ["partitions/1", "partitions/2"].map(|dir| dir_b.path().join(dir).exists());
+    a.assign(1, vec![assignment(1, 1, 0, &[])]).await;
+    b.assign(1, vec![assignment(1, 1, 0, &[]), assignment(2, 1, 0, &[])]).await;
+    let first = written(&a, 1, 1, 0..100).await;
+    b.assign(2, vec![copy_of(&a, 1, &[(1, first)])]).await;
+    eventually("the copy", || copied(&b) == Some(1)).await;
+    b.host.sweep().await;
+    assert_eq!(kept(), [true, true], "the second may be waiting for its turn");
+    b.assign(3, vec![assignment(1, 2, 1, &[(1, first)])]).await;
+    b.host.sweep().await;
+    assert_eq!(kept(), [true, false]);
+    assert_eq!(b.keys(&[(1, 2, 1, None)]).await.unwrap(), all(0..100));
+}

@@ -1,6 +1,7 @@
 //! Real processes, disks, links and an object store that fail while a load with known answers runs: what was acknowledged is
 //! there exactly once, no read is wrong or short, and every statement ends.
 mod aggregates;
+mod catch_up;
 mod cold;
 mod histories;
 mod index_joins;
