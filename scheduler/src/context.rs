@@ -2,7 +2,8 @@
 use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result, is_join_out_of_memory},
+    dialect::SqlDialect,
+    error::{Condition, Error, ErrorKind, Result, is_join_out_of_memory},
     plan::channels::Channels,
     release::ClusterVersion,
 };
@@ -19,7 +20,8 @@ use ancho_frontend::{
 use ancho_planner::{
     attempt::Attempt,
     catalog::{
-        files::FileTables, loads::RunningLoads, past::PastTables, scope::Scope, session_functions::SessionValues,
+        files::FileTables, loads::RunningLoads, past::PastTables, postgres::Connection, scope::Scope,
+        session_functions::SessionValues, set_config::Assignment,
     },
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
@@ -78,6 +80,8 @@ pub struct Engine {
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
     pub(crate) audit: AuditLog,
+    /// New passwords get a SCRAM verifier.
+    pub(crate) stores_scram: bool,
 }
 
 /// The engine as one statement sees it. Each is made for a request, or explicitly for the cluster.
@@ -96,6 +100,8 @@ pub struct StatementContext {
     disabled_rules: DisabledRules,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
     kept_files: Option<Arc<FileTables>>,
+    /// The calls of `set_config`, if the statement at hand may make some.
+    pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
 }
 
 impl Deref for StatementContext {
@@ -153,6 +159,7 @@ impl Engine {
             announced_files: Arc::default(),
             balance_tolerance,
             audit: AuditLog::default(),
+            stores_scram: false,
         }
     }
 
@@ -170,6 +177,7 @@ impl Engine {
             snapshot: None,
             disabled_rules: DisabledRules::default(),
             kept_files: None,
+            assignments: None,
         }
     }
 
@@ -206,7 +214,8 @@ impl Engine {
 
     /// Looks for slow and unreachable executors until it is dropped.
     pub(crate) async fn probe_executors(self: Arc<Self>) {
-        self.suspects().probe(&scheduler_name(&self.node), &self.channels, self.node.watch()).await;
+        // On connections of their own, so that probes do not queue behind rows.
+        self.suspects().probe(&scheduler_name(&self.node), &Channels::default(), self.node.watch()).await;
     }
 
     /// What the nodes say of their disks.
@@ -266,6 +275,10 @@ impl StatementContext {
         self.scope_of(&self.request)
     }
 
+    pub(crate) fn dialect(&self) -> SqlDialect {
+        self.request.settings.dialect()
+    }
+
     /// The isolation level of statements outside a transaction, and of transactions that choose none.
     pub(crate) fn default_isolation(&self) -> Isolation {
         self.request.settings.isolation.unwrap_or_else(|| {
@@ -278,6 +291,7 @@ impl StatementContext {
     pub(crate) fn settings(&self) -> Settings {
         let (mut settings, default) = (self.request.settings.clone(), self.default_isolation());
         settings.isolation = Some(default);
+        settings.transaction_read_only = self.within.as_ref().and_then(|transaction| transaction.read_only());
         settings.transaction_isolation = self.within.as_ref().map(|transaction| transaction.isolation(default));
         settings
     }
@@ -310,6 +324,11 @@ impl StatementContext {
     /// The same, for one statement that is planned in several steps, all of which must see the same files.
     pub(crate) fn keeping_files(self) -> Self {
         Self { kept_files: Some(self.file_tables()), ..self }
+    }
+
+    /// The same, for a statement that may call `set_config`.
+    pub(crate) fn collecting_assignments(&self) -> Self {
+        Self { assignments: Some(Arc::default()), ..self.clone() }
     }
 
     fn file_tables(&self) -> Arc<FileTables> {
@@ -346,7 +365,18 @@ impl StatementContext {
 
     /// An attempt that only plans. The files that it inspects are kept for the statement's run.
     pub(crate) fn announcing(&self, state: &Arc<ClusterState>) -> Result<Attempt> {
-        self.attempt_with(state, PlanOptions::default(), self.new_file_tables(Purpose::Announce))
+        self.collecting_assignments().attempt_with(
+            state,
+            PlanOptions::default(),
+            self.new_file_tables(Purpose::Announce),
+        )
+    }
+
+    fn connection(&self, settings: Arc<Settings>) -> Connection {
+        let id = self.request.session.as_ref().and_then(|session| session.id().get(..7));
+        let all =
+            move || Settings::names().filter_map(|name| Some((name, settings.get(name).ok()?))).collect::<Vec<_>>();
+        Connection { process_id: id.and_then(|id| i32::from_str_radix(id, 16).ok()), settings: Box::new(all) }
     }
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
@@ -358,6 +388,7 @@ impl StatementContext {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
+        session.config_mut().set_extension(Arc::new(self.dialect()));
         session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));
         if let Some(transaction) = &self.within {
             session.config_mut().set_extension(Arc::clone(transaction.reads()));
@@ -372,7 +403,10 @@ impl StatementContext {
         // This also fixes the level of a transaction, before the statement reads.
         let (scope, settings) = (self.scope(), self.settings());
         let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
+        let settings = Arc::new(settings);
+        session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
+        self.register_set_config(&mut session)?;
         scope.apply(&mut session, state)?;
         self.guard(&mut session, state)?;
         if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
@@ -389,6 +423,10 @@ impl StatementContext {
         Fut: Future<Output = Result<T>>,
     {
         let Some(transaction) = &self.within else { return work(self.clone()).await };
+        if self.dialect().is_postgresql() {
+            let text = format!("{what} cannot be rolled back; run it outside a transaction");
+            return Err(Error::unsupported(text).with(Condition::ActiveTransaction));
+        }
         transaction.check_unchanged(what)?;
         let before = self.node.state();
         let outcome = work(Self { within: None, ..self.clone() }).await;
@@ -414,7 +452,11 @@ impl StatementContext {
         check_takes_writes(table, kind)?;
         let mut written = if let Some(transaction) = &self.within {
             let staged = transaction.staged();
-            let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await;
+            let write = self
+                .writer
+                .with_log(transaction.log())
+                .write_within(attempt, (state, table), input, kind, caller, &staged)
+                .await;
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
             let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());
@@ -490,6 +532,11 @@ impl StatementContext {
     pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
         let owned = Box::pin(self.check_definition(&command)).await?;
         ancho_control::state::locations::check_place(&self.node.state(), &command)?;
+        let command = match &self.within {
+            Some(transaction) => self.define_within(transaction, command, owned.clone()).await?,
+            None => Some(command),
+        };
+        let Some(command) = command else { return Ok(0) };
         let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
         let command = match caller.may_repeat() {
             true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },

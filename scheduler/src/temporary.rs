@@ -50,6 +50,11 @@ impl TemporarySchemas {
         name
     }
 
+    /// Keeps the schema of a transaction's new tables in the same way.
+    pub(crate) fn keep_until(&self, name: String, ended: CancellationToken) {
+        self.live.lock().insert(name, ended);
+    }
+
     fn live(&self) -> BTreeSet<String> {
         let mut live = self.live.lock();
         live.retain(|_, ended| !ended.is_cancelled());

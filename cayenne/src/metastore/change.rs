@@ -46,6 +46,11 @@ pub(crate) struct Expired<'a> {
 impl Metastore {
     /// Records a finished write, its files and its deletes. Once this is durable the write survives a crash, and nobody sees it.
     pub(crate) fn seal(&mut self, write: &NewWrite<'_>) -> Result<Committed> {
+        self.seal_without(write, &[])
+    }
+
+    /// The same, forgetting some files of the write that it replaces.
+    pub(crate) fn seal_without(&mut self, write: &NewWrite<'_>, dropped: &[String]) -> Result<Committed> {
         let stats = encode_columns(&write.summary.data.columns, &write.schema.logical)?;
         let file_stats = self.file_stats(write.files)?;
         let deletes = write
@@ -83,6 +88,11 @@ impl Metastore {
                     deleted_keys,
                 ],
             )?;
+            for file in dropped {
+                run(tx, "DELETE FROM staged_deletes WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM files WHERE path = ?1 AND added_generation IS NULL", params![file])?;
+            }
             if let Some(over) = write.over.map(|over| over.to_string()) {
                 run(tx, "UPDATE files SET write_id = ?2 WHERE write_id = ?1", params![over, id])?;
                 run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![over])?;

@@ -140,6 +140,8 @@ pub(crate) struct Staged {
     pub(crate) deletes: Deletes,
     /// What it does by key, in a table that keeps one row per key.
     pub(crate) by_key: Option<StagedKeys>,
+    /// The writes of its transaction's savepoints, oldest first. Only in memory, since a restart ends the transaction.
+    pub(crate) kept: Vec<(Uuid, Arc<Staged>)>,
 }
 
 /// The part of a staged write that goes by key.
@@ -456,6 +458,7 @@ impl State {
 
 fn staged_write(write: &WriteRecord, schema: &Arc<TableSchema>, deleted: Option<KeyStore>) -> Staged {
     Staged {
+        kept: Vec::new(),
         mode: write.mode,
         schema: Arc::clone(schema),
         base_version: write.base_version,

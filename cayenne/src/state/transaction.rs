@@ -16,6 +16,7 @@ impl Staged {
         if self.schema.id != earlier.schema.id {
             return Err("the columns of the table have changed".to_owned());
         }
+        self.kept.clone_from(&earlier.kept);
         self.files.splice(0..0, earlier.files.iter().cloned());
         for (file, positions) in &earlier.deletes {
             let all = match self.deletes.get(file) {
@@ -62,6 +63,29 @@ impl Staged {
 }
 
 impl State {
+    /// Of a staged write and those that it has absorbed, remembers only `savepoints`.
+    pub(crate) fn keep(&mut self, write_id: Uuid, savepoints: &[Uuid]) {
+        let Some(write) = self.staged.get_mut(&write_id) else { return };
+        write.kept.retain(|(id, _)| *id != write_id && savepoints.contains(id));
+        if savepoints.contains(&write_id) {
+            let mut copy = Staged { kept: Vec::new(), ..write.clone() };
+            if let Some(by_key) = &mut copy.by_key {
+                by_key.keys = None;
+            }
+            write.kept.push((write_id, Arc::new(copy)));
+        }
+    }
+
+    /// The write that returns when this one is discarded, unless it could not be published any more.
+    pub(crate) fn kept_before(&self, write_id: Uuid) -> Option<(Uuid, Staged)> {
+        let write = self.staged.get(&write_id)?;
+        let mut kept: Vec<_> = write.kept.iter().filter(|(id, _)| *id != write_id).cloned().collect();
+        let (id, earlier) = kept.pop()?;
+        self.check_deletes(&earlier.deletes, &earlier.files).ok()?;
+        let files = write.files.get(..earlier.files.len())?.to_vec();
+        Some((id, Staged { files, kept, ..Staged::clone(&earlier) }))
+    }
+
     /// A version as a transaction sees it that has staged this write on it.
     pub(crate) fn with_staged(&self, base: &VersionView, write: &Staged) -> Result<VersionView, Refusal> {
         let mut hidden = self.moved.trace_back(&write.deletes, &base.files);

@@ -205,7 +205,10 @@ impl Partition {
         let mode = WriteMode::parse(&write.mode).filter(|mode| *mode != WriteMode::Alter);
         let mode = mode.ok_or_else(|| damaged(format!("it has the mode '{}'", write.mode)))?;
         let base_version = write.base_version;
-        Ok((Staged { mode, schema, base_version, summary, sealed_ms: 0, files, deletes, by_key }, records))
+        Ok((
+            Staged { mode, schema, base_version, summary, sealed_ms: 0, files, deletes, by_key, kept: Vec::new() },
+            records,
+        ))
     }
 }
 

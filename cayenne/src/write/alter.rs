@@ -64,6 +64,7 @@ fn stage(inner: &Arc<Inner>, write_id: Uuid, change: &SchemaChange) -> Result<()
     metastore.seal_alter(write_id, &schema, base_version, sealed_ms)?;
     let summary = WriteSummary { data: DataSummary::empty(schema.columns()), deleted_rows: 0, keys: None };
     let staged = Staged {
+        kept: Vec::new(),
         mode: WriteMode::Alter,
         schema,
         base_version,

@@ -4,5 +4,6 @@
 pub(crate) mod alter;
 pub(crate) mod publish;
 pub(crate) mod replace;
+mod savepoint;
 pub(crate) mod staged_writer;
 pub(crate) mod transaction;

@@ -323,16 +323,22 @@ fn discard(inner: &Arc<Inner>, write_id: Uuid) -> Result<()> {
         return Err(Error::PublishedElsewhere { place: Arc::clone(&inner.place), write_id, asked: 0, published });
     }
     inner.step(Step::Discard)?;
-    metastore.discard(write_id)?;
-    let Some(write) = inner.state.lock().discard(write_id) else {
-        return Ok(());
+    let kept = inner.state.lock().kept_before(write_id);
+    let files = if let Some(earlier) = kept {
+        super::savepoint::revert(inner, &mut metastore, write_id, earlier)?
+    } else {
+        metastore.discard(write_id)?;
+        let Some(write) = inner.state.lock().discard(write_id) else {
+            return Ok(());
+        };
+        write.files
     };
     drop(metastore);
     inner.step(Step::DiscardFiles)?;
-    for file in &write.files {
+    for file in &files {
         inner.step(Step::RemoveFile)?;
         inner.remove_data_file(file)?;
     }
-    inner.remove_runs(write.files.iter().map(|file| &file.id))?;
+    inner.remove_runs(files.iter().map(|file| &file.id))?;
     inner.sync_files()
 }

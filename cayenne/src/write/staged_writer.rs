@@ -332,7 +332,17 @@ impl StagedWriter {
         let files = [complete, last.clone()].concat();
         let schema = Arc::clone(&finished.schema);
         let summary = WriteSummary { data: finished.summary.clone(), deleted_rows, keys: None };
-        let mut staged = Staged { mode, schema, base_version, summary, sealed_ms: 0, files, deletes, by_key: None };
+        let mut staged = Staged {
+            mode,
+            schema,
+            base_version,
+            summary,
+            sealed_ms: 0,
+            files,
+            deletes,
+            by_key: None,
+            kept: Vec::new(),
+        };
         let own = staged.summary.clone();
         if let Some(part) = &within {
             staged = partition.after(part, write_id, staged)?;

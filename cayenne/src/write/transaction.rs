@@ -71,6 +71,13 @@ impl Partition {
         Ok(PinnedVersion::new(std::sync::Arc::clone(inner), view))
     }
 
+    /// Names the writes of a transaction's savepoints, before a statement absorbs `staged`. Discarding a later write
+    /// then brings the newest of them back.
+    #[doc(hidden)]
+    pub fn keep_staged(&self, staged: Uuid, savepoints: &[Uuid]) {
+        self.inner.state.lock().keep(staged, savepoints);
+    }
+
     /// A statement's write together with what was staged before.
     pub(crate) fn after(&self, part: &TransactionPart, write_id: Uuid, write: Staged) -> Result<Staged> {
         let write = Staged { base_version: part.snapshot, ..write };

@@ -15,7 +15,11 @@ impl Session {
         let words: Vec<String> = words.take(8).map(|token| token.text.to_ascii_uppercase()).collect();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.as_slice() {
-            ["RESET", "ALL"] => self.settings.clear(),
+            ["RESET", "ALL"] => {
+                self.settings.retain(|earlier| matches!(Verb::of(earlier), Verb::Prepare | Verb::Deallocate))
+            }
+            ["DISCARD", "ALL"] => *self = Self::default(),
+            ["PREPARE" | "DEALLOCATE", ..] => self.settings.push(sql.to_owned()),
             _ if Verb::of(sql).group() == Group::Setting => {
                 self.settings.retain(|earlier| earlier != sql);
                 self.settings.push(sql.to_owned());
@@ -38,7 +42,9 @@ impl Session {
 /// Whether a statement sets a mode of the open transaction, which ends with that.
 pub(super) fn sets_transaction(sql: &str) -> bool {
     let name = significant(sql).filter(|token| token.kind == Kind::Word).nth(1);
-    name.is_some_and(|name| name.is("transaction") || name.is("transaction_isolation"))
+    name.is_some_and(|name| {
+        ["local", "transaction", "transaction_isolation", "transaction_read_only"].into_iter().any(|word| name.is(word))
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    ids::{PartitionId, TableId},
+    ids::{PartitionId, TableId, WriteId},
     plan::changes::KeyRule,
 };
 use ancho_proto::v1 as proto;
@@ -97,7 +97,10 @@ impl Ingest {
                     .ok_or_else(|| Error::internal(format!("partition id {partition} lost its writer")))?
             }
         };
-        let (place, _) = self.host.writable(partition, part.epoch, None).await?;
+        let (place, stored) = self.host.writable(partition, part.epoch, None).await?;
+        if let [over, savepoints @ ..] = earlier_writes(part)?.as_slice() {
+            stored.keep_staged(over.0, &savepoints.iter().map(|id| id.0).collect::<Vec<_>>());
+        }
         let held = match &step {
             SealStep::Already(sealed) => Received { rows: sealed.rows, deletes: sealed.deletes },
             SealStep::Finish { received, .. } => *received,
@@ -144,9 +147,14 @@ impl Ingest {
     }
 }
 
+/// The write that a statement absorbs, followed from cluster version 3 on by those of its transaction's savepoints.
+pub(super) fn earlier_writes(part: &proto::SealPartition) -> Result<Vec<WriteId>> {
+    part.within.iter().flat_map(|within| within.over.split_whitespace()).map(write_id).collect()
+}
+
 fn transaction_part(part: &proto::SealPartition) -> Result<Option<TransactionPart>> {
     let Some(within) = &part.within else { return Ok(None) };
-    let over = if within.over.is_empty() { None } else { Some(write_id(&within.over)?.0) };
+    let over = earlier_writes(part)?.first().map(|id| id.0);
     Ok(Some(TransactionPart { snapshot: within.snapshot, over }))
 }
 

@@ -1357,6 +1357,7 @@ pub struct TransactionPart {
     pub snapshot: u64,
     /// The sealed write with all that the transaction did to the partition before; empty for none. It becomes part of the
     /// write that is sealed, whose statistics and effects are those of both.
+    /// From cluster version 3 on, the writes of savepoints follow, each after a space. A discard brings the newest one back.
     #[prost(string, tag = "2")]
     pub over: ::prost::alloc::string::String,
 }

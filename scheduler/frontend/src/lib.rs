@@ -1,4 +1,4 @@
-//! What clients talk to: Flight SQL, HTTP and Prometheus, as thin adapters over one trait.
+//! What clients talk to: Flight SQL, HTTP, the PostgreSQL protocol and Prometheus, as thin adapters over one trait.
 //!
 //! * [`service`] – the trait, implemented by the query side of the scheduler
 //! * [`statements`] – rules that hold for every front end: rows per binding, updates run as queries
@@ -12,6 +12,7 @@
 //! * [`flight`] – Flight SQL over gRPC
 //! * [`ingest_options`] – Ancho's own options of bulk ingestion
 //! * [`http`] – health, readiness and SQL over HTTP
+//! * `postgres` – the PostgreSQL protocol
 //! * `console` – the files of the web console
 //! * [`metrics`] – the Prometheus recorder and what is counted
 //! * [`connection`] – the peer of a request, and whether it uses TLS
@@ -19,6 +20,7 @@
 //! * [`server`] – sockets, and an orderly end
 pub mod auth;
 pub mod binding;
+mod block;
 pub mod caller;
 mod compat;
 pub mod connection;
@@ -33,6 +35,8 @@ mod message_size;
 pub mod metrics;
 #[doc(hidden)]
 pub mod parts;
+#[doc(hidden)]
+pub mod postgres;
 mod probes;
 mod query_stream;
 pub mod request;

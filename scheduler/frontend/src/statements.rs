@@ -16,7 +16,7 @@ use futures::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
     binding::{announced_parameters, fit_in_zone, parameters_in_zone, parameters_without_zone},
@@ -28,6 +28,7 @@ use super::{
     returned::ReturnedRows,
     script::Script,
     service::{Ingest, Operation, Outcome, PreparedStatement, QueryStream, Request, Service, StatementKind},
+    session::prepared::expanded,
     split::{encoded_bytes, split_batch},
 };
 
@@ -56,18 +57,27 @@ pub struct Statements {
     /// Aim for the encoded size of one slice of rows.
     slice_bytes: usize,
     context: RequestContext,
+    /// Stops a write before its commit.
+    cancel: Option<CancellationToken>,
+    /// `?` is a placeholder, not an operator.
+    numbers_placeholders: bool,
 }
 
 impl Statements {
     /// Runs statements on `service`, rows in slices of about `slice_bytes`.
     pub(crate) fn over(service: Arc<dyn Service>, slice_bytes: usize, context: RequestContext) -> Self {
-        Self { service, slice_bytes, context }
+        Self { service, slice_bytes, context, cancel: None, numbers_placeholders: true }
     }
 
     /// The same for one request: every call of the service carries its context.
     #[must_use]
     pub fn for_request(&self, context: RequestContext) -> Self {
-        Self { service: Arc::clone(&self.service), slice_bytes: self.slice_bytes, context }
+        Self { service: Arc::clone(&self.service), context, cancel: self.cancel.clone(), ..*self }
+    }
+
+    /// The same for a statement on the PostgreSQL port.
+    pub(crate) fn for_postgres(&self, context: RequestContext, cancel: CancellationToken) -> Self {
+        Self { cancel: Some(cancel), numbers_placeholders: false, ..self.for_request(context) }
     }
 
     /// The context of the request.
@@ -77,7 +87,7 @@ impl Statements {
     }
 
     fn caller(&self, request: RequestId) -> (Caller, DropGuard) {
-        let (caller, here) = Caller::while_held(request);
+        let (caller, here) = Caller::until(request, self.cancel.as_ref());
         (caller.with_context(self.context.clone()), here)
     }
 
@@ -113,7 +123,8 @@ impl Statements {
     /// # Errors
     /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
-        let sql = Text::new(sql).numbered()?;
+        let sql = &*expanded(sql, self.context.session.as_ref())?;
+        let sql = if self.numbers_placeholders { Text::new(sql).numbered()? } else { Text::new(sql) };
         if transaction.is_none()
             && let Some(script) = Script::of_several(&sql)?
         {
@@ -340,7 +351,7 @@ impl Statements {
     /// # Errors
     /// As [`Statements::update`].
     pub async fn update_text(&self, sql: &str, transaction: Option<String>, request: RequestId) -> Result<i64> {
-        let sql = Text::new(sql).numbered()?;
+        let sql = Text::new(&expanded(sql, self.context.session.as_ref())?).numbered()?;
         let plain = StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update);
         self.update_returning(sql, StatementHandle { transaction, ..plain }, request, None).await
     }

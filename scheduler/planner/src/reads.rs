@@ -104,6 +104,20 @@ impl ReadSet {
         self.views.lock().retain(|view| !view.holds_in(before) || view.holds_in(after));
     }
 
+    /// The reads of a transaction with DDL, under the names of its snapshot and without what it has created. With `only`,
+    /// just those of these tables.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_committed(&self, snapshot: &ClusterState, only: Option<&BTreeSet<TableId>>) -> Self {
+        let mut tables = self.tables.lock().clone();
+        tables.retain(|(id, _), reads| {
+            let committed = snapshot.tables.get(id).filter(|_| only.is_none_or(|only| only.contains(id)));
+            committed.inspect(|table| reads.follow_rename(table)).is_some()
+        });
+        let views = self.views().into_iter().filter(|view| only.is_none() && view.holds_in(snapshot)).collect();
+        Self { tables: Mutex::new(tables), views: Mutex::new(views) }
+    }
+
     pub(crate) fn record_view(&self, view: &View) {
         self.views.lock().insert(ViewRead::of(view));
     }

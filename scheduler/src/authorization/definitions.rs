@@ -97,11 +97,14 @@ impl StatementContext {
     /// Creates a table that a client's statement fills.
     pub(crate) async fn begin_table(&self, table: NewTable) -> Result<Begun> {
         self.check_table_options(&BTreeMap::new(), &table.params).await?;
+        if let Some(transaction) = self.transaction() {
+            return self.begin_pending(transaction, table).boxed().await;
+        }
         let owner = self.owner_of(&table.name)?;
         TableLoad::begin_for(self.node(), table, self.load_renewal(), owner).await
     }
 
-    fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
+    pub(crate) fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
         let access = self.access(&self.node().state())?;
         Ok((!access.has_role(Role::Write) && !created.is_temporary()).then(|| access.user().to_owned()))
     }

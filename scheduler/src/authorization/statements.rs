@@ -219,6 +219,9 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
 }
 
 fn of_change(change: &Change) -> Result<Vec<Need>> {
+    if let Some(each) = change.truncations() {
+        return each.iter().map(|one| Ok(Need::Table(Privilege::Delete, one.table()?))).collect();
+    }
     let name = change.table()?;
     let Some(sql) = change.statement() else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
     let returns = |has_returning: bool| has_returning.then_some(Privilege::Select);

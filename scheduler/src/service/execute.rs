@@ -128,6 +128,7 @@ impl SchedulerSql {
         match operation {
             // A transaction has its own view of the tables, and so has a part of a result.
             _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
+            Operation::Update(_) if context.settings.is_read_only() => ordinary(operation),
             Operation::Split(_) | Operation::Ingest(..) => ordinary(operation),
             Operation::Prepare => Box::pin(async move {
                 match self.short.prepare(context, sql, parameters).await {

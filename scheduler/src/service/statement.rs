@@ -1,5 +1,8 @@
 //! The ordinary path: a statement is parsed, authorized and run, and its outcome is audited.
-use ancho_common::{error::Result, sql_text::Text};
+use ancho_common::{
+    error::{Condition, Error, Result},
+    sql_text::{Group, Text, Verb},
+};
 use ancho_frontend::{
     caller::Caller,
     service::{Ingest, Operation, Outcome, WhereThere},
@@ -33,6 +36,17 @@ impl StatementContext {
         parameters: Option<RecordBatch>,
         operation: Operation,
     ) -> BoxFuture<'a, Result<Outcome>> {
+        let writes = match operation {
+            Operation::Update(_) | Operation::Ingest(..) => true,
+            Operation::Query => sql.verb().group() == Group::Users,
+            _ => false,
+        };
+        if let Err(error) = self.check_row_locks(sql) {
+            return Box::pin(async move { Err(error) });
+        }
+        if writes && let Err(error) = self.check_may_write(sql) {
+            return Box::pin(async move { Err(error) });
+        }
         match operation {
             Operation::Prepare => Box::pin(async move {
                 let outcome = self.request.before_deadline(self.plan_statement(sql, parameters.as_ref())).await;
@@ -55,6 +69,20 @@ impl StatementContext {
             }),
             Operation::Ingest(ingest, caller) => Box::pin(self.run_ingest(*ingest, caller)),
         }
+    }
+
+    /// A read-only transaction or session changes nothing but itself.
+    fn check_may_write(&self, sql: &Text) -> Result<()> {
+        let (verb, chosen) = (sql.verb(), self.transaction().and_then(|transaction| transaction.read_only()));
+        let is_harmless = verb.group() == Group::Setting
+            || matches!(
+                verb,
+                Verb::Savepoint | Verb::Release | Verb::Rollback | Verb::Unlisten | Verb::Kill | Verb::Analyze
+            );
+        if is_harmless || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
+            return Ok(());
+        }
+        Err(Error::invalid("the transaction is read-only").with(Condition::ReadOnlyTransaction))
     }
 
     /// Runs an update with at most one row of parameters. Each row is authorized and audited by itself.

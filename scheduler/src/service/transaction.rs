@@ -1,13 +1,14 @@
-//! Transactions: their statements come one after the other, the first that fails ends them, and only their user has access.
+//! Transactions: their statements come one after the other, one that fails aborts them, and only their user has access.
 use std::{sync::Arc, time::Instant};
 
 use ancho_common::{
     error::{Error, Result},
-    sql_text::Text,
+    sql_text::{Text, Verb},
 };
 use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, QueryStream},
+    session::commands::{SessionCommand, failed_transaction},
 };
 use arrow::array::RecordBatch;
 use datafusion::{error::DataFusionError, physical_plan::stream::RecordBatchStreamAdapter};
@@ -25,7 +26,21 @@ impl StatementContext {
         operation: Operation,
     ) -> Result<Outcome> {
         self.check_owner(transaction)?;
-        let _turn = transaction.begin_statement().await?;
+        // Only this may follow a failure.
+        if sql.verb() == Verb::Rollback
+            && let Some(Ok(SessionCommand::RollBackTo(name))) = SessionCommand::parse(sql)
+        {
+            if let Operation::Update(_) = operation {
+                return Box::pin(self.transactions.roll_back_to(transaction, &name))
+                    .await
+                    .map(|()| Outcome::Changed(0));
+            }
+            return self.perform(sql, parameters, operation).await;
+        }
+        let _turn = transaction
+            .begin_statement()
+            .await
+            .map_err(|error| if self.dialect().is_postgresql() { failed_transaction() } else { error })?;
         if matches!(operation, Operation::Prepare) && parameters.is_some() {
             // The statement is known to be right, and running it will tell whether its parameters are.
             return self.perform(sql, parameters, operation).await;
@@ -40,7 +55,9 @@ impl StatementContext {
             // This time is lost if the transaction has a conflict.
             self.transactions.note_outcome(transaction, started.elapsed(), outcome.as_ref().err());
         }
-        let outcome = outcome.inspect_err(|error| transaction.fail(error))?;
+        let outcome = outcome
+            .map_err(|error| transaction.hide_pending_schema(error))
+            .inspect_err(|error| transaction.fail(error))?;
         let Outcome::Rows(QueryStream { schema, stream }) = outcome else { return Ok(outcome) };
         let transaction = Arc::clone(transaction);
         let rows = stream.map_err(move |error| {
@@ -55,7 +72,7 @@ impl StatementContext {
     /// Records a statement that a rollback will not undo. These are the ones that the audit log has an event for.
     pub(super) fn record_applied<T>(&self, sql: &str, outcome: &Result<T>) {
         let Some(transaction) = self.transaction() else { return };
-        if self.permit.lock().event.is_some() {
+        if self.permit.lock().event.is_some() && !self.dialect().is_postgresql() {
             self.transactions.record_applied(transaction, sql, outcome.as_ref().err().map(|error| error.kind));
         }
     }

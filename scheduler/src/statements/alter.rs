@@ -10,7 +10,7 @@ use ancho_common::{
     sql_text::Text,
     table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
 };
-use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
+use ancho_control::state::{ClusterState, Command, ObjectChange, Table, TableName, alter::adjusted, definitions::Step};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{
     aggregates::check_filters, definition::stored_type, federation::check_stores_rows, names::Names, object_name,
@@ -22,11 +22,13 @@ use datafusion::{
         DdlStatement, LogicalPlan,
         sqlparser::ast::{
             self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, Ident, ObjectName,
-            RenameTableNameKind, SqlOption, Statement as Sql, helpers::stmt_create_table::CreateTableBuilder,
+            RenameTableNameKind, SqlOption, Statement as Sql, TableConstraint,
+            helpers::stmt_create_table::CreateTableBuilder,
         },
     },
     sql::parser::Statement as DfStatement,
 };
+use futures::FutureExt;
 
 use super::{
     cluster_by::cluster_by,
@@ -76,6 +78,9 @@ enum Operation {
     /// A change of defaults, constraints or index names in one step.
     Edit(Edit),
     AddConstraint(Declared),
+    SetNotNull(String),
+    AddPrimaryKey(Vec<String>),
+    AddForeignKey(Box<ast::ForeignKeyConstraint>),
     AddUniqueIndex {
         constraint: Declared,
         /// An index of that name is fine and stays.
@@ -90,12 +95,20 @@ impl AlterTable {
     /// `Unsupported`, with the forms that are offered.
     pub fn parse(alter: ast::AlterTable) -> Result<Self> {
         let (name, if_exists) = (alter.name, alter.if_exists);
-        let plain = !alter.only && alter.on_cluster.is_none() && alter.location.is_none() && alter.table_type.is_none();
+        let plain = alter.on_cluster.is_none() && alter.location.is_none() && alter.table_type.is_none();
         let Ok([operation]) = <[AlterTableOperation; 1]>::try_from(alter.operations) else {
             return Err(Error::unsupported("ALTER TABLE takes one change at a time; write one statement for each"));
         };
         let operation = match operation {
             _ if !plain => None,
+            AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(key), .. } => {
+                Some(Operation::AddForeignKey(Box::new(key)))
+            }
+            AlterTableOperation::AddConstraint { constraint: TableConstraint::PrimaryKey(key), not_valid: false } => {
+                let is_plain =
+                    key.characteristics.is_none() && key.index_type.is_none() && key.index_options.is_empty();
+                plain_columns(&key.columns).filter(|_| is_plain).map(Operation::AddPrimaryKey)
+            }
             AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
                 Declared::of(&constraint)?.map(Operation::AddConstraint)
             }
@@ -113,7 +126,8 @@ impl AlterTable {
         let operation = operation.ok_or_else(|| {
             Error::unsupported(
                 "of ALTER TABLE these forms are offered: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
-                 ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT, ADD CHECK or UNIQUE, DROP CONSTRAINT …, \
+                 ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT or NOT NULL, \
+                 ADD CHECK, UNIQUE, PRIMARY KEY or FOREIGN KEY, DROP CONSTRAINT …, \
                  ALTER COLUMN … ADD, SET, RESTART or DROP of an identity, ALTER COLUMN … DROP EXPRESSION, \
                  PARTITION BY (…), CLUSTER BY (…), SET (option = value)",
             )
@@ -196,7 +210,10 @@ impl AlterTable {
     /// Whether it adds a `CHECK` or `UNIQUE` constraint or a generated column, whose errors reveal stored values.
     pub(crate) fn adds_constraint(&self) -> bool {
         match &self.operation {
-            Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => true,
+            Operation::AddConstraint(_)
+            | Operation::AddUniqueIndex { .. }
+            | Operation::SetNotNull(_)
+            | Operation::AddPrimaryKey(_) => true,
             // The keys of partitions are stored values too.
             Operation::PartitionBy(PartitionBy::Set(_)) => true,
             Operation::AddColumn { column, .. } => column.options.iter().any(|option| {
@@ -223,8 +240,17 @@ impl AlterTable {
     pub async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         if let Operation::RenameTable(to) = &self.operation {
             let (name, to) = (object_name(&self.name)?, object_name(to)?);
-            let command = Command::RenameTable { name, to, if_exists: self.if_exists };
+            let if_exists = self.if_exists;
+            let command = match engine.state().await?.view(&name) {
+                Some(_) => Command::ChangeObjects(Box::new(ObjectChange::RenameView { name, to, if_exists })),
+                None => Command::RenameTable { name, to, if_exists },
+            };
             return engine.define(command, caller).await;
+        }
+        if self.concerns_key(engine).await? {
+            let change =
+                |engine: StatementContext| async move { self.change_key(&engine, &caller.unnamed()).await }.boxed();
+            return engine.atomically(caller, change).await;
         }
         if self.operation.has_steps() {
             return Box::pin(self.run_steps(engine, caller)).await;
@@ -243,12 +269,39 @@ impl AlterTable {
             .await
     }
 
+    /// Whether it adds a primary key, or adds or drops a foreign key.
+    async fn concerns_key(&self, engine: &StatementContext) -> Result<bool> {
+        let Operation::Edit(Edit::DropConstraint { name, .. }) = &self.operation else {
+            return Ok(matches!(self.operation, Operation::AddPrimaryKey(_) | Operation::AddForeignKey(_)));
+        };
+        let state = engine.state().await?;
+        Ok(self.table(&state)?.is_some_and(|table| state.foreign_keys(table.id).any(|(other, ..)| other == name)))
+    }
+
+    async fn change_key(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
+        let state = engine.state().await?;
+        let Some(table) = self.table(&state)? else { return Ok(0) };
+        match &self.operation {
+            Operation::AddPrimaryKey(columns) => engine.add_primary_key(&table.name, columns, caller).await,
+            Operation::AddForeignKey(key) => engine.add_foreign_key(&table.name, key).await.map(|()| 0),
+            Operation::Edit(Edit::DropConstraint { name, .. }) => {
+                engine.defer(Step::ForeignKey { table: table.id, name: name.clone(), key: None }).await.map(|()| 0)
+            }
+            _ => Err(Error::internal("this change of a table concerns no key")),
+        }
+    }
+
     /// Runs a change that concerns the stored rows. The request's ID is recorded after its last step.
     async fn run_steps(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
-        let state = engine.node().linearizable().await?;
+        let state = engine.state().await?;
         let Some(table) = self.table(&state)? else { return Ok(0) };
         check_stores_rows(table)?;
+        let moves_rows = matches!(self.operation, Operation::PartitionBy(_) | Operation::ClusterBy(_));
+        if engine.transaction().is_some_and(|transaction| moves_rows || !transaction.may_alter(table.id)) {
+            return Err(super::transactional::not_undoable());
+        }
         match &self.operation {
+            Operation::SetNotNull(column) => engine.set_not_null(table, column).boxed().await?,
             Operation::AddConstraint(constraint) => {
                 Box::pin(engine.add_constraint(table.id, constraint, false)).await?
             }
@@ -280,7 +333,11 @@ impl AlterTable {
         let exists = |name: &str| table.schema.0.column_with_name(name).is_some();
         let change = match &self.operation {
             Operation::RenameTable(_) => return Err(Error::internal("a renaming of a table is no change of columns")),
-            Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => {
+            Operation::AddConstraint(_)
+            | Operation::AddUniqueIndex { .. }
+            | Operation::SetNotNull(_)
+            | Operation::AddPrimaryKey(_)
+            | Operation::AddForeignKey(_) => {
                 return Err(Error::internal("a new constraint takes several steps"));
             }
             Operation::PartitionBy(_) => return Err(Error::internal("repartitioning a table takes several steps")),
@@ -298,7 +355,9 @@ impl AlterTable {
             Operation::RenameColumn { name, to } => ColumnChange::Rename { name: name.clone(), to: to.clone() },
             Operation::ChangeType(column) => {
                 super::text_columns::check_new_type(column)?;
-                ColumnChange::Widen { column: planned(session, column).await? }
+                let column = planned(session, column).await?;
+                super::text_columns::check_same_length(&table.schema.0, &column)?;
+                ColumnChange::Widen { column }
             }
         };
         check_change(state, table, &change)?;
@@ -312,6 +371,7 @@ impl Operation {
             self,
             Self::AddConstraint(_)
                 | Self::AddUniqueIndex { .. }
+                | Self::SetNotNull(_)
                 | Self::ClusterBy(_)
                 | Self::PartitionBy(_)
                 | Self::AddColumn { .. }
@@ -341,6 +401,12 @@ impl Operation {
             AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::DropDefault } => {
                 Self::Edit(Edit::Default { column: folded(&column_name), value: None })
             }
+            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::SetNotNull } => {
+                Self::SetNotNull(folded(&column_name))
+            }
+            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::DropNotNull } => {
+                Self::Edit(Edit::DropNotNull(folded(&column_name)))
+            }
             AlterTableOperation::DropConstraint { if_exists, name, .. } => {
                 Self::Edit(Edit::DropConstraint { name: folded(&name), if_exists })
             }
@@ -367,7 +433,7 @@ fn generation_change(operation: &AlterColumnOperation) -> Result<Option<Alterati
 
 /// A column as it would be in a table that is created with it.
 pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
-    let mut column = column.clone();
+    let (written, mut column) = (&column.data_type, column.clone());
     let text_type = super::text_columns::take(&mut column);
     let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column.clone()]).build();
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(table)));
@@ -376,7 +442,7 @@ pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Resul
             let columns = ancho_planner::catalog::time_zone::stored(create.input.schema().as_arrow(), session);
             let field = columns.field(0);
             let field = arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable());
-            super::text_columns::marked(session, field, text_type)
+            super::text_columns::declared(session, super::text_columns::marked(session, field, text_type)?, written)
         }
         _ => Err(Error::internal(format!("column {} was planned as something else", column.name))),
     }
@@ -472,6 +538,8 @@ mod tests {
             "alter table t alter a drop default",
             "alter table t add constraint c check (a > 0)",
             "alter table t add unique (a, b)",
+            "alter table t alter column a set not null",
+            "alter table only t add constraint k primary key (a)",
             "alter table t drop constraint if exists c",
         ] {
             assert!(matches!(Statement::parse(sql), Ok(Statement::AlterTable(_))), "{sql}");
@@ -480,8 +548,7 @@ mod tests {
             "alter table t add column a int, add column b int",
             "alter table t drop column c cascade",
             "alter table t alter column a type bigint using a + 1",
-            "alter table t alter column a set not null",
-            "alter table t add constraint k primary key (a)",
+            "alter table t add primary key (a) deferrable",
             "alter table t add column c int first",
             "create index s.i on t (a)",
             "drop index i, j",

@@ -73,7 +73,12 @@ impl QueryPlan {
 impl StatementContext {
     /// What an earlier call made of a query, on whatever state. Use it through [`Self::usable`].
     pub(super) fn cached(&self, call: Call<'_>) -> Option<Query> {
-        let get = |values: Option<&RecordBatch>| self.plans.get::<QueryPlan>(Key::of(self.scope(), call.sql, values)?);
+        if self.sees_own_definitions() {
+            return None;
+        }
+        let get = |values: Option<&RecordBatch>| {
+            self.plans.get::<QueryPlan>(Key::of(self.scope(), self.dialect(), call.sql, values)?)
+        };
         let query = get(call.parameters)
             .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))
             // Only these know what to authorize.
@@ -103,7 +108,7 @@ impl StatementContext {
         let mut plan = attempt.logical(resolved(statement, state)?, None).await?;
         let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
         let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
-            Key::of(self.scope(), call.sql, values)
+            Key::of(self.scope(), self.dialect(), call.sql, values)
                 .and_then(|_| ReusablePlan::of(attempt.session(), state, statement, plan))
         };
         let binds_late = !wanted.fields().is_empty() && !has_parameters_in_values(statement, call.sql);
@@ -125,10 +130,16 @@ impl StatementContext {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
             None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),
         };
-        let plan = QueryPlan { logical, schema, wanted, is_open, key: Key::of(self.scope(), call.sql, values) };
+        let plan = QueryPlan {
+            logical,
+            schema,
+            wanted,
+            is_open,
+            key: Key::of(self.scope(), self.dialect(), call.sql, values),
+        };
         let query = Arc::new(Entry { basis, notices: self.request.notices.all(), plan });
         // An outdated entry for these values would be found first, and nothing replaces it if the new plan is generic.
-        if let Some(key) = call.parameters.and_then(|row| Key::of(self.scope(), call.sql, Some(row))) {
+        if let Some(key) = call.parameters.and_then(|row| Key::of(self.scope(), self.dialect(), call.sql, Some(row))) {
             self.plans.take::<QueryPlan>(key);
         }
         self.cache(&query);
@@ -140,16 +151,23 @@ impl StatementContext {
         let Some((open, row)) = query.plan.to_bind(call) else { return Ok(Arc::clone(query)) };
         let bound = Box::new(open.bound(row).await?);
         let (schema, wanted) = (bound.announced(attempt.session())?, Arc::clone(&query.plan.wanted));
-        let key = Key::of(self.scope(), call.sql, Some(row));
+        let key = Key::of(self.scope(), self.dialect(), call.sql, Some(row));
         let plan = QueryPlan { logical: Logical::Reusable(bound), schema, wanted, is_open: false, key };
         let query = Arc::new(Entry { basis: Arc::clone(&query.basis), notices: query.notices.clone(), plan });
         self.cache(&query);
         Ok(query)
     }
 
+    /// Plans over uncommitted DDL are neither cached nor looked up.
+    fn sees_own_definitions(&self) -> bool {
+        self.transaction().is_some_and(|transaction| transaction.is_defining())
+    }
+
     /// Caches a reusable query with the size that it has now.
     pub(super) fn cache(&self, query: &Query) {
-        if let (Logical::Reusable(plan), Some(key)) = (&query.plan.logical, &query.plan.key) {
+        if let (Logical::Reusable(plan), Some(key)) = (&query.plan.logical, &query.plan.key)
+            && !self.sees_own_definitions()
+        {
             // Column types can depend on folded constants, and so on the time.
             self.plans.put(key.clone(), Arc::clone(query), plan.bytes(), plan.reads_clock().then_some(BETWEEN_CALLS));
         }
@@ -169,7 +187,8 @@ impl StatementContext {
 
     /// That query, once. The caller has authorized its text.
     pub(super) fn take_announced(&self, call: Call<'_>) -> Option<Query> {
-        let key = Key::of(self.scope(), call.sql, call.parameters).filter(|_| self.transaction().is_none())?;
+        let key = Key::of(self.scope(), self.dialect(), call.sql, call.parameters)
+            .filter(|_| self.transaction().is_none())?;
         Some(Arc::clone(&self.plans.take::<Announced>(key)?.plan.0))
     }
 }

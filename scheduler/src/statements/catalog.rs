@@ -8,7 +8,8 @@ use ancho_common::{
     sql_text::Text,
 };
 use ancho_control::state::{
-    Command, CommentTarget, DropBehavior, ObjectChange, TableName, is_temporary_schema, lookup::existing,
+    Command, CommentTarget, DropBehavior, ObjectChange, TableName, definitions::is_pending_schema, is_temporary_schema,
+    lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{CATALOG, names::Names, object_name};
@@ -126,7 +127,7 @@ impl CatalogStatement {
 
     /// Carries it out.
     pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
-        let state = engine.node().linearizable().await?;
+        let state = engine.state().await?;
         if !matches!(self, Self::DropTables { .. }) {
             state.require(ClusterVersion::V2, self.name())?;
         }
@@ -177,7 +178,7 @@ fn schema_name(name: &ObjectName) -> Result<String> {
     let parts: Option<Vec<String>> = name.0.iter().map(|part| part.as_ident().map(folded)).collect();
     match parts.as_deref() {
         Some([catalog, _]) if catalog != CATALOG => Err(Error::not_found(format!("catalog {catalog} does not exist"))),
-        Some([schema] | [_, schema]) if is_temporary_schema(schema) => {
+        Some([schema] | [_, schema]) if is_temporary_schema(schema) || is_pending_schema(schema) => {
             Err(Error::invalid(format!("schema {schema} is reserved for temporary tables")))
         }
         Some([schema] | [_, schema]) => Ok(schema.clone()),

@@ -65,6 +65,7 @@ pub async fn create_request(
     }
     let has_query = create.query.is_some();
     let declarations = Declarations::take(&mut create)?;
+    let written: Vec<_> = create.columns.iter().map(|column| column.data_type.clone()).collect();
     let arrow_types = arrow_types::take(&mut create)?;
     let text_types: Vec<_> = create.columns.iter_mut().map(super::text_columns::take).collect();
     let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
@@ -85,6 +86,7 @@ pub async fn create_request(
     }
     let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
     let schema = super::text_columns::all_marked(session, &declarations.with_not_null(&schema), &text_types)?;
+    let schema = super::text_columns::all_declared(session, &schema, &written)?;
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
@@ -94,6 +96,18 @@ pub async fn create_request(
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
+}
+
+/// Data files never change, so they have no free space to keep.
+pub(super) fn ignore_fillfactor(create: &mut CreateTable) {
+    let CreateTableOptions::With(options) = &mut create.table_options else { return };
+    let count = options.len();
+    options.retain(
+        |option| !matches!(option, SqlOption::KeyValue { key, .. } if key.value.eq_ignore_ascii_case("fillfactor")),
+    );
+    if options.len() < count {
+        ancho_common::ignored::note("fillfactor");
+    }
 }
 
 fn refuse_unsupported(create: &CreateTable) -> Result<()> {

@@ -51,7 +51,7 @@ impl StatementContext {
             }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
                 self.admit_load(&name, ingest.there == WhereThere::Replace).await?;
-                self.at_once("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
+                self.undoable("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
                     .await
             }
             (true, WhereThere::Fail, _) => Err(Error::already_exists(format!("table {name} already exists"))),
@@ -85,7 +85,8 @@ impl StatementContext {
             return self.writer().ingest(state, table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write = self.writer().ingest_within((state, table), rows, caller, &staged).await?;
+        let write =
+            self.writer().with_log(transaction.log()).ingest_within((state, table), rows, caller, &staged).await?;
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 
@@ -95,7 +96,8 @@ impl StatementContext {
         let schema = source_schema(&ingest.rows.schema());
         let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
         let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
-        let table = NewTable { or_replace: ingest.there == WhereThere::Replace, ..table };
+        let or_replace = ingest.there == WhereThere::Replace;
+        let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {
             return Err(Error::already_exists(format!("table {name} already exists")));
         };
@@ -108,7 +110,8 @@ impl StatementContext {
             let (state, table) = ready.await?;
             self.ingest_replaying((&state, &table), ingest.rows, WriteKind::Fill, caller).await
         };
-        load.run(filled).await
+        let rows = load.run(filled).await?;
+        self.name_pending(id, name, or_replace).await.map(|()| rows)
     }
 }
 

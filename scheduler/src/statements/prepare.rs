@@ -7,11 +7,18 @@ use std::{
 use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::lookup::existing;
 use ancho_frontend::{
-    binding::as_operand,
+    binding::{as_operand, with_suggested_type},
     service::{PreparedStatement, StatementKind},
+    session::commands::SessionCommand,
 };
 use ancho_planner::explain;
-use ancho_sql::{logical::parameters::operands_of_arithmetic, passes::of_query};
+use ancho_sql::{
+    logical::{
+        client_types,
+        parameters::{operands_of_arithmetic, parameter_types},
+    },
+    passes::of_query,
+};
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, Field, Schema, SchemaRef},
@@ -33,6 +40,11 @@ impl StatementContext {
         sql: &Text,
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
+        // These take no snapshot, and `ROLLBACK TO` must pass in a failed transaction.
+        if SessionCommand::parse(sql).transpose()?.is_some() {
+            let none = Arc::new(Schema::empty());
+            return Ok(PreparedStatement { schema: Arc::clone(&none), parameters: none, kind: StatementKind::Update });
+        }
         let call = Call { sql, parameters };
         let cached = self.cached(call);
         let state = self.state().await?;
@@ -56,7 +68,7 @@ impl StatementContext {
                 (Arc::clone(&query.plan.schema), Arc::clone(&query.plan.wanted))
             }
             Statement::User(statement) => statement.schemas(),
-            Statement::Setting(statement) => (statement.schema(), none),
+            Statement::Setting(statement) => (statement.schema(self.dialect()), none),
             Statement::Explain { inner, .. } => {
                 let plan = super::explain::logical(&attempt, &state, inner, None).await?;
                 (explain::schema(), plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
@@ -68,7 +80,8 @@ impl StatementContext {
             // As in PostgreSQL, a definition is checked when it runs.
             Statement::CreateTable(create) if create.query.is_none() => (Arc::clone(&none), none),
             Statement::CreateTable(create) => {
-                let create = like::expanded(create.as_ref().clone(), &state)?;
+                let mut create = like::expanded(create.as_ref().clone(), &state, self.dialect())?;
+                super::constraints::foreign_keys::take(&mut create);
                 let request = ddl::create_request(attempt.session(), create, None).await?;
                 let wanted = request.query.as_ref().map(parameter_schema).transpose()?;
                 (Arc::clone(&none), wanted.unwrap_or(none))
@@ -120,19 +133,21 @@ pub(super) fn with_unused(planned: SchemaRef, written: &BTreeSet<usize>) -> Sche
 }
 
 pub(crate) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
-    let mut types: Vec<(usize, String, Option<DataType>)> = plan
-        .get_parameter_types()?
+    let mut types: Vec<(usize, String, Option<DataType>)> = parameter_types(plan)?
         .into_iter()
         .map(|(name, data_type)| (name.trim_start_matches('$').parse().unwrap_or(0), name, data_type))
         .collect();
     types.sort();
     let operands = if types.is_empty() { HashMap::new() } else { operands_of_arithmetic(plan)? };
+    let suggested = if types.is_empty() { HashMap::new() } else { client_types::of_parameters(plan)? };
     let fields = types.into_iter().map(|(_, name, data_type)| {
         let field = Field::new(name, data_type.unwrap_or(DataType::Null), true);
-        match operands.get(field.name()) {
+        let suggested = suggested.get(field.name()).copied();
+        let field = match operands.get(field.name()) {
             Some(divides) => as_operand(field, *divides),
             None => field,
-        }
+        };
+        with_suggested_type(field, suggested)
     });
     let fields: Vec<Field> = fields.collect();
     Ok(Arc::new(Schema::new(fields)))

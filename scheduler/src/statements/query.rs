@@ -34,6 +34,11 @@ impl StatementContext {
         let (known, parsed) = match self.cached(call) {
             Some(cached) => (Some(cached), None),
             None => match self.parsed(sql).await? {
+                Statement::Query(statement) if super::settings::calls_set_config(&statement) => {
+                    let engine = self.collecting_assignments();
+                    let rows = Box::pin(engine.rows(call, None, Some(&statement))).await?;
+                    return Box::pin(engine.assign_collected()).await.map(|()| rows);
+                }
                 Statement::Query(statement) => (self.take_announced(call), Some(statement)),
                 Statement::Setting(statement) => return self.show_settings(&statement).map(single),
                 Statement::Explain { inner, analyze, verbose, tree } => {
@@ -97,7 +102,7 @@ impl StatementContext {
                 Logical::Reusable(plan) => plan.plan(),
                 Logical::Once(plan) => plan,
             };
-            let resumption = self.resumption((&attempt, &state), call, plan);
+            let resumption = |attempt: &Attempt| self.resumption((attempt, &state), call, plan);
             delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await
         })
         .await
@@ -109,7 +114,7 @@ pub(super) async fn delivered(
     schema: SchemaRef,
     stream: PlanResult<SendableRecordBatchStream>,
     attempt: Attempt,
-    resumption: Option<Box<Resumption>>,
+    resumption: impl FnOnce(&Attempt) -> Option<Box<Resumption>>,
 ) -> PlanResult<QueryStream> {
     let stream = match stream {
         Ok(stream) => started(stream).await,
@@ -117,8 +122,9 @@ pub(super) async fn delivered(
     };
     match stream {
         Ok((rows, is_complete)) => {
+            let resumption = if is_complete { None } else { resumption(&attempt) };
             let mut stream = blaming(rows, attempt);
-            if let Some(resumption) = resumption.filter(|_| !is_complete) {
+            if let Some(resumption) = resumption {
                 stream = resumption.protect(stream);
             }
             Ok(QueryStream { schema, stream })

@@ -1,21 +1,28 @@
 //! `SET`, `RESET`, `SHOW` and `USE`: the settings of a session.
 //!
-//! A change takes effect at once, and a rollback does not undo it.
+//! A change takes effect at once. A rollback undoes it only in the dialect `postgresql`.
+mod commands;
 mod parse;
+mod set_config;
 
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    dialect::SqlDialect,
+    error::{Error, Result},
+};
 use ancho_frontend::{
     service::StatementKind,
-    session::{Isolation, Session, Settings, quoted},
+    session::{Isolation, Session, Settings, commands::SessionCommand, quoted, undo::Lasts},
 };
 use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
+use futures::FutureExt;
 
+pub(super) use self::set_config::calls_set_config;
 use crate::context::StatementContext;
 
 /// A statement about the session's settings. Names are canonical.
@@ -28,6 +35,17 @@ pub enum SettingStatement {
         /// Its new value.
         value: Option<String>,
     },
+    /// `SET LOCAL`.
+    SetLocal {
+        /// The setting.
+        name: &'static str,
+        /// Its value until the transaction ends.
+        value: Option<String>,
+    },
+    /// `SET TRANSACTION`, as settings and their values.
+    SetModes(Vec<(&'static str, String)>),
+    /// About savepoints, prepared statements, or all of the session.
+    Session(SessionCommand),
     /// `RESET ALL`.
     ResetAll,
     /// `USE [SCHEMA] name`.
@@ -49,16 +67,21 @@ impl SettingStatement {
     pub fn kind(&self) -> StatementKind {
         match self {
             Self::Show(_) | Self::ShowAll => StatementKind::Query,
-            Self::Set { .. } | Self::ResetAll | Self::Use { .. } => StatementKind::Update,
+            _ => StatementKind::Update,
         }
     }
 
     /// The columns of its result.
-    pub(super) fn schema(&self) -> SchemaRef {
+    pub(super) fn schema(&self, dialect: SqlDialect) -> SchemaRef {
         let names = match self {
+            Self::Show(name) if dialect.is_postgresql() => {
+                let mut capitalized = ["DateStyle", "IntervalStyle", "TimeZone"].into_iter();
+                vec![capitalized.find(|other| other.eq_ignore_ascii_case(name)).unwrap_or(*name)]
+            }
+            Self::ShowAll if dialect.is_postgresql() => vec!["name", "setting"],
             Self::Show(name) => vec![*name],
             Self::ShowAll => vec!["name", "value"],
-            Self::Set { .. } | Self::ResetAll | Self::Use { .. } => Vec::new(),
+            _ => Vec::new(),
         };
         Arc::new(Schema::new(names.into_iter().map(|name| Field::new(name, DataType::Utf8, false)).collect::<Vec<_>>()))
     }
@@ -78,34 +101,23 @@ impl StatementContext {
             }
             _ => return Err(Error::invalid("this statement yields no rows; run it as an update")),
         };
-        RecordBatch::try_new(statement.schema(), columns).map_err(|e| Error::internal(format!("show settings: {e}")))
+        RecordBatch::try_new(statement.schema(self.dialect()), columns)
+            .map_err(|e| Error::internal(format!("show settings: {e}")))
     }
 
-    /// Runs `SET`, `RESET` and `USE`.
+    /// Runs the statements that yield no rows.
     pub(super) async fn change_settings(&self, statement: SettingStatement) -> Result<u64> {
-        if let SettingStatement::Set {
-            name: name @ ("transaction_isolation" | "default_transaction_isolation"),
-            value,
-        } = &statement
-        {
-            let mut wanted = Settings::default();
-            wanted.set(name, value.as_deref())?;
-            if wanted.isolation == Some(Isolation::Serializable) {
-                self.require_serializable().await?;
-            }
-            if let Some(transaction) = self.transaction().filter(|_| *name == "transaction_isolation") {
-                return transaction.choose_isolation(wanted.isolation).map(|()| 0);
-            }
-        }
-        let session = self.request.session.as_ref().ok_or_else(|| Error::invalid("this caller has no session"))?;
         match statement {
-            SettingStatement::Set { name: "search_path", value: Some(path) } => {
-                let path = path.replace("\"$user\"", &quoted(self.request.principal.name()));
-                session.set("search_path", Some(&path))?;
+            SettingStatement::Set { name, value } => self.assign(name, value, false).await?,
+            SettingStatement::SetLocal { name, value } => self.assign(name, value, true).await?,
+            SettingStatement::SetModes(modes) => {
+                for (name, value) in modes {
+                    self.assign(name, Some(value), false).await?;
+                }
             }
-            SettingStatement::Set { name, value } => session.set(name, value.as_deref())?,
-            SettingStatement::ResetAll => Settings::names().try_for_each(|name| session.set(name, None))?,
-            SettingStatement::Use { name, may_be_catalog } => self.use_schema(session, &name, may_be_catalog).await?,
+            SettingStatement::ResetAll => self.reset_all()?,
+            SettingStatement::Use { name, may_be_catalog } => self.use_schema(&name, may_be_catalog).await?,
+            SettingStatement::Session(command) => self.run_session_command(command).boxed().await?,
             SettingStatement::Show(_) | SettingStatement::ShowAll => {
                 return Err(Error::invalid("this statement yields rows; run it as a query"));
             }
@@ -113,11 +125,55 @@ impl StatementContext {
         Ok(0)
     }
 
-    async fn use_schema(&self, session: &Session, name: &str, may_be_catalog: bool) -> Result<()> {
-        if [SYSTEM_SCHEMA, INFORMATION_SCHEMA].contains(&name) || self.node().linearizable().await?.has_schema(name) {
-            session.set("schema", Some(name))
+    async fn assign(&self, name: &'static str, mut value: Option<String>, is_local: bool) -> Result<()> {
+        if name == "search_path" {
+            value = value.map(|path| path.replace("\"$user\"", &quoted(self.request.principal.name())));
+        }
+        let mut wanted = Settings::default();
+        wanted.set(name, value.as_deref())?;
+        if wanted.isolation == Some(Isolation::Serializable) {
+            self.require_serializable().await?;
+        }
+        let is_mode = name.starts_with("transaction_");
+        match (self.transaction(), name) {
+            (Some(transaction), "transaction_isolation") => transaction.choose_isolation(wanted.isolation),
+            (Some(transaction), "transaction_read_only") => {
+                transaction.choose_read_only(self.settings().is_read_only(), wanted.is_read_only())
+            }
+            (None, _) if is_local || (is_mode && self.dialect().is_postgresql()) => {
+                self.request.notices.add(format!("this change of {name} has no effect outside a transaction"));
+                Ok(())
+            }
+            _ => self.store_setting(name, value.as_deref(), is_local),
+        }
+    }
+
+    fn store_setting(&self, name: &'static str, value: Option<&str>, is_local: bool) -> Result<()> {
+        let session = self.session()?;
+        let Some(transaction) = self.transaction() else { return session.set(name, value) };
+        let lasts = match (is_local, self.dialect().is_postgresql()) {
+            (true, _) => Lasts::UntilEnd,
+            (false, true) => Lasts::IfCommitted,
+            (false, false) => Lasts::Always,
+        };
+        transaction.change_settings(|log| log.set(session, name, value, lasts))
+    }
+
+    fn reset_all(&self) -> Result<()> {
+        Settings::names().try_for_each(|name| self.store_setting(name, None, false))
+    }
+
+    fn session(&self) -> Result<&Session> {
+        self.request.session.as_ref().ok_or_else(|| Error::invalid("this caller has no session"))
+    }
+
+    async fn use_schema(&self, name: &str, may_be_catalog: bool) -> Result<()> {
+        let is_defining = self.transaction().is_some_and(|transaction| transaction.is_defining());
+        let state = if is_defining { self.state().await? } else { self.node().linearizable().await? };
+        if [SYSTEM_SCHEMA, INFORMATION_SCHEMA].contains(&name) || state.has_schema(name) {
+            self.store_setting("schema", Some(name), false)
         } else if may_be_catalog && name == CATALOG {
-            session.set("schema", None)
+            self.store_setting("schema", None, false)
         } else {
             Err(Error::not_found(format!("schema {name} does not exist")))
         }

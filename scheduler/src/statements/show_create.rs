@@ -23,7 +23,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::constraints::like;
+use super::constraints::{foreign_keys, like};
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
 pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
@@ -38,7 +38,7 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
         let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
         // `local` would turn off the journal that the table has.
         let is_local = table.durability() == Durability::Local && !state.journals_async(&table);
-        definition(&table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
+        definition(state, &table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
             + &comments.unwrap_or_default()
     };
     let text = literal(&text);
@@ -73,15 +73,16 @@ fn commented(kind: &str, name: &TableName, comments: &Comments) -> String {
     text
 }
 
-fn qualified(name: &TableName) -> String {
+pub(super) fn qualified(name: &TableName) -> String {
     match name.schema == DEFAULT_SCHEMA || name.is_temporary() {
         true => identifier(&name.table),
         false => format!("{}.{}", identifier(&name.schema), identifier(&name.table)),
     }
 }
 
-fn definition(table: &Table, states_local: bool) -> Result<String> {
-    let lines = like::elements(table, &ancho_sql::parse::like::ALL)?;
+fn definition(state: &ClusterState, table: &Table, states_local: bool) -> Result<String> {
+    let mut lines = like::elements(table, &ancho_sql::parse::like::ALL)?;
+    lines.extend(foreign_keys::elements(state, table));
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
         options(table, states_local).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
@@ -134,6 +135,7 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
 pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
     let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
+    let sql = ancho_common::dialect::Declared::of(field).map(|declared| declared.to_string()).or(sql);
     let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }

@@ -3,7 +3,7 @@ use ancho_common::{
     error::{Error, Result, unknown_explain_format},
     sql_text::{Text, Verb},
 };
-use ancho_frontend::service::StatementKind;
+use ancho_frontend::{service::StatementKind, session::commands::SessionCommand};
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{
     parse::{
@@ -103,7 +103,11 @@ impl Statement {
     pub(crate) fn parse_in(text: &Text, names: &Names<'_>) -> Result<Self> {
         let of_snapshot = |statement: SnapshotStatement| statement.qualified(names).map(Self::Snapshot);
         let of_undo = |statement: UndoStatement| of_snapshot(SnapshotStatement::undo(statement));
+        if let Some(command) = SessionCommand::parse(text) {
+            return command.map(SettingStatement::Session).map(Self::Setting);
+        }
         match text.verb() {
+            Verb::Vacuum => super::vacuum::parse(text, names),
             Verb::CreateUser => users::whole(text, users::create).map(Self::User),
             Verb::AlterUser => users::whole(text, users::alter).map(Self::User),
             Verb::DropUser => users::whole(text, users::drop_user).map(Self::User),
@@ -189,6 +193,7 @@ impl Statement {
         }
         match sql {
             Sql::CreateTable(mut create) => {
+                super::ddl::ignore_fillfactor(&mut create);
                 // For the notices. A wrong definition is refused when the statement runs.
                 let _ = super::constraints::options::check(&create.columns);
                 if let Some(query) = &mut create.query {
@@ -268,9 +273,6 @@ impl Statement {
                     "a transaction begins and ends by the client's own call (Flight SQL: autocommit off), in `ancho sql` by \
                      BEGIN, COMMIT and ROLLBACK, or it is one HTTP request from BEGIN to COMMIT",
                 ))
-            }
-            Sql::Savepoint { .. } | Sql::ReleaseSavepoint { .. } | Sql::Rollback { .. } => {
-                Err(Error::unsupported("savepoints are not offered; roll the whole transaction back"))
             }
             other => {
                 let words: Vec<String> = other.to_string().split_whitespace().take(2).map(str::to_owned).collect();
@@ -534,7 +536,7 @@ mod tests {
     #[test]
     fn what_others_offer_is_refused_with_what_does_the_same() {
         for (sql, advice) in [
-            ("select * from t for update", "FOR UPDATE"),
+            ("select * from t for update nowait", "FOR UPDATE"),
             ("select * from t fetch first 5 percent rows only", "FETCH"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
@@ -575,8 +577,8 @@ mod tests {
             "start transaction",
             "commit",
             "rollback",
-            "savepoint a",
-            "rollback to savepoint a",
+            "savepoint a b",
+            "rollback to",
             "insert overwrite t values (1) on conflict do nothing",
             "copy t to 'x'",
             "copy t from 'file:///x'",

@@ -22,9 +22,10 @@ use datafusion::{
     logical_expr::{LogicalPlan, WriteOp, dml::InsertOp},
     sql::parser::Statement as DfStatement,
 };
+use futures::FutureExt;
 
 use super::{
-    constraints::like,
+    constraints::{foreign_keys, like},
     ddl,
     dml::{self, Change, run::Write},
     statement::Statement,
@@ -68,8 +69,12 @@ impl StatementContext {
         match statement {
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
             Statement::CreateTable(create) => {
-                let create = async |engine: Self| engine.keeping_files().create(&create, parameters, caller).await;
-                self.at_once("CREATE TABLE", create).await
+                let create =
+                    async |engine: Self| engine.keeping_files().create_with_keys(&create, parameters, caller).await;
+                self.undoable("CREATE TABLE", create).await
+            }
+            Statement::Change(change) if change.truncations().is_some() => {
+                self.truncate_all(&change, caller).boxed().await
             }
             Statement::Change(change) if change.restarts_identity() => Box::pin(self.restart(&change, caller)).await,
             Statement::Change(change) => self.change(&change, parameters, caller).await,
@@ -97,7 +102,7 @@ impl StatementContext {
                 let name = name.as_ref().map(object_name).transpose()?;
                 let name = name.as_ref();
                 let analyze = async |engine: Self| engine.analyze(name).await;
-                self.at_once("ANALYZE", analyze).await
+                self.undoable("ANALYZE", analyze).await
             }
             Statement::DropTable { names, if_exists } => {
                 let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
@@ -107,7 +112,7 @@ impl StatementContext {
                     }
                     Ok(0)
                 };
-                self.at_once("DROP TABLE", drop).await
+                self.undoable("DROP TABLE", drop).await
             }
             Statement::User(statement) => {
                 let run = async |engine: Self| statement.run(&engine, parameters).await;
@@ -119,7 +124,7 @@ impl StatementContext {
             }
             Statement::Catalog(statement) => {
                 let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
-                self.at_once(statement.name(), run).await
+                self.undoable(statement.name(), run).await
             }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
@@ -127,7 +132,7 @@ impl StatementContext {
             }
             Statement::AlterTable(alter) => {
                 let change = async |engine: Self| alter.run(&engine, caller).await;
-                self.at_once("ALTER TABLE", change).await
+                self.undoable("ALTER TABLE", change).await
             }
             Statement::Query(_) | Statement::Explain { .. } => {
                 Err(Error::invalid("this statement yields rows; run it as a query"))
@@ -177,12 +182,52 @@ impl StatementContext {
         .await
     }
 
+    /// `TRUNCATE a, b`, and `TRUNCATE … CASCADE` where it names all tables that it would reach.
+    async fn truncate_all(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
+        let (each, state) = (&truncate.truncations().unwrap_or_default(), self.state().await?);
+        let names = each.iter().map(Change::table).collect::<Result<Vec<_>>>()?;
+        let is_reached = |table: &Arc<Table>| {
+            !names.contains(&table.name)
+                && state.foreign_keys(table.id).any(|(.., target)| names.contains(&target.name))
+        };
+        if truncate.cascades() && state.listed().any(is_reached) {
+            return Err(Error::unsupported(
+                "TRUNCATE … CASCADE follows no foreign key; name the referencing tables too",
+            ));
+        }
+        if let [only] = each.as_slice() {
+            return self.truncate(only, caller).await;
+        }
+        let all = |engine: Self| {
+            let all = async move {
+                let mut rows = 0;
+                for one in each {
+                    rows += engine.truncate(one, &caller.unnamed()).await?;
+                }
+                Ok::<u64, Error>(rows)
+            };
+            all.boxed()
+        };
+        self.atomically(caller, all).await
+    }
+
+    async fn truncate(&self, one: &Change, caller: &Caller) -> Result<u64> {
+        self.permit.lock().target = Some(one.table()?);
+        if one.restarts_identity() {
+            self.restart(one, caller).boxed().await
+        } else {
+            self.change(one, None, caller).boxed().await
+        }
+    }
+
     /// `TRUNCATE … RESTART IDENTITY`.
     async fn restart(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
         let (name, state) = (&truncate.table()?, self.state().await?);
         let has_identity = !writable(&state, name)?.generation()?.identities.is_empty();
         if has_identity && self.transaction().is_some() {
-            return Err(Error::unsupported("TRUNCATE … RESTART IDENTITY is not supported inside a transaction"));
+            return Err(Error::unsupported(
+                "TRUNCATE … RESTART IDENTITY is not supported inside a transaction, or of several tables",
+            ));
         }
         let rows = Box::pin(self.change(truncate, None, caller)).await?;
         if has_identity {
@@ -197,15 +242,41 @@ impl StatementContext {
         Ok(rows)
     }
 
+    async fn create_with_keys(
+        &self,
+        create: &datafusion::logical_expr::sqlparser::ast::CreateTable,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Result<u64> {
+        let mut create = Box::new(create.clone());
+        let keys = &foreign_keys::take(&mut create);
+        let create = create.as_ref();
+        if keys.is_empty() || (create.if_not_exists && self.state().await?.has_relation(&object_name(&create.name)?)) {
+            return self.create(create, parameters, caller).boxed().await;
+        }
+        let steps = |engine: Self| {
+            let steps = async move {
+                engine.state().await?.require(ClusterVersion::V3, "a foreign key")?;
+                let rows = engine.create(create, parameters, &caller.unnamed()).await?;
+                for key in keys {
+                    engine.add_foreign_key(&object_name(&create.name)?, key).await?;
+                }
+                Ok::<u64, Error>(rows)
+            };
+            steps.boxed()
+        };
+        self.atomically(caller, steps).await
+    }
+
     async fn create(
         &self,
         create: &datafusion::logical_expr::sqlparser::ast::CreateTable,
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> Result<u64> {
-        let state = self.node().linearizable().await?;
+        let state = self.state().await?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
-        let create = &like::expanded(create.clone(), &state)?;
+        let create = &like::expanded(create.clone(), &state, self.dialect())?;
         let kept = object_name(&create.name).ok().and_then(|name| state.table(&name));
         let kept = kept.filter(|_| create.if_not_exists && !create.or_replace);
         let request = ddl::create_request(attempt.session(), create.clone(), parameters).await;
@@ -259,6 +330,7 @@ impl StatementContext {
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
         }
+        let (name, or_replace) = (request.table.name.clone(), request.table.or_replace);
         let load = match self.begin_table(request.table).await? {
             Begun::Load(load) => load,
             Begun::Exists(id) => {
@@ -279,7 +351,8 @@ impl StatementContext {
             let filled = self.attempts(|state, attempt| async move {
                 Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await
             });
-            return load.run(Box::pin(filled)).await;
+            let rows = load.run(Box::pin(filled)).await?;
+            return self.name_pending(id, name, or_replace).await.map(|()| rows);
         };
         let filled = self.statement_attempts(caller, |state, attempt| async move {
             let outcome = Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await;

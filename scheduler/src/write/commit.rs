@@ -169,7 +169,12 @@ impl Writer {
                 self.discard_transaction(own).await;
                 return Box::pin(self.unless_repeated(request.as_ref(), error)).await;
             }
-            let command = Command::CommitTransaction { parts: own.parts(), request: request.clone() };
+            let command = match (self.definitions.clone(), request.clone()) {
+                (Some(definitions), Some(request)) => {
+                    Command::CommitDefinitions { definitions, parts: own.parts(), request }
+                }
+                (_, request) => Command::CommitTransaction { parts: own.parts(), request },
+            };
             let command = coordinator.proposal(command, self.attachments(&validation, Vec::new()));
             let answer = propose(&self.node, command).await;
             match coordinator.answered(answer, validation.is_needed()) {

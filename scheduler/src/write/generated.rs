@@ -4,14 +4,16 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Error, ErrorKind, Result},
     plan::row_checks::GeneratedColumns,
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{Command, Draw, Outcome, Sequence, Table, is_internal_schema},
+    state::{Command, Draw, Outcome, Sequence, Table, definitions::is_pending_schema, is_internal_schema},
 };
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, options::PlanOptions};
+use ancho_sql::dialect::assigned;
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch},
     compute::{cast, is_null, kernels::zip::zip},
@@ -22,7 +24,7 @@ use datafusion::{
     datasource::provider_as_source,
     execution::SessionState,
     functions_aggregate::expr_fn::{max, min},
-    logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, Projection, lit, try_cast},
+    logical_expr::{Expr, LogicalPlanBuilder, Projection, lit, try_cast},
     prelude::ident,
 };
 use futures::future::BoxFuture;
@@ -48,9 +50,12 @@ pub(crate) async fn planned(session: &SessionState, columns: &Schema, all: &[(us
     let sql: Vec<&str> = all.iter().map(|(_, sql)| sql.as_str()).collect();
     let Projection { expr, input, .. } = Box::pin(of_one_row(session, columns, &sql)).await?;
     let mut values = Vec::new();
-    for (value, (index, _)) in expr.into_iter().zip(all) {
+    for (value, (index, sql)) in expr.into_iter().zip(all) {
         let field = columns.field(*index);
-        values.push(value.unalias().cast_to(field.data_type(), input.schema().as_ref())?.alias(field.name()));
+        values.push(
+            assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?
+                .alias(field.name()),
+        );
     }
     Ok(Projection::try_new(values, input)?)
 }
@@ -87,7 +92,7 @@ impl Writer {
         }
         let mut identities = Vec::new();
         // A copy that the cluster makes for itself would repeat the values of the table's own sequence.
-        if !is_internal_schema(&table.name.schema) {
+        if !is_internal_schema(&table.name.schema) || is_pending_schema(&table.name.schema) {
             for (name, identity) in table.generation()?.identities {
                 let index = table.schema.0.index_of(&name).map_err(failed)?;
                 let skips_given = kind.overwrites() || kind.fills() || table.skips_given_values(&name, &identity);

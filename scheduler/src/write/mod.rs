@@ -25,6 +25,8 @@ pub(crate) mod outbox;
 mod owners;
 pub(crate) mod progress;
 mod protect;
+mod reroute;
+mod rewind;
 mod send;
 pub(crate) mod serializable;
 mod small;
@@ -163,6 +165,10 @@ pub struct Writer {
     positions: Vec<PositionUpdate>,
     /// What the rows were made from, if the write is serializable.
     reads: Option<Arc<Reads>>,
+    /// Of a transaction with savepoints.
+    log: Option<Arc<rewind::WriteLog>>,
+    /// The DDL that commits with a transaction.
+    definitions: Option<Box<ancho_control::state::definitions::Definitions>>,
     /// Each write gives its journals a checkpoint of the committed version.
     renews_checkpoints: bool,
     commit_queue: Arc<CommitQueue>,
@@ -189,6 +195,8 @@ impl Writer {
             channels,
             positions: Vec::new(),
             reads: None,
+            log: None,
+            definitions: None,
             renews_checkpoints: false,
             commit_queue: Arc::default(),
             in_progress: Arc::default(),
@@ -391,8 +399,11 @@ impl Writer {
             staged.settle();
             return Ok(None);
         }
+        if let Some(log) = &self.log {
+            log.push(target.write_id, &sent);
+        }
         let parts = caller.unless_gone(self.seal_within((table, own), &target, (&sent, unsent), keys.as_ref())).await;
-        // Some owners may have sealed: what the transaction had staged there cannot be had back.
+        // Some owners may have sealed: what the transaction had staged there comes back only with a savepoint.
         let parts = parts.map_err(self::transaction::given_up)?;
         staged.settle();
         Ok(Some(OwnWrite { target, sent, parts, keys, entries }))
@@ -409,7 +420,7 @@ impl Writer {
         let within = |partition: PartitionId| TransactionPart {
             // A partition that came after the snapshot was taken had no rows in it.
             snapshot: table.partitions.get(&partition).map_or(0, |p| p.version),
-            over: own.get(&partition).map(ToString::to_string).unwrap_or_default(),
+            over: self.over(own, partition),
         };
         let mut parts = self.seal(target, sent, unsent, Some(&within)).await?;
         if let Some(keys) = keys {

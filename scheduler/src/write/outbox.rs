@@ -47,7 +47,7 @@ pub(crate) const FIRST_KEY_COLUMN: usize = 2;
 const ROOM_WAIT: Duration = Duration::from_secs(5);
 
 /// The entries of one write or transaction for one dataset.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Entries {
     table: TableId,
     name: String,

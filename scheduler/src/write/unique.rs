@@ -44,7 +44,7 @@ pub(super) enum Scope {
 }
 
 /// The values that writes gave to the unique columns of a table.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct WrittenKeys {
     constraints: Vec<(String, Vec<String>)>,
     pub(super) scope: Scope,

@@ -111,7 +111,7 @@ impl RowChecks {
 }
 
 /// The values that written rows have in the unique columns.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum KeyList {
     Listed(Vec<RecordBatch>),
     /// More than [`MAX_LISTED_ROWS`].

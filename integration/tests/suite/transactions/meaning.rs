@@ -251,7 +251,8 @@ fn tables_are_made_at_once_and_only_before_rows_change() {
         open.roll_back().await?;
         ensure!(number(&client, "SELECT count(*) FROM t").await? == 0);
         ensure!(first_column(&client.query("SELECT v FROM u").await?)? == ["2"]);
-        for words in ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT a"] {
+        refused(client.update("SAVEPOINT a").await, ErrorKind::Invalid, "only inside a transaction")?;
+        for words in ["BEGIN", "COMMIT", "ROLLBACK"] {
             refused(client.update(words).await, ErrorKind::Unsupported, "")?;
         }
         cluster.stop().await

@@ -103,7 +103,7 @@ fn write_skew_needs_snapshot_isolation() {
         replies.sort();
         ensure!(replies[0].0 == 200 && [400, 409].contains(&replies[1].0), "{replies:?}");
         ensure!(number(&client, "SELECT sum(v) FROM t").await? == 1);
-        refused(client.update("BEGIN READ ONLY; SELECT 1; COMMIT").await, ErrorKind::Unsupported, "mode")?;
+        refused(client.update("BEGIN READ ONLY; CREATE SCHEMA s; COMMIT").await, ErrorKind::Invalid, "read-only")?;
         cluster.stop().await
     });
 }

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_core::{durability::REPLICAS, release::ClusterVersion, spec::settings::IN_MEMORY};
 
-use crate::state::{ClusterState, Command, Dataset, TableName, is_internal_schema};
+use crate::state::{ClusterState, Command, Dataset, TableName, definitions::is_pending_schema, is_internal_schema};
 
 /// Adds it to a new table without the option, and to one whose option is reset.
 pub(super) fn fill(state: &ClusterState, command: &mut Command, default: usize) {
@@ -33,7 +33,7 @@ pub(super) fn fill(state: &ClusterState, command: &mut Command, default: usize) 
 fn applies_to(name: &TableName, dataset: Option<&Dataset>, params: &BTreeMap<String, String>) -> bool {
     let stores_rows = |dataset: &Dataset| dataset.spec().is_ok_and(|spec| spec.refresh().stores_rows());
     !name.is_temporary()
-        && !is_internal_schema(&name.schema)
+        && (!is_internal_schema(&name.schema) || is_pending_schema(&name.schema))
         && !params.contains_key(IN_MEMORY)
         && dataset.is_none_or(stores_rows)
 }

@@ -91,6 +91,10 @@ impl Need {
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
+            Command::CommitDefinitions { definitions, parts, .. } => {
+                let mut tables = definitions.created().chain(parts.iter().map(|part| part.table));
+                if tables.any(|table| journaled(&table)) { Self::Required } else { Self::BestEffort }
+            }
             Command::CommitWrite { table, .. } if loading(table) => Self::BestEffort,
             // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
             Command::AbandonLoad { table, .. } => Self::IfKept(*table),

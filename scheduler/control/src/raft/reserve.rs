@@ -75,7 +75,9 @@ fn adds_data(command: &Command) -> bool {
         | Command::CommitGroup { command, .. }
         | Command::InRefresh { command, .. } => adds_data(command),
         Command::CommitWrite { parts, .. } => parts.iter().any(|part| part.rows > 0),
-        Command::CommitTransaction { parts, .. } => parts.iter().any(|part| part.staged.rows > 0),
+        Command::CommitTransaction { parts, .. } | Command::CommitDefinitions { parts, .. } => {
+            parts.iter().any(|part| part.staged.rows > 0)
+        }
         Command::CreateTable(_) => true,
         _ => false,
     }

@@ -80,9 +80,14 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
 pub(super) fn assigned_table(state: &ClusterState, table: &Table) -> v1::AssignedTable {
     // A partition keeps the name that it is created with, also after the swap.
     let owner = table.layout_owner().filter(|_| table.is_relayout_copy()).and_then(|id| state.tables.get(&id));
+    let name = owner.map_or(&table.name, |owner| &owner.name);
     v1::AssignedTable {
         table_id: table.id.0,
-        table: owner.map_or(&table.name, |owner| &owner.name).to_string(),
+        table: if crate::state::definitions::is_pending_schema(&name.schema) {
+            name.table.clone()
+        } else {
+            name.to_string()
+        },
         schema: Bytes::from(to_ipc(&table.schema.0)),
         params: params_json(table),
         primary_key: table.primary_key.clone(),

@@ -191,6 +191,7 @@ impl ClusterState {
         }
         let schema = table.altered(&change)?;
         self.alter_comments(id, &change);
+        self.alter_foreign_keys(id, &change);
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished while it was altered")));
         };

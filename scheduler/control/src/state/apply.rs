@@ -165,6 +165,9 @@ impl ClusterState {
             Command::AwaitDataset { name, dataset } => self.await_dataset(name, dataset),
             Command::Named { request, command } => self.define_once(request, *command, now_ms),
             Command::CommitTransaction { parts, request } => self.end_transaction(parts, request, now_ms),
+            Command::CommitDefinitions { definitions, parts, request } => {
+                self.commit_definitions(&definitions, parts, request, now_ms)
+            }
             Command::WithPositions { command, positions } => self.commit_with_positions(*command, positions, now_ms),
             Command::WithReads { command, reads, views } => self.commit_with_reads(*command, &reads, &views, now_ms),
             Command::Reserve { holder, tables, length_ms } => self.reserve(holder, &tables, length_ms, now_ms),

@@ -204,6 +204,7 @@ impl Table {
     pub fn is_hidden(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.replaces.is_some())
             || self.is_dropped()
+            || super::definitions::is_pending_schema(&self.name.schema)
             || self.layout_owner().is_some()
     }
 

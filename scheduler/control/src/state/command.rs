@@ -187,6 +187,13 @@ pub enum Command {
         /// The request that asks for the commit; one that was applied before is not applied again.
         request: Option<WriteRequest>,
     },
+    /// The same for a transaction with DDL, which may have no parts.
+    #[doc(hidden)]
+    CommitDefinitions {
+        definitions: Box<super::definitions::Definitions>,
+        parts: Vec<TransactionPart>,
+        request: WriteRequest,
+    },
     /// Says that the load of a table goes on.
     RenewLoad {
         /// Which.

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
     alter::ColumnChange,
+    dialect::SqlDialect,
     error::{Error, Result},
     ids::{TableId, WriteId},
     release::ClusterVersion,
@@ -93,7 +94,30 @@ impl Constraints {
     }
 }
 
+impl Constraint {
+    /// Whether it is a `CHECK (column IS NOT NULL)`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rejects_null(&self) -> bool {
+        let (Some(check), [column]) = (&self.check, self.columns.as_slice()) else { return false };
+        let tested = SqlDialect::of_stored(check).1.strip_suffix(" IS NOT NULL");
+        tested.is_some_and(|tested| tested == column || tested == ancho_core::sql_text::quoted_identifier(column))
+    }
+}
+
 impl Table {
+    /// The name of the `CHECK` that `SET NOT NULL` has added for a column.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn not_null_check(&self, column: &str) -> Option<String> {
+        let mut named = self.constraints().ok()?.named.into_iter();
+        named
+            .find(|(name, found)| {
+                found.validated && found.rejects_null() && name.ends_with("_not_null") && found.columns == [column]
+            })
+            .map(|(name, _)| name)
+    }
+
     /// Its defaults, constraints and index names.
     ///
     /// # Errors

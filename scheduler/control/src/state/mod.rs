@@ -19,8 +19,11 @@ mod comments;
 mod commit_log;
 mod constraints;
 mod datasets;
+#[doc(hidden)]
+pub mod definitions;
 mod executors;
 mod file_readers;
+mod foreign_keys;
 mod generation;
 mod grants;
 mod groups;
@@ -87,6 +90,8 @@ pub use comments::{CommentTarget, Comments};
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
 #[doc(hidden)]
 pub use file_readers::EVERYONE;
+#[doc(hidden)]
+pub use foreign_keys::ForeignKey;
 #[doc(hidden)]
 pub use generation::{
     Draw, GENERATION, GeneratedColumn, Generation, GenerationChange, Identity, IdentityKind, Sequence,

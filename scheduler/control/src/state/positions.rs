@@ -95,6 +95,7 @@ impl ClusterState {
             }
             Command::CommitTransaction { parts, request } => Ok(known(request.as_ref())
                 || parts.iter().any(|part| committed(&part.table, part.write_id, std::slice::from_ref(&part.staged)))),
+            Command::CommitDefinitions { request, .. } => Ok(known(Some(request))),
             Command::WithReads { command, .. } => self.is_repeated_commit(command),
             Command::CommitGroup { requests, command } => {
                 Ok(requests.iter().any(|request| known(Some(request))) || self.is_repeated_commit(command)?)

@@ -18,6 +18,7 @@ use super::{
     cluster::{ClusterState, TableName},
     command::Outcome,
     comments::{CommentTarget, Comments},
+    definitions::is_pending_schema,
     tables::check_name,
     views::{DropBehavior, View},
 };
@@ -40,6 +41,8 @@ pub(crate) struct Objects {
     /// The swaps of each table, oldest first.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) layouts: BTreeMap<TableId, Vec<super::relayout::LayoutChange>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) foreign_keys: BTreeMap<TableId, BTreeMap<String, super::ForeignKey>>,
 }
 
 /// A schema.
@@ -122,6 +125,9 @@ impl TableName {
 
     /// The oldest cluster version that has its schema.
     pub(super) fn since(&self) -> ClusterVersion {
+        if is_pending_schema(&self.schema) {
+            return ClusterVersion::V3;
+        }
         if self.needs_schema() { ClusterVersion::V2 } else { ClusterVersion::V1 }
     }
 
@@ -132,7 +138,11 @@ impl TableName {
 
 impl Objects {
     pub(super) fn is_empty(&self) -> bool {
-        self.schemas.is_empty() && self.views.is_empty() && self.comments.is_empty() && self.layouts.is_empty()
+        self.schemas.is_empty()
+            && self.views.is_empty()
+            && self.comments.is_empty()
+            && self.layouts.is_empty()
+            && self.foreign_keys.is_empty()
     }
 }
 
@@ -145,7 +155,9 @@ impl ClusterState {
 
     /// The schemas that can hold tables, `public` first. Temporary ones are included.
     pub fn schema_names(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(PUBLIC).chain(self.objects.schemas.keys().map(String::as_str).filter(|name| *name != PUBLIC))
+        std::iter::once(PUBLIC).chain(
+            self.objects.schemas.keys().map(String::as_str).filter(|name| *name != PUBLIC && !is_pending_schema(name)),
+        )
     }
 
     /// The temporary schemas and their leases.
@@ -170,6 +182,7 @@ impl ClusterState {
             let kept = Arc::make_mut(&mut objects);
             kept.schemas.retain(|name, _| !is_temporary_schema(name));
             kept.views.retain(|name, _| !is_temporary_schema(name));
+            kept.foreign_keys.retain(|id, _| self.tables.get(id).is_some_and(|table| !table.name.is_temporary()));
             kept.comments.retain(|id, _| self.tables.get(id).is_some_and(|table| !table.name.is_temporary()));
         }
         objects
@@ -205,7 +218,8 @@ impl ClusterState {
 
     fn create_schema(&mut self, name: String, if_not_exists: bool, lease: Option<SchemaLease>) -> Result<()> {
         check_name(&TableName { schema: name.clone(), table: "*".into() })?;
-        if is_internal_schema(&name) || name == "temp" || is_temporary_schema(&name) != lease.is_some() {
+        let is_reserved = is_internal_schema(&name) || name == "temp" || is_temporary_schema(&name) != lease.is_some();
+        if is_reserved && !(is_pending_schema(&name) && lease.is_some()) {
             return Err(Error::invalid(format!("schema {name} is reserved; choose another name")));
         }
         if self.has_schema(&name) {
@@ -221,7 +235,9 @@ impl ClusterState {
 
     fn drop_schemas(&mut self, names: &[String], if_exists: bool, cascade: bool) -> Result<()> {
         for name in names {
-            if [PUBLIC, "system", "information_schema"].contains(&name.as_str()) || is_internal_schema(name) {
+            if [PUBLIC, "system", "information_schema"].contains(&name.as_str())
+                || (is_internal_schema(name) && !is_pending_schema(name))
+            {
                 return Err(Error::invalid(format!("schema {name} is built in and cannot be dropped")));
             }
             if !if_exists && !self.has_schema(name) {

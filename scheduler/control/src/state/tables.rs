@@ -422,6 +422,16 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
+    /// Fails if an executor serves the partition.
+    #[doc(hidden)]
+    pub fn check_lost(&self, table: &Table, partition: &Partition) -> Result<(), Error> {
+        let Some(owner) = self.serving_owner(partition) else { return Ok(()) };
+        Err(Error::conflict(format!(
+            "partition {} of table {} is served by executor {}; nothing was given up",
+            partition.key, table.name, owner.url
+        )))
+    }
+
     /// Puts another partition in the place of one that nobody can serve. It has an id of its own: whoever comes back with the
     /// rows of the former one has nothing to serve any more. A substitute with numbered partitions replaces all of them.
     pub(super) fn accept_loss(
@@ -441,9 +451,7 @@ impl ClusterState {
         if partition.version == 0 {
             return Err(Error::conflict(format!("{place} never held rows; there is nothing to give up")));
         }
-        if let Some(owner) = self.serving_owner(partition) {
-            return Err(Error::conflict(format!("{place} is served by executor {}; nothing was given up", owner.url)));
-        }
+        self.check_lost(table, partition)?;
         let prepared = substitute.map(|other| {
             let other = self
                 .tables
@@ -549,6 +557,7 @@ impl ClusterState {
             self.snapshots.forget(&table);
             self.note_dropped_cold_tier(&table);
             self.forget_comments(id);
+            self.forget_foreign_keys(id);
             self.remove_outbox(id);
             self.positions.remove(&id);
         }

@@ -34,7 +34,7 @@ impl Command {
                 ClusterVersion::V3
             }
             Self::AlterGeneration(_) | Self::Draw(_) => ClusterVersion::V3,
-            Self::Undo(_) => ClusterVersion::V3,
+            Self::Undo(_) | Self::CommitDefinitions { .. } => ClusterVersion::V3,
             Self::CreateTable(table) if table.params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
             Self::SetParams { params, .. } if params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
             Self::LayOutEmpty { .. } => ClusterVersion::V3,
@@ -50,7 +50,7 @@ impl Command {
             Self::AbortWrites { .. } => ClusterVersion::V3,
             Self::Relayout(_) | Self::Backups(_) => ClusterVersion::V3,
             Self::RenameTable { to, .. } => to.since(),
-            Self::ChangeObjects(_) => ClusterVersion::V2,
+            Self::ChangeObjects(change) => change.subject().since().max(ClusterVersion::V2),
             Self::CommitWrite { refreshed, .. } => {
                 definition_since(refreshed.as_ref().map(|dataset| &dataset.definition))
             }
@@ -60,6 +60,7 @@ impl Command {
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } => ClusterVersion::V2,
             Self::Restore(restore) => restore.since(),
+            Self::Users(change) if change.has_scram_verifier() => ClusterVersion::V3,
             Self::GrantReadFiles { .. } | Self::TakeOverFromOriginal {} => ClusterVersion::V3,
             Self::WithReads { command, .. } if matches!(**command, Self::CommitGroup { .. }) => ClusterVersion::V3,
             Self::WithPositions { command, .. }

@@ -11,13 +11,15 @@ use arrow_flight::{
 use bytes::Bytes;
 use prost::Message;
 
-use super::{bindings::with_statement_id, call::Call, encode::schema_bytes, transaction};
+use super::{bindings::with_statement_id, call::Call, encode::schema_bytes, savepoints, transaction};
 use crate::binding::declared_parameters;
 
 const CREATE_PREPARED_STATEMENT: &str = "CreatePreparedStatement";
 const CLOSE_PREPARED_STATEMENT: &str = "ClosePreparedStatement";
 const BEGIN_TRANSACTION: &str = "BeginTransaction";
 const END_TRANSACTION: &str = "EndTransaction";
+const BEGIN_SAVEPOINT: &str = "BeginSavepoint";
+const END_SAVEPOINT: &str = "EndSavepoint";
 const SET_SESSION_OPTIONS: &str = "SetSessionOptions";
 const GET_SESSION_OPTIONS: &str = "GetSessionOptions";
 pub(super) const CLOSE_SESSION: &str = "CloseSession";
@@ -38,6 +40,8 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
         (CLOSE_PREPARED_STATEMENT, "closes a prepared statement; ActionClosePreparedStatementRequest in, nothing out"),
         (BEGIN_TRANSACTION, "begins a transaction; ActionBeginTransactionRequest in, ActionBeginTransactionResult out"),
         (END_TRANSACTION, "commits a transaction or rolls it back; ActionEndTransactionRequest in, nothing out"),
+        (BEGIN_SAVEPOINT, "sets a savepoint; ActionBeginSavepointRequest in, ActionBeginSavepointResult out"),
+        (END_SAVEPOINT, "releases a savepoint or rolls back to it; ActionEndSavepointRequest in, nothing out"),
         (SET_SESSION_OPTIONS, "changes settings; SetSessionOptionsRequest in, SetSessionOptionsResult out"),
         (GET_SESSION_OPTIONS, "lists the settings; GetSessionOptionsRequest in, GetSessionOptionsResult out"),
         (CLOSE_SESSION, "ends the session; CloseSessionRequest in, CloseSessionResult out"),
@@ -145,9 +149,8 @@ impl Call {
                 }
                 Ok(None)
             }
-            name @ ("BeginSavepoint" | "EndSavepoint") => {
-                Err(Error::unsupported(format!("{name}: savepoints are not offered; roll the whole transaction back")))
-            }
+            BEGIN_SAVEPOINT => Ok(answer(&savepoints::begin(&self.statements, unpack(&action)?).await?.as_any())),
+            END_SAVEPOINT => savepoints::end(&self.statements, unpack(&action)?).await.map(|()| None),
             name => Err(Error::unsupported(format!("action {name:?} is not supported"))),
         }
     }

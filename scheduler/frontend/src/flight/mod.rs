@@ -11,7 +11,7 @@
 //! * Rows of a bulk ingestion (`DoPut`) are routed to their owners as they come, and committed as one write.
 //! * A transaction lives in the scheduler that began it; so clients must stay with that one until its end.
 //! * `PollFlightInfo` runs a statement as a [job](crate::jobs), whose result can be fetched until it expires.
-//! * Savepoints and Substrait plans are refused as unsupported.
+//! * Substrait plans are refused as unsupported.
 mod actions;
 mod bindings;
 mod call;
@@ -23,6 +23,7 @@ mod get;
 mod metadata;
 mod poll;
 mod put;
+mod savepoints;
 mod session_options;
 mod sql_info;
 mod ticket;

@@ -4,11 +4,16 @@
 //! returns the session cookie is recognized by that instead. HTTP requests and proxied calls have only the cookie,
 //! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
 //! change of scheduler.
+#[doc(hidden)]
+pub mod commands;
 mod cookie;
 mod isolation;
+pub(crate) mod prepared;
 mod registry;
 mod settings;
 mod state;
+#[doc(hidden)]
+pub mod undo;
 mod values;
 
 pub use ancho_core::sql_text::quoted_identifier as quoted;

@@ -1,7 +1,10 @@
 //! The settings of a session by name: which there are, and which values they take.
 use std::{collections::BTreeMap, time::Duration};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Error, Result},
+};
 
 use super::{isolation::Isolation, values};
 use crate::parts::MAX_PARTS;
@@ -13,9 +16,12 @@ const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
 /// `transaction_isolation` is one of `default_transaction_isolation`.
-const VARIABLE: [&str; 8] = [
+const VARIABLE: [&str; 11] = [
     "application_name",
+    "client_min_messages",
     "default_transaction_isolation",
+    "default_transaction_read_only",
+    "dialect",
     "planning_timeout",
     "result_endpoints",
     "search_path",
@@ -25,18 +31,35 @@ const VARIABLE: [&str; 8] = [
 ];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
-const FIXED: [(&str, &str, &[&str]); 9] = [
+const FIXED: [(&str, &str, &[&str]); 21] = [
     ("catalog", "ancho", &[]),
-    ("client_encoding", "UTF8", &["utf-8", "unicode", "utf8mb4"]),
-    ("datestyle", "ISO, YMD", &["iso", "iso,ymd"]),
-    ("default_transaction_read_only", "off", &["false", "0"]),
+    ("bytea_output", "hex", &[]),
+    // There are no stored functions, row policies or locks.
+    ("check_function_bodies", "off", &["false", "on", "true"]),
+    ("row_security", "off", &["false", "on", "true"]),
+    ("lock_timeout", "0", &[]),
+    ("client_encoding", "UTF8", &["utf-8", "'utf-8'", "unicode", "utf8mb4", "sql_ascii"]),
+    ("datestyle", "ISO, YMD", &["iso", "iso,ymd", "iso, mdy", "iso,mdy"]),
+    ("default_table_access_method", "heap", &[]),
+    ("default_tablespace", "", &[]),
     // Every positive value asks for the shortest text that reads back exactly.
     ("extra_float_digits", "1", &["2", "3"]),
+    ("integer_datetimes", "on", &[]),
+    ("intervalstyle", "postgres", &[]),
+    ("jit", "off", &["false", "0"]),
+    ("max_identifier_length", "63", &[]),
+    ("max_index_keys", "32", &[]),
     ("server_encoding", "UTF8", &[]),
     ("server_version", env!("CARGO_PKG_VERSION"), &[]),
+    ("server_version_num", "150000", &[]),
     ("standard_conforming_strings", "on", &["true", "1"]),
-    ("transaction_read_only", "off", &["false", "0"]),
+    ("synchronous_commit", "on", &["true", "1"]),
+    ("xmloption", "content", &[]),
 ];
+
+/// The values of `client_min_messages`. The last two turn notices off.
+const MESSAGE_LEVELS: [&str; 9] =
+    ["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error"];
 
 /// What a request wants to differ from the scheduler's flags.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,13 +82,53 @@ pub struct Settings {
     /// `short_paths` is off.
     plans_every_statement: bool,
     result_endpoints: Option<usize>,
+    message_level: Option<&'static str>,
+    default_read_only: bool,
+    /// The mode of the transaction that a statement runs in, if it chose one. No session stores it.
+    #[doc(hidden)]
+    pub transaction_read_only: Option<bool>,
+    dialect: SqlDialect,
+    /// That of the front end, to which `RESET` returns.
+    default_dialect: SqlDialect,
 }
 
 impl Settings {
+    /// The defaults of a front end with this dialect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_dialect(dialect: SqlDialect) -> Self {
+        Self { dialect, default_dialect: dialect, ..Self::default() }
+    }
+
+    /// The settings after `RESET ALL`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn defaults(&self) -> Self {
+        Self::in_dialect(self.default_dialect)
+    }
+
+    /// Whose meaning statements have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dialect(&self) -> SqlDialect {
+        self.dialect
+    }
+
     /// Whether look-ups and small inserts may take their short paths.
     #[must_use]
     pub fn short_paths(&self) -> bool {
         !self.plans_every_statement
+    }
+
+    /// Whether writes are refused.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.transaction_read_only.unwrap_or(self.default_read_only)
+    }
+
+    pub(crate) fn wants_notices(&self) -> bool {
+        !matches!(self.message_level, Some("warning" | "error"))
     }
 
     /// The most endpoints that a Flight result may have.
@@ -75,7 +138,10 @@ impl Settings {
 
     /// The names of all settings.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        VARIABLE.into_iter().chain(["schema", "transaction_isolation"]).chain(FIXED.into_iter().map(|(name, ..)| name))
+        VARIABLE
+            .into_iter()
+            .chain(["schema", "transaction_isolation", "transaction_read_only"])
+            .chain(FIXED.into_iter().map(|(name, ..)| name))
     }
 
     /// The name of a setting as [`Self::names`] spells it.
@@ -103,13 +169,21 @@ impl Settings {
                 let own = self.transaction_isolation.filter(|_| name == "transaction_isolation");
                 own.or(self.isolation).unwrap_or(Isolation::Serializable).to_string()
             }
+            "dialect" => self.dialect.name().to_owned(),
+            "client_min_messages" => self.message_level.unwrap_or("notice").to_owned(),
+            "default_transaction_read_only" => values::switch_text(self.default_read_only),
+            "transaction_read_only" => values::switch_text(self.is_read_only()),
+            "datestyle" if self.dialect.is_postgresql() => "ISO, MDY".to_owned(),
+            "server_version" if self.dialect.is_postgresql() => {
+                concat!("15.0 (Ancho ", env!("CARGO_PKG_VERSION"), ")").to_owned()
+            }
             "planning_timeout" => values::duration_text(self.planning_timeout.unwrap_or_default()),
             "statement_timeout" => values::duration_text(self.statement_timeout.unwrap_or_default()),
             "result_endpoints" => self.result_endpoints().to_string(),
             "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
             "search_path" if self.search_path.is_empty() => "public".to_owned(),
             "search_path" => values::names_text(&self.search_path),
-            "short_paths" => if self.short_paths() { "on" } else { "off" }.to_owned(),
+            "short_paths" => values::switch_text(self.short_paths()),
             "timezone" => self.time_zone.as_deref().unwrap_or("UTC").to_owned(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
         })
@@ -138,6 +212,10 @@ impl Settings {
                 let level = |value: &str| Isolation::named(value).ok_or_else(|| bad(Isolation::EXPECTED));
                 self.isolation = value.map(level).transpose()?;
             }
+            "dialect" => {
+                let named = value.map_or(Some(self.default_dialect), SqlDialect::named);
+                self.dialect = named.ok_or_else(|| bad("ancho or postgresql"))?;
+            }
             "planning_timeout" => self.planning_timeout = timeout()?.filter(|limit| !limit.is_zero()),
             "statement_timeout" => self.statement_timeout = timeout()?,
             "result_endpoints" => {
@@ -153,11 +231,15 @@ impl Settings {
                 self.search_path = path.ok_or_else(|| bad(&format!("at most {MAX_SCHEMAS} names between commas")))?;
             }
             "short_paths" => {
-                self.plans_every_statement = match value.unwrap_or("on").to_ascii_lowercase().as_str() {
-                    "on" | "true" | "1" => false,
-                    "off" | "false" | "0" => true,
-                    _ => return Err(bad("on or off")),
-                };
+                self.plans_every_statement = !values::switch(value.unwrap_or("on")).ok_or_else(|| bad("on or off"))?;
+            }
+            "default_transaction_read_only" | "transaction_read_only" => {
+                self.default_read_only = values::switch(value.unwrap_or("off")).ok_or_else(|| bad("on or off"))?;
+            }
+            "client_min_messages" => {
+                let level = |value: &str| MESSAGE_LEVELS.into_iter().find(|level| level.eq_ignore_ascii_case(value));
+                self.message_level =
+                    value.map(|value| level(value).ok_or_else(|| bad("notice, warning or error"))).transpose()?;
             }
             "timezone" => {
                 let zone = values::time_zone(value.unwrap_or("UTC"))
@@ -173,7 +255,10 @@ impl Settings {
     pub(crate) fn changed(&self) -> BTreeMap<String, String> {
         let is_set = [
             self.application_name.is_some(),
+            self.message_level.is_some(),
             self.isolation.is_some(),
+            self.default_read_only,
+            self.dialect.is_postgresql(),
             self.planning_timeout.is_some(),
             self.result_endpoints.is_some(),
             !self.search_path.is_empty(),
@@ -192,6 +277,16 @@ impl Settings {
             settings.set(name, Some(value))?;
         }
         Ok(settings)
+    }
+}
+
+/// The setting that holds the value of one that is only a view of it.
+pub(super) fn stored_as(name: &'static str) -> &'static str {
+    match name {
+        "schema" => "search_path",
+        "transaction_isolation" => "default_transaction_isolation",
+        "transaction_read_only" => "default_transaction_read_only",
+        name => name,
     }
 }
 
@@ -224,6 +319,7 @@ mod tests {
             ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
             ("search_path", "", "public"),
             ("result_endpoints", "64", "64"),
+            ("dialect", "PostgreSQL", "postgresql"),
             ("short_paths", "FALSE", "off"),
             ("default_transaction_isolation", "SNAPSHOT", "repeatable read"),
             ("transaction_isolation", "Serializable", "serializable"),
@@ -254,6 +350,7 @@ mod tests {
             ("search_path", "a,,b"),
             ("result_endpoints", "0"),
             ("result_endpoints", "65"),
+            ("dialect", "mysql"),
             ("short_paths", "maybe"),
             ("search_path", "\"a"),
             ("application_name", "a\nb"),

@@ -1,5 +1,5 @@
 //! One session: its settings, and its end.
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use ancho_core::error::{Error, Result};
 use parking_lot::{Mutex, MutexGuard};
@@ -7,7 +7,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::settings::Settings;
+use super::{
+    prepared::NamedStatement,
+    settings::{Settings, stored_as},
+};
 
 /// A client's session at this scheduler. Clones are the same session.
 #[derive(Clone)]
@@ -23,6 +26,9 @@ struct Shared {
 
 pub(super) struct State {
     pub settings: Settings,
+    /// What `RESET` returns to, where that is not the built-in default.
+    pub defaults: BTreeMap<String, String>,
+    pub prepared: BTreeMap<String, NamedStatement>,
     /// Counts changes, so that the newer of a session and its cookie wins.
     pub version: u64,
     pub last_used: Instant,
@@ -44,6 +50,8 @@ impl Session {
     pub(super) fn with_key(key: Uuid) -> Self {
         let state = State {
             settings: Settings::default(),
+            defaults: BTreeMap::new(),
+            prepared: BTreeMap::new(),
             version: 0,
             last_used: Instant::now(),
             connection: None,
@@ -71,6 +79,18 @@ impl Session {
     /// # Errors
     /// As [`Settings::set`]; `Exhausted` if the scheduler has no room for the session.
     pub fn set(&self, name: &str, value: Option<&str>) -> Result<()> {
+        let stored = stored_as(Settings::canonical(name)?);
+        let default = self.state().defaults.get(stored).cloned();
+        if value.is_some() { self.store(name, value) } else { self.store(stored, default.as_deref()) }
+    }
+
+    /// Makes the current settings those that `RESET` returns to.
+    pub(crate) fn keep_as_defaults(&self) {
+        let mut state = self.state();
+        state.defaults = state.settings.changed();
+    }
+
+    pub(super) fn store(&self, name: &str, value: Option<&str>) -> Result<()> {
         let mut state = self.state();
         if state.refused {
             return Err(Error::exhausted("this scheduler has too many sessions; close idle connections"));

@@ -15,6 +15,18 @@ const UNITS: [(u64, &[&str]); 5] = [
     (1, &["ms", "", "millisecond", "milliseconds"]),
 ];
 
+pub(super) fn switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "on" | "true" | "yes" | "1" => Some(true),
+        "off" | "false" | "no" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+pub(super) fn switch_text(is_on: bool) -> String {
+    if is_on { "on" } else { "off" }.to_owned()
+}
+
 /// A number with a unit; milliseconds without one.
 pub(super) fn duration(text: &str) -> Option<Duration> {
     let text = text.trim().to_ascii_lowercase();

@@ -18,6 +18,8 @@ pub mod loads;
 pub mod names;
 #[doc(hidden)]
 pub mod past;
+#[doc(hidden)]
+pub mod postgres;
 pub mod published;
 pub mod queries;
 mod refreshes;
@@ -25,6 +27,8 @@ mod relayouts;
 pub mod scope;
 pub mod scrub;
 pub mod session_functions;
+#[doc(hidden)]
+pub mod set_config;
 pub mod system;
 pub mod table;
 pub mod time_travel;
@@ -121,8 +125,11 @@ pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
     let walk = plan.apply_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
         let is_loads = scan.table_name.schema() == Some(SYSTEM_SCHEMA) && scan.table_name.table() == system::LOADS;
-        let is_outside =
-            is_loads || files::is_file_scan(scan) || published::is_scan(scan) || DatasetTable::of(scan).is_some();
+        let is_outside = is_loads
+            || postgres::is_scan(scan)
+            || files::is_file_scan(scan)
+            || published::is_scan(scan)
+            || DatasetTable::of(scan).is_some();
         Ok(if is_outside { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
     !matches!(walk, Ok(TreeNodeRecursion::Continue)) || session_functions::are_called(plan)

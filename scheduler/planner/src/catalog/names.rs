@@ -13,9 +13,9 @@ use ancho_sql::parse::as_of;
 use datafusion::{
     common::TableReference,
     logical_expr::sqlparser::ast::{
-        AlterTableOperation, CreateTableLikeKind, Expr, FromTable, FunctionArg, FunctionArgExpr, Ident, ObjectName,
-        ObjectNamePart, ObjectType, Query, RenameTableNameKind, Statement as Sql, TableAlias, TableFactor, TableObject,
-        Value, VisitorMut,
+        AlterTableOperation, ColumnOption, CreateTableLikeKind, Expr, FromTable, FunctionArg, FunctionArgExpr, Ident,
+        ObjectName, ObjectNamePart, ObjectType, Query, RenameTableNameKind, Statement as Sql, TableAlias,
+        TableConstraint, TableFactor, TableObject, Value, VisitorMut,
     },
 };
 
@@ -137,19 +137,39 @@ impl Names<'_> {
         Ok(())
     }
 
+    fn means_pg_catalog(&self, table: &str) -> bool {
+        matches!(self, Self::Session { state, scope, .. } if scope.means_pg_catalog(state, table))
+    }
+
+    fn written(&self, name: &mut ObjectName) -> Result<()> {
+        let is_missing = |full: &TableName| matches!(self, Self::Session { state, .. } if !state.has_relation(full));
+        if let Some(full) = full_name(name)
+            && (name.0.len() == 1 || (full.schema == super::postgres::PG_CATALOG && is_missing(&full)))
+            && self.means_pg_catalog(&full.table)
+        {
+            return Err(Error::invalid(format!("pg_catalog.{} is a system table and cannot be changed", full.table)));
+        }
+        self.existing(name)
+    }
+
     /// The table that DML changes, which is never a common table expression.
     fn target(&self, relation: &mut TableFactor) -> Result<()> {
         match relation {
-            TableFactor::Table { name, .. } => self.existing(name),
+            TableFactor::Table { name, .. } => self.written(name),
             _ => Ok(()),
         }
+    }
+
+    /// The table that a foreign key of the `new` table references, which may be that table.
+    fn referenced(&self, name: &mut ObjectName, new: &ObjectName, is_temporary: bool) -> Result<()> {
+        if *name == *new { self.created(name, is_temporary) } else { self.existing(name) }
     }
 
     /// The names of a statement that stand outside its `FROM` clauses.
     fn statement(&self, sql: &mut Sql) -> Result<()> {
         match sql {
             Sql::Insert(insert) => match &mut insert.table {
-                TableObject::TableName(name) => self.existing(name),
+                TableObject::TableName(name) => self.written(name),
                 _ => Ok(()),
             },
             Sql::Update(update) => self.target(&mut update.table.relation),
@@ -165,6 +185,16 @@ impl Names<'_> {
                 {
                     self.existing(&mut like.name)?;
                 }
+                for option in create.columns.iter_mut().flat_map(|column| &mut column.options) {
+                    if let ColumnOption::ForeignKey(key) = &mut option.option {
+                        self.referenced(&mut key.foreign_table, &create.name, create.temporary)?;
+                    }
+                }
+                for constraint in &mut create.constraints {
+                    if let TableConstraint::ForeignKey(key) = constraint {
+                        self.referenced(&mut key.foreign_table, &create.name, create.temporary)?;
+                    }
+                }
                 // From here on its schema says that it is temporary.
                 self.created(&mut create.name, std::mem::take(&mut create.temporary))
             }
@@ -174,6 +204,9 @@ impl Names<'_> {
                     AlterTableOperation::RenameTable {
                         table_name: RenameTableNameKind::To(to) | RenameTableNameKind::As(to),
                     } => self.renamed(&alter.name, to),
+                    AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(key), .. } => {
+                        self.existing(&mut key.foreign_table)
+                    }
                     _ => Ok(()),
                 })
             }
@@ -257,6 +290,9 @@ impl Qualify<'_, '_> {
 
     fn relation(&mut self, name: &mut ObjectName) -> Result<Option<TableName>> {
         let was_unqualified = name.0.len() == 1;
+        if unqualified(name).is_some_and(|table| self.names.means_pg_catalog(&table)) {
+            prepend(name, super::postgres::PG_CATALOG);
+        }
         self.names.existing(name)?;
         let Some(full) = full_name(name) else { return Ok(None) };
         if was_unqualified && full.schema != DEFAULT_SCHEMA {

@@ -61,7 +61,10 @@ impl SessionValues {
 /// Whether a plan calls one, and so holds for its own session only.
 #[must_use]
 pub fn are_called(plan: &LogicalPlan) -> bool {
-    let is_call = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name())));
+    let is_call = |part: &Expr| {
+        Ok(super::postgres::is_call(part)
+            || matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name()) || call.name() == super::set_config::SET_CONFIG))
+    };
     let walk = plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
             Ok(if expr.exists(is_call)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })

@@ -13,6 +13,7 @@ const COLUMN_NAMES: [Keyword; 6] =
 
 /// The tokens of a statement, with such column names as plain words.
 pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    super::ddl_spellings::rewrite(&mut tokens);
     let mut significant = tokens.iter_mut().map(|t| &mut t.token).filter(|t| !matches!(t, Token::Whitespace(_)));
     match significant.next().map(|first| keyword(first)) {
         Some(Keyword::CREATE) => of_create(&mut significant.collect::<Vec<_>>()),

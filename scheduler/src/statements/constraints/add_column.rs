@@ -186,7 +186,7 @@ impl StatementContext {
             let context = format!("column {column} was created, but its comment was not set");
             let target = CommentTarget::Column(table.clone(), column);
             let comment = ObjectChange::Comment { target, text: Some(text), if_exists: true };
-            let proposed = Box::pin(propose(self.node(), Command::ChangeObjects(Box::new(comment)))).await;
+            let proposed = Box::pin(self.define(Command::ChangeObjects(Box::new(comment)), &Caller::default())).await;
             proposed.map_err(|error| error.context(&context))?;
         }
         Ok(())
@@ -251,7 +251,7 @@ impl StatementContext {
     }
 
     async fn fill_column(&self, id: TableId, column: &str, caller: &Caller) -> Result<u64> {
-        let state = self.node().linearizable().await?;
+        let state = self.state().await?;
         let table = table_of(&state, id)?;
         if table.rows() == 0 {
             return Ok(0);

@@ -37,6 +37,7 @@ pub(crate) enum Edit {
         if_not_exists: bool,
     },
     DropIndex(String),
+    DropNotNull(String),
     Generation {
         column: String,
         alteration: Alteration,
@@ -84,6 +85,14 @@ impl Edit {
                 if !(*if_not_exists && state.table_of_index(&table.name.schema, name).is_some()) {
                     add_index(state, table, &mut change, name, columns)?;
                 }
+            }
+            Self::DropNotNull(column) => {
+                if !Shape::of(table).column(column)?.is_nullable() || table.primary_key.contains(column) {
+                    return Err(Error::unsupported(format!(
+                        "column {column} was created as NOT NULL or as a key; DROP NOT NULL only undoes SET NOT NULL"
+                    )));
+                }
+                change.constraints.named.retain(|_, found| !(found.rejects_null() && found.columns.contains(column)));
             }
             Self::DropIndex(name) => drop_index(table, &mut change, name),
         }

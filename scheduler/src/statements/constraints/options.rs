@@ -151,7 +151,7 @@ impl Declarations {
             }
             ColumnOption::OnConflict(_) => return refused("write ON CONFLICT in the INSERT"),
             ColumnOption::OnUpdate(_) => return refused("set the column in the UPDATE"),
-            ColumnOption::ForeignKey(_) => return refused("there are no foreign keys"),
+            ColumnOption::ForeignKey(_) => return refused("add the column, and then ADD FOREIGN KEY"),
             ColumnOption::Materialized(_) | ColumnOption::Alias(_) | ColumnOption::Ephemeral(_) => {
                 return refused("write GENERATED ALWAYS AS (…) STORED");
             }

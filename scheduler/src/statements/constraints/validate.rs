@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     ids::TableId,
+    sql_text::quoted_identifier,
 };
 use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, Table};
 use ancho_frontend::caller::Caller;
@@ -14,7 +15,7 @@ use ancho_planner::options::PlanOptions;
 
 use super::{
     alter::{add_index, unchanged},
-    declare::{Declared, Shape, name_taken},
+    declare::{Declared, Rule, Shape, name_taken},
 };
 use crate::context::StatementContext;
 
@@ -29,9 +30,19 @@ fn altered(table: &Table) -> Error {
 }
 
 impl StatementContext {
+    /// `SET NOT NULL`. Earlier versions may hold NULL, so the column's type stays and a `CHECK` keeps it out.
+    pub(crate) async fn set_not_null(&self, table: &Table, column: &str) -> Result<()> {
+        if !Shape::of(table).column(column)?.is_nullable() || table.not_null_check(column).is_some() {
+            return Ok(());
+        }
+        let condition = super::text::parse(&format!("{} IS NOT NULL", quoted_identifier(column)))?;
+        let name = Some(format!("{}_{column}_not_null", table.name.table));
+        self.add_constraint(table.id, &Declared { name, rule: Rule::Check(Box::new(condition)) }, false).await
+    }
+
     /// Adds a constraint, and with `indexed` an index of the same name over its columns.
     pub(crate) async fn add_constraint(&self, id: TableId, declared: &Declared, indexed: bool) -> Result<()> {
-        let state = self.node().linearizable().await?;
+        let state = self.state().await?;
         let table = table_of(&state, id)?;
         let mut trial = unchanged(&state, table)?;
         let attempt = self.attempt(&state, PlanOptions::default())?;

@@ -34,8 +34,8 @@ use datafusion::{
     logical_expr::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
-            Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Merge, ObjectName,
-            OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate,
+            Assignment, AssignmentTarget, CascadeOption, Delete, Distinct, Expr as SqlExpr, FromTable, Merge,
+            ObjectName, OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate,
             TruncateIdentityOption, Update, UpdateTableFromKind, Value, With,
         },
     },
@@ -54,6 +54,9 @@ pub struct Change {
     /// Tables that a leading `WITH` defines.
     with: Option<With>,
     restarts_identity: bool,
+    /// The further tables of `TRUNCATE a, b`.
+    others: Vec<ObjectName>,
+    cascades: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -101,7 +104,32 @@ impl Change {
         };
         let restarts_identity =
             matches!(statement, Sql::Truncate(Truncate { identity: Some(TruncateIdentityOption::Restart), .. }));
-        Ok(Some(Self { form, with, restarts_identity }))
+        let (others, cascades) = match statement {
+            Sql::Truncate(all) => (
+                all.table_names.iter().skip(1).map(|table| table.name.clone()).collect(),
+                all.cascade == Some(CascadeOption::Cascade),
+            ),
+            _ => (Vec::new(), false),
+        };
+        Ok(Some(Self { form, with, restarts_identity, others, cascades }))
+    }
+
+    /// One `TRUNCATE` for each table, if it has several or says `CASCADE`.
+    pub(crate) fn truncations(&self) -> Option<Vec<Self>> {
+        let Form::Truncate(first) = &self.form else { return None };
+        let (restarts_identity, cascades) = (self.restarts_identity, false);
+        let one = |name: &ObjectName| Self {
+            form: Form::Truncate(name.clone()),
+            with: None,
+            restarts_identity,
+            others: Vec::new(),
+            cascades,
+        };
+        (self.cascades || !self.others.is_empty()).then(|| [first].into_iter().chain(&self.others).map(one).collect())
+    }
+
+    pub(crate) fn cascades(&self) -> bool {
+        self.cascades
     }
 
     /// Whether it is `TRUNCATE … RESTART IDENTITY`.
@@ -232,15 +260,11 @@ fn truncated(truncate: &Truncate) -> Result<ObjectName> {
         "TRUNCATE",
         &[
             (truncate.partitions.is_some(), "PARTITION"),
-            (truncate.cascade.is_some(), "CASCADE or RESTRICT"),
             (truncate.on_cluster.is_some(), "ON CLUSTER"),
             (truncate.if_exists, "IF EXISTS"),
         ],
     )?;
-    match truncate.table_names.as_slice() {
-        [only] if !only.only => Ok(only.name.clone()),
-        _ => Err(unsupported("TRUNCATE", "of several tables or ONLY")),
-    }
+    truncate.table_names.first().map(|table| table.name.clone()).ok_or_else(|| unsupported("TRUNCATE", "of no table"))
 }
 
 fn delete_target(delete: &Delete) -> Result<&TableWithJoins> {
@@ -316,6 +340,10 @@ fn assigned(assignments: &[Assignment], table: &Table) -> Result<Vec<Option<SqlE
             AssignmentTarget::Tuple(names) => match value {
                 SqlExpr::Tuple(items) if items.len() == names.len() => {
                     names.iter().zip(items).try_for_each(|(name, value)| assign(&mut values, name, value, table))?;
+                }
+                SqlExpr::Subquery(query) => {
+                    let items = ancho_sql::ast::array_subqueries::row(query, names.len())?;
+                    names.iter().zip(&items).try_for_each(|(name, value)| assign(&mut values, name, value, table))?;
                 }
                 _ => return Err(Error::unsupported("SET (…) = … needs as many values in parentheses as columns")),
             },

@@ -72,7 +72,18 @@ fn setting(tokens: &[Token<'_>]) -> Result<&'static str> {
 }
 
 fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
-    for scope in ["LOCAL", "GLOBAL", "ROLE"] {
+    if let Some(rest) = after(tokens, &["local"]) {
+        return Ok(match parse_set(rest)? {
+            SettingStatement::Set { name, value } => SettingStatement::SetLocal { name, value },
+            SettingStatement::Use { name, .. } => SettingStatement::SetLocal { name: "schema", value: Some(name) },
+            other => other,
+        });
+    }
+    // A session's user never changes.
+    if is(tokens, &["session", "authorization", "default"]) {
+        return Ok(SettingStatement::SetModes(Vec::new()));
+    }
+    for scope in ["GLOBAL", "ROLE"] {
         if after(tokens, &[scope]).is_some() {
             return Err(Error::unsupported(format!(
                 "SET {scope} is not supported; SET changes settings of the session"
@@ -80,13 +91,13 @@ fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
         }
     }
     if let Some(modes) = after(tokens, &["transaction"]) {
-        return transaction_modes("transaction_isolation", modes);
+        return transaction_modes(["transaction_isolation", "transaction_read_only"], modes);
     }
     let tokens = after(tokens, &["session"]).unwrap_or(tokens);
     if let Some(modes) =
         after(tokens, &["transaction"]).or_else(|| after(tokens, &["characteristics", "as", "transaction"]))
     {
-        return transaction_modes("default_transaction_isolation", modes);
+        return transaction_modes(["default_transaction_isolation", "default_transaction_read_only"], modes);
     }
     let operator = tokens.iter().position(|token| token.text == "=" || token.is("to"));
     let (name, values) = if let Some(values) = after(tokens, &["time", "zone"]) {
@@ -138,28 +149,33 @@ fn item_text(name: &str, item: &[Token<'_>]) -> Option<String> {
     }
 }
 
-/// The modes of a transaction; a level among them is the value of the setting `name`.
-fn transaction_modes(name: &'static str, mut modes: &[Token<'_>]) -> Result<SettingStatement> {
+/// The modes of a transaction, as values of these two settings.
+fn transaction_modes([isolation, read_only]: [&'static str; 2], mut modes: &[Token<'_>]) -> Result<SettingStatement> {
     const LEVELS: [&[&str]; 5] =
         [&["serializable"], &["snapshot"], &["repeatable", "read"], &["read", "committed"], &["read", "uncommitted"]];
-    // Every transaction is READ WRITE.
-    let mut statement = SettingStatement::Set { name: "transaction_read_only", value: None };
+    let mut settings = Vec::new();
     loop {
         let rest = if let Some(named) = after(modes, &["isolation", "level"]) {
             let level = LEVELS.into_iter().find_map(|level| Some((level.join(" "), after(named, level)?)));
             let (level, rest) = level
                 .ok_or_else(|| Error::invalid(format!("unknown isolation level; expected {}", Isolation::EXPECTED)))?;
-            statement = SettingStatement::Set { name, value: Some(level) };
+            settings.push((isolation, level));
+            rest
+        } else if let Some([mode, rest @ ..]) = after(modes, &["read"])
+            && (mode.is("only") || mode.is("write"))
+        {
+            settings.push((read_only, mode.is("only").to_string()));
             rest
         } else {
-            after(modes, &["read", "write"]).ok_or_else(|| {
+            // A transaction that only reads never conflicts, which is all that DEFERRABLE asks for.
+            after(modes, &["deferrable"]).or_else(|| after(modes, &["not", "deferrable"])).ok_or_else(|| {
                 Error::unsupported(
-                    "this transaction mode is not supported; the modes are ISOLATION LEVEL and READ WRITE",
+                    "the modes of a transaction are ISOLATION LEVEL, READ ONLY, READ WRITE and DEFERRABLE",
                 )
             })?
         };
         if rest.is_empty() {
-            return Ok(statement);
+            return Ok(SettingStatement::SetModes(settings));
         }
         modes = after(rest, &[","]).unwrap_or(rest);
     }
@@ -193,6 +209,9 @@ mod tests {
     fn the_forms_of_postgresql_and_duckdb_are_read() {
         let set = |name: &'static str, value: &str| SettingStatement::Set { name, value: Some(value.to_owned()) };
         let reset = |name: &'static str| SettingStatement::Set { name, value: None };
+        let modes = |all: &[(&'static str, &str)]| {
+            SettingStatement::SetModes(all.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
+        };
         let using = |name: &str, may_be_catalog: bool| SettingStatement::Use { name: name.to_owned(), may_be_catalog };
         for (sql, expected) in [
             ("/* a */ SET TIME ZONE 'Europe/Madrid'; -- b", set("timezone", "Europe/Madrid")),
@@ -206,13 +225,13 @@ mod tests {
             ("SET NAMES 'UTF8'", set("client_encoding", "UTF8")),
             (
                 "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE",
-                set("transaction_isolation", "repeatable read"),
+                modes(&[("transaction_isolation", "repeatable read"), ("transaction_read_only", "false")]),
             ),
             (
                 "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SNAPSHOT",
-                set("default_transaction_isolation", "snapshot"),
+                modes(&[("default_transaction_isolation", "snapshot")]),
             ),
-            ("SET TRANSACTION READ WRITE", reset("transaction_read_only")),
+            ("SET TRANSACTION READ ONLY DEFERRABLE", modes(&[("transaction_read_only", "true")])),
             ("SET SCHEMA 'a'", using("a", false)),
             ("RESET TIME ZONE", reset("timezone")),
             ("reset all", SettingStatement::ResetAll),
@@ -240,8 +259,8 @@ mod tests {
             ("SET statement_timeout = 1 + 1", ErrorKind::Invalid),
             ("SET statement_timeout = 1 1", ErrorKind::Invalid),
             ("SET timezone = 'UTC'; SELECT 1", ErrorKind::Invalid),
-            ("SET LOCAL timezone = 'UTC'", ErrorKind::Unsupported),
-            ("SET TRANSACTION READ ONLY", ErrorKind::Unsupported),
+            ("SET GLOBAL timezone = 'UTC'", ErrorKind::Unsupported),
+            ("SET TRANSACTION SNAPSHOT '1'", ErrorKind::Unsupported),
             ("SET TRANSACTION ISOLATION LEVEL STRICT", ErrorKind::Invalid),
             ("USE other.public", ErrorKind::Unsupported),
         ] {

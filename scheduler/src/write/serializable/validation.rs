@@ -71,7 +71,7 @@ impl<'a> Validation<'a> {
         unit: Unit,
     ) -> Self {
         // Without parts it changes nothing, and is serialized at its snapshot.
-        let has_effect = !parts.is_empty() || unit == Unit::Load;
+        let has_effect = !parts.is_empty() || unit == Unit::Load || writer.definitions.is_some();
         let reads = writer.reads.as_ref().filter(|_| has_effect);
         let views = reads.map(|reads| reads.set.views()).unwrap_or_default();
         let tables = reads.map(|reads| reads.set.tables()).unwrap_or_default();
@@ -256,7 +256,9 @@ fn with_replaced(writer: &Writer, written: &BTreeSet<TableId>) -> BTreeSet<Table
 /// The call's table, if its rows have changed.
 async fn changed_table(writer: &Writer, Call { table, url, request }: Call) -> Result<Option<usize>> {
     let mut client = ReadsClient::new(writer.channels.get(&url)?);
-    let reply = client.validate(trace::request(request)).await.map_err(|status| writer.failed(&url, status))?;
+    let epochs = request.partitions.iter().map(|part| (PartitionId(part.partition_id), part.epoch)).collect();
+    let call = async { client.validate(trace::request(request)).await.map_err(|status| writer.failed(&url, status)) };
+    let reply = writer.rerouting(crate::write::reroute::Needs::Epochs(epochs), Box::pin(call)).await?;
     Ok(reply.into_inner().changed.then_some(table))
 }
 

@@ -11,7 +11,8 @@
 //! gets a conflict, with nothing of it applied. A serializable one also [validates its reads](super::serializable).
 //!
 //! A transaction lives in the scheduler that began it: if that dies, or nobody
-//! goes on with the transaction for a while, nothing of it is applied. The first statement that fails ends it.
+//! goes on with the transaction for a while, nothing of it is applied. After a failed statement it can only be
+//! rolled back, wholly or to a savepoint.
 //!
 //! * [`own`] – what a transaction has staged
 //! * [`open`] – the transactions of a scheduler

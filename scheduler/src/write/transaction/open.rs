@@ -1,4 +1,7 @@
 //! The transactions that this scheduler has begun.
+mod definitions;
+mod savepoints;
+
 use std::{
     collections::{HashMap, VecDeque},
     sync::{Arc, Weak},
@@ -6,14 +9,18 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
 };
-use ancho_control::state::ClusterState;
-use ancho_frontend::{caller::Caller, session::Isolation};
+use ancho_control::state::{ClusterState, definitions::Definitions};
+use ancho_frontend::{
+    caller::Caller,
+    session::{Isolation, undo::SettingsLog},
+};
 use ancho_planner::{distribute::topology::StagedWrites, reads::ReadSet};
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{
@@ -24,6 +31,7 @@ use super::{
 use crate::write::{
     Writer, asked_by,
     claims::{Claim, Purpose},
+    rewind::WriteLog,
     serializable::{MAX_LOST_WORK, Reads, Reserved},
 };
 
@@ -82,6 +90,41 @@ struct Inner {
     /// The same for its earlier tries.
     lost: Duration,
     reserved: Option<Reserved>,
+    /// The mode that `SET TRANSACTION` chose.
+    read_only: Option<bool>,
+    settings: SettingsLog,
+    savepoints: Vec<savepoints::Savepoint>,
+    /// From its first savepoint on.
+    log: Option<Arc<WriteLog>>,
+    definitions: Definitions,
+    /// From its first deferred DDL on. Cancelling it drops the tables that are still pending.
+    defining: Option<CancellationToken>,
+    /// Why its DDL could not be applied to the last state that it read.
+    lost_definitions: Option<Error>,
+}
+
+impl Inner {
+    fn is_unchanged(&self) -> bool {
+        self.own.is_empty() && self.defining.is_none()
+    }
+
+    fn finish(&mut self, is_committed: bool) {
+        if is_committed {
+            self.settings.commit();
+        } else {
+            self.settings.roll_back_to(0);
+        }
+        self.savepoints.clear();
+        if let Some(defining) = &self.defining {
+            defining.cancel();
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.finish(false);
+    }
 }
 
 impl Transaction {
@@ -101,6 +144,13 @@ impl Transaction {
             work: Duration::ZERO,
             lost: Duration::ZERO,
             reserved: None,
+            read_only: None,
+            settings: SettingsLog::default(),
+            savepoints: Vec::new(),
+            log: None,
+            definitions: Definitions::default(),
+            defining: None,
+            lost_definitions: None,
         };
         let id = Uuid::now_v7().to_string();
         Self {
@@ -138,6 +188,25 @@ impl Transaction {
         Ok(())
     }
 
+    pub(crate) fn read_only(&self) -> Option<bool> {
+        self.inner.lock().read_only
+    }
+
+    /// Runs `SET TRANSACTION READ ONLY` or `READ WRITE`. `was` is the mode in force.
+    pub(crate) fn choose_read_only(&self, was: bool, wanted: bool) -> Result<()> {
+        let mut inner = self.inner.lock();
+        if was && !wanted && !(self.reads.is_empty() && inner.savepoints.is_empty()) {
+            let text = "READ WRITE must be set before the transaction reads or has a savepoint";
+            return Err(Error::invalid(text).with(Condition::ActiveTransaction));
+        }
+        inner.read_only = Some(wanted);
+        Ok(())
+    }
+
+    pub(crate) fn change_settings(&self, change: impl FnOnce(&mut SettingsLog) -> Result<()>) -> Result<()> {
+        change(&mut self.inner.lock().settings)
+    }
+
     /// Refuses all but the user who began it.
     pub(crate) fn check_owner(&self, owner: &str) -> Result<()> {
         match self.owner == owner {
@@ -157,15 +226,17 @@ impl Transaction {
             inner.is_outdated |= !self.reads.is_current_in(newest);
         }
         let (snapshot, _) = inner.snapshot.get_or_insert_with(|| (Arc::clone(newest), Instant::now()));
-        if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) }
+        let seen = if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) };
+        inner.redefined(seen, newest, &self.id)
     }
 
     /// A suspended transaction goes on only if its new snapshot would have given all its earlier answers.
     pub(crate) fn check_resumed(&self) -> Result<()> {
-        if self.inner.lock().is_outdated {
+        let inner = self.inner.lock();
+        if inner.is_outdated {
             return Err(over("was idle or open for too long, and a table that it read has changed"));
         }
-        Ok(())
+        inner.lost_definitions.clone().map_or(Ok(()), Err)
     }
 
     /// Refuses to go on once a partition with staged rows was removed: statements would not see them, and the commit fails.
@@ -189,7 +260,7 @@ impl Transaction {
     /// # Errors
     /// `Unsupported`, saying what to do.
     pub(crate) fn check_unchanged(&self, what: &str) -> Result<()> {
-        if self.inner.lock().own.is_empty() {
+        if self.inner.lock().is_unchanged() {
             return Ok(());
         }
         Err(Error::unsupported(format!(
@@ -218,7 +289,7 @@ impl Transaction {
         let mut inner = self.inner.lock();
         inner.touched = Instant::now();
         // Statements without a pause between them leave `suspend` no turn.
-        if inner.own.is_empty() && inner.snapshot.take_if(|(_, since)| since.elapsed() >= MAX_AGE).is_some() {
+        if inner.is_unchanged() && inner.snapshot.take_if(|(_, since)| since.elapsed() >= MAX_AGE).is_some() {
             (inner.claim, inner.is_suspended) = (None, true);
         }
         inner.failed.as_ref().map_or(Ok(turn), |failed| Err(after_failure(failed)))
@@ -256,7 +327,7 @@ impl Transaction {
     fn suspend(&self) -> bool {
         let turn = self.turn.try_lock();
         let mut inner = self.inner.lock();
-        let stays = inner.snapshot.is_some() && inner.own.is_empty() && inner.failed.is_none();
+        let stays = inner.snapshot.is_some() && inner.is_unchanged() && inner.failed.is_none();
         if stays && turn.is_ok() {
             (inner.snapshot, inner.claim, inner.is_suspended) = (None, None, true);
         }
@@ -342,9 +413,8 @@ impl Known {
     }
 
     fn end(&mut self, id: &str, how: Ended) {
-        if self.open.remove(id).is_none() {
-            return;
-        }
+        let Some(transaction) = self.open.remove(id) else { return };
+        transaction.inner.lock().finish(matches!(how, Ended::Committed));
         if matches!(how, Ended::Committed) {
             self.applied.remove(id);
         }
@@ -390,7 +460,7 @@ impl Transactions {
 
     /// Reserves the tables of a transaction that `sql` shows to be a retry. To be called in the statement's turn.
     pub(crate) async fn reserve_for_retry(&self, transaction: &Transaction, sql: &str) {
-        let is_first = transaction.reads.is_empty() && transaction.inner.lock().own.is_empty();
+        let is_first = transaction.reads.is_empty() && transaction.inner.lock().is_unchanged();
         if !is_first || self.writer.node.state().cluster_version() < ClusterVersion::V2 {
             return;
         }
@@ -450,13 +520,18 @@ impl Transactions {
         }
         let outcome = self.apply(&transaction, caller).await;
         self.note_outcome(&transaction, Duration::ZERO, outcome.as_ref().err());
+        let is_in_doubt = outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Internal);
         let ended = match &outcome {
             Ok(()) => Ended::Committed,
             Err(error) if error.kind == ErrorKind::Unknown => Ended::Unknown(error.clone()),
             Err(_) => Ended::RolledBack("could not be committed"),
         };
         transaction.fail(&ended.error());
+        let is_discarded = matches!(ended, Ended::RolledBack(_)) && !is_in_doubt;
         self.known.lock().end(id, ended);
+        if is_discarded {
+            self.discard_saved(&transaction).await;
+        }
         outcome
     }
 
@@ -470,7 +545,9 @@ impl Transactions {
             let text = format!("nothing was committed: a statement of the transaction had failed ({})", failed.message);
             return Err(Error::new(failed.kind, text));
         }
-        if own.is_empty() {
+        let definitions =
+            Some(Box::new(transaction.inner.lock().definitions.clone())).filter(|all| !all.steps.is_empty());
+        if own.is_empty() && definitions.is_none() {
             return Ok(());
         }
         let is_serializable = isolation == Isolation::Serializable;
@@ -480,10 +557,12 @@ impl Transactions {
             self.writer.discard_transaction(&mut own).await;
             return Err(error);
         }
-        let validated = if is_serializable { Arc::clone(&transaction.reads) } else { Arc::default() };
+        // Nobody can have read a new table, so its load alone is serialized at the snapshot.
+        let validated = transaction.validated_reads(is_serializable && !own.is_empty());
         let is_reserved = transaction.inner.lock().reserved.is_some();
         let reads = Some(Arc::new(Reads::new(validated, is_reserved)));
-        self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
+        let writer = Writer { definitions, ..self.writer.with_reads(reads) };
+        writer.commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
     /// Claims the layouts of all tables for a transaction that is about to take its snapshot.
@@ -538,6 +617,7 @@ impl Transactions {
         self.known.lock().end(id, ended);
         let mut own = std::mem::take(&mut transaction.inner.lock().own);
         self.writer.discard_transaction(&mut own).await;
+        self.discard_saved(&transaction).await;
     }
 }
 

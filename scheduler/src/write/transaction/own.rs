@@ -14,7 +14,7 @@ use ancho_planner::distribute::topology::StagedWrites;
 use crate::write::{outbox::Entries, unique::WrittenKeys};
 
 /// The sealed parts of one statement.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct OwnWrite {
     /// Its write.
     pub(crate) target: Arc<WriteTarget>,
@@ -38,7 +38,7 @@ impl OwnWrite {
 }
 
 /// The writes of a transaction. Each partition is in one of them: the last that changed it.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct OwnWrites {
     writes: Vec<OwnWrite>,
     keys: BTreeMap<TableId, WrittenKeys>,

@@ -30,14 +30,16 @@ pub fn transaction_word(sql: &str) -> Option<(TransactionWord, Option<String>)> 
     let word = match Verb::of(sql) {
         Verb::Begin | Verb::StartTransaction => TransactionWord::Begin,
         Verb::Commit | Verb::End => TransactionWord::Commit,
-        Verb::Rollback => TransactionWord::RollBack,
+        Verb::Rollback | Verb::Abort => TransactionWord::RollBack,
         _ => return None,
     };
     let [statement] = <[&str; 1]>::try_from(statements(sql)).ok()?;
     let mut rest = significant(statement).skip(1).peekable();
     rest.next_if(|token| token.is("transaction") || token.is("work"));
     let Some(first) = rest.peek() else { return Some((word, None)) };
-    if word != TransactionWord::Begin || !(first.is("isolation") || first.is("read")) {
+    if word != TransactionWord::Begin
+        || !["isolation", "read", "deferrable", "not"].into_iter().any(|mode| first.is(mode))
+    {
         return None;
     }
     let modes: String = rest.flat_map(|token| [if token.is(",") { "" } else { " " }, token.text]).collect();

@@ -60,6 +60,14 @@ statements! {
     Commit, Command, "COMMIT";
     End, Command, "END";
     Rollback, Command, "ROLLBACK";
+    Abort, Command, "ABORT";
+    Savepoint, Control, "SAVEPOINT", "name";
+    Release, Control, "RELEASE", "[SAVEPOINT] name";
+    Prepare, Setting, "PREPARE", "name [(type, …)] AS a query, INSERT, UPDATE, DELETE or MERGE";
+    Execute, Data, "EXECUTE", "name [(value, …)]";
+    Deallocate, Setting, "DEALLOCATE", "[PREPARE] name | ALL";
+    Unlisten, Control, "UNLISTEN", "channel | *";
+    Vacuum, Data, "VACUUM", "[FULL] [ANALYZE] [table]";
     ShowGrants, Metadata, "SHOW GRANTS";
     Show, Metadata, "SHOW";
     Set, Setting, "SET";
@@ -81,6 +89,7 @@ statements! {
     Undrop, Command, "UNDROP", "TABLE table [ID n] [AS name]";
     Purge, Command, "PURGE", "DROPPED TABLE table [ID n], PURGE DROPPED TABLES or PURGE HISTORY OF table";
     DiscardPending, Data, "DISCARD PENDING", "WRITES OF dataset";
+    Discard, Setting, "DISCARD", "ALL | TEMP | PLANS | SEQUENCES, or DISCARD PENDING WRITES OF dataset";
     AlterSystem, Command, "ALTER SYSTEM", "SET undo_retention = '7d' or ALTER SYSTEM RESET undo_retention";
     AlterView, Command, "ALTER VIEW";
     Create, Command, "CREATE";

@@ -54,6 +54,9 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("DISCARD PENDING WRITES OF u", Write, IsAnswered),
     ("ANALYZE u", Write, Succeeds),
     ("ANALYZE", Write, Succeeds),
+    ("VACUUM u", Write, Succeeds),
+    ("TRUNCATE u, u", Write, Succeeds),
+    ("PREPARE emptying AS DELETE FROM u", Write, IsAnswered),
     ("CREATE SCHEMA s", Write, Succeeds),
     ("CREATE VIEW s.v AS SELECT * FROM u", Write, Succeeds),
     ("SELECT * FROM s.v", Read, Succeeds),
@@ -97,6 +100,7 @@ pub(super) async fn check(matrix: &mut Matrix, files: &Path) -> Result<()> {
         let statement = Statement::parse(&sql.replace(" TEMP ", " ")).with_context(|| sql.clone())?;
         covered.insert(first_word(&format!("{statement:?}")).to_owned());
         let mut ways = vec![Call::Http("POST", "/v1/sql".to_owned(), sql.clone()), Call::Query(sql.clone())];
+        ways.push(Call::Postgres(sql.clone()));
         if !sql.starts_with("CREATE API KEY") {
             ways.push(Call::Submit(sql.clone()));
         }
@@ -112,6 +116,12 @@ pub(super) async fn check(matrix: &mut Matrix, files: &Path) -> Result<()> {
     for way in [Call::Http("POST", "/v1/sql".to_owned(), transaction.to_owned()), Call::Submit(transaction.to_owned())]
     {
         matrix.check(&way, Write, Succeeds).await?;
+    }
+    for (sql, needs) in [(transaction, Write), ("BEGIN; DECLARE c CURSOR FOR SELECT * FROM t; FETCH c", Read)] {
+        matrix.check(&Call::Postgres(sql.to_owned()), needs, Succeeds).await?;
+    }
+    for (sql, needs) in [("COPY t TO STDOUT", Read), ("COPY t FROM STDIN", Write)] {
+        matrix.refuses(&Call::Postgres(sql.to_owned()), needs).await?;
     }
     matrix.covers("the cases of statements", &covered, &variants()?);
     Ok(())

@@ -181,6 +181,15 @@ impl ClusterState {
         }
     }
 
+    /// Lets the copy of a table go on with its sequences. The copy may have drawn values of its own.
+    pub(super) fn inherit_sequences(&mut self, former: TableId, copy: TableId) {
+        if self.tables.get(&former).is_some_and(|table| table.generates()) {
+            let mut counters = self.counters(former);
+            counters.values_mut().for_each(|counter| counter.verified = false);
+            self.store_counters(copy, &counters);
+        }
+    }
+
     /// After a restore, rows and counters may be of different times.
     pub(super) fn unverify_sequences(&mut self) {
         let tables: Vec<TableId> = self.tables.values().filter(|table| table.generates()).map(|t| t.id).collect();

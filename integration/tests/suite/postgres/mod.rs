@@ -1,0 +1,10 @@
+//! The PostgreSQL protocol, its catalog and its dialect.
+mod catalog;
+mod dialect;
+pub(crate) mod harness;
+mod port_limits;
+mod protocol;
+mod query_forms;
+mod raw;
+mod transactions;
+mod values;

@@ -1,0 +1,221 @@
+//! DDL that takes effect with the commit of its transaction.
+//!
+//! Until then the steps exist only in the transaction's scheduler, which applies them to the states that it reads. New tables
+//! wait in a hidden schema, whose lease removes them if the transaction is lost.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_core::{
+    error::{Error, Result},
+    ids::TableId,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    ClusterState, Command, ForeignKey, GrantChange, NewTable, Outcome, Privilege, Securable, Table, TableName,
+    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
+};
+
+/// How the schemas of uncommitted tables begin: of permanent and of temporary ones.
+const PENDING: [&str; 2] = ["__ancho_pending_", "pg_temp_pending_"];
+
+/// One change of a definition.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    /// Gives a pending table its name.
+    Create { table: TableId, name: TableName, or_replace: bool, owner: Option<String> },
+    /// Puts a pending copy in the place of a table, with its comments, sequences and foreign keys.
+    Rebuild { table: TableId, former: TableId },
+    /// Adds or drops a foreign key.
+    ForeignKey { table: TableId, name: String, key: Option<ForeignKey> },
+    /// A command that concerns no stored row.
+    Apply(Box<Command>),
+}
+
+/// The tables and views that steps drop, rename or replace, as they were before.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Displaced {
+    pub tables: BTreeMap<TableId, TableName>,
+    pub views: Vec<ViewRead>,
+}
+
+/// The DDL of a transaction.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Definitions {
+    pub steps: Vec<Step>,
+    /// In its snapshot. Steps go by name, so the commit is refused if they would displace anything else.
+    pub displaced: Displaced,
+}
+
+/// Where the new tables of a transaction wait.
+#[must_use]
+pub fn pending_schema(transaction: &str, is_temporary: bool) -> String {
+    format!("{}{transaction}", PENDING[usize::from(is_temporary)])
+}
+
+#[must_use]
+pub fn is_pending_schema(name: &str) -> bool {
+    PENDING.iter().any(|prefix| name.starts_with(prefix))
+}
+
+impl Step {
+    /// The pending table that it names.
+    #[must_use]
+    pub fn created(&self) -> Option<TableId> {
+        if let Self::Create { table, .. } | Self::Rebuild { table, .. } = self { Some(*table) } else { None }
+    }
+}
+
+impl Definitions {
+    pub(crate) fn created(&self) -> impl Iterator<Item = TableId> {
+        self.steps.iter().filter_map(Step::created)
+    }
+}
+
+impl Displaced {
+    #[must_use]
+    pub fn between(before: &ClusterState, after: &ClusterState) -> Self {
+        let tables = before.listed().filter(|old| after.tables.get(&old.id).is_none_or(|now| now.name != old.name));
+        let views = before.views().filter(|old| after.view(&old.name) != Some(*old));
+        Self {
+            tables: tables.map(|table| (table.id, table.name.clone())).collect(),
+            views: views.map(|view| ViewRead::of(view)).collect(),
+        }
+    }
+}
+
+impl ClusterState {
+    /// A snapshot with the pending tables of a transaction and the temporary schemas, as `newest` has them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pending(mut self, newest: &Self, transaction: &str) -> Self {
+        let is_own = |name: &TableName| is_pending_schema(&name.schema) && name.schema.ends_with(transaction);
+        let own = newest.tables.values().filter(|table| is_own(&table.name));
+        self.tables.extend(own.map(|table| (table.id, Arc::clone(table))));
+        for (name, entry) in &newest.objects.schemas {
+            if super::is_temporary_schema(name) && !self.has_schema(name) {
+                self.objects_mut().schemas.insert(name.clone(), entry.clone());
+            }
+        }
+        self
+    }
+
+    /// The state after these steps. Schema versions stay, since executors know nothing of the steps yet.
+    ///
+    /// # Errors
+    /// That of the first step that is refused.
+    #[doc(hidden)]
+    pub fn after_steps(mut self, steps: &[Step], now_ms: u64) -> Result<Self> {
+        for step in steps {
+            let securables = self.count_securables();
+            self.take_step(step, now_ms)?;
+            if let Some(table) = self.altered_by(step) {
+                table.schema_version -= 1;
+            }
+            if self.count_securables() < securables {
+                self.forget_grants_on_dropped();
+            }
+        }
+        Ok(self)
+    }
+
+    /// What creating a table would answer.
+    ///
+    /// # Errors
+    /// As [`Command::CreateTable`].
+    #[doc(hidden)]
+    pub fn try_create(&self, table: &NewTable) -> Result<Outcome> {
+        self.clone().create_table(table.clone())
+    }
+
+    fn altered_by(&mut self, step: &Step) -> Option<&mut Table> {
+        let Step::Apply(command) = step else { return None };
+        let Command::AlterConstraints(change) = command.as_ref() else { return None };
+        self.tables.get_mut(&change.table).map(Arc::make_mut)
+    }
+
+    fn take_step(&mut self, step: &Step, now_ms: u64) -> Result<()> {
+        match step.clone() {
+            Step::Create { table, name, or_replace, owner } => {
+                let owner = owner.filter(|_| !self.has_relation(&name));
+                self.name_pending(table, &name, or_replace)?;
+                let Some(owner) = owner else { return Ok(()) };
+                let (privileges, objects) = ([Privilege::Owner].into(), [Securable::Table(name)].into());
+                self.change_grants(&GrantChange { revoke: false, privileges, objects, users: [owner].into() }).map(drop)
+            }
+            Step::Rebuild { table, former } => {
+                let name = self.existing_table(former)?.name.clone();
+                let comments = self.objects.comments.get(&former).cloned();
+                self.objects_mut().comments.extend(comments.map(|comments| (table, comments)));
+                self.move_foreign_keys(former, table);
+                self.inherit_sequences(former, table);
+                self.name_pending(table, &name, true)
+            }
+            Step::ForeignKey { table, name, key } => self.set_foreign_key(table, name, key),
+            Step::Apply(command) => self.execute(*command, now_ms).map(drop),
+        }
+    }
+
+    fn name_pending(&mut self, id: TableId, name: &TableName, or_replace: bool) -> Result<()> {
+        self.check_table_name(name)?;
+        if or_replace {
+            self.drop_table(name, true)?;
+        } else if self.has_relation(name) {
+            return Err(Error::already_exists(format!("table {name} exists")));
+        }
+        let table = self.tables.get_mut(&id).filter(|table| is_pending_schema(&table.name.schema));
+        let table = table.ok_or_else(|| Error::conflict(format!("the uncommitted table {name} has expired")))?;
+        Arc::make_mut(table).name = name.clone();
+        Ok(())
+    }
+
+    /// Commits the rows of a transaction and then its DDL, both or neither.
+    pub(super) fn commit_definitions(
+        &mut self,
+        definitions: &Definitions,
+        parts: Vec<TransactionPart>,
+        request: WriteRequest,
+        now_ms: u64,
+    ) -> Applied {
+        let known = self.written.repeated(&request.id, request.statement)?.map(|record| record.rows);
+        let mut next = self.clone();
+        let outcome = match (known, parts.is_empty()) {
+            (Some(rows), true) => return Ok(Outcome::Repeated { rows }),
+            (_, false) => next.end_transaction(parts, Some(request), now_ms)?,
+            (None, true) => {
+                let WriteRequest { id, rows, statement } = request;
+                let table_name = "*".to_owned();
+                let record = WrittenRecord {
+                    table: None,
+                    table_name,
+                    write_id: None,
+                    rows,
+                    version: 0,
+                    at_ms: now_ms,
+                    statement,
+                };
+                next.written.push(id, record, self.cluster_version);
+                Outcome::Committed { parts: Vec::new() }
+            }
+        };
+        if known.is_some() || !matches!(outcome, Outcome::Committed { .. }) {
+            return Ok(outcome);
+        }
+        let conflict = |why: &str| {
+            Error::conflict(format!(
+                "concurrent DDL came first ({why}); nothing was changed, run the transaction again"
+            ))
+        };
+        let mut next = next.after_steps(&definitions.steps, now_ms).map_err(|error| conflict(&error.message))?;
+        if Displaced::between(self, &next) != definitions.displaced {
+            return Err(conflict("a name stands for another table or view now"));
+        }
+        for step in &definitions.steps {
+            if let Some(table) = next.altered_by(step) {
+                table.schema_version += 1;
+            }
+        }
+        *self = next;
+        Ok(outcome)
+    }
+}

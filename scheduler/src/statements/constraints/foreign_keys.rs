@@ -1,0 +1,112 @@
+//! Declares foreign keys, which are listed but not enforced.
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+    release::ClusterVersion,
+};
+use ancho_control::state::{
+    ClusterState, ForeignKey, MAX_NAME_BYTES, Table, TableName, definitions::Step, lookup::existing,
+};
+use ancho_planner::catalog::object_name;
+use datafusion::logical_expr::sqlparser::ast::{ColumnOption, CreateTable, ForeignKeyConstraint, TableConstraint};
+
+use super::declare::check_name;
+use crate::{
+    context::StatementContext,
+    permit::Need,
+    statements::show_create::{identifier, identifiers, qualified},
+};
+
+/// Takes the foreign keys out of a statement.
+pub(crate) fn take(create: &mut CreateTable) -> Vec<ForeignKeyConstraint> {
+    let mut keys = Vec::new();
+    for column in &mut create.columns {
+        column.options.retain(|given| {
+            let ColumnOption::ForeignKey(key) = &given.option else { return true };
+            keys.push(ForeignKeyConstraint {
+                name: given.name.clone(),
+                columns: vec![column.name.clone()],
+                ..key.clone()
+            });
+            false
+        });
+    }
+    create.constraints.retain(|constraint| {
+        let TableConstraint::ForeignKey(key) = constraint else { return true };
+        keys.push(key.clone());
+        false
+    });
+    keys
+}
+
+/// The foreign keys of a table as `CREATE TABLE` lists them.
+pub(crate) fn elements(state: &ClusterState, table: &Table) -> Vec<String> {
+    let lines = state.foreign_keys(table.id).map(|(name, key, target)| {
+        let (name, columns, referenced) = (identifier(name), identifiers(&key.columns), identifiers(&key.referenced));
+        let (target, options) = (qualified(&target.name), &key.options);
+        format!("CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {target} ({referenced}){options} NOT ENFORCED")
+    });
+    lines.collect()
+}
+
+fn options(key: &ForeignKeyConstraint) -> String {
+    let traits = key.characteristics.map(|mut traits| {
+        traits.enforced = None;
+        traits.to_string()
+    });
+    let clauses = [
+        key.match_kind.map(|kind| kind.to_string()),
+        key.on_update.map(|action| format!("ON UPDATE {action}")),
+        key.on_delete.map(|action| format!("ON DELETE {action}")),
+        traits.filter(|traits| !traits.is_empty()),
+    ];
+    clauses.iter().flatten().flat_map(|clause| [" ", clause.as_str()]).collect()
+}
+
+impl StatementContext {
+    /// Adds a foreign key as a step of the transaction.
+    pub(crate) async fn add_foreign_key(&self, table: &TableName, declared: &ForeignKeyConstraint) -> Result<()> {
+        let (state, target) = (self.state().await?, object_name(&declared.foreign_table)?);
+        state.require(ClusterVersion::V3, "a foreign key")?;
+        Need::Definition(target.clone()).check(&self.access(&state)?, &state)?;
+        let (table, target) = (existing(&state, table)?, existing(&state, &target)?);
+        if table.name.is_temporary() != target.name.is_temporary() {
+            return Err(Error::invalid("a foreign key cannot link a temporary table and a permanent one"));
+        }
+        let enforced = declared.characteristics.and_then(|traits| traits.enforced);
+        if enforced == Some(true) {
+            return Err(Error::unsupported("a foreign key that is ENFORCED is not supported"));
+        }
+        let columns: Vec<String> = declared.columns.iter().map(folded).collect();
+        let mut referenced: Vec<String> = declared.referred_columns.iter().map(folded).collect();
+        if referenced.is_empty() {
+            referenced.clone_from(&target.primary_key);
+        }
+        if columns.len() != referenced.len() {
+            return Err(Error::invalid(format!(
+                "the foreign key ({}) must reference as many columns of table {}, by name or as its primary key",
+                columns.join(", "),
+                target.name
+            )));
+        }
+        let name = declared.name.as_ref().map_or_else(|| free_name(&state, &table, &columns), folded);
+        check_name(&name)?;
+        let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) });
+        self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await?;
+        if enforced.is_none() {
+            self.request.notices.add(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
+        }
+        Ok(())
+    }
+}
+
+/// As PostgreSQL names them.
+fn free_name(state: &ClusterState, table: &Table, columns: &[String]) -> String {
+    let stem: String = format!("{}_{}", table.name.table, columns.join("_")).chars().take(MAX_NAME_BYTES / 5).collect();
+    let (mut name, mut number) = (format!("{stem}_fkey"), 0);
+    while state.foreign_keys(table.id).any(|(other, ..)| *other == name) {
+        number += 1;
+        name = format!("{stem}_fkey{number}");
+    }
+    name
+}

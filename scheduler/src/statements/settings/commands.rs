@@ -1,0 +1,57 @@
+//! Runs the statements about savepoints, prepared statements and the reset of a session.
+use ancho_common::{
+    error::{Condition, Error, Result},
+    sql_text::Text,
+};
+use ancho_control::state::{Command, ObjectChange, TableName};
+use ancho_frontend::{
+    caller::Caller,
+    session::commands::{Deallocate, SessionCommand},
+};
+use futures::FutureExt;
+
+use crate::context::StatementContext;
+
+impl StatementContext {
+    pub(super) async fn run_session_command(&self, command: SessionCommand) -> Result<()> {
+        match (command, self.transaction()) {
+            (SessionCommand::Savepoint(name), Some(transaction)) => transaction.save(name),
+            (SessionCommand::Release(name), Some(transaction)) => transaction.release(&name),
+            // Inside a transaction, `in_turn` runs `ROLLBACK TO`.
+            (SessionCommand::Savepoint(_) | SessionCommand::Release(_) | SessionCommand::RollBackTo(_), _) => {
+                Err(Error::invalid("savepoints exist only inside a transaction").with(Condition::NoTransaction))
+            }
+            (SessionCommand::Prepare(name, statement), _) => {
+                self.for_request(&self.request).plan_statement(&Text::new(&statement.sql), None).boxed().await?;
+                self.session()?.prepare(name, statement)
+            }
+            (SessionCommand::Deallocate(which), _) => self.session()?.deallocate(&which),
+            (SessionCommand::DiscardAll, Some(_)) => {
+                Err(Error::invalid("DISCARD ALL cannot run inside a transaction").with(Condition::ActiveTransaction))
+            }
+            (SessionCommand::DiscardAll, None) => {
+                self.drop_temporary().await?;
+                self.session()?.deallocate(&Deallocate::All)?;
+                self.reset_all()
+            }
+            (SessionCommand::DiscardTemporary, _) => {
+                self.undoable("DISCARD TEMP", |engine| async move { engine.drop_temporary().await }).await
+            }
+            (SessionCommand::Nothing, _) => Ok(()),
+        }
+    }
+
+    /// Empties the session's temporary schema.
+    async fn drop_temporary(&self) -> Result<()> {
+        let Some(name) = self.temporary.of(self.session()?) else { return Ok(()) };
+        let (state, is_in) = (self.state().await?, |member: &TableName| member.schema == name);
+        if !state.listed().any(|table| is_in(&table.name)) && !state.views().any(|view| is_in(&view.name)) {
+            return Ok(());
+        }
+        let drop = ObjectChange::DropSchemas { names: vec![name.clone()], if_exists: true, cascade: true };
+        for change in [drop, ObjectChange::CreateTemporarySchema { name, scheduler: self.node().node_id() }] {
+            self.define(Command::ChangeObjects(Box::new(change)), &Caller::default()).boxed().await?;
+        }
+        Ok(())
+    }
+}

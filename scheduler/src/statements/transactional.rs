@@ -1,0 +1,152 @@
+//! DDL as a part of a transaction: it is deferred to the commit, or concerns a table that nobody else sees yet.
+use ancho_common::{
+    error::{Condition, Error, Result},
+    ids::TableId,
+    release::ClusterVersion,
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, NewTable, ObjectChange, TableName, definitions::Step},
+};
+use ancho_frontend::caller::Caller;
+use futures::{FutureExt, future::BoxFuture};
+
+use crate::{
+    context::StatementContext,
+    retry::until_alone,
+    write::{
+        load::{Begun, TableLoad, created},
+        transaction::Transaction,
+    },
+};
+
+const WHAT: &str = "DDL that a rollback undoes";
+
+pub(super) fn not_undoable() -> Error {
+    let text = "this change of a table cannot be rolled back, so a transaction can make it only to a table that it has just \
+                created, before a write or savepoint; run it outside the transaction";
+    Error::unsupported(text).with(Condition::ActiveTransaction)
+}
+
+impl StatementContext {
+    /// Runs DDL: in the dialect `postgresql` as a part of the transaction, otherwise at once.
+    pub(super) async fn undoable<T, F, Fut>(&self, what: &str, work: F) -> Result<T>
+    where
+        F: FnOnce(Self) -> Fut,
+        Fut: Future<Output = Result<T>>,
+    {
+        if self.dialect().is_postgresql() {
+            Box::pin(work(self.clone())).await
+        } else {
+            Box::pin(self.at_once(what, work)).await
+        }
+    }
+
+    /// Runs several steps in the current transaction, or else in one of their own.
+    pub(super) fn atomically<'a>(
+        &'a self,
+        caller: &'a Caller,
+        work: impl Fn(Self) -> BoxFuture<'a, Result<u64>> + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<u64>> {
+        if self.transaction().is_some() {
+            return work(self.clone());
+        }
+        Box::pin(async move {
+            let work = &work;
+            let alone = || self.transactions.run_alone(caller, move |transaction| work(self.inside(&transaction)));
+            until_alone(self.partition_wait(), alone).await
+        })
+    }
+
+    pub(super) async fn defer(&self, step: Step) -> Result<()> {
+        let transaction = self.transaction().ok_or_else(|| Error::internal("DDL is deferred outside a transaction"))?;
+        self.state().await?.require(ClusterVersion::V3, WHAT)?;
+        transaction.defer(&self.node().state(), step)
+    }
+
+    /// Makes a command a part of the transaction. Returns it if it is to be proposed now.
+    pub(crate) fn define_within<'a>(
+        &'a self,
+        transaction: &'a Transaction,
+        command: Command,
+        owned: Option<(String, TableName)>,
+    ) -> BoxFuture<'a, Result<Option<Command>>> {
+        Box::pin(async move {
+            match &command {
+                Command::CreateTable(table) => {
+                    if self.kept_for(table).await?.is_none() {
+                        let pending = self.pending(transaction, NewTable::clone(table)).await?;
+                        let (id, _) = created(&propose(self.node(), Command::CreateTable(Box::new(pending))).await?)?;
+                        self.name_pending(id, table.name.clone(), table.or_replace).await?;
+                    }
+                    return Ok(None);
+                }
+                Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
+                _ if altered(&command).is_some_and(|table| transaction.may_alter(table)) => return Ok(Some(command)),
+                // Defaults and indexes concern no stored row.
+                Command::AlterConstraints(change) if change.column.is_none() => {
+                    let before = self.state().await?.tables.get(&change.table).map(|table| table.constraints());
+                    if before.transpose()?.is_none_or(|before| before.named != change.constraints.named) {
+                        return Err(not_undoable());
+                    }
+                }
+                _ => return Err(not_undoable()),
+            }
+            let command = match owned {
+                Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
+                None => command,
+            };
+            self.defer(Step::Apply(Box::new(command))).await.map(|()| None)
+        })
+    }
+
+    /// Begins the load of a table that stays hidden until [`Self::name_pending`].
+    pub(crate) async fn begin_pending(&self, transaction: &Transaction, table: NewTable) -> Result<Begun> {
+        if let Some(kept) = self.kept_for(&table).await? {
+            return Ok(Begun::Exists(kept));
+        }
+        TableLoad::begin(self.node(), self.pending(transaction, table).await?, self.load_renewal()).await
+    }
+
+    /// Shows a new table to its transaction. Outside one, it has its name already.
+    pub(super) async fn name_pending(&self, table: TableId, name: TableName, or_replace: bool) -> Result<()> {
+        if self.transaction().is_none() {
+            return Ok(());
+        }
+        let owner = self.owner_of(&name)?;
+        self.defer(Step::Create { table, name, or_replace, owner }).boxed().await
+    }
+
+    /// Checks that a table can be created, and returns the one that `IF NOT EXISTS` keeps instead.
+    async fn kept_for(&self, table: &NewTable) -> Result<Option<TableId>> {
+        let state = self.state().await?;
+        state.require(ClusterVersion::V3, WHAT)?;
+        // The session's temporary schema may be newer than the snapshot.
+        if table.name.is_temporary() && !state.has_schema(&table.name.schema) {
+            return Ok(None);
+        }
+        let (id, is_new) = created(&state.try_create(table)?)?;
+        Ok((!is_new).then_some(id))
+    }
+
+    /// The same table in the transaction's hidden schema, which this creates.
+    async fn pending(&self, transaction: &Transaction, mut table: NewTable) -> Result<NewTable> {
+        let (schema, ended) = transaction.pending_schema(table.name.is_temporary());
+        self.temporary.keep_until(schema.clone(), ended);
+        if !self.node().state().has_schema(&schema) {
+            let create = ObjectChange::CreateTemporarySchema { name: schema.clone(), scheduler: self.node().node_id() };
+            propose(self.node(), Command::ChangeObjects(Box::new(create))).boxed().await?;
+        }
+        table.name.schema = schema;
+        Ok(table)
+    }
+}
+
+fn altered(command: &Command) -> Option<TableId> {
+    match command {
+        Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => Some(*table),
+        Command::AlterConstraints(change) => Some(change.table),
+        Command::AlterGeneration(change) => Some(change.base.table),
+        _ => None,
+    }
+}
