@@ -227,6 +227,8 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    crate::probes::serve(&calls);
+    Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());

@@ -23,6 +23,7 @@
 //! | | [`copy`] | serves partitions to other executors |
 //! | | [`worker`] | runs tasks of distributed plans |
 //! | | `lookup` | serves rows by key, without a plan |
+//! | | `probes` | tells a scheduler which other executors do not answer |
 //! | | `reads` | validates the reads of serializable transactions |
 //! | | `statistics` | serves the sketches and samples of partitions |
 //! | | `resources` | divides memory and disk between queries and partitions |
@@ -60,6 +61,7 @@ mod lookup;
 mod measure;
 mod metric;
 mod metrics_server;
+mod probes;
 mod reads;
 mod recovery;
 mod resources;

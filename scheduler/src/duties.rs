@@ -12,7 +12,7 @@ use crate::{
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{mirroring, refresher, reloading, retention, streams},
-    disks, health, relayout,
+    disks, failover, health, relayout,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
     write::abandoned,
@@ -40,6 +40,10 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     parts.sessions.start(duties);
 
     duties.always("executor_probes", engine, Engine::probe_executors);
+    duties.always("suspicions", parts, |p| {
+        failover::report(p.node, p.channels, p.sessions, p.engine.suspects().suspicions())
+    });
+    duties.leading("leader_announcement", parts, |p| failover::announce(p.node, p.channels));
     duties.always("version_pins", parts, |p| Arc::clone(&p.engine.version_pins).run(p.node, p.channels));
     duties.always("temporary_schemas", parts, |p| temporary::renew(p.node, Arc::clone(&p.engine.temporary)));
     duties.leading("abandoned_schemas", node, temporary::expire);

@@ -25,6 +25,7 @@
 //! * `queries`, `admission` – which statements run, and which may
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
 //! * `scrub` – sources of repairs for the executors, and their findings
+//! * `failover` – suspicions to the leader, and its address to the executors
 //! * `health` – what probes and Prometheus see of the cluster
 //! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
 //! * `working_columns` – the new columns that statements are filling
@@ -43,6 +44,7 @@ mod context;
 mod datasets;
 mod disks;
 mod duties;
+mod failover;
 mod files;
 mod filter_counts;
 mod health;

@@ -22,7 +22,7 @@ use ancho_control::{
     raft::{RaftNode, RaftOptions, SchedulerService},
     sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
 };
-use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle};
+use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
 use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, time::Instant};
@@ -147,6 +147,9 @@ pub struct StartOptions {
     /// Disk space with which results and ingestions survive the loss of an executor; zero turns that off.
     #[doc(hidden)]
     pub spool_bytes: u64,
+    /// The range from which a follower draws its wait for the leader, after a lease as long as the maximum.
+    #[doc(hidden)]
+    pub election_timeout: (Duration, Duration),
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
@@ -162,6 +165,8 @@ pub struct StartOptions {
     pub statement_timeout: Duration,
     /// How many statements run and wait.
     pub admission: AdmissionOptions,
+    #[doc(hidden)]
+    pub postgres: PostgresOptions,
 }
 
 impl Default for StartOptions {
@@ -173,6 +178,7 @@ impl Default for StartOptions {
             growth: placement::growth::GrowthPolicy::default(),
             advertise_flight_url: None,
             spool_bytes: spool::DEFAULT_BYTES,
+            election_timeout: RaftOptions::ELECTION_TIMEOUT,
             refresh_concurrency: 4,
             auth: None,
             audit_log: None,
@@ -180,6 +186,7 @@ impl Default for StartOptions {
             private_files: Vec::new(),
             statement_timeout: Duration::ZERO,
             admission: AdmissionOptions::default(),
+            postgres: PostgresOptions::default(),
         }
     }
 }
@@ -238,12 +245,14 @@ impl Scheduler {
             default_replicas,
             growth,
             spool_bytes,
+            election_timeout,
             refresh_concurrency,
             auth,
             audit_log,
             restrict_local_files,
             private_files,
             advertise_flight_url,
+            postgres,
         } = more;
         let most = ancho_common::durability::MAX_REPLICAS;
         if !(1..=most).contains(&default_replicas) {
@@ -258,8 +267,7 @@ impl Scheduler {
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
-        let node = RaftNode::start_or_join(raft_options(&options, &internal_url), join).await?;
-        node.set_stamper(Arc::new(move |state, request| placement::stamp_with(state, request, default_replicas)));
+        let node = RaftNode::start_or_join(raft_options(&options, &internal_url, election_timeout)?, join).await?;
         let stop = CancellationToken::new();
         let stop_on_drop = stop.clone().drop_guard();
 
@@ -287,9 +295,15 @@ impl Scheduler {
         let sessions = sessions.federating(Arc::new(federation::Connectors::default()));
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
+        let leave_out_suspects = manager.suspect_filter();
+        node.set_stamper(Arc::new(move |state, request| {
+            placement::stamp_with(state, request, default_replicas);
+            leave_out_suspects(state, &mut request.command);
+        }));
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
         let calls = NodeCalls::default();
         crate::scrub::serve(node.clone(), &calls);
+        crate::failover::serve(manager.clone(), &calls);
         crate::disks::serve(node.clone(), &calls);
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
@@ -320,6 +334,7 @@ impl Scheduler {
         );
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
         engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
+        engine.stores_scram = auth.as_ref().is_some_and(|auth| auth.scram);
         engine.set_growth(growth);
         engine.spools = spool::Budget::new(spool_bytes);
         let engine = Arc::new(engine);
@@ -357,7 +372,10 @@ impl Scheduler {
         duties::start(&duties, &parts);
         extras.duties = duties.clone();
         extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
-        let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
+        extras.cancels = engine.registry.share_cancels(&calls);
+        let exposed: Vec<SocketAddr> =
+            [options.flight].into_iter().chain(options.http).chain(postgres.address).collect();
+        extras.postgres = postgres;
         warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
         if let Some(auth) = auth {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
@@ -425,15 +443,21 @@ fn check_flight_url(text: &str) -> Result<()> {
     )))
 }
 
-fn raft_options(options: &SchedulerOptions, url: &str) -> RaftOptions {
+fn raft_options(options: &SchedulerOptions, url: &str, (min, max): (Duration, Duration)) -> Result<RaftOptions> {
+    if min < Duration::from_millis(200) || min >= max || max > Duration::from_secs(60) {
+        return Err(Error::invalid(format!(
+            "--election-timeout-min must be below --election-timeout-max, and both from 200ms to 60s, not {min:?} and {max:?}"
+        )));
+    }
     let mut raft = RaftOptions::single(url, &options.data_dir);
     raft.node_id = options.node_id;
+    (raft.heartbeat, raft.election_timeout) = (raft.heartbeat.min(min / 2), (min, max));
     if options.peers.is_empty() {
         raft.peers = BTreeMap::from([(options.node_id.unwrap_or(1), url.to_owned())]);
     } else {
         raft.peers.clone_from(&options.peers);
     }
-    raft
+    Ok(raft)
 }
 
 fn session_options(options: &SchedulerOptions, url: &str) -> SessionOptions {
@@ -476,6 +500,13 @@ impl SchedulerHandle {
     #[must_use]
     pub fn http_addr(&self) -> Option<SocketAddr> {
         self.http_addr
+    }
+
+    /// Where PostgreSQL clients connect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn postgres_addr(&self) -> Option<SocketAddr> {
+        self.frontends.as_ref()?.postgres_addr
     }
 
     /// Where Prometheus can scrape.

@@ -10,6 +10,9 @@ use tokio::time::Instant;
 /// Pause before the next try, unless the state changes first.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// The least time that a rerouted statement gives the new owners to serve.
+const NEW_OWNERS: Duration = Duration::from_secs(5);
+
 /// Losses that a result or an ingestion survives once it has begun. Each repeats its work.
 pub(crate) const MAX_RESUMPTIONS: usize = 5;
 
@@ -39,7 +42,7 @@ where
     F: FnMut(Arc<ClusterState>, Retry) -> Fut,
     Fut: Future<Output = PlanResult<T>>,
 {
-    let deadline = Instant::now() + wait;
+    let mut deadline = Instant::now() + wait;
     let mut retry = Retry::default();
     let mut changes = node.watch();
     loop {
@@ -58,6 +61,9 @@ where
         let is_rerouted = error.kind == ErrorKind::StaleRoute && retry.stale_routes == 0;
         if !passes(&error) || (Instant::now() >= deadline && !is_rerouted) {
             return Err(surface(error));
+        }
+        if is_rerouted {
+            deadline = deadline.max(Instant::now() + wait.min(NEW_OWNERS));
         }
         tracing::debug!(%error, "trying a statement again");
         retry.stale_routes += usize::from(error.kind == ErrorKind::StaleRoute);

@@ -50,6 +50,8 @@ pub struct Args {
     /// Port for the other schedulers and for executors
     #[arg(long, value_name = "PORT", default_value_t = 50052)]
     internal_port: u16,
+    #[command(flatten)]
+    postgres: Box<super::postgres_flags::PostgresArgs>,
     /// URL at which the others reach the internal service; needed when listening on all addresses
     #[arg(long, value_name = "URL", env = "ANCHO_ADVERTISE_URL")]
     advertise_url: Option<String>,
@@ -82,6 +84,12 @@ pub struct Args {
     /// Time without a sign of life after which an executor's session ends; it is known to be down at most 2s later
     #[arg(long, value_name = "TIME", default_value = "8s", value_parser = duration)]
     session_ttl: Duration,
+    /// Shortest random wait before an election, after the lease of a silent leader; keep it above a round trip plus an fsync
+    #[arg(long, value_name = "TIME", default_value = "500ms", env = "ANCHO_ELECTION_TIMEOUT_MIN", value_parser = duration)]
+    election_timeout_min: Duration,
+    /// Longest such wait, and the length of that lease; give all schedulers the same
+    #[arg(long, value_name = "TIME", default_value = "800ms", env = "ANCHO_ELECTION_TIMEOUT_MAX", value_parser = duration)]
+    election_timeout_max: Duration,
     /// Time that a dead executor is waited for before others restore its partitions, or load them from their source; none by default
     #[arg(long, value_name = "TIME", value_parser = duration)]
     failover_after: Option<Duration>,
@@ -151,21 +159,24 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.audit_log = args.audit_log.clone();
     more.default_replicas = args.default_replicas;
     more.growth = GrowthPolicy { rows: args.spread_rows, bytes: args.spread_size };
+    more.election_timeout = (args.election_timeout_min, args.election_timeout_max);
     more.spool_bytes = args.spool_size;
     more.auth = args.auth.options()?;
+    args.postgres.apply(args.bind, &mut more)?;
     args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;
     let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
         address.map_or(String::new(), |a| format!(", {name} {}://{a}", tls_flags::scheme(port)))
     };
     let line = format!(
-        "scheduler ready: Flight SQL {}://{}{}{}, internal {}://{}",
+        "scheduler ready: Flight SQL {}://{}{}{}, internal {}://{}{}",
         tls_flags::scheme(Port::Flight),
         handle.flight_addr(),
         optional("HTTP", Port::Http, handle.http_addr()),
         optional("metrics", Port::Metrics, handle.metrics_addr()),
         tls_flags::scheme(Port::Internal),
         handle.internal_addr(),
+        handle.postgres_addr().map_or(String::new(), |a| format!(", PostgreSQL postgresql://{a}/ancho")),
     );
     server::announce(&line, ready_file.as_deref())?;
     tokio::select! {

@@ -28,7 +28,7 @@ pub use self::{
 };
 #[doc(hidden)]
 pub use self::{
-    runtime::{disk, duty, notice},
+    runtime::{disk, duty, notice, probe},
     store::holds,
-    values::{ignored, literals},
+    values::{ignored, literals, postgres},
 };

@@ -116,7 +116,12 @@ impl PartitionHost {
         let _one = slot.aligning.lock().await;
         let partition = slot.fit_partition()?;
         let mut alignment = partition.begin_alignment().map_err(not_aligned)?;
-        if self.fetch_rewritten(slot, &partition, primary, &mut alignment).await?.is_none() {
+        // A frozen primary must not keep the lock from the writes of its successor.
+        let rewritten = tokio::select! {
+            rewritten = self.fetch_rewritten(slot, &partition, primary, &mut alignment) => rewritten?,
+            error = end_of_epoch(slot, primary.epoch) => return Err(error),
+        };
+        if rewritten.is_none() {
             return Ok(());
         }
         let work = slot.work.lock().await;
@@ -186,6 +191,13 @@ fn followed_files(slot: &Slot) -> Option<(String, FollowedFiles)> {
     let pin = slot.fit_partition().ok()?.pin(None).ok()?;
     let digest = pin.placement_digest().as_bytes().iter().copied().collect();
     Some((url, FollowedFiles { partition_id: slot.id.0, epoch, version: pin.version(), digest }))
+}
+
+async fn end_of_epoch(slot: &Slot, epoch: u64) -> Error {
+    while slot.epoch() == Some(epoch) {
+        ancho_common::probe::tick().await;
+    }
+    Error::stale_route(format!("{} has other owners now", slot.place()))
 }
 
 fn not_aligned(error: cayenne::Error) -> Error {

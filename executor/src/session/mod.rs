@@ -151,7 +151,11 @@ impl Session {
         let mut next_warning = std::time::Instant::now() + FIRST_WARNING;
         while !*self.stop.borrow() {
             let url = self.urls.pick();
-            let ended = self.connect_and_hold(&url).await;
+            let cluster = Arc::clone(&self.links.cluster);
+            let ended = tokio::select! {
+                ended = self.connect_and_hold(&url) => ended,
+                leader = cluster.successor_of(&url) => Ended::NotLeader(leader),
+            };
             let pause = match &ended {
                 Ended::Stopping => return Ok(()),
                 Ended::Refused(error) => {
@@ -172,6 +176,9 @@ impl Session {
             self.report(None, Some(reason));
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
+                leader = cluster.successor_of("") => {
+                    self.urls.redirect(&leader);
+                }
                 _ = self.stop.wait_for(|stop| *stop) => return Ok(()),
             }
         }

@@ -89,7 +89,11 @@ impl SchedulerAssigner {
             if let Some(version) = schema_version {
                 request.metadata_mut().insert(ancho_common::rpc::SCHEMA_VERSION, version.into());
             }
-            match client.ensure_partitions(request).await {
+            let reply = tokio::select! {
+                reply = client.ensure_partitions(request) => reply,
+                _ = self.cluster.successor_of(url) => Err(Error::unavailable("the leader has changed").into()),
+            };
+            match reply {
                 Ok(reply) => return reply.into_inner().routes.iter().map(Route::from_proto).collect(),
                 // Creating partitions is idempotent by key, so another scheduler may be asked.
                 Err(status) => last = Error::from(status),

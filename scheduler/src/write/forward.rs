@@ -165,7 +165,8 @@ impl Forwarding<'_> {
 
     fn hand_out(&self, chunk: Chunk, turn: usize, progress: &Progress) -> Dealt {
         let mut urls = executors(&self.writer.node.state());
-        urls.retain(|url| !progress.unreachable.contains(url));
+        let avoided = self.writer.sessions.as_ref().map(|sessions| sessions.suspects().problems()).unwrap_or_default();
+        urls.retain(|url| !progress.unreachable.contains(url) && !avoided.contains_key(url));
         if urls.is_empty() {
             return (chunk, None);
         }
@@ -205,8 +206,10 @@ impl Forwarding<'_> {
 
     /// Chunks start in the client's order, by which errors number rows.
     async fn start(&self, (chunk, call): Dealt, progress: &Mutex<Progress>) -> Result<Sending> {
-        if let Some((url, call)) = call {
-            match call.await.map_err(|e| Error::internal(format!("forwarding rows ended abnormally: {e}")))? {
+        if let Some((url, call)) = call
+            && let Some(answer) = self.writer.unless_suspected(&url, call).await
+        {
+            match answer.map_err(|e| Error::internal(format!("forwarding rows ended abnormally: {e}")))? {
                 Ok(mut forwarded) => {
                     if forwarded.start().await {
                         let rows: usize = chunk.batches.iter().map(RecordBatch::num_rows).sum();

@@ -23,7 +23,7 @@ use ancho_proto::v1::{
 use futures::future::{join_all, try_join_all};
 use tokio::runtime::Handle;
 
-use super::{Writer, scheduler_name};
+use super::{Writer, reroute::Needs, scheduler_name};
 
 /// Largest answer of an executor: statistics of many partitions with long bounds.
 const MAX_REPLY: usize = 64 << 20;
@@ -78,7 +78,7 @@ impl Writer {
                 staged_parts(&executor, reply.map_err(|status| self.failed(&url, status))?.into_inner(), sent)
             });
         }
-        Ok(try_join_all(calls).await?.into_iter().flatten().collect())
+        Ok(self.rerouting(epochs(sent), Box::pin(try_join_all(calls))).await?.into_iter().flatten().collect())
     }
 
     /// Lets the owners check parts against what was committed since they were sealed.
@@ -110,7 +110,8 @@ impl Writer {
                 self.client(&url)?.rebase(trace::request(request)).await.map_err(|status| self.failed(&url, status))?;
             Ok::<_, Error>(reply.into_inner().partitions)
         });
-        let replies = try_join_all(calls).await?;
+        let calls = Box::pin(try_join_all(calls));
+        let replies = self.rerouting(epochs(sent), calls).await?;
         let by_id: HashMap<_, _> = replies.into_iter().flatten().map(|part| (part.partition_id, part)).collect();
         for part in parts {
             if let Some(rebased) = by_id.get(&part.partition.0) {
@@ -196,7 +197,8 @@ impl Writer {
     /// Answers whether the owner was told.
     async fn send_publication(&self, write_id: WriteId, url: &str, partitions: Vec<PublishPartition>) -> bool {
         let request = PublishRequest { write_id: write_id.to_string(), partitions };
-        let outcome = async { self.client(url)?.publish(trace::request(request)).await.map_err(Error::from) }.await;
+        let call = async { self.client(url)?.publish(trace::request(request)).await.map_err(Error::from) };
+        let Some(outcome) = self.unless_suspected(url, Box::pin(call)).await else { return false };
         if let Err(error) = &outcome {
             tracing::warn!(%url, %error, write = %write_id, "an owner was not told of a commit");
         }
@@ -206,7 +208,10 @@ impl Writer {
     pub(super) async fn discard(&self, write_id: WriteId, url: &str) {
         if let Ok(mut client) = self.client(url) {
             // An owner that is gone drops the write when it starts again.
-            let _ = client.discard(DiscardRequest { write_id: write_id.to_string() }).await;
+            let request = DiscardRequest { write_id: write_id.to_string() };
+            // On its own task, so that a suspect that is only slow still gets it.
+            let call = tokio::spawn(async move { client.discard(request).await.is_ok() });
+            self.unless_suspected(url, call).await;
         }
     }
 
@@ -220,6 +225,10 @@ impl Writer {
             .max_decoding_message_size(MAX_REPLY)
             .max_encoding_message_size(MAX_REPLY))
     }
+}
+
+fn epochs(sent: &BTreeMap<PartitionId, SentRows>) -> Needs<'static> {
+    Needs::Epochs(sent.iter().map(|(id, sent)| (*id, sent.route.epoch)).collect())
 }
 
 /// Names the executor that an error comes from, unless the rows themselves are at fault.

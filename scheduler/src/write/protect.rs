@@ -19,6 +19,7 @@ use futures::future::join;
 use super::{
     Writer,
     calls::{Calls, finish_all},
+    reroute::Needs,
 };
 
 impl Writer {
@@ -28,6 +29,7 @@ impl Writer {
         // Of a table that is gone, as of a partition that changed hands, the commit says so.
         let Some(table) = state.tables.get(&target.table_id) else { return Ok(()) };
         let location = state.journal_location(&table.params)?;
+        let needs = Needs::Epochs(parts.iter().map(|part| (part.partition, part.epoch)).collect());
         let mut protecting = Vec::new();
         for part in parts {
             if let Some(partition) = table.partitions.get(&part.partition).filter(|p| p.epoch == part.epoch) {
@@ -40,7 +42,7 @@ impl Writer {
                 });
             }
         }
-        finish_all(protecting).await.map(drop)
+        self.rerouting(needs, Box::pin(finish_all(protecting))).await.map(drop)
     }
 
     /// URLs of the executors that a part was sent to, or may have been replicated to.

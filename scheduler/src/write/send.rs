@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     plan::{
-        changes::WriteForm,
+        changes::{KeyRule, WriteForm},
         router::{RowRouter, SentRows, UnsentRows},
         row_checks::KeyList,
         small_batches::always_concatenated,
@@ -34,6 +34,7 @@ use super::{
     generated::input_schema,
     literal,
     outbox::{Entries, deleted_rows},
+    reroute::Needs,
     scheduler_name,
     staged::Staged,
     target::{check_writable, fitted, staging},
@@ -71,6 +72,14 @@ impl Delivery {
 /// What went where, and what is still to go.
 type Routed = (BTreeMap<PartitionId, SentRows>, UnsentRows);
 
+/// In PostgreSQL's dialect a new row does not replace another with its key.
+fn in_dialect(mut target: Arc<WriteTarget>, caller: &Caller) -> Arc<WriteTarget> {
+    if target.key_rule == KeyRule::LastArrival && caller.context().settings.dialect().is_postgresql() {
+        Arc::make_mut(&mut target).key_rule = KeyRule::Unique;
+    }
+    target
+}
+
 impl Writer {
     /// Stages the rows of a plan as a new write. Their order only speeds up later scans, so rows that cannot be sorted
     /// for lack of memory or disk are staged again without it.
@@ -86,7 +95,7 @@ impl Writer {
         let newest = self.newest_partition(table.id);
         let (mut are_keys_counted, mut from_here) = (false, false);
         let failure = loop {
-            let target = new_target()?;
+            let target = in_dialect(new_target()?, caller);
             let mut guard = Box::pin(self.guard(table, kind)).await?;
             let staged = Staged::new(self, &target);
             let version = self.node.state().cluster_version();
@@ -107,12 +116,12 @@ impl Writer {
                 let fitting = Fitting::new(&target.table, &target.schema, &input_schema(table)?)?;
                 let router = self.router(table, &target, delivery)?;
                 let routing = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller);
-                Box::pin(routing).await.map_err(Into::into)
+                self.rerouting(Needs::Table(table), Box::pin(routing)).await.map_err(Into::into)
             } else {
                 let guard = guard.as_mut().filter(|_| target.form != WriteForm::Deletes);
                 let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();
                 let plan = staging(input.clone(), &target, Arc::new(checks))?;
-                Box::pin(self.send(attempt, plan, table, guard, caller)).await
+                self.rerouting(Needs::Table(table), Box::pin(self.send(attempt, plan, table, guard, caller))).await
             };
             let failure = match outcome {
                 Ok(routed) => return Ok(self.sent(target, staged, routed, guard)?),
@@ -153,6 +162,7 @@ impl Writer {
         delivery: Delivery,
         caller: &Caller,
     ) -> Result<Sent> {
+        let target = in_dialect(target, caller);
         let fitting = Fitting::new(&target.table, &rows.schema(), &input_schema(table)?)?;
         let mut guard = Box::pin(self.guard(table, kind)).await?;
         let router = self.router(table, &target, delivery)?;
@@ -173,7 +183,7 @@ impl Writer {
             }
             self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller).await
         };
-        let outcome = routing.await;
+        let outcome = self.rerouting(Needs::Table(table), Box::pin(routing)).await;
         match outcome {
             Ok(routed) => self.sent(target, staged, routed, guard),
             Err(error) => {

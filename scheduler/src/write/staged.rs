@@ -58,7 +58,8 @@ impl Staged {
 /// The executors that rows of a table may have been sent to.
 fn possible_receivers(state: &ClusterState, table: TableId) -> BTreeSet<String> {
     let url = |executor: &Executor| executor.url.clone();
-    match state.tables.get(&table) {
+    // A dropped replica is no owner any more.
+    match state.tables.get(&table).filter(|table| table.replicas() < 2) {
         Some(table) => table.partitions.owners().filter_map(|(id, _)| state.executors.get(id)).map(url).collect(),
         None => state.live_executors().map(url).collect(),
     }

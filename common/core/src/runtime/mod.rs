@@ -15,6 +15,8 @@ pub mod node_calls;
 #[doc(hidden)]
 pub mod notice;
 pub mod otlp;
+#[doc(hidden)]
+pub mod probe;
 pub mod recorder;
 pub mod redact;
 pub mod release;

@@ -37,6 +37,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         &[
             "common/core/src/store/cold_tier",
             "common/core/src/runtime/disk.rs",
+            "scheduler/control/src/placement/failover.rs",
             "common/core/src/store/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
             "common/exec/src/plan/profile",

@@ -20,12 +20,13 @@ use tonic::transport::Endpoint;
 
 use super::{LIMIT, RESUMED, SPOOLED, replicated, wait_for_metric};
 
+const OVERFLOWS: &str = "ancho_scheduler_spool_overflows_total";
 /// Batches of 1,000 rows and 1 MB.
 const BEFORE: Range<i64> = 0..20;
 const AFTER: Range<i64> = 20..24;
-const ROWS: i64 = 24_000;
+pub(super) const ROWS: i64 = 24_000;
 /// `n` numbers the rows; `k` repeats after 10,000.
-const COLUMNS: &str = "k BIGINT, n BIGINT, s VARCHAR";
+pub(super) const COLUMNS: &str = "k BIGINT, n BIGINT, s VARCHAR";
 
 fn batch(number: i64) -> RecordBatch {
     let rows = 1000 * number..1000 * (number + 1);
@@ -37,14 +38,19 @@ fn batch(number: i64) -> RecordBatch {
     RecordBatch::try_from_iter(columns).expect("columns of one length")
 }
 
-struct Ingestion {
+pub(super) struct Ingestion {
     batches: mpsc::Sender<i64>,
     call: JoinHandle<Result<i64, Failure>>,
 }
 
 impl Ingestion {
     /// Returns once the scheduler has the first rows. Without `columns`, the ingestion creates the table.
-    async fn begin(cluster: &Processes, client: Client, table: &'static str, columns: Option<&str>) -> Result<Self> {
+    pub(super) async fn begin(
+        cluster: &Processes,
+        client: Client,
+        table: &'static str,
+        columns: Option<&str>,
+    ) -> Result<Self> {
         let admin = cluster.client(0)?;
         let (batches, mut numbers) = mpsc::channel(32);
         let rows = stream::iter(BEFORE).chain(stream::poll_fn(move |context| numbers.poll_recv(context))).map(batch);
@@ -73,7 +79,7 @@ impl Ingestion {
     }
 
     /// Sends the other rows.
-    fn end(self) -> JoinHandle<Result<i64, Failure>> {
+    pub(super) fn end(self) -> JoinHandle<Result<i64, Failure>> {
         for number in AFTER {
             // A call that has failed says so itself.
             let _ = self.batches.try_send(number);
@@ -83,7 +89,7 @@ impl Ingestion {
 }
 
 /// The column `n` has each of `numbers` once.
-async fn check(client: &Client, table: &str, numbers: Range<i64>) -> Result<()> {
+pub(super) async fn check(client: &Client, table: &str, numbers: Range<i64>) -> Result<()> {
     let sql = format!("SELECT count(*), count(DISTINCT n), min(n), max(n), min(length(s)) FROM {table}");
     let (found, count) = (sorted_rows(&client.query(&sql).await?)?, numbers.end - numbers.start);
     let expected = [count, count, numbers.start, numbers.end - 1, 1000].map(|value| value.to_string());
@@ -160,7 +166,6 @@ fn a_replay_works_in_a_transaction_and_after_a_restart_and_can_be_killed() {
 #[test]
 fn past_the_budget_only_a_loss_fails_an_ingestion_and_one_replica_spools_nothing() {
     run(async {
-        const OVERFLOWS: &str = "ancho_scheduler_spool_overflows_total";
         let _turn = turns::shared().await?;
         let mut cluster = replicated(3, "--spool-size 1MiB").start().await?;
         let (client, columns) = (cluster.client(0)?, format!("({COLUMNS})"));
@@ -180,4 +185,43 @@ fn past_the_budget_only_a_loss_fails_an_ingestion_and_one_replica_spools_nothing
         ensure!(single_integer(&client.query("SELECT count(*) FROM lost").await?)? == 0);
         cluster.stop().await
     });
+}
+
+mod full {
+    use ancho_common::disk::Disk;
+
+    use super::*;
+    use crate::crash_matrix::disk::SmallDisk;
+
+    #[test]
+    fn a_crash_frees_the_spool_and_a_full_disk_fails_no_ingestion() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let parent = tempfile::tempdir()?;
+            let dir = parent.path().join("tmp");
+            std::fs::create_dir(&dir)?;
+            let disk = SmallDisk::mount_over(&dir, 32 << 20)?;
+            let used = || Disk::of(&dir, 0).map(|disk| disk.total_bytes - disk.free_bytes);
+            let mut cluster = replicated(3, "").env("TMPDIR", &dir.to_string_lossy()).start().await?;
+            let columns = format!("({COLUMNS})");
+
+            let crashed = Ingestion::begin(&cluster, cluster.client(0)?, "crashed", Some(&columns)).await?;
+            wait_until("a spool on disk", LIMIT, || async { Ok((used()? > 4 << 20).then_some(())) }).await?;
+            cluster.kill_scheduler(0)?;
+            ensure!(crashed.end().await?.is_err(), "the ingestion outlived its scheduler");
+            wait_until("an empty disk", LIMIT, || async { Ok((used()? == 0).then_some(())) }).await?;
+            cluster.start_scheduler(0)?;
+            cluster.wait_ready().await?;
+            let client = cluster.client(0)?;
+            ensure!(single_integer(&client.query("SELECT count(*) FROM crashed").await?)? == 0);
+
+            // Enough to begin a segment, but not to end it.
+            disk.fill(5 << 20)?;
+            Ingestion::begin(&cluster, client.clone(), "tight", Some(&columns)).await?.end().await??;
+            check(&client, "tight", 0..ROWS).await?;
+            ensure!(cluster.metric(OVERFLOWS).await? == 1.0);
+            wait_for_metric(&cluster, SPOOLED, |bytes| bytes == 0.0).await?;
+            cluster.stop().await
+        });
+    }
 }

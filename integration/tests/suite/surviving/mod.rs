@@ -1,4 +1,5 @@
-//! Results that have begun and bulk ingestions, while an executor with one of three replicas is killed.
+//! Results that have begun and bulk ingestions, while an executor with one of three replicas is killed or frozen.
+mod failover;
 mod ingestions;
 mod results;
 

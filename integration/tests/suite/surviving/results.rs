@@ -15,13 +15,13 @@ const ROWS: i64 = 400_000;
 const WIDE: &str = "repeat(s, 20) AS wide";
 
 /// A result whose first batch was read, and the values of its first column so far.
-struct Begun {
+pub(super) struct Begun {
     rest: FlightRecordBatchStream,
     values: Vec<i64>,
 }
 
 impl Begun {
-    async fn new(client: &Client, sql: &str) -> Result<Self> {
+    pub(super) async fn new(client: &Client, sql: &str) -> Result<Self> {
         let mut begun = Self { rest: client.stream(sql).await.context(sql.to_owned())?, values: Vec::new() };
         begun.read(1).await?;
         Ok(begun)
@@ -36,7 +36,7 @@ impl Begun {
         Ok(())
     }
 
-    async fn all(mut self) -> Result<Vec<i64>, Failure> {
+    pub(super) async fn all(mut self) -> Result<Vec<i64>, Failure> {
         self.read(usize::MAX).await.map(|()| self.values)
     }
 
@@ -47,7 +47,7 @@ impl Begun {
     }
 }
 
-fn sorted(mut values: Vec<i64>) -> Vec<i64> {
+pub(super) fn sorted(mut values: Vec<i64>) -> Vec<i64> {
     values.sort_unstable();
     values
 }

@@ -53,6 +53,7 @@ const SCHEDULER: &[&str] = &[
     "scrub",
     "filter_counts",
     "disks",
+    "failover",
     "version_pins",
     "working_columns",
     "health",

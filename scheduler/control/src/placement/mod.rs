@@ -11,6 +11,8 @@
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
 mod default_replicas;
 #[doc(hidden)]
+pub mod failover;
+#[doc(hidden)]
 pub mod groups;
 #[doc(hidden)]
 pub mod growth;
@@ -152,8 +154,19 @@ pub fn plan(state: &ClusterState, policy: &PlacementPolicy) -> PlacementPlan {
 /// What the leader proposes next: owners for partitions that have none, then what [`replicas::repair`] finds.
 #[must_use]
 pub fn next(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
+    next_without(state, policy, &BTreeSet::new())
+}
+
+/// As [`next`], but the `barred` executors get a replica only where writes would otherwise wait.
+#[doc(hidden)]
+#[must_use]
+pub fn next_without(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
     let plan = plan(state, policy);
-    if plan.is_empty() { replicas::repair(state, policy) } else { Some(Command::Place { placements: plan.placements }) }
+    if plan.is_empty() {
+        replicas::repair_without(state, policy, barred)
+    } else {
+        Some(Command::Place { placements: plan.placements })
+    }
 }
 
 /// Chooses owners for the new partitions of a request that names none. Owners that are given stay.

@@ -1,28 +1,44 @@
 //! Keeps each partition at as many replicas as its table asks for: pure functions of the state.
+use std::collections::BTreeSet;
+
 use ancho_core::ids::ExecutorId;
 
-use super::{PlacementPolicy, by_key, is_live, spread::Spread, units::standing, zones};
+use super::{PlacementPolicy, by_key, failover::needed_owners, is_live, spread::Spread, units::standing, zones};
 use crate::state::{ClusterState, Command, MovePhase, NewMove, Partition, Relieves, ReplicaChange, Table};
 
 /// The next step, if one is needed: first what needs no copy (the lost go, the eligible come back, the surplus goes), then
 /// copies in the place of what is still missing.
 #[must_use]
 pub fn repair(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
+    repair_without(state, policy, &BTreeSet::new())
+}
+
+pub(super) fn repair_without(
+    state: &ClusterState,
+    policy: &PlacementPolicy,
+    barred: &BTreeSet<ExecutorId>,
+) -> Option<Command> {
     let changes = state.tables.values().flat_map(|table| {
         let wanted = table.replicas();
-        table.partitions.values().filter_map(move |partition| change(state, table, partition, wanted))
+        table.partitions.values().filter_map(move |partition| change(state, table, partition, wanted, barred))
     });
     let changes: Vec<ReplicaChange> = changes.take(policy.max_placements).collect();
     if !changes.is_empty() {
         return Some(Command::ChangeReplicas { changes });
     }
     let current = state.tables.values().filter(|table| !table.is_former_layout());
-    let moves = current.flat_map(|table| rebuilds(state, table, policy));
+    let moves = current.flat_map(|table| rebuilds(state, table, policy, barred));
     let moves: Vec<NewMove> = moves.take(policy.max_placements).collect();
     (!moves.is_empty()).then_some(Command::StartMoves { moves })
 }
 
-fn change(state: &ClusterState, table: &Table, partition: &Partition, wanted: usize) -> Option<ReplicaChange> {
+fn change(
+    state: &ClusterState,
+    table: &Table,
+    partition: &Partition,
+    wanted: usize,
+    barred: &BTreeSet<ExecutorId>,
+) -> Option<ReplicaChange> {
     if partition.owners.len() + partition.eligible.len() < 2 {
         return None;
     }
@@ -41,7 +57,8 @@ fn change(state: &ClusterState, table: &Table, partition: &Partition, wanted: us
     }
     for executor in partition.eligible.iter().filter_map(|id| state.executors.get(id)) {
         let welcome = if served { owners.len() < wanted && executor.may_take() } else { is_live(state, &executor.id) };
-        if welcome {
+        let is_needed = || owners.iter().filter(|id| !is_lost(state, partition, id)).count() < needed_owners(table);
+        if welcome && (!barred.contains(&executor.id) || is_needed()) {
             owners.push(executor.id.clone());
         }
     }
@@ -55,13 +72,19 @@ fn is_lost(state: &ClusterState, partition: &Partition, owner: &ExecutorId) -> b
     !is_live(state, owner) || (hindered && !arrives && state.serving(owner, partition).is_none())
 }
 
-fn rebuilds(state: &ClusterState, table: &Table, policy: &PlacementPolicy) -> Vec<NewMove> {
+fn rebuilds(
+    state: &ClusterState,
+    table: &Table,
+    policy: &PlacementPolicy,
+    barred: &BTreeSet<ExecutorId>,
+) -> Vec<NewMove> {
     let wanted = table.replicas();
     let lacks = |partition: &Partition| {
         // An executor that is only restarted is worth waiting for, unless writes wait too.
         let may_return =
             |id: &&ExecutorId| state.executors.get(*id).is_some_and(|e| !e.draining) && !policy.given_up.contains(*id);
-        let awaited = partition.eligible.iter().filter(may_return).count();
+        let suspects = barred.iter().filter(|id| !partition.owners.contains(id) && !partition.eligible.contains(id));
+        let awaited = partition.eligible.iter().chain(suspects).filter(may_return).count();
         partition.owners.len() < wanted
             && (partition.owners.len() + awaited < wanted || table.check_copies(partition).is_err())
             && !state.moves.contains_key(&partition.id)
@@ -75,7 +98,10 @@ fn rebuilds(state: &ClusterState, table: &Table, policy: &PlacementPolicy) -> Ve
     let owners = table.partitions.owners().chain(coming);
     let mut spread = Spread::new(state, &table.partition_spec, owners);
     let rebuild = |p: &Partition| {
-        let to = spread.next(&p.key, &p.owners, table.disk_bytes(p)).filter(|to| state.has_room(to, 0))?;
+        let bytes = table.disk_bytes(p);
+        let to = spread.next_without(&p.key, &p.owners, bytes, barred);
+        let to = to.or_else(|| table.check_copies(p).err().and_then(|_| spread.next(&p.key, &p.owners, bytes)));
+        let to = to.filter(|to| state.has_room(to, 0))?;
         Some(NewMove { partition: p.id, epoch: p.epoch, to, relieves: Relieves::Nobody })
     };
     lacking.into_iter().filter_map(rebuild).collect()

@@ -54,6 +54,16 @@ impl<'a> Spread<'a> {
 
     /// One more executor for a partition of `bytes`; `None` if it has no owner, or all that may take it have it.
     pub(super) fn next(&mut self, key: &PartitionKey, owners: &[ExecutorId], bytes: u64) -> Option<ExecutorId> {
+        self.next_without(key, owners, bytes, &BTreeSet::new())
+    }
+
+    pub(super) fn next_without(
+        &mut self,
+        key: &PartitionKey,
+        owners: &[ExecutorId],
+        bytes: u64,
+        barred: &BTreeSet<ExecutorId>,
+    ) -> Option<ExecutorId> {
         let state = self.state;
         let primary = owners.first()?;
         let nested = self.nesting.as_ref().and_then(|groups| groups.member(key));
@@ -62,7 +72,7 @@ impl<'a> Spread<'a> {
         let bucket = self.bucketing.map(|bucketing| bucketing.group(key));
         let zones = owners.iter().filter_map(|id| self.state.executors.get(id)).map(|e| e.zone.as_str());
         let zones: Vec<&str> = zones.filter(|zone| !zone.is_empty()).collect();
-        let free = self.held.iter_mut().filter(|(e, _)| !owners.contains(&e.id));
+        let free = self.held.iter_mut().filter(|(e, _)| !owners.contains(&e.id) && !barred.contains(&e.id));
         let (chosen, held) = free.min_by_key(|(e, held)| {
             let near = zones.iter().filter(|zone| **zone == e.zone.as_str()).count();
             // Among equals the one after the primary, so that followers go round as primaries do.

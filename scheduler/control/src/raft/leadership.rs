@@ -11,6 +11,8 @@ use super::{
     types::{Raft, TypeConfig},
 };
 
+const LEADER_CHANGES: &str = "ancho_leader_changes_total";
+
 /// What this node believes about the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Leadership {
@@ -47,6 +49,16 @@ impl Leadership {
     }
 }
 
+/// Completes once another leader than the one at `url` is known. A frozen leader closes no connection.
+pub(super) async fn replaced(mut leadership: watch::Receiver<Leadership>, url: &str) {
+    // A hint may be ahead of what this node knows.
+    let before = leadership.borrow().clone();
+    let is_other = |now: &Leadership| *now != before && now.leader_url.as_ref().is_some_and(|leader| leader != url);
+    if leadership.wait_for(is_other).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}
+
 /// Follows the node's metrics until it stops, and keeps the membership in `peers` current.
 pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (watch::Receiver<Leadership>, Terms) {
     let mut metrics = raft.metrics();
@@ -66,6 +78,8 @@ pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (w
             sender.send_if_modified(|current| replace(current, now) != *current);
             led.send_if_modified(|current| replace(current, term) != term);
         };
+        ::metrics::describe_counter!(LEADER_CHANGES, "Elections that this scheduler has seen after its first leader");
+        let (changes, mut last_term) = (::metrics::counter!(LEADER_CHANGES), None);
         loop {
             tokio::select! {
                 () = cancel.cancelled() => break,
@@ -73,6 +87,9 @@ pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (w
                 Ok(()) = lost.changed() => {}
             }
             let now = read(&metrics.borrow_watched());
+            if now.leader_id.is_some() && last_term.replace(now.term).is_some_and(|term| term != now.term) {
+                changes.increment(1);
+            }
             publish(now);
         }
         let term = sender.borrow().term;

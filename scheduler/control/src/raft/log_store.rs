@@ -27,6 +27,8 @@ use super::{
 
 /// A message to a follower holds about this many bytes of log at most.
 const MAX_READ_BYTES: usize = 4 << 20;
+/// Heartbeats wait for a purge, so a slower one finishes in the background.
+const PURGE_WAIT: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// The stored log of a node. Cheap to clone; also its own reader.
 #[derive(Debug, Clone)]
@@ -35,6 +37,8 @@ pub(super) struct LogStore {
     /// The last saved vote; every replication round asks for it.
     vote: Arc<Mutex<Option<Vote>>>,
     tail: Arc<Mutex<Tail>>,
+    /// The last index that was appended since the last truncation.
+    appended: Option<u64>,
     /// The highest index of a membership entry that this process has appended. Set before another node can read the entry.
     pub(super) membership_index: Arc<AtomicU64>,
 }
@@ -42,7 +46,13 @@ pub(super) struct LogStore {
 impl LogStore {
     pub(super) async fn open(db: Database) -> io::Result<Self> {
         let vote = db.get(key::VOTE).await?.map(|text| from_json("vote", &text)).transpose()?;
-        Ok(Self { db, vote: Arc::new(Mutex::new(vote)), tail: Arc::default(), membership_index: Arc::default() })
+        Ok(Self {
+            db,
+            vote: Arc::new(Mutex::new(vote)),
+            tail: Arc::default(),
+            appended: None,
+            membership_index: Arc::default(),
+        })
     }
 
     /// Entries `first..=last`, without gaps; ends early after `max_bytes`, but not before the first entry.
@@ -137,6 +147,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
+        self.appended = entries.last().map(|entry| entry.log_id.index);
         if let Some(entry) = entries.iter().rfind(|entry| matches!(entry.payload, Payload::Membership(_))) {
             self.membership_index.fetch_max(entry.log_id.index, Ordering::SeqCst);
         }
@@ -159,6 +170,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
+        self.appended = None;
         let from = last_log_id.map_or(0, |id| id.index + 1);
         let tail = Arc::clone(&self.tail);
         self.db
@@ -173,15 +185,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let text = to_json("purged log id", &log_id)?;
         let tail = Arc::clone(&self.tail);
-        self.db
-            .run(move |c| {
-                tail.lock().clear();
-                let transaction = c.transaction()?;
-                transaction.execute("DELETE FROM log WHERE idx <= ?1", [sql_index(log_id.index)])?;
-                database::set(&transaction, key::PURGED, &text)?;
-                transaction.commit()
-            })
-            .await
+        let purge = self.db.run(move |c| {
+            tail.lock().clear();
+            let transaction = c.transaction()?;
+            transaction.execute("DELETE FROM log WHERE idx <= ?1", [sql_index(log_id.index)])?;
+            database::set(&transaction, key::PURGED, &text)?;
+            transaction.commit()
+        });
+        // If later entries exist, a purge that fails unseen leaves no hole, and the next one makes up for it.
+        if self.appended > Some(log_id.index) {
+            tokio::time::timeout(PURGE_WAIT, purge).await.unwrap_or(Ok(()))
+        } else {
+            purge.await
+        }
     }
 }
 

@@ -27,11 +27,14 @@ use super::{
     wire::{self, Appended, Candidacy, SnapshotMessage, kind},
 };
 
+/// After a stall of the whole machine all timers are due at once. This lets the leader's heartbeat arrive first.
+const PRE_VOTE_DELAY: Duration = Duration::from_millis(50);
+
 /// Makes a [`Peer`] per member and use.
 #[derive(Debug, Clone)]
 pub(super) struct Network {
     pub(super) peers: Peers,
-    /// Time for a batch of entries to arrive and become durable.
+    /// Time for a batch of entries to arrive and become durable, and for a heartbeat.
     pub(super) append_timeout: Duration,
 }
 
@@ -172,9 +175,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        // A sign of life must be quick; entries have to reach the follower's disk.
-        let timeout =
-            if rpc.entries.is_empty() { option.soft_ttl() } else { option.soft_ttl().max(self.network.append_timeout) };
+        // A late answer to a heartbeat still renews the leader's lease.
+        let timeout = option.soft_ttl().max(self.network.append_timeout);
         self.needs = self.needs.max(versions::raised_by(&rpc.entries).unwrap_or_default());
         let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
         let answer: Appended = self.call(kind::APPEND, RPCTypes::AppendEntries, rpc, timeout).await?;
@@ -187,7 +189,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
-        self.call(kind::VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await
+        self.call(kind::VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -197,6 +199,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.network.peers.set_leader_lost(true);
         self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
+        tokio::time::sleep(PRE_VOTE_DELAY).await;
         let vote = rpc.vote;
         let answer = self.call(kind::PRE_VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await;
         if matches!(answer, Err(RPCError::Unreachable(_))) {

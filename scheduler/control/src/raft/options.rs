@@ -25,6 +25,10 @@ pub struct RaftOptions {
 }
 
 impl RaftOptions {
+    /// The default. The leader's lease is as long as the maximum, so an election begins after 1.3 to 1.6 s of silence.
+    #[doc(hidden)]
+    pub const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_millis(500), Duration::from_millis(800));
+
     /// A group of one, with default timing.
     pub fn single(advertise_url: impl Into<String>, data_dir: impl Into<PathBuf>) -> Self {
         let advertise_url = advertise_url.into();
@@ -34,7 +38,7 @@ impl RaftOptions {
             advertise_url,
             data_dir: data_dir.into(),
             heartbeat: Duration::from_millis(250),
-            election_timeout: (Duration::from_millis(1000), Duration::from_millis(2000)),
+            election_timeout: Self::ELECTION_TIMEOUT,
             snapshot_every: 5000,
         }
     }

@@ -14,7 +14,7 @@ use openraft::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{channels::was_not_sent, node::RaftNode, types::LeaderId, versions};
+use super::{channels::was_not_sent, leadership::replaced, node::RaftNode, types::LeaderId, versions};
 use crate::state::{Command, Request, Response};
 
 /// How long [`RaftNode::propose`] keeps trying.
@@ -115,7 +115,13 @@ impl RaftNode {
             known.leader_url.filter(|_| known.leader_id != Some(self.node_id()))
         });
         match leader {
-            Some(url) => self.forward(&url, request, deadline).await,
+            Some(url) => tokio::select! {
+                biased;
+                attempt = self.forward(&url, request, deadline) => attempt,
+                () = replaced(self.inner.leadership.clone(), &url) => {
+                    Attempt::Unknown(format!("the leader at {url} was replaced before it answered"))
+                }
+            },
             None => Attempt::NotLeader(None),
         }
     }

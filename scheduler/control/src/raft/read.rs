@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     channels::{Channels, Use},
     coalesce::Coalescer,
-    leadership::Leadership,
+    leadership::{Leadership, replaced},
     node::RaftNode,
     types::Raft,
 };
@@ -52,12 +52,16 @@ pub(super) fn start_reads(
     let (channels, own) = (channels.clone(), local.clone());
     let any = Coalescer::start(cancel, move || {
         let (channels, own, known) = (channels.clone(), own.clone(), leadership.borrow().clone());
+        let leadership = leadership.clone();
         async move {
             match known.leader_url {
                 _ if known.leader_id == Some(node_id) => {
                     own.ask().await.unwrap_or_else(|| Err("this scheduler is stopping".into()))
                 }
-                Some(url) => ask_leader(&channels, &url).await,
+                Some(url) => tokio::select! {
+                    answer = ask_leader(&channels, &url) => answer,
+                    () = replaced(leadership, &url) => Err(format!("the leader at {url} was replaced")),
+                },
                 None => Err("no leader is known".into()),
             }
         }

@@ -89,7 +89,7 @@ impl RaftNode {
 
         let (machine, published) = StateMachine::new(db.clone(), identity.clone());
         let peers = Peers::new(identity.clone(), published.state.clone());
-        let network = Network { peers: peers.clone(), append_timeout: options.election_timeout.0 };
+        let network = Network { peers: peers.clone(), append_timeout: 2 * options.election_timeout.0 };
         let membership_index = Arc::clone(&log.membership_index);
         let raft = Raft::new(node_id, config, network, log, machine).await.map_err(|e| storage(db, &e))?;
         let membership = Memberships::of(&raft).await?.effective;

@@ -69,21 +69,23 @@ async fn propose_down(inner: &Inner, term: u64, executor: ExecutorId, incarnatio
 pub(super) async fn place(inner: Arc<Inner>, term: u64) {
     let mut states = inner.raft.watch();
     let mut absence = Absence::new(inner.options.failover_after, inner.options.restart_grace);
-    // The last state in which nothing was to be placed, and who was given up then.
-    let mut settled: Option<(Arc<ClusterState>, BTreeSet<ExecutorId>)> = None;
+    // The last state in which nothing was to be placed, and who was given up and barred then.
+    let mut settled: Option<(Arc<ClusterState>, BTreeSet<ExecutorId>, BTreeSet<ExecutorId>)> = None;
     tokio::time::sleep(inner.options.placement_debounce).await;
     loop {
         let state = Arc::clone(&states.borrow_and_update());
         let live = state.live_executors().count();
         let (mut given_up, look_again) = absence.look(&state, Instant::now());
+        let (barred, release) = inner.quarantine.lock().barred(&state, Instant::now());
+        given_up.extend(barred.iter().filter(|id| inner.quarantine.lock().is_overdue(id)).cloned());
         // Their disks may have newer rows than the journals that this state knows.
         given_up.retain(|executor| !state.waiting().contains_key(executor));
-        let same = settled
-            .take()
-            .is_some_and(|(former, gone)| gone == given_up && !relevance::layout_differs(&former, &state));
+        let same = settled.take().is_some_and(|(former, gone, out)| {
+            gone == given_up && out == barred && !relevance::layout_differs(&former, &state)
+        });
         let policy = PlacementPolicy { given_up: given_up.clone(), ..inner.options.placement.clone() };
-        let looked_at = Arc::clone(&state);
-        let found = if same { Some(None) } else { off_thread(move || next_placement(&looked_at, &policy)).await };
+        let (looked_at, out) = (Arc::clone(&state), barred.clone());
+        let found = if same { Some(None) } else { off_thread(move || next_placement(&looked_at, &policy, &out)).await };
         match found {
             Some(Some(command)) => {
                 if let Err(error) = inner.propose(term, command).await {
@@ -92,12 +94,13 @@ pub(super) async fn place(inner: Arc<Inner>, term: u64) {
                     states.mark_changed();
                 }
             }
-            Some(None) => settled = Some((state, given_up)),
+            Some(None) => settled = Some((state, given_up, barred)),
             None => {}
         }
         let changed = tokio::select! {
             changed = states.changed() => changed,
             () = until(look_again) => Ok(()),
+            () = until(release) => Ok(()),
         };
         if changed.is_err() {
             return;
@@ -109,8 +112,8 @@ pub(super) async fn place(inner: Arc<Inner>, term: u64) {
     }
 }
 
-fn next_placement(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
-    placement::next(state, policy).inspect(|command| match command {
+fn next_placement(state: &ClusterState, policy: &PlacementPolicy, barred: &BTreeSet<ExecutorId>) -> Option<Command> {
+    placement::next_without(state, policy, barred).inspect(|command| match command {
         Command::Place { placements } => tracing::info!(partitions = placements.len(), "placing partitions"),
         Command::ChangeReplicas { changes } => tracing::info!(partitions = changes.len(), "changing sets of replicas"),
         Command::StartMoves { moves } => tracing::info!(partitions = moves.len(), "rebuilding replicas"),
@@ -223,7 +226,7 @@ impl Balance {
         }
         let (looked_at, policy) = (Arc::clone(state), inner.options.placement.clone());
         let find = if self.capped { placement::moves::rebalance } else { placement::moves::due };
-        let (plan, promotions) = off_thread(move || {
+        let (mut plan, promotions) = off_thread(move || {
             let plan = find(&looked_at, &policy);
             let promotions = plan.is_empty().then(|| placement::primaries::even_out(&looked_at, &policy)).flatten();
             (plan, promotions)
@@ -242,6 +245,11 @@ impl Balance {
         if promotions.is_some() {
             tracing::info!("evening out primaries");
             return promotions;
+        }
+        let (barred, _) = inner.quarantine.lock().barred(state, now);
+        plan.moves.retain(|planned| !barred.contains(&planned.to));
+        if plan.is_empty() {
+            return None;
         }
         tracing::info!(%plan, "moving partitions");
         Some(plan.into_command())

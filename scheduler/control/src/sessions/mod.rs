@@ -37,6 +37,7 @@ pub mod scale;
 mod session;
 #[doc(hidden)]
 pub mod stored;
+mod suspicions;
 pub mod wait;
 
 #[cfg(test)]
@@ -61,7 +62,7 @@ use self::{
     session::Session,
 };
 use crate::{
-    placement::PlacementPolicy,
+    placement::{PlacementPolicy, failover::Quarantine},
     raft::{RaftNode, SessionHandler, SessionStream},
     state::{Command, Request},
 };
@@ -126,6 +127,9 @@ struct Inner {
     copies: Mutex<Copies>,
     /// They said something new.
     copied: Notify,
+    quarantine: Arc<Mutex<Quarantine>>,
+    /// A suspicion was reported.
+    suspected: Notify,
     /// The term whose timeline this process has begun.
     timeline: tokio::sync::Mutex<Option<u64>>,
     /// Ends all sessions when this scheduler stops.
@@ -139,7 +143,9 @@ impl SessionManager {
         let ledger = Mutex::new(Ledger::new(options.ttl + options.margin, sweep_interval(options.ttl)));
         let (fanout, copies, copied) = (Mutex::default(), Mutex::default(), Notify::new());
         let timeline = tokio::sync::Mutex::new(None);
-        Self { inner: Arc::new(Inner { raft, options, ledger, fanout, copies, copied, timeline, stop }) }
+        let (quarantine, suspected) = (Arc::default(), Notify::new());
+        let inner = Inner { raft, options, ledger, fanout, copies, copied, quarantine, suspected, timeline, stop };
+        Self { inner: Arc::new(inner) }
     }
 
     /// Works off the background duties until the manager's token is cancelled.
@@ -159,6 +165,7 @@ impl SessionManager {
         duties.leading("catalog", &inner.raft, RaftNode::keep_catalog);
         duties.in_term("timeline", inner, recovery::begin_timeline);
         duties.in_term("executor_leases", inner, background::mark_down);
+        duties.in_term("failover", inner, suspicions::fail_over);
         duties.in_term("placement", inner, background::place);
         duties.in_term("moves", inner, background::move_partitions);
         duties.in_term("abandoned_loads", inner, background::give_up_loads);

@@ -23,6 +23,13 @@ impl ClusterState {
         self.rooms.get(executor).is_none_or(|room| *room > bytes)
     }
 
+    /// The bytes of a disk that placement may use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn room_on(disk: &Disk) -> u64 {
+        disk.usable_bytes().saturating_sub(disk.reserve_bytes.min(MAX_HEADROOM))
+    }
+
     /// The command that records these measurements, if they matter. Executors without one keep their entry.
     #[doc(hidden)]
     #[must_use]
@@ -30,7 +37,7 @@ impl ClusterState {
         let stored = self.tables.values().map(|table| table.bytes()).fold(0, u64::saturating_add);
         let mut rooms = self.rooms.clone();
         for (executor, disk) in disks {
-            let room = disk.usable_bytes().saturating_sub(disk.reserve_bytes.min(MAX_HEADROOM));
+            let room = Self::room_on(disk);
             if rooms.get(executor).is_some_and(|known| known.abs_diff(room) <= known / 8) {
                 continue;
             }

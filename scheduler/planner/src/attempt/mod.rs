@@ -4,6 +4,7 @@ mod datasets;
 pub mod divisible;
 mod fitted_session;
 mod recursive;
+mod reroute;
 mod shared_rows;
 pub(crate) mod sharing;
 #[doc(hidden)]
@@ -23,7 +24,7 @@ use ancho_common::{
 };
 use ancho_sql::{
     ast::duplicate_columns,
-    logical::{parameters::bind, result_types},
+    logical::{client_types, parameters::bind, result_types},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -60,7 +61,7 @@ pub struct Attempt {
     /// What runs in the session ends when this and all streams are gone.
     running: RunningQuery,
     /// What the plans of this attempt read, and where: to say whose loss a failure was.
-    read: Mutex<Vec<Read>>,
+    read: Arc<Mutex<Vec<Read>>>,
     /// How long the scalar subqueries took that were run before the rest was planned.
     subqueries: Mutex<Duration>,
     /// The load that its write belongs to.
@@ -102,7 +103,7 @@ impl Attempt {
         Self {
             session,
             running,
-            read: Mutex::default(),
+            read: Arc::default(),
             subqueries: Mutex::default(),
             progress: None,
             sources,
@@ -198,7 +199,8 @@ impl Attempt {
     /// # Errors
     /// The plan is not well typed.
     pub fn announced(&self, plan: &LogicalPlan) -> Result<SchemaRef> {
-        Ok(duplicate_columns::shown(result_types::folded(plan, &self.session)?.schema().as_arrow()))
+        let columns = duplicate_columns::shown(result_types::folded(plan, &self.session)?.schema().as_arrow());
+        Ok(client_types::of_result(columns, plan, &self.session))
     }
 
     /// The distributed plan, checked by the guard. Runs what has to be run first: scalar subqueries and the tables of
@@ -315,9 +317,10 @@ impl Attempt {
         let mut reads = self.read.lock().clone();
         reads.sort_by(|a, b| a.url.cmp(&b.url));
         reads.dedup_by(|a, b| a.url == b.url);
+        let suspects = self.session.config().get_extension::<Suspects>();
         for read in reads {
-            if !answers(&read.url).await {
-                if let Some(suspects) = self.session.config().get_extension::<Suspects>() {
+            if suspects.as_ref().is_some_and(|suspects| suspects.is_silent(&read.url)) || !answers(&read.url).await {
+                if let Some(suspects) = &suspects {
                     suspects.add(&read.url);
                 }
                 return Error::unavailable(format!(
@@ -369,7 +372,7 @@ impl Attempt {
             context = Arc::new(TaskContext::from(&self.session).with_session_config(config));
         }
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
-        let rows = execute_stream(physical, context)?;
+        let rows = self.unless_suspected(execute_stream(physical, context)?);
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
             let _ = (&running, &sources, &span);

@@ -78,6 +78,12 @@ impl Health {
         }
     }
 
+    /// An executor answers again after a silence, which explains its failed calls.
+    pub(super) fn forget(&mut self, url: &str) {
+        self.executors.remove(url);
+        self.failed_calls.retain(|(caller, callee), _| caller != url && callee != url);
+    }
+
     /// A call has failed in transport.
     pub(super) fn call_failed(&mut self, caller: &str, callee: &str, now: Instant) {
         self.failed_calls.insert((self.as_registered(caller), self.as_registered(callee)), now);

@@ -3,11 +3,13 @@
 //! [`topology`] is the view of the cluster that a query is planned on. [`guard`] rejects a plan that would not read each
 //! partition exactly once.
 mod demand;
+mod detector;
 pub mod gather;
 pub mod guard;
 pub mod handlers;
 mod health;
 pub mod partitioners;
+mod probes;
 pub mod slots;
 pub mod suspects;
 pub mod topology;

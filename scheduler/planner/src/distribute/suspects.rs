@@ -1,32 +1,46 @@
-//! Executors that hold their lease but are slow or unreachable for queries. Reads go to other replicas meanwhile.
+//! Executors that hold their lease but are slow or unreachable. Reads avoid them, and statements stop waiting for them.
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 
-use ancho_common::{error::Error, plan::channels::Channels};
-use ancho_control::{
-    placement::readers::ReadPreference,
-    state::{ClusterState, Executor},
+use ancho_common::{
+    error::{Error, ErrorKind},
+    probe::TICK,
 };
-use ancho_proto::v1::{DemandRequest, executor_client::ExecutorClient};
-use futures::future::join_all;
+use ancho_control::{
+    placement::{
+        failover::{Cause, Suspicion},
+        readers::ReadPreference,
+    },
+    state::{ClusterState, Executor, Liveness},
+};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use super::health::{Health, PROBE_TIMEOUT, Probe};
+use super::{
+    detector::Detector,
+    health::{Health, Problem},
+};
 
-/// Pause between two rounds of probes.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a waiting statement looks at the suspects.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// See the module. One for all sessions of a scheduler.
 #[derive(Debug, Default)]
 pub struct Suspects {
-    health: Mutex<Health>,
+    pub(super) health: Mutex<Health>,
+    pub(super) detector: Mutex<Detector>,
+    pub(super) states: OnceLock<watch::Receiver<Arc<ClusterState>>>,
+    /// Without a replicated table nobody is suspected.
+    pub(super) has_replicas: AtomicBool,
+    /// A statement waits or has failed, perhaps for a network partition between executors.
+    pub(super) waiting: Notify,
+    suspicions: watch::Sender<Vec<Suspicion>>,
     turns: AtomicUsize,
 }
 
@@ -41,53 +55,90 @@ impl Suspects {
         if let Some((caller, callee)) = error.failed_call() {
             self.health.lock().call_failed(caller, callee, Instant::now());
         }
+        if error.kind == ErrorKind::Unavailable && self.has_replicas.load(Ordering::Relaxed) {
+            self.waiting.notify_one();
+        }
     }
 
     /// Why executors are avoided, by URL.
     #[must_use]
     pub fn problems(&self) -> BTreeMap<String, String> {
-        let problems = self.health.lock().problems(Instant::now());
-        problems.into_iter().map(|(url, problem)| (url, problem.text)).collect()
+        self.all_problems().into_iter().map(|(url, problem)| (url, problem.text)).collect()
     }
 
-    /// Probes the executors that are up until it is dropped. `caller` names this scheduler.
-    pub async fn probe(&self, caller: &str, channels: &Channels, states: watch::Receiver<Arc<ClusterState>>) {
-        let mut before = BTreeMap::<String, String>::new();
-        loop {
-            let state = Arc::clone(&states.borrow());
-            let probes: Vec<_> = state.live_executors().map(|executor| probe(caller, channels, executor)).collect();
-            let round = join_all(probes).await;
-            self.health.lock().probed(&round);
-            let problems = self.problems();
-            for (url, problem) in problems.iter().filter(|(url, _)| !before.contains_key(*url)) {
-                tracing::warn!(%url, %problem, "queries avoid an executor");
-            }
-            before = problems;
-            tokio::time::sleep(PROBE_INTERVAL).await;
+    /// The executors whose replicas should be dropped.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn suspicions(&self) -> watch::Receiver<Vec<Suspicion>> {
+        self.suspicions.subscribe()
+    }
+
+    /// Whether the executor at this URL does not answer probes.
+    pub(crate) fn is_silent(&self, url: &str) -> bool {
+        let Some(state) = self.state() else { return false };
+        let is_there = |suspicion: &Suspicion| suspicion.suspect(&state).is_some_and(|executor| executor.url == url);
+        self.suspicions.borrow().iter().any(|suspicion| suspicion.cause == Cause::Silent && is_there(suspicion))
+    }
+
+    /// Completes when `look` finds, in the newest state and the suspects, a reason for a statement to stop waiting.
+    #[doc(hidden)]
+    pub async fn until<T>(&self, mut look: impl FnMut(&ClusterState, &[&Executor]) -> Option<T>) -> T {
+        if self.states.get().is_none() {
+            return std::future::pending().await;
         }
+        let started = Instant::now();
+        loop {
+            let has_replicas = self.has_replicas.load(Ordering::Relaxed);
+            tokio::time::sleep(if has_replicas { LOOK_EVERY } else { TICK }).await;
+            if let Some(state) = self.state().filter(|_| has_replicas) {
+                if let Some(found) = look(&state, &self.among(&state)) {
+                    return found;
+                }
+                if started.elapsed() >= TICK {
+                    self.waiting.notify_one();
+                }
+            }
+        }
+    }
+
+    pub(super) fn publish(&self) {
+        let has_replicas = self.has_replicas.load(Ordering::Relaxed);
+        let found = if has_replicas { self.detector.lock().suspicions() } else { Vec::new() };
+        self.suspicions.send_if_modified(|known| std::mem::replace(known, found) != *known);
+    }
+
+    fn state(&self) -> Option<Arc<ClusterState>> {
+        self.states.get().map(|states| Arc::clone(&states.borrow()))
+    }
+
+    fn among<'a>(&self, state: &'a ClusterState) -> Vec<&'a Executor> {
+        self.suspicions.borrow().iter().filter_map(|suspicion| suspicion.suspect(state)).collect()
+    }
+
+    fn all_problems(&self) -> BTreeMap<String, Problem> {
+        let mut problems = self.health.lock().problems(Instant::now());
+        let suspicions = self.suspicions.borrow().clone();
+        for suspicion in suspicions {
+            let Some(state) = self.state() else { break };
+            // One that is down may have left its URL to another.
+            let Some(executor) = suspicion.suspect(&state).filter(|e| e.liveness == Liveness::Up) else { continue };
+            let text = match suspicion.cause {
+                Cause::Partitioned => "unreachable: it is cut off from another executor",
+                _ => "unreachable: it does not answer probes",
+            };
+            let problem = Problem { slow: false, text: text.to_owned() };
+            problems.entry(executor.url.clone()).or_insert(problem).slow = false;
+        }
+        problems
     }
 
     /// For the next query.
     pub(crate) fn preference(&self, primaries: bool) -> ReadPreference {
-        let problems = self.health.lock().problems(Instant::now());
+        let problems = self.all_problems();
         // A slow primary may be the only replica that has the version.
         let avoid = problems.into_iter().filter(|(_, problem)| !(primaries && problem.slow)).map(|(url, _)| url);
         // Scattered, since a client that takes two sessions for each statement would otherwise always get an even turn.
         let turn = self.turns.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9E37_79B9) >> 16;
         ReadPreference { turn, primaries, avoid: avoid.collect() }
     }
-}
-
-async fn probe(caller: &str, channels: &Channels, executor: &Executor) -> Probe {
-    let started = Instant::now();
-    let call = async {
-        // An empty demand does nothing. Every release answers it, and not on the threads that queries keep busy.
-        let reply = ExecutorClient::new(channels.get(&executor.url)?).demand(DemandRequest::default()).await;
-        reply.map_err(|status| Error::of_call(caller, &executor.url, status))
-    };
-    let outcome = match tokio::time::timeout(PROBE_TIMEOUT, call).await {
-        Ok(Err(error)) => Err(error.message),
-        _ => Ok(started.elapsed().min(PROBE_TIMEOUT)),
-    };
-    Probe { url: executor.url.clone(), incarnation: executor.incarnation.clone(), outcome }
 }

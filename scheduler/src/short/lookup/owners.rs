@@ -19,7 +19,7 @@ use tokio::{sync::oneshot, time::timeout};
 /// How long look-ups wait for a call before them. Then they make another beside it.
 const PATIENCE: Duration = Duration::from_millis(2);
 /// After this the ordinary path takes over, which may know a better replica by then.
-pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// No other look-ups are added to a call with more bytes of keys.
 const MAX_KEY_BYTES: usize = 1 << 20;
 
