@@ -22,7 +22,7 @@ USER ancho
 VOLUME /var/lib/ancho
 # Inside a container every address must be listened on; --advertise-url then says how the others reach this one.
 ENV ANCHO_DATA_DIR=/var/lib/ancho ANCHO_BIND=0.0.0.0 ANCHO_LOG_FORMAT=json
-# Flight SQL, schedulers' internal service, executors, HTTP, Prometheus.
-EXPOSE 50051 50052 50053 8090 9090
+# Flight SQL, schedulers' internal service, executors, HTTP, Prometheus, PostgreSQL clients.
+EXPOSE 50051 50052 50053 8090 9090 50432
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["ancho"]

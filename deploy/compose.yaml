@@ -26,6 +26,7 @@ x-scheduler: &scheduler
   mem_limit: ${ANCHO_SCHEDULER_LIMIT:-2g}
   environment:
     ANCHO_DEFAULT_REPLICAS: ${ANCHO_DEFAULT_REPLICAS:-2}
+    ANCHO_POSTGRES_LISTEN_PORT: "50432"
     ANCHO_PEERS: 1=http://scheduler-1:50052,2=http://scheduler-2:50052,3=http://scheduler-3:50052
   healthcheck:
     # Succeeds once this scheduler has caught up with a leader.
@@ -47,7 +48,7 @@ services:
     network_mode: none
     environment:
       ANCHO_SECURITY: ${ANCHO_SECURITY:-}
-      ANCHO_HOSTS: scheduler-1,scheduler-2,scheduler-3${ANCHO_HOSTS:+,${ANCHO_HOSTS}}
+      ANCHO_HOSTS: scheduler-1,scheduler-2,scheduler-3${ANCHO_HOSTS:+,${ANCHO_HOSTS:-}}
     entrypoint:
       - sh
       - -ec
@@ -65,17 +66,17 @@ services:
   scheduler-1:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-1:50052"]
-    ports: ["127.0.0.1:50051:50051", "127.0.0.1:8090:8090"]
+    ports: ["127.0.0.1:50051:50051", "127.0.0.1:8090:8090", "127.0.0.1:50432:50432"]
     volumes: ["scheduler-1:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   scheduler-2:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-2:50052"]
-    ports: ["127.0.0.1:50061:50051", "127.0.0.1:8091:8090"]
+    ports: ["127.0.0.1:50061:50051", "127.0.0.1:8091:8090", "127.0.0.1:50433:50432"]
     volumes: ["scheduler-2:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   scheduler-3:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-3:50052"]
-    ports: ["127.0.0.1:50071:50051", "127.0.0.1:8092:8090"]
+    ports: ["127.0.0.1:50071:50051", "127.0.0.1:8092:8090", "127.0.0.1:50434:50432"]
     volumes: ["scheduler-3:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   executor-1:
     <<: *executor

@@ -104,6 +104,12 @@ if [ "${1:-}" = postgres ]; then    # for `make bench-refresh`
 fi
 
 # Debian's package would start a server that listens on all addresses, so it is unpacked and not installed.
+if [ "${1:-}" = guest ]; then    # for `make test-deploy`
+    have qemu-system-x86_64 || need qemu-system-x86 "runs the guest"
+    have debootstrap || need debootstrap "builds the guest"
+    have mkfs.ext4 || need e2fsprogs "makes its disks"
+fi
+
 unpack_prometheus() (
     to="${XDG_CACHE_HOME:-$HOME/.cache}/ancho/prometheus"
     [ -x "$to/prometheus" ] && [ -x "$to/promtool" ] && return 0
@@ -129,6 +135,10 @@ install_missing
 missing=""
 reasons=""
 exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source of the tests of PostgreSQL datasets"
+exists /usr/share/java/postgresql.jar || need libpostgresql-jdbc-java "a client of the PostgreSQL port"
+have javac || need default-jdk-headless "runs that client"
+exists /usr/lib/*/odbc/psqlodbcw.so || need odbc-postgresql "another such client"
+have isql || need unixodbc "loads that client"
 # The core packages have no system service.
 exists /usr/sbin/mariadbd || need mariadb-server-core "the source of the tests of MySQL datasets"
 have my_print_defaults || need mariadb-client-core "sets up that server's data directory"

@@ -14,6 +14,7 @@ pub mod executor;
 pub mod import;
 mod otlp_flags;
 pub mod partition;
+mod postgres_flags;
 pub mod refresh;
 pub mod scheduler;
 mod scrub_flags;

@@ -27,7 +27,7 @@ pub(super) struct ClientTlsArgs {
     /// Private key of --tls-cert
     #[arg(long, value_name = "FILE", requires = "tls_cert", env = "ANCHO_TLS_KEY")]
     pub(super) tls_key: Option<PathBuf>,
-    /// Accept Flight SQL and HTTP without TLS too, as behind a proxy that terminates TLS
+    /// Accept clients without TLS too, as behind a proxy that terminates TLS
     #[arg(long)]
     tls_plaintext_clients: bool,
 }

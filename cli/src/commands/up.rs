@@ -112,6 +112,9 @@ fn print_addresses(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result
             cluster.http_url(s),
             s.metrics
         )?;
+        if let Some(url) = cluster.postgres_url(s) {
+            writeln!(out, "{:<12} PostgreSQL {url}", "")?;
+        }
     }
     for e in &cluster.executors {
         writeln!(out, "{:<12} http://{}", e.name, e.address)?;

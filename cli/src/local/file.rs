@@ -19,6 +19,7 @@
 //! * `format` – 1, or 2 for a cluster with TLS and authentication, which older binaries would start without them
 //! * `version` – release that wrote the file
 //! * `flight_urls` – where clients connect, one URL per scheduler
+//! * `postgres_ports` – the PostgreSQL port that each scheduler got last, by name; optional
 //! * `name` – also the name of the data directory, and with `.log` that of the log under `logs/`
 //! * `pid` – process id; null while it is stopped
 //! * `started` – the system's own mark of when that process started (clock ticks since boot), so that another process
@@ -26,6 +27,7 @@
 //!
 //! The file is replaced as a whole, so a reader sees one state or another.
 use std::{
+    collections::BTreeMap,
     fs, io,
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -34,7 +36,7 @@ use std::{
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
-use super::{process, secure::Secrets};
+use super::{ports, process, secure::Secrets};
 use crate::connection::{Access, Connection};
 
 const PLAIN_FORMAT: u32 = 1;
@@ -51,6 +53,8 @@ pub struct ClusterFile {
     pub schedulers: Vec<SchedulerEntry>,
     /// Executors.
     pub executors: Vec<ExecutorEntry>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) postgres_ports: BTreeMap<String, u16>,
     /// Present in a secure cluster.
     #[serde(skip)]
     secrets: Option<Secrets>,
@@ -114,7 +118,15 @@ impl ClusterFile {
     pub fn new(schedulers: Vec<SchedulerEntry>, executors: Vec<ExecutorEntry>) -> Self {
         let flight_urls = schedulers.iter().map(|s| format!("grpc://{}", s.flight)).collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        Self { format: PLAIN_FORMAT, version, flight_urls, schedulers, executors, secrets: None }
+        Self {
+            format: PLAIN_FORMAT,
+            version,
+            flight_urls,
+            schedulers,
+            executors,
+            postgres_ports: BTreeMap::new(),
+            secrets: None,
+        }
     }
 
     /// The same cluster with TLS and authentication, if there are secrets.
@@ -135,6 +147,31 @@ impl ClusterFile {
 
     pub(crate) fn http_url(&self, scheduler: &SchedulerEntry) -> String {
         format!("{}://{}", if self.secrets.is_some() { "https" } else { "http" }, scheduler.http)
+    }
+
+    /// `None` if the scheduler runs a binary without that port.
+    pub(crate) fn postgres_url(&self, scheduler: &SchedulerEntry) -> Option<String> {
+        let address = SocketAddr::new(scheduler.flight.ip(), *self.postgres_ports.get(&scheduler.name)?);
+        (!ports::is_free(address)).then(|| match &self.secrets {
+            Some(secrets) => {
+                let ca: String =
+                    url::form_urlencoded::byte_serialize(secrets.ca().as_os_str().as_encoded_bytes()).collect();
+                let ca = ca.replace('+', "%20").replace("%2F", "/");
+                format!("postgresql://admin@{address}/ancho?sslmode=verify-full&sslrootcert={ca}")
+            }
+            None => format!("postgresql://ancho@{address}/ancho"),
+        })
+    }
+
+    /// The PostgreSQL port of a scheduler that is about to start: its last one, unless that is taken.
+    pub(super) fn assign_postgres_port(&mut self, name: &str) -> Option<u16> {
+        self.schedulers.iter().find(|s| s.name == name)?;
+        let last = self.postgres_ports.remove(name);
+        let fixed = self.schedulers.iter().flat_map(|s| [s.flight, s.internal, s.http, s.metrics]);
+        let fixed = fixed.chain(self.executors.iter().map(|e| e.address)).map(|address| address.port());
+        let port = ports::for_postgres(last, &fixed.chain(self.postgres_ports.values().copied()).collect())?;
+        self.postgres_ports.insert(name.to_owned(), port);
+        Some(port)
     }
 
     /// The flags that lead a client command to the cluster; `url` is one of its schedulers.

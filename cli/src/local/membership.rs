@@ -100,5 +100,7 @@ pub(super) async fn removed_executors(dir: &Path, cluster: &ClusterFile) -> Opti
 pub(super) fn without(cluster: &ClusterFile, removed: &[String]) -> ClusterFile {
     let members = cluster.schedulers.iter().filter(|s| !removed.contains(&s.name));
     let executors = cluster.executors.iter().filter(|e| !removed.contains(&e.name));
-    ClusterFile::new(members.cloned().collect(), executors.cloned().collect()).with_secrets(cluster.secrets().cloned())
+    let mut rest = ClusterFile::new(members.cloned().collect(), executors.cloned().collect());
+    rest.postgres_ports.clone_from(&cluster.postgres_ports);
+    rest.with_secrets(cluster.secrets().cloned())
 }

@@ -10,6 +10,8 @@ use anyhow::Context;
 /// Below the range from which systems take ports for outgoing connections, so that a stopped cluster finds its ports
 /// free when it is started again.
 const RANGE: std::ops::Range<u16> = 20_000..32_000;
+/// Apart from the others, because the ports after those of `--base-port` may belong to another cluster.
+const POSTGRES_RANGE: std::ops::Range<u16> = 32_000..32_768;
 
 /// Gives out ports: free ones, or a row of them from a given start.
 pub(super) struct Ports {
@@ -40,6 +42,13 @@ impl Ports {
         }
         anyhow::bail!("no port is free between {} and {}", RANGE.start, RANGE.end)
     }
+}
+
+/// `wanted` if it is free, or else a random free port.
+pub(super) fn for_postgres(wanted: Option<u16>, taken: &BTreeSet<u16>) -> Option<u16> {
+    let offset = RandomState::new().hash_one(std::process::id()) as usize % POSTGRES_RANGE.len();
+    let mut candidates = wanted.into_iter().chain(POSTGRES_RANGE.skip(offset)).chain(POSTGRES_RANGE);
+    candidates.find(|port| !taken.contains(port) && is_free(loopback(*port)))
 }
 
 pub(super) fn loopback(port: u16) -> SocketAddr {

@@ -303,9 +303,12 @@ pub(super) fn spawn_one(
     launches: &mut Launches,
 ) -> anyhow::Result<Spawned> {
     let launch = launches.nodes.get_mut(name).with_context(|| format!("launch.json does not list {name}"))?;
+    let postgres_port = cluster.assign_postgres_port(name);
     let started = match launch.command.split_first() {
-        Some((program, first)) => spawn(dir, Path::new(program), name, &[first, launch.arguments.as_slice()].concat())?,
-        None => spawn(dir, trial.unwrap_or(&launch.binary.path), name, &launch.arguments)?,
+        Some((program, first)) => {
+            spawn(dir, Path::new(program), name, &[first, launch.arguments.as_slice()].concat(), postgres_port)?
+        }
+        None => spawn(dir, trial.unwrap_or(&launch.binary.path), name, &launch.arguments, postgres_port)?,
     };
     launch.process = started.process;
     launch.on_trial = trial.is_some();
@@ -388,7 +391,13 @@ fn arguments(
     all
 }
 
-fn spawn(dir: &Path, program: &Path, name: &str, arguments: &[String]) -> anyhow::Result<Spawned> {
+fn spawn(
+    dir: &Path,
+    program: &Path,
+    name: &str,
+    arguments: &[String],
+    postgres_port: Option<u16>,
+) -> anyhow::Result<Spawned> {
     let log = dir.join("logs").join(format!("{name}.log"));
     let ready_file = dir.join("run").join(format!("{name}.ready"));
     match fs::remove_file(&ready_file) {
@@ -405,6 +414,8 @@ fn spawn(dir: &Path, program: &Path, name: &str, arguments: &[String]) -> anyhow
         .args(arguments)
         .args(["--detached", "--ready-file"])
         .arg(&ready_file)
+        // A released binary would refuse the flag.
+        .envs(postgres_port.map(|port| ("ANCHO_POSTGRES_LISTEN_PORT", port.to_string())))
         // A relative path in an option would mean another place after this.
         .current_dir(dir)
         .stdin(Stdio::null())

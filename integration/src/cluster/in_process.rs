@@ -119,7 +119,8 @@ impl ClusterBuilder {
     ///
     /// # Errors
     /// A node does not start, or the cluster is not ready in time.
-    pub async fn start(self) -> anyhow::Result<Cluster> {
+    pub async fn start(mut self) -> anyhow::Result<Cluster> {
+        self.more.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
         let options = self.scheduler_options(dir.path())?;
         let schedulers = start_schedulers(&options, &self.more).await?;
@@ -200,6 +201,14 @@ impl Cluster {
     #[must_use]
     pub fn http_address(&self) -> Option<String> {
         self.schedulers.first()?.http_addr().map(|address| address.to_string())
+    }
+
+    /// Where the first scheduler serves PostgreSQL clients.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn postgres_url(&self) -> String {
+        let address = self.schedulers.first().and_then(SchedulerHandle::postgres_addr);
+        address.map(|address| format!("postgresql://ancho@{address}/ancho")).unwrap_or_default()
     }
 
     /// A client of the first scheduler.

@@ -17,6 +17,7 @@
 //! * `short_paths` – look-ups and small writes, against the ordinary path
 //! * `many_partitions` – tables of thousands of partitions, and the limit on them
 //! * `flight_sql_adbc` – the ADBC driver as a client
+//! * `postgres` – the PostgreSQL port, its catalog, dialect and clients
 //! * `abandoned` – statements whose client is gone, or whose time is over
 //! * `limits` – generated SQL, and statements and values beyond the limits
 //! * `memory` – queries over more rows than fit in memory
@@ -82,6 +83,7 @@ mod memory;
 mod mistakes;
 mod mixed_releases;
 mod optimizer;
+mod postgres;
 mod python;
 mod reference_pages;
 mod refresh;

@@ -7,8 +7,13 @@ use tokio::process::Command;
 
 /// Runs a module of `python/`. Its output goes straight to the test's, so that a run that hangs shows its findings.
 pub(crate) async fn python(arguments: &[&str]) -> anyhow::Result<()> {
-    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??.python;
-    let status = Command::new(python)
+    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??;
+    python_in(&python, arguments).await
+}
+
+/// The same in another environment.
+pub(crate) async fn python_in(environment: &PythonEnv, arguments: &[&str]) -> anyhow::Result<()> {
+    let status = Command::new(&environment.python)
         .args(["-B", "-m"])
         .args(arguments)
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python"))

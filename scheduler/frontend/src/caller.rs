@@ -119,7 +119,15 @@ impl Caller {
     /// A caller who is there until the guard is dropped.
     #[must_use]
     pub fn while_held(request: RequestId) -> (Self, DropGuard) {
-        let caller = Self::of(request);
+        Self::until(request, None)
+    }
+
+    /// The same, but also gone once `cancel` is cancelled.
+    pub(crate) fn until(request: RequestId, cancel: Option<&CancellationToken>) -> (Self, DropGuard) {
+        let mut caller = Self::of(request);
+        if let Some(cancel) = cancel {
+            caller.gone = cancel.child_token();
+        }
         let guard = caller.gone.clone().drop_guard();
         (caller, guard)
     }

@@ -30,9 +30,12 @@ use super::{
     http::{SharedPeers, router_over},
     jobs::Jobs,
     metrics::install_recorder,
+    postgres::{self, Cancels, PostgresOptions},
     probes,
+    request::RequestContext,
     service::{Readiness, Service},
     session::Sessions,
+    statements::Statements,
 };
 
 /// Interval of HTTP/2 pings on an idle connection, which keep it through load balancers and find dead peers.
@@ -77,6 +80,10 @@ pub struct FrontendExtras {
     /// The node's supervisor.
     #[doc(hidden)]
     pub duties: Supervisor,
+    #[doc(hidden)]
+    pub postgres: PostgresOptions,
+    #[doc(hidden)]
+    pub cancels: Cancels,
 }
 
 /// Starts front ends.
@@ -96,6 +103,7 @@ impl Frontends {
         let (flight, flight_addr) = listen("flight", options.flight).await?;
         let http = listen_if("http", options.http).await?;
         let metrics = listen_if("metrics", options.metrics).await?;
+        let postgres = listen_if("postgres", extras.postgres.address).await?;
         if metrics.is_some() {
             // Before the first statement: a gauge that misses an increment stays negative.
             install_recorder()?;
@@ -103,8 +111,27 @@ impl Frontends {
         let stop = CancellationToken::new();
         let mut tasks = vec![serve_flight(flight, service.clone(), &extras, stop.clone())];
         let draining = CancellationToken::new();
-        let mut handle =
-            FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
+        let mut handle = FrontendsHandle {
+            flight_addr,
+            http_addr: None,
+            metrics_addr: None,
+            postgres_addr: None,
+            stop,
+            draining,
+            tasks: Vec::new(),
+        };
+        if let Some((listener, addr)) = postgres {
+            handle.postgres_addr = Some(addr);
+            let server = postgres::Server {
+                options: extras.postgres.clone(),
+                statements: Statements::over(service.clone(), postgres::SLICE_BYTES, RequestContext::of_client(None)),
+                authenticator: extras.authenticator.clone(),
+                sessions: extras.sessions.clone(),
+                cancels: extras.cancels.clone(),
+                stop: handle.stop.clone(),
+            };
+            tasks.push(tokio::spawn(server.serve(listener)));
+        }
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
             let routes = router_over(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
@@ -135,6 +162,8 @@ pub struct FrontendsHandle {
     pub http_addr: Option<SocketAddr>,
     /// Where Prometheus can scrape.
     pub metrics_addr: Option<SocketAddr>,
+    #[doc(hidden)]
+    pub postgres_addr: Option<SocketAddr>,
     stop: CancellationToken,
     draining: CancellationToken,
     tasks: Vec<JoinHandle<()>>,

@@ -9,6 +9,7 @@ mod jwt;
 mod options;
 mod outcomes;
 pub(crate) mod passwords;
+mod scram;
 mod throttle;
 mod tokens;
 
@@ -22,7 +23,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, UserChange},
+    state::{ApiKey, ClusterState, Command, UserChange},
 };
 use ancho_frontend::auth::{Authenticator, Credentials, Login, Rejection, SharedAuthenticator};
 use futures::future::BoxFuture;
@@ -31,6 +32,7 @@ pub use self::options::{AuthOptions, JwksSource, JwtOptions};
 use self::{
     jwt::JwtVerifier,
     passwords::VerifiedPasswords,
+    scram::Scram,
     throttle::{Client, Throttle},
     tokens::{Claims, TokenKeys},
 };
@@ -49,6 +51,7 @@ pub(crate) struct Authentication {
     verified: VerifiedPasswords,
     throttle: Throttle,
     jwt: Option<JwtVerifier>,
+    scram: Option<Scram>,
 }
 
 impl fmt::Debug for Authentication {
@@ -63,7 +66,11 @@ impl Authentication {
     pub(crate) async fn start(options: AuthOptions, node: RaftNode, audit: AuditLog) -> Result<SharedAuthenticator> {
         options.check()?;
         outcomes::describe();
-        let AuthOptions { admin_password, token_lifetime, login_failures, jwt } = options;
+        let AuthOptions { admin_password, token_lifetime, login_failures, jwt, scram } = options;
+        let scram = match admin_password.as_ref().filter(|_| scram) {
+            Some(password) => Some(Scram { admin: Some(passwords::scram_verifier(password).await?) }),
+            None => scram.then_some(Scram { admin: None }),
+        };
         let jwt = match jwt {
             Some(options) => Some(JwtVerifier::start(options).await?),
             None => None,
@@ -80,6 +87,7 @@ impl Authentication {
             verified: VerifiedPasswords::default(),
             throttle: Throttle::new(login_failures),
             jwt,
+            scram,
         }))
     }
 
@@ -94,27 +102,31 @@ impl Authentication {
             Credentials::Password { user, password } if api_keys::is_api_key(password.expose()) => {
                 self.by_bearer(password.expose(), Some(user.as_str()), peer).await
             }
-            Credentials::Password { user, password } => self.by_password(user, password, peer).await,
+            Credentials::Password { user, password } => {
+                self.throttled(user, "password", peer, self.check_password(user, password)).await
+            }
         };
         outcomes::count(outcome.as_ref().err().map(|rejection| rejection.error.kind));
         outcome
     }
 
-    async fn by_password(
+    /// Runs the check of a password under the rate limit, and records it.
+    async fn throttled(
         &self,
         name: &str,
-        password: &Secret,
+        method: &str,
         peer: Option<SocketAddr>,
+        check: impl Future<Output = Result<Identity>>,
     ) -> Result<Identity, Rejection> {
         let client = Client::new(peer, name);
         // One attempt at a time makes the limit exact, and hashes a burst of equal credentials once.
         let _turn = self.throttle.turn(&client).lock_owned().await;
         // Counted in advance: a client could disconnect as soon as it sees that the answer takes a while.
         self.count_failure(&client, name, peer)?;
-        let outcome = self.check_password(name, password).await;
+        let outcome = check.await;
         let is_news = outcome.is_err() || self.throttle.succeeded(&client);
         if is_news {
-            self.audit.record_as(name, peer, "login", "password", outcome.as_ref().map(|_| ()));
+            self.audit.record_as(name, peer, "login", method, outcome.as_ref().map(|_| ()));
         }
         Ok(outcome?)
     }
@@ -197,9 +209,7 @@ impl Authentication {
             let unknown = || Error::unauthenticated("the API key is not valid");
             let is_owner = |user: &str| owner.is_none_or(|owner| owner.is_empty() || owner == user);
             let key = state.api_key(&digest).filter(|key| is_owner(&key.user)).ok_or_else(unknown)?;
-            if key.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms()) {
-                return Err(Error::unauthenticated(format!("API key {} has expired", key.name)));
-            }
+            check_expiry(key)?;
             return self.identity(state, &key.user, Credential::ApiKey { digest }).ok_or_else(unknown);
         };
         let user = self.identity(state, &claims.user, claims.credential()).ok_or_else(tokens::invalid)?;
@@ -313,6 +323,34 @@ impl Authenticator for Authentication {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.check_role(user, role, route, peer))
     }
+
+    fn current_role(&self, user: &Identity) -> Result<Option<Role>> {
+        let state = self.node.state();
+        if let Credential::ApiKey { digest } = &user.credential {
+            state.api_key(digest).map(check_expiry).transpose()?;
+        }
+        state.current_role(user)
+    }
+
+    fn scram_verifier<'a>(&'a self, user: &'a str) -> BoxFuture<'a, Result<Option<Secret>>> {
+        Box::pin(self.verifier_to_offer(user))
+    }
+
+    fn finish_scram<'a>(
+        &'a self,
+        user: &'a str,
+        proved: Option<&'a Secret>,
+        peer: SocketAddr,
+    ) -> BoxFuture<'a, Result<Identity, Rejection>> {
+        Box::pin(self.by_scram(user, proved, peer))
+    }
+}
+
+fn check_expiry(key: &ApiKey) -> Result<()> {
+    if key.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms()) {
+        return Err(Error::unauthenticated(format!("API key {} has expired", key.name)));
+    }
+    Ok(())
 }
 
 fn admin(credential: Credential) -> Identity {

@@ -23,11 +23,20 @@ pub struct AuthOptions {
     pub login_failures: u16,
     /// Accepts the JWTs of an identity provider.
     pub jwt: Option<JwtOptions>,
+    /// PostgreSQL clients log in with SCRAM, and new passwords get a verifier.
+    #[doc(hidden)]
+    pub scram: bool,
 }
 
 impl Default for AuthOptions {
     fn default() -> Self {
-        Self { admin_password: None, token_lifetime: Duration::from_secs(12 * 3600), login_failures: 10, jwt: None }
+        Self {
+            admin_password: None,
+            token_lifetime: Duration::from_secs(12 * 3600),
+            login_failures: 10,
+            jwt: None,
+            scram: false,
+        }
     }
 }
 

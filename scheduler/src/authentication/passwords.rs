@@ -5,7 +5,8 @@ use ancho_common::{
     error::{Error, Result},
     identity::Secret,
 };
-use ancho_control::state::MAX_USERS;
+use ancho_control::state::{MAX_USERS, User};
+use ancho_frontend::auth::scram;
 use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -15,6 +16,7 @@ use tokio::sync::Semaphore;
 use super::api_keys;
 
 const MAX_PASSWORD_BYTES: usize = 1024;
+pub(super) const SALT_BYTES: usize = 16;
 
 /// Hashes that the process computes at a time. Each takes 19 MiB.
 static RUNNING: Semaphore = Semaphore::const_new(2);
@@ -40,7 +42,7 @@ pub(super) fn check(password: &Secret) -> Result<()> {
 pub(crate) async fn hash(password: &Secret) -> Result<Secret> {
     check(password)?;
     let password = password.clone();
-    let salt: [u8; 16] = rand::random();
+    let salt: [u8; SALT_BYTES] = rand::random();
     run(move || {
         let hash: PasswordHash =
             Argon2::default().hash_password_with_salt(password.expose().as_bytes(), &salt).map_err(failed)?;
@@ -49,12 +51,18 @@ pub(crate) async fn hash(password: &Secret) -> Result<Secret> {
     .await
 }
 
+/// The SCRAM verifier of a password, with a random salt.
+pub(crate) async fn scram_verifier(password: &Secret) -> Result<Secret> {
+    let (password, salt) = (password.clone(), rand::random::<[u8; SALT_BYTES]>());
+    run(move || scram::verifier(&password, &salt)).await
+}
+
 /// Whether a password has this hash. Without a hash it takes as long, so that timing does not tell which users exist.
 pub(super) async fn verify(password: &Secret, hash: Option<&Secret>) -> Result<bool> {
     let Some(hash) = hash.cloned() else { return derive_key(password, "no such user").await.map(|_| false) };
     let password = password.clone();
     run(move || {
-        let hash = PasswordHash::new(hash.expose()).map_err(failed)?;
+        let hash = PasswordHash::new(User::split_hash(&hash).0).map_err(failed)?;
         let argon2 = Argon2::default();
         Ok(PasswordVerifier::<PasswordHash>::verify_password(&argon2, password.expose().as_bytes(), &hash).is_ok())
     })

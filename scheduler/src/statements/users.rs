@@ -126,14 +126,15 @@ impl UserStatement {
     pub(super) async fn run(&self, engine: &StatementContext, parameters: Option<&RecordBatch>) -> Result<u64> {
         let state = self.checked_state(engine).await?;
         let principal = &engine.request.principal;
+        let scram = engine.stores_scram && state.cluster_version() >= ClusterVersion::V3;
         let change = match self.clone() {
             Self::Create { name, password, role, if_not_exists } => {
-                let password_hash = hashed(password, parameters).await?.applied_to(None);
+                let password_hash = hashed(password, parameters, scram).await?.applied_to(None);
                 UserChange::Create { name, id: uuid::Uuid::new_v4().to_string(), role, password_hash, if_not_exists }
             }
             Self::Alter { user, password, role } => {
                 let name = named_or_current(user.as_deref(), principal)?;
-                UserChange::Alter { name, password_hash: hashed(password, parameters).await?, role }
+                UserChange::Alter { name, password_hash: hashed(password, parameters, scram).await?, role }
             }
             Self::Drop { name, if_exists } => UserChange::Drop { name, if_exists },
             // The key must not reach the Raft log, and `IF EXISTS` would leave it valid without a word.
@@ -201,7 +202,7 @@ fn named_or_current(name: Option<&str>, principal: &Principal) -> Result<String>
     }
 }
 
-async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>) -> Result<Update<Secret>> {
+async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>, scram: bool) -> Result<Update<Secret>> {
     let password = match password {
         Update::Keep => return Ok(Update::Keep),
         Update::Clear => return Ok(Update::Clear),
@@ -213,5 +214,10 @@ async fn hashed(password: Update<Password>, parameters: Option<&RecordBatch>) ->
             Secret::new(text.ok_or_else(|| Error::invalid("bind the password to $1 as text"))?)
         }
     };
-    passwords::hash(&password).await.map(Update::Set)
+    let mut stored = passwords::hash(&password).await?;
+    if scram {
+        let verifier = passwords::scram_verifier(&password).await?;
+        stored = Secret::new(format!("{} {}", stored.expose(), verifier.expose()));
+    }
+    Ok(Update::Set(stored))
 }

@@ -114,6 +114,7 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
             {{- if eq $role "scheduler" }}
             - {name: ANCHO_DEFAULT_REPLICAS, value: {{ $.Values.defaultTableReplicas | default 2 | quote }}}
+            - {name: ANCHO_POSTGRES_LISTEN_PORT, value: "50432"}
             - name: ANCHO_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
@@ -147,6 +148,7 @@ spec:
             - {name: flight, containerPort: 50051}
             - {name: internal, containerPort: 50052}
             - {name: http, containerPort: 8090}
+            - {name: postgres, containerPort: 50432}
             {{- else }}
             - {name: internal, containerPort: 50053}
             {{- end }}

@@ -9,3 +9,4 @@ spec:
   ports:
     - {name: flight, port: 50051}
     - {name: http, port: 8090}
+    - {name: postgres, port: 50432}

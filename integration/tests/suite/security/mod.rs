@@ -6,5 +6,6 @@ mod jwt;
 mod lifecycle;
 mod matrix;
 mod openapi;
+mod postgres;
 mod server;
 mod tls;

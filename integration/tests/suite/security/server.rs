@@ -33,17 +33,28 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) async fn start(schedulers: u64, executors: usize, token_lifetime: Duration) -> Result<Self> {
+        Self::start_with(schedulers, executors, token_lifetime, false).await
+    }
+
+    pub(super) async fn start_with(
+        schedulers: u64,
+        executors: usize,
+        token_lifetime: Duration,
+        scram: bool,
+    ) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let files = dir.path().canonicalize()?.join("files");
         std::fs::create_dir(&files)?;
         let mut auth = AuthOptions::default();
         auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
         auth.token_lifetime = token_lifetime;
+        auth.scram = scram;
         auth.login_failures = u16::MAX;
         let provider = Provider::new()?;
         auth.jwt = Some(provider.publish(&dir.path().join("jwks.json"))?);
         let mut more = StartOptions::default();
         more.auth = Some(auth);
+        more.postgres.address = Some((Ipv4Addr::LOCALHOST, 0).into());
         more.audit_log = Some(dir.path().join("audit.log"));
 
         let mut addresses = BTreeMap::new();
@@ -84,6 +95,10 @@ impl Server {
 
     pub(super) fn http_url(&self, scheduler: usize) -> String {
         format!("http://{}", self.schedulers[scheduler].http_addr().unwrap())
+    }
+
+    pub(super) fn postgres_url(&self, user: &str, password: &str) -> String {
+        format!("postgresql://{user}:{password}@{}/ancho", self.schedulers[0].postgres_addr().unwrap())
     }
 
     /// A client without credentials.

@@ -130,16 +130,26 @@ mod full {
             let (dir, foreign) = (authority().await?, authority().await?);
             let (own, other) = (dir.path().display().to_string(), foreign.path().display().to_string());
             succeeds(&format!("tls issue --dir {own} --public")).await?;
-            let [flight, http, metrics, internal] = [free_port()?, free_port()?, free_port()?, free_port()?];
+            let [flight, http, metrics, internal, postgres] =
+                [free_port()?, free_port()?, free_port()?, free_port()?, free_port()?];
             let scheduler = format!(
                 "scheduler --tls-dir {own} --tls-metrics --tls-cert {own}/public.crt --tls-key {own}/public.key \
-                 --flight-port {flight} --http-port {http} --metrics-port {metrics} --internal-port {internal}"
+                 --flight-port {flight} --http-port {http} --metrics-port {metrics} --internal-port {internal} \
+                 --postgres-port {postgres}"
             );
             let _scheduler = node_that_prints(&scheduler, "Flight SQL grpc+tls://").await?;
 
             list_actions(&format!("grpc://127.0.0.1:{flight}"), dir.path()).await?;
             let refused = Client::new(&format!("grpc://127.0.0.1:{flight}"))?.query("SELECT 1").await.err();
             assert!(format!("{refused:?}").contains("this port requires TLS"), "{refused:?}");
+            for (mode, expected) in [("verify-full", "postgresql\n"), ("disable", "this port requires TLS")] {
+                let url =
+                    format!("postgresql://a@localhost:{postgres}/ancho?sslmode={mode}&sslrootcert={own}/{CA_FILE}");
+                let mut psql = Command::new("psql");
+                psql.args(["-XAtc", "SHOW dialect"]).arg(url).kill_on_drop(true);
+                let (_, text) = outcome(psql).await?;
+                assert!(text.contains(expected), "{text}");
+            }
             for port in [http, metrics] {
                 let (_, text) = curl(dir.path(), &[&format!("http://127.0.0.1:{port}/health")]).await?;
                 assert_eq!(text, "this port requires TLS: connect with https://\n");

@@ -249,6 +249,9 @@ impl Deployment {
         ensure!(format!("{plaintext:?}").contains("requires TLS"), "{plaintext:?}");
         let reply = self.http(0, 8090, "/v1/cluster").await?;
         ensure!(reply.contains("requires TLS"), "{reply}");
+        let postgres = format!("postgresql://admin@{}:50432/ancho", self.address(0));
+        let refusal = crate::postgres::harness::connect(&postgres).await.err();
+        ensure!(format!("{refusal:?}").contains("requires TLS"), "{refusal:?}");
         let anonymous = self.anonymous_client()?;
         for client in [anonymous.with_password("admin", "admin"), anonymous] {
             let refusal = client.query("SELECT 1").await.err();

@@ -27,7 +27,8 @@ pub struct User {
     pub id: String,
     /// Without a role, the user has only what was granted.
     pub role: Option<Role>,
-    /// Argon2id hash in PHC format. Without one, only API keys work.
+    /// Argon2id hash in PHC format. Without one, only API keys work. With `--postgres-scram`, a space and the SCRAM
+    /// verifier follow.
     pub password_hash: Option<Secret>,
     /// How often the password was changed.
     pub password_version: u64,
@@ -152,6 +153,25 @@ pub enum UserChange {
         /// When it can be forgotten.
         expires_ms: u64,
     },
+}
+
+impl User {
+    /// The Argon2 hash and the SCRAM verifier in a [`User::password_hash`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split_hash(stored: &Secret) -> (&str, Option<&str>) {
+        stored.expose().split_once(' ').map_or((stored.expose(), None), |(hash, verifier)| (hash, Some(verifier)))
+    }
+}
+
+impl UserChange {
+    pub(super) fn has_scram_verifier(&self) -> bool {
+        match self {
+            Self::Create { password_hash: Some(stored), .. }
+            | Self::Alter { password_hash: Update::Set(stored), .. } => User::split_hash(stored).1.is_some(),
+            _ => false,
+        }
+    }
 }
 
 /// What happens to an optional attribute.

@@ -8,6 +8,8 @@ mod credentials;
 mod flight_layer;
 mod http_layer;
 pub mod rules;
+#[doc(hidden)]
+pub mod scram;
 
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -52,6 +54,29 @@ pub trait Authenticator: fmt::Debug + Send + Sync + 'static {
         route: &'a str,
         peer: Option<SocketAddr>,
     ) -> BoxFuture<'a, Result<()>>;
+
+    /// The role of a user who logged in earlier; an error if the credential is no longer valid.
+    #[doc(hidden)]
+    fn current_role(&self, user: &Identity) -> Result<Option<Role>> {
+        Ok(user.role)
+    }
+
+    /// The verifier for a SCRAM exchange, whether or not the user exists; `None` if SCRAM is off.
+    #[doc(hidden)]
+    fn scram_verifier<'a>(&'a self, _user: &'a str) -> BoxFuture<'a, Result<Option<Secret>>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Ends a SCRAM exchange. `proved` is its verifier if the client knew the password.
+    #[doc(hidden)]
+    fn finish_scram<'a>(
+        &'a self,
+        _user: &'a str,
+        _proved: Option<&'a Secret>,
+        _peer: SocketAddr,
+    ) -> BoxFuture<'a, Result<Identity, Rejection>> {
+        Box::pin(async { Err(Error::unauthenticated("SCRAM is off").into()) })
+    }
 }
 
 /// An authenticator shared by the front ends.

@@ -26,6 +26,7 @@ const HTTP: &[u8] = b"http/1.1";
 pub(super) struct Public {
     pub(super) grpc: Arc<ServerConfig>,
     pub(super) http: Arc<ServerConfig>,
+    pub(super) postgres: Arc<ServerConfig>,
     pub(super) expiry: u64,
 }
 
@@ -45,7 +46,7 @@ impl Public {
             config.alpn_protocols = vec![protocol.to_vec()];
             Ok(Arc::new(config))
         };
-        Ok(Self { grpc: config(GRPC)?, http: config(HTTP)?, expiry })
+        Ok(Self { grpc: config(GRPC)?, http: config(HTTP)?, postgres: config(b"postgresql")?, expiry })
     }
 }
 

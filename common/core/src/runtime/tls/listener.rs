@@ -40,6 +40,9 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// The first byte of a TLS handshake. No HTTP request starts with it.
 const HANDSHAKE_RECORD: u8 = 22;
 
+/// The name of the PostgreSQL port, which has the TLS settings of Flight SQL.
+const POSTGRES: &str = "postgres";
+
 static WARNINGS: Throttle = Throttle::new(Duration::from_secs(1));
 
 /// A port with the TLS settings of the process. Each request that arrives has a [`Connection`] as an extension.
@@ -58,6 +61,13 @@ impl Listener {
     #[must_use]
     pub fn new(tcp: TcpListener, port: Port) -> Self {
         Self::with_tls(tcp, port, installed())
+    }
+
+    /// For the PostgreSQL port, whose clients ask for TLS in plaintext: see [`Socket::start_postgres_tls`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn before_tls(tcp: TcpListener) -> Self {
+        Self::with_tls(tcp, Port::Flight, None)
     }
 
     pub(super) fn with_tls(tcp: TcpListener, port: Port, tls: Option<Arc<Tls>>) -> Self {
@@ -105,7 +115,7 @@ impl Listener {
             let Some(tls) = self.tls.clone() else { return Socket::new(stream, Connection::new(peer, false)) };
             if is_full && let Some((_, oldest)) = self.pending.pop_front() {
                 oldest.abort();
-                count_failure(self.port);
+                count_failure(self.port.name());
             }
             let handshake = self.handshakes.spawn(establish(stream, peer, self.port, tls));
             self.pending.push_back((Instant::now(), handshake));
@@ -137,32 +147,57 @@ async fn establish(stream: TcpStream, peer: SocketAddr, port: Port, tls: Arc<Tls
     timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await.ok()?.ok().filter(|read| *read > 0)?;
     let left = deadline.saturating_duration_since(Instant::now());
     if first[0] != HANDSHAKE_RECORD {
-        if tls.accepts_plaintext(port) {
-            metrics::counter!("ancho_tls_plaintext_connections_total", "port" => port.name()).increment(1);
+        if admit_plaintext(tls.accepts_plaintext(port), peer, port.name()) {
             return Some(Socket::new(stream, Connection::new(peer, false)));
         }
-        report(peer, port, "the peer sent plaintext, and this port requires TLS");
         let _ = timeout(left, plaintext::refuse(stream, port)).await;
         return None;
     }
     let acceptor = TlsAcceptor::from(tls.server(port)?);
     match timeout(left, acceptor.accept(buffered(stream))).await {
         Ok(Ok(stream)) => return Some(Socket::new(stream, Connection::new(peer, true))),
-        Ok(Err(error)) => report(peer, port, &of_handshake(&error)),
-        Err(_) => report(peer, port, "the handshake timed out"),
+        Ok(Err(error)) => report(peer, port.name(), &of_handshake(&error)),
+        Err(_) => report(peer, port.name(), "the handshake timed out"),
     }
     None
 }
 
-fn report(peer: SocketAddr, port: Port, cause: &str) {
-    count_failure(port);
-    if WARNINGS.allows() {
-        tracing::warn!(%peer, port = port.name(), "refused a connection: {cause}");
+impl Socket {
+    /// Runs the handshake that a PostgreSQL client has asked for. The caller limits the time.
+    #[doc(hidden)]
+    pub async fn start_postgres_tls(self) -> Option<Self> {
+        let (peer, acceptor) = (self.connection.peer(), TlsAcceptor::from(installed()?.postgres_server()?));
+        let stream = acceptor.accept(buffered(self)).await;
+        let stream = stream.inspect_err(|error| report(peer, POSTGRES, &of_handshake(error))).ok()?;
+        Some(Self::new(stream, Connection::new(peer, true)))
     }
 }
 
-fn count_failure(port: Port) {
-    metrics::counter!("ancho_tls_handshake_failures_total", "port" => port.name()).increment(1);
+/// Whether a PostgreSQL client may log in without TLS.
+#[doc(hidden)]
+pub fn admit_postgres_plaintext(peer: SocketAddr) -> bool {
+    let tls = installed().filter(|tls| tls.postgres_server().is_some());
+    tls.is_none_or(|tls| admit_plaintext(tls.accepts_plaintext(Port::Flight), peer, POSTGRES))
+}
+
+fn admit_plaintext(is_accepted: bool, peer: SocketAddr, port: &'static str) -> bool {
+    if is_accepted {
+        metrics::counter!("ancho_tls_plaintext_connections_total", "port" => port).increment(1);
+    } else {
+        report(peer, port, "the peer sent plaintext, and this port requires TLS");
+    }
+    is_accepted
+}
+
+fn report(peer: SocketAddr, port: &'static str, cause: &str) {
+    count_failure(port);
+    if WARNINGS.allows() {
+        tracing::warn!(%peer, port, "refused a connection: {cause}");
+    }
+}
+
+fn count_failure(port: &'static str) {
+    metrics::counter!("ancho_tls_handshake_failures_total", "port" => port).increment(1);
 }
 
 /// Gives the extension the type that it has on gRPC requests.

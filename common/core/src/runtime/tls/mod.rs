@@ -18,8 +18,6 @@ mod tcp;
 mod verifier;
 
 pub(crate) use self::connect::NodeConnector;
-#[doc(hidden)]
-pub use self::tcp::connect_tcp;
 pub use self::{
     connect::client_endpoint,
     connection::Connection,
@@ -28,6 +26,8 @@ pub use self::{
     setup::{Mode, Options, Port, install, is_served_on},
     socket::Socket,
 };
+#[doc(hidden)]
+pub use self::{listener::admit_postgres_plaintext, tcp::connect_tcp};
 
 /// The DNS name that makes a certificate a node's. It is never resolved, and has too few labels for a wildcard to match it.
 pub const NODE_NAME: &str = "ancho-node.internal";

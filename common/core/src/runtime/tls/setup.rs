@@ -135,6 +135,11 @@ impl Tls {
         }
     }
 
+    pub(super) fn postgres_server(&self) -> Option<Arc<ServerConfig>> {
+        let public = self.public.as_ref().map(|public| public.get().postgres.clone());
+        public.or_else(|| self.node.as_ref().map(|node| node.get().public.postgres.clone()))
+    }
+
     /// `None` if other nodes are called in plaintext.
     pub(super) fn client(&self) -> Option<Arc<ClientConfig>> {
         self.node.as_ref().filter(|_| self.options.mode != Mode::Allow).map(|node| node.get().client.clone())

@@ -5,10 +5,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use tokio::{
-    io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tonic::transport::server::Connected;
 
 use super::connection::Connection;
@@ -17,7 +14,7 @@ use super::connection::Connection;
 const READ_BUFFER: usize = 64 << 10;
 
 /// The stream to run TLS over.
-pub(super) fn buffered(stream: TcpStream) -> BufReader<TcpStream> {
+pub(super) fn buffered<S: AsyncRead>(stream: S) -> BufReader<S> {
     BufReader::with_capacity(READ_BUFFER, stream)
 }
 

@@ -1,5 +1,5 @@
 //! The ways to call a scheduler, each with the credentials of any caller.
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use ancho_common::{
     error::{Error, ErrorKind},
@@ -17,7 +17,10 @@ use futures::{TryStreamExt, stream};
 use serde_json::Value;
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
-use crate::security::server::{LIMIT, Server};
+use crate::{
+    postgres::harness::connect,
+    security::server::{ADMIN_AUTHORIZATION, ADMIN_PASSWORD, LIMIT, Server},
+};
 
 #[derive(Debug)]
 pub(super) enum Call {
@@ -33,6 +36,8 @@ pub(super) enum Call {
     Query(String),
     /// `DoPut` of a statement.
     Update(String),
+    /// A simple query on the PostgreSQL port.
+    Postgres(String),
     /// Bulk ingestion into `t`.
     Ingest,
 }
@@ -44,6 +49,7 @@ pub(super) struct Connections {
     http: reqwest::Client,
     url: String,
     sql: Client,
+    postgres: SocketAddr,
     pub(super) flight: FlightServiceClient<Channel>,
 }
 
@@ -54,6 +60,7 @@ impl Connections {
             http: reqwest::Client::builder().no_proxy().timeout(LIMIT).build()?,
             url: server.http_url(0),
             sql: server.client()?,
+            postgres: server.schedulers[0].postgres_addr().context("no PostgreSQL port")?,
             flight: FlightServiceClient::new(channel),
         })
     }
@@ -73,6 +80,7 @@ impl Connections {
             }
             Call::Query(text) => sql.query(text).await.map(drop).map_err(|failure| failure.error),
             Call::Update(text) => sql.update(text).await.map(drop).map_err(|failure| failure.error),
+            Call::Postgres(text) => self.postgres(text, authorization).await,
             Call::Ingest => {
                 let rows = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1])) as _)])?;
                 sql.append("t", rows).await.map(drop).map_err(|failure| failure.error)
@@ -99,6 +107,25 @@ impl Connections {
         let error = || Error::new(kind.unwrap_or(ErrorKind::Internal), format!("{status} {body}"));
         let outcome = if status < 400 { Ok(()) } else { Err(error()) };
         Ok((outcome, body))
+    }
+
+    /// The port takes passwords and API keys. A key needs no user name.
+    async fn postgres(&self, sql: &str, authorization: Option<&str>) -> Outcome {
+        let (user, password) = match authorization {
+            Some(ADMIN_AUTHORIZATION) => ("admin", ADMIN_PASSWORD),
+            other => ("", other.unwrap_or_default().trim_start_matches("Bearer ")),
+        };
+        let url = format!("host=127.0.0.1 port={} user='{user}' password='{password}'", self.postgres.port());
+        let outcome = async { connect(&url).await?.batch_execute(sql).await }.await;
+        outcome.map_err(|error| {
+            let kind = match error.code().map(|state| state.code()) {
+                Some("28P01") => ErrorKind::Unauthenticated,
+                Some("42501") => ErrorKind::PermissionDenied,
+                Some("XX000") | None => ErrorKind::Internal,
+                Some(_) => ErrorKind::Invalid,
+            };
+            Error::new(kind, format!("{error:?}"))
+        })
     }
 
     async fn submit(&self, sql: &str, authorization: Option<&str>) -> Result<Outcome> {

@@ -21,7 +21,12 @@ const PRIVILEGES: [(&str, &str); 6] = [
 /// Sends a statement in every way, or in one if it is to succeed.
 async fn expect(matrix: &mut Matrix, sql: &str, bearer: &str, case: &str, is_allowed: bool) -> Result<()> {
     let (text, authorization) = (|| sql.to_owned(), format!("Bearer {bearer}"));
-    let ways = [Call::Query(text()), Call::Http("POST", "/v1/sql".to_owned(), text()), Call::Submit(text())];
+    let ways = [
+        Call::Query(text()),
+        Call::Http("POST", "/v1/sql".to_owned(), text()),
+        Call::Submit(text()),
+        Call::Postgres(text()),
+    ];
     let (count, expected) = if is_allowed { (1, None) } else { (ways.len(), Some(ErrorKind::PermissionDenied)) };
     for call in &ways[..count] {
         let outcome = matrix.connections.send(call, Some(&authorization)).await?;

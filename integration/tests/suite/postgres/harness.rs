@@ -1,0 +1,46 @@
+//! Clients of the PostgreSQL port, and their comparison with PostgreSQL itself.
+use ancho_benchmarks::python::PythonEnv;
+use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, turns};
+use anyhow::Result;
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+
+use crate::python::python_in;
+
+const REQUIREMENTS: &str = include_str!("../../../python/postgres-client-requirements.txt");
+
+pub(crate) async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
+    let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+/// The rows of a simple query, such as `1|a|NULL`.
+pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>, tokio_postgres::Error> {
+    let messages = client.simple_query(sql).await?;
+    let rows = messages.iter().filter_map(|message| match message {
+        SimpleQueryMessage::Row(row) => {
+            Some((0..row.len()).map(|at| row.get(at).unwrap_or("NULL")).collect::<Vec<_>>().join("|"))
+        }
+        _ => None,
+    });
+    Ok(rows.collect())
+}
+
+/// The SQLSTATE of a simple query; `00000` if it succeeds.
+pub(crate) async fn sqlstate(client: &Client, sql: &str) -> String {
+    match client.simple_query(sql).await {
+        Ok(_) => "00000".to_owned(),
+        Err(error) => error.code().map_or_else(|| format!("{error:?}"), |state| state.code().to_owned()),
+    }
+}
+
+/// Runs a module of `python/postgres_clients/` against a new cluster and a new PostgreSQL, and compares.
+pub(crate) async fn compare_client(module: &str) -> Result<()> {
+    let _turn = turns::shared().await?;
+    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure_cached("postgres-clients", REQUIREMENTS)).await??;
+    let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
+    postgres.execute("CREATE DATABASE ancho").await?;
+    let reference = format!("postgresql://postgres@127.0.0.1:{}/ancho", postgres.port());
+    python_in(&python, &["postgres_clients", module, &cluster.postgres_url(), &reference]).await?;
+    cluster.stop().await
+}

@@ -1,0 +1,99 @@
+//! Errors and notices as clients get them, and the SQLSTATEs that only this protocol has.
+use std::{fmt::Display, io};
+
+use ancho_core::error::{Error, ErrorKind};
+use pgwire::{error::PgWireError, messages::response::ErrorResponse};
+
+pub(super) const CONNECTION_FAILURE: &str = "08006";
+pub(super) const PROTOCOL_VIOLATION: &str = "08P01";
+pub(super) const BAD_ENCODING: &str = "22021";
+pub(super) const NO_TRANSACTION: &str = "25P01";
+pub(super) const UNDEFINED_STATEMENT: &str = "26000";
+pub(super) const LOGIN_REFUSED: &str = "28000";
+pub(super) const BAD_PASSWORD: &str = "28P01";
+pub(super) const UNDEFINED_CURSOR: &str = "34000";
+pub(super) const UNDEFINED_DATABASE: &str = "3D000";
+pub(super) const SYNTAX: &str = "42601";
+pub(super) const DUPLICATE_CURSOR: &str = "42P03";
+pub(super) const DUPLICATE_STATEMENT: &str = "42P05";
+pub(super) const TOO_MANY_CONNECTIONS: &str = "53300";
+pub(super) const LIMIT_EXCEEDED: &str = "54000";
+pub(super) const WRONG_STATE: &str = "55000";
+pub(super) const SHUTDOWN: &str = "57P01";
+
+/// libpq takes a longer error for garbage while it connects.
+const MAX_TEXT_BYTES: usize = 16 << 10;
+
+pub(super) type Result<T> = std::result::Result<T, Failure>;
+
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub sqlstate: &'static str,
+    pub kind: ErrorKind,
+    /// It ends the connection.
+    pub is_fatal: bool,
+    message: String,
+    routine: Option<&'static str>,
+}
+
+impl Failure {
+    pub fn new(sqlstate: &'static str, message: impl Into<String>) -> Self {
+        Self { sqlstate, kind: ErrorKind::Invalid, is_fatal: false, message: message.into(), routine: None }
+    }
+
+    pub fn fatal(self) -> Self {
+        Self { is_fatal: true, ..self }
+    }
+
+    pub fn malformed(cause: impl Display) -> Self {
+        Self::new(PROTOCOL_VIOLATION, format!("invalid message: {cause}")).fatal()
+    }
+
+    pub fn disconnected() -> Self {
+        Self { kind: ErrorKind::Cancelled, ..Self::new(CONNECTION_FAILURE, "the client disconnected").fatal() }
+    }
+
+    pub fn cancelled() -> Self {
+        Error::new(ErrorKind::Cancelled, "the client cancelled the statement").into()
+    }
+
+    pub fn changed_result() -> Self {
+        let error = Error::unsupported("the columns of the prepared statement have changed; prepare it again");
+        Self::of_encoding(error)
+    }
+
+    /// If rows do not fit their description, this routine's name makes drivers prepare the statement again.
+    pub fn of_encoding(error: Error) -> Self {
+        Self { routine: (error.kind == ErrorKind::Unsupported).then_some("RevalidateCachedQuery"), ..Self::from(error) }
+    }
+
+    pub fn response(&self) -> ErrorResponse {
+        let mut fields = fields(if self.is_fatal { "FATAL" } else { "ERROR" }, self.sqlstate, &self.message);
+        fields.extend(self.routine.map(|routine| (b'R', routine.to_owned())));
+        ErrorResponse::new(fields)
+    }
+}
+
+/// The fields of an error or a notice. A message may quote a value, whose zero byte would end the field.
+pub(super) fn fields(severity: &str, sqlstate: &str, message: &str) -> Vec<(u8, String)> {
+    let message = message[..message.floor_char_boundary(MAX_TEXT_BYTES)].replace('\0', " ");
+    vec![(b'S', severity.to_owned()), (b'V', severity.to_owned()), (b'C', sqlstate.to_owned()), (b'M', message)]
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { kind: error.kind, ..Self::new(error.sqlstate(), error.message) }
+    }
+}
+
+impl From<PgWireError> for Failure {
+    fn from(error: PgWireError) -> Self {
+        Self::malformed(error)
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(_: io::Error) -> Self {
+        Self::disconnected()
+    }
+}

@@ -1,0 +1,101 @@
+//! A prepared statement: what its text asks for, decided once.
+use ancho_core::error::Error;
+use arrow::datatypes::SchemaRef;
+
+use super::{
+    connection::Connection,
+    copy::CopyStatement,
+    cursor::{self, CursorStatement, Declare, Fetch},
+    failure::Result,
+    parameters::{self, Parameters},
+    portal::FRONTEND,
+    tag::Tag,
+};
+use crate::{
+    block::{Block, Deallocate, deallocates},
+    handle::StatementHandle,
+    metrics::{Measured, StatementMeter},
+    service::StatementKind,
+};
+
+pub(super) enum Statement {
+    Empty,
+    /// For [`Block::control`].
+    Control(String),
+    Deallocate(Deallocate, String),
+    Copy(Box<CopyStatement>),
+    Sql(Planned),
+    Declare(Declare, Planned),
+    Fetch(Fetch),
+    Close(Option<String>),
+}
+
+/// A statement that the scheduler runs.
+pub(super) struct Planned {
+    pub handle: StatementHandle,
+    pub parameters: Parameters,
+    /// `None` if it returns no rows.
+    pub columns: Option<SchemaRef>,
+    pub tag: Tag,
+}
+
+impl Statement {
+    pub fn planned(&self) -> Option<&Planned> {
+        match self {
+            Self::Sql(planned) | Self::Declare(_, planned) => Some(planned),
+            _ => None,
+        }
+    }
+
+    /// Whether it runs in a transaction, rather than controlling one.
+    pub fn is_transactional(&self) -> bool {
+        !matches!(self, Self::Empty | Self::Control(_))
+    }
+}
+
+impl Connection {
+    /// `sql` is one statement, and `declared` has the OIDs of its first parameters.
+    pub(super) async fn prepare(&mut self, sql: &str, declared: &[u32]) -> Result<Statement> {
+        if Block::controls(sql) {
+            return Ok(Statement::Control(sql.to_owned()));
+        }
+        self.block.check()?;
+        if let Some(which) = deallocates(sql) {
+            return Ok(Statement::Deallocate(which, sql.to_owned()));
+        }
+        if let Some(copy) = CopyStatement::parse(sql)? {
+            return Ok(Statement::Copy(Box::new(copy)));
+        }
+        Ok(match cursor::parse(sql)? {
+            None => Statement::Sql(self.plan(sql, declared).await?),
+            Some(CursorStatement::Declare(declare, query)) => {
+                let planned = self.plan(query, declared).await?;
+                if planned.handle.kind != StatementKind::Query {
+                    return Err(Error::unsupported("a cursor needs a query that changes nothing").into());
+                }
+                Statement::Declare(declare, planned)
+            }
+            Some(CursorStatement::Fetch(fetch)) => Statement::Fetch(fetch),
+            Some(CursorStatement::Close(name)) => Statement::Close(name),
+        })
+    }
+
+    async fn plan(&mut self, sql: &str, declared: &[u32]) -> Result<Planned> {
+        let (statements, transaction) = (self.statements(), self.block.transaction());
+        let meter = StatementMeter::start(FRONTEND, Measured::Prepare);
+        let work = Box::pin(async { meter.finish(parameters::prepare(&statements, sql, declared, transaction).await) });
+        let (prepared, parameters) = self.wire.unless_cancelled(&self.cancel.token, work).await?;
+        let (handle, schema) = (prepared.handle, prepared.schema);
+        let columns = (handle.kind == StatementKind::Query || !schema.fields().is_empty()).then_some(schema);
+        Ok(Planned { tag: Tag::of(&handle.sql, handle.kind), handle, parameters, columns })
+    }
+
+    /// The columns that a statement returns.
+    pub(super) fn columns(&mut self, statement: &Statement) -> Option<SchemaRef> {
+        match statement {
+            Statement::Sql(planned) => planned.columns.clone(),
+            Statement::Fetch(fetch) if !fetch.discards => self.portals.get(&fetch.name).ok()?.columns.clone(),
+            _ => None,
+        }
+    }
+}
