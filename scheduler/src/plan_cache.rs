@@ -1,4 +1,4 @@
-//! The plan cache: look-ups, inserts and the plans of queries, by statement and scope.
+//! The plan cache: look-ups, inserts and the plans of queries, by statement, scope and dialect.
 //!
 //! An entry may be used on every state on which its [`Basis`] holds. It has no rows and grants no privilege.
 use std::{
@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_common::dialect::SqlDialect;
 use ancho_planner::{catalog::scope::Scope, reuse::basis::Basis};
 use arrow::{array::RecordBatch, util::display::array_value_to_string};
 use moka::{Expiry, policy::EvictionPolicy, sync::Cache};
@@ -30,6 +31,7 @@ pub(crate) const BETWEEN_CALLS: Duration = Duration::from_secs(10);
 #[derive(Clone, PartialEq)]
 pub(crate) struct Key {
     scope: Scope,
+    dialect: SqlDialect,
     /// The statement's shape, or its text if the plan depends on its literals.
     text: String,
     /// The parameters, if the plan depends on them.
@@ -38,10 +40,11 @@ pub(crate) struct Key {
 
 impl Key {
     /// `None` if the statement is too large to be cached.
-    pub(crate) fn of(scope: Scope, text: &str, values: Option<&RecordBatch>) -> Option<Self> {
+    pub(crate) fn of(scope: Scope, dialect: SqlDialect, text: &str, values: Option<&RecordBatch>) -> Option<Self> {
         let is_small = |row: &RecordBatch| row.num_rows() == 1 && row.get_array_memory_size() <= MAX_PARAMETER_BYTES;
         (text.len() <= MAX_SQL_BYTES && values.is_none_or(is_small)).then(|| Self {
             scope,
+            dialect,
             text: text.to_owned(),
             values: values.cloned(),
         })
@@ -139,12 +142,12 @@ mod tests {
     use super::*;
 
     fn key(text: &str) -> Key {
-        Key::of(Scope::default(), text, None).unwrap()
+        Key::of(Scope::default(), SqlDialect::Ancho, text, None).unwrap()
     }
 
     fn bound(value: impl Array + 'static) -> Option<Key> {
         let row = RecordBatch::try_from_iter([("$1", Arc::new(value) as _)]).unwrap();
-        Key::of(Scope::default(), "a", Some(&row))
+        Key::of(Scope::default(), SqlDialect::Ancho, "a", Some(&row))
     }
 
     fn entry(plan: usize) -> Arc<Entry<usize>> {
@@ -156,6 +159,7 @@ mod tests {
         let (cache, instant) = (PlanCache::default(), TimestampSecondArray::from(vec![1]));
         let tokyo = Scope { time_zone: Some("Asia/Tokyo".into()), ..Scope::default() };
         let mut keys = vec![key("a"), key("b"), Key { scope: tokyo, ..key("a") }];
+        keys.push(Key { dialect: SqlDialect::PostgreSql, ..key("a") });
         keys.extend([0.0, -0.0, f64::NAN].map(|value| bound(Float64Array::from(vec![value])).unwrap()));
         keys.extend([instant.clone(), instant.with_timezone("+09:00")].map(|value| bound(value).unwrap()));
         keys.extend([None, Some("")].map(|value| bound(StringArray::from(vec![value])).unwrap()));
@@ -194,6 +198,6 @@ mod tests {
     #[test]
     fn large_texts_and_parameters_have_no_key() {
         assert!(bound(StringArray::from(vec!["a".repeat(MAX_PARAMETER_BYTES)])).is_none());
-        assert!(Key::of(Scope::default(), &"a".repeat(MAX_SQL_BYTES + 1), None).is_none());
+        assert!(Key::of(Scope::default(), SqlDialect::Ancho, &"a".repeat(MAX_SQL_BYTES + 1), None).is_none());
     }
 }

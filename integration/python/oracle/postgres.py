@@ -65,10 +65,9 @@ class Postgres:
     """A connection."""
 
     def __init__(self, directory: str) -> None:
+        self.address = f"host={directory} port=5432 user=oracle dbname=postgres"
         options = "-c TimeZone=UTC -c IntervalStyle=iso_8601 -c statement_timeout=60s"
-        self._connection = psycopg.connect(
-            host=directory, port=5432, user="oracle", dbname="postgres", autocommit=True, options=options
-        )
+        self._connection = psycopg.connect(self.address, autocommit=True, options=options)
         self._connection.adapters.register_loader("interval", _IntervalLoader)
 
     def query(self, sql: str) -> Result:

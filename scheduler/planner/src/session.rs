@@ -163,12 +163,16 @@ impl Sessions {
         let mut planners = SessionStateDefaults::default_expr_planners();
         planners.insert(0, ancho_sql::ast::array_strings::expr_planner());
         planners.insert(0, ancho_sql::ast::outer_tables::expr_planner());
+        planners.insert(0, ancho_sql::dialect::expr_planner());
+        planners.insert(0, ancho_sql::ast::typed_operators::expr_planner());
         let mut base = rules::session_builder(colocate)
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
             .with_expr_planners(planners)
-            .with_type_planner(Arc::new(workarounds::float_precision::FloatPrecision))
+            .with_type_planner(Arc::new(ancho_sql::ast::catalog_forms::CatalogTypes(
+                workarounds::float_precision::FloatPrecision,
+            )))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
             .with_distributed_planner()
             .with_distributed_worker_resolver(Workers(Vec::new()))
@@ -195,6 +199,7 @@ impl Sessions {
         base.register_expr_planner(workarounds::time::expr_planner())?;
         base.register_expr_planner(workarounds::sort_keys::expr_planner())?;
         base.register_expr_planner(ancho_sql::ast::booleans::expr_planner())?;
+        base.register_relation_planner(ancho_sql::dialect::relation_planner())?;
         for aggregate in aggregates() {
             base.register_udaf(aggregate)?;
         }

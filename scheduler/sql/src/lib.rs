@@ -6,10 +6,13 @@
 //! * [`ast`] – syntax trees
 //! * [`logical`] – logical plans
 //! * [`decorrelate`] – correlated subqueries
+//! * `dialect` – PostgreSQL's values, types and column names
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
 mod compat;
 pub mod decorrelate;
+#[doc(hidden)]
+pub mod dialect;
 pub mod limits;
 pub mod logical;
 pub mod parse;

@@ -5,7 +5,10 @@
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
 //! run after planning has failed on an unknown column, and `ast::subquery_names` gives a second plan where names may clash.
 //! `ast::key_groups` is called by the planner, which knows the tables' keys.
+use std::{collections::HashSet, pin::Pin};
+
 use ancho_core::{
+    dialect::SqlDialect,
     error::{Condition, Error, Result},
     walk::Shared,
 };
@@ -29,13 +32,14 @@ use datafusion::{
 use crate::{
     ast::{
         booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
-        inner_values, join_using, named_windows, outer_tables, output_names, repeated_series, row_values, shorthands,
-        subquery_names, time_forms, wildcards,
+        inner_values, join_using, named_windows, outer_tables, output_names, repeated_series, row_values,
+        set_functions, shorthands, subquery_names, time_forms, typed_operators, wildcards,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
         values,
     },
+    dialect::{marks, names, relations, spellings},
     limits,
     logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
     parse::{positions, precedence},
@@ -65,8 +69,11 @@ pub const SIMPLIFY_QUANTIFIERS: &str = "ancho_simplify_quantifiers";
 pub const PASSES: &[(&str, Pass)] = &[
     // First: the others recurse over the tree.
     ("limit_statement", Pass::Statement(limits::admit)),
+    // Before any pass changes what a column is named after.
+    ("dialect_spellings", Pass::Statement(|sql| done(|| spellings::rewrite(sql)))),
     ("precedence", Pass::Statement(|sql| done(|| precedence::restore(&mut Shared(sql))))),
     ("positions", Pass::Statement(|sql| positions::resolve(&mut Shared(sql)))),
+    ("catalog_forms", Pass::Statement(|sql| done(|| crate::ast::catalog_forms::rewrite(sql)))),
     ("statement_clauses", Pass::Statement(clauses::resolve)),
     ("volatile_ctes", Pass::Statement(|sql| volatile_ctes::check(sql))),
     ("double_columns", Pass::Result(mark_double_columns)),
@@ -90,9 +97,12 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("sort_keys", Pass::Bound(separate_sort_keys)),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    ("typed_operators", Pass::Bound(typed_operators::mark)),
     ("booleans", Pass::Bound(|sql, _| done(|| booleans::mark(sql)))),
     // After the others, which would work on each copy of a key.
     ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
+    // Last: the others would not recognize what it has marked.
+    ("dialect_marks", Pass::Bound(marks::mark)),
     ("limit_plan", Pass::Plan(limits::admit_plan)),
     ("asof_joins", Pass::Plan(|plan| Ok(asof_join::resolve(plan)?))),
     ("text_types", Pass::Plan(|plan| Ok(text_types::resolve(plan)?))),
@@ -179,17 +189,47 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 /// The statement is wrong.
 pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
     let Statement::Statement(sql) = statement else { return plan_as_written(session, statement).await };
-    let numbered = subquery_names::with_numbered_unnests(&sql);
-    let written = plan_with_fallbacks(session, sql).await;
-    let Some(numbered) = numbered else { return written };
-    match (Box::pin(plan_with_fallbacks(session, numbered)).await, written) {
-        (Ok(plan), Ok(written)) => subquery_names::named_like(plan, &written),
-        (Err(_), Err(error)) => Err(error),
+    let used = set_functions::used_as_columns(&sql);
+    let copy = (!used.is_empty()).then(|| sql.clone());
+    match (plan_with_functions(session, sql, &used, false).await, copy) {
+        (Err(error), Some(sql)) if is_unknown_column(&error) => plan_with_functions(session, sql, &used, true).await,
         (planned, _) => planned,
     }
 }
 
-async fn plan_with_fallbacks(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
+/// Its type is erased, since callers nest futures up to the compiler's limit.
+fn plan_with_functions<'a>(
+    session: &'a SessionState,
+    mut sql: Box<Sql>,
+    used: &'a HashSet<String>,
+    renames: bool,
+) -> Pin<Box<dyn Future<Output = Result<LogicalPlan>> + Send + 'a>> {
+    Box::pin(async move {
+        set_functions::rewrite(&mut sql, session, used, renames)?;
+        let numbered = subquery_names::with_numbered_unnests(&sql);
+        let written = plan_with_fallbacks(session, sql).await;
+        let Some(numbered) = numbered else { return written };
+        match (Box::pin(plan_with_fallbacks(session, numbered)).await, written) {
+            (Ok(plan), Ok(written)) => subquery_names::named_like(plan, &written),
+            (Err(_), Err(error)) => Err(error),
+            (planned, _) => planned,
+        }
+    })
+}
+
+async fn plan_with_fallbacks(session: &SessionState, sql: Box<Sql>) -> Result<LogicalPlan> {
+    let referred = names::referred(&sql);
+    let copy = (!referred.is_empty()).then(|| sql.clone());
+    match (plan_with_own_names(session, sql).await, copy) {
+        (Err(error), Some(mut sql)) if is_unknown_column(&error) => {
+            names::name_referred(&mut sql, &referred);
+            Box::pin(plan_with_own_names(session, sql)).await.map_err(|_| error)
+        }
+        (planned, _) => planned,
+    }
+}
+
+async fn plan_with_own_names(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
     let copy = (output_names::are_used(&sql) || outer_tables::are_used(&mut sql)).then(|| sql.clone());
     match (plan_with_unique_names(session, sql).await, copy) {
         (Err(error), Some(sql)) if is_unknown_column(&error) => {
@@ -237,7 +277,10 @@ async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Re
         replaced = wildcards::resolve(sql, session)?;
         PASSES.iter().try_for_each(|(_, pass)| if let Pass::Bound(run) = pass { run(sql, session) } else { Ok(()) })?;
     }
-    let plan = inner_values::plan(session, statement).await?;
+    let mut plan = inner_values::plan(session, statement).await?;
+    if SqlDialect::of(session.config()).is_postgresql() {
+        plan = relations::type_set_operations(plan)?.data;
+    }
     wildcards::check_replaced(replaced, &plan).map(|()| plan)
 }
 

@@ -1,6 +1,7 @@
 //! The released interface to the plans of announced queries.
 use std::sync::Arc;
 
+use ancho_common::dialect::SqlDialect;
 use ancho_control::state::ClusterState;
 use ancho_planner::catalog::{reads_outside_state, scope::Scope};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
@@ -38,8 +39,8 @@ pub struct RecentPlans {
 impl RecentPlans {
     /// Keeps the plan of an announced query for the call that runs it, unless it reads files, which may change meanwhile.
     pub fn put(&self, sql: &str, parameters: Option<&RecordBatch>, planned: Planned) {
-        if let Some(key) =
-            Key::of(planned.scope.clone(), sql, parameters).filter(|_| !reads_outside_state(&planned.plan))
+        if let Some(key) = Key::of(planned.scope.clone(), SqlDialect::Ancho, sql, parameters)
+            .filter(|_| !reads_outside_state(&planned.plan))
         {
             let entry = Entry { basis: Arc::default(), notices: Vec::new(), plan: planned };
             self.cache.put(key, Arc::new(entry), ANNOUNCED_BYTES, Some(BETWEEN_CALLS));
@@ -48,7 +49,7 @@ impl RecentPlans {
 
     /// The plan of a query that was announced, once.
     pub fn take(&self, sql: &str, parameters: Option<&RecordBatch>, scope: &Scope) -> Option<Planned> {
-        Some(self.cache.take::<Planned>(Key::of(scope.clone(), sql, parameters)?)?.plan.clone())
+        Some(self.cache.take::<Planned>(Key::of(scope.clone(), SqlDialect::Ancho, sql, parameters)?)?.plan.clone())
     }
 }
 

@@ -62,7 +62,7 @@ pub(crate) struct Runner {
 
 impl Runner {
     fn key(&self, context: &RequestContext, shape: &Shape) -> Option<Key> {
-        Key::of(self.engine.scope_of(context), &shape.key, None)
+        Key::of(self.engine.scope_of(context), context.settings.dialect(), &shape.key, None)
     }
 
     fn cached<T: Send + Sync + 'static>(

@@ -17,7 +17,8 @@ use crate::context::StatementContext;
 impl StatementContext {
     /// Parses a statement, and gives each name of a table or view its schema.
     pub(crate) fn parse(&self, sql: &Text, state: &ClusterState) -> Result<Statement> {
-        ignored::collect(&self.request.notices, || self.with_names(state, |names| Statement::parse_in(sql, names)))
+        let parse = || self.with_names(state, |names| Statement::parse_in(sql, names));
+        self.dialect().parse(|| ignored::collect(&self.request.notices, parse))
     }
 
     /// The same for a statement that is to run, which is also authorized.

@@ -1,7 +1,8 @@
-//! The column types `JSON` and `UUID` in `CREATE TABLE` and `ALTER TABLE`.
+//! The column types that are stored as strings, in `CREATE TABLE` and `ALTER TABLE`.
 use std::sync::Arc;
 
 use ancho_common::{
+    dialect::{Declared, SqlDialect},
     error::{Error, Result},
     release::ClusterVersion,
     text_types::TextType,
@@ -32,11 +33,46 @@ pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<Tex
     Ok(text_type.mark(field))
 }
 
+/// A planned column with the length or the form that its type has in PostgreSQL's dialect.
+pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
+    if !SqlDialect::of(session.config()).is_postgresql() || *field.data_type() != DataType::Utf8View {
+        return Ok(field);
+    }
+    let Some(declared) = Declared::from_sql(written)? else { return Ok(field) };
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        topology
+            .state
+            .require(ClusterVersion::V3, &format!("a column of type {declared} in the dialect postgresql"))?;
+    }
+    Ok(declared.mark(field))
+}
+
+/// [`declared`] for each column of a schema, by position.
+pub(super) fn all_declared(session: &SessionState, schema: &Schema, written: &[SqlType]) -> Result<SchemaRef> {
+    let mut fields = schema.fields().to_vec();
+    for (field, written) in fields.iter_mut().zip(written) {
+        *field = Arc::new(declared(session, Field::clone(field), written)?);
+    }
+    Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
+}
+
 /// [`marked`] for each column of a schema, by position.
 pub(super) fn all_marked(session: &SessionState, schema: &Schema, types: &[Option<TextType>]) -> Result<SchemaRef> {
     let fields = schema.fields().iter().enumerate();
     let fields = fields.map(|(at, field)| marked(session, field.as_ref().clone(), types.get(at).copied().flatten()));
     Ok(Arc::new(Schema::new_with_metadata(fields.collect::<Result<Vec<_>>>()?, schema.metadata().clone())))
+}
+
+/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column.
+pub(super) fn check_same_length(table: &Schema, column: &Field) -> Result<()> {
+    let length = |field: &Field| Declared::of(field).and_then(Declared::length);
+    match table.field_with_name(column.name()) {
+        Ok(stored) if length(stored) != length(column) => Err(Error::unsupported(format!(
+            "changing the length of column {} is not supported; add a column of that type and fill it with UPDATE",
+            column.name()
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses `ALTER COLUMN … TYPE` with one of these types, since it would not check the stored values.

@@ -2,8 +2,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
+    release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
 use ancho_frontend::caller::Caller;
@@ -62,7 +63,7 @@ impl CreateView {
         }
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary)?;
-        let sql = query_text(text)?;
+        let sql = SqlDialect::parsing().view(query_text(text)?);
         Ok(Self {
             name: object_name(&name)?,
             query: ViewQuery::parse(&sql, names)?,
@@ -83,7 +84,11 @@ impl CreateView {
             return Ok(0);
         }
         self.check_no_secret()?;
-        let attempt = engine.announcing(state)?;
+        let dialect = SqlDialect::of_stored(&self.sql).0;
+        if dialect.is_postgresql() {
+            state.require(ClusterVersion::V3, "a view in the dialect postgresql")?;
+        }
+        let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
         let plan = attempt.logical(self.query.statement.clone(), None).await?;
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));

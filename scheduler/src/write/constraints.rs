@@ -196,6 +196,7 @@ impl Guard {
 }
 
 fn check_violation(table: &Table, name: &str, condition: &str) -> Error {
+    let condition = ancho_common::dialect::SqlDialect::of_stored(condition).1;
     Error::invalid(format!("a row of table {} violates constraint {name}: CHECK ({condition})", table.name))
         .with(Condition::CheckViolation)
 }

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 pub(crate) use ancho_common::plan::row_checks::MAX_LISTED_ROWS;
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Error, Result},
     workarounds::logical::simplify_expressions,
 };
@@ -81,9 +82,10 @@ pub(crate) fn nullable(fields: &[Arc<Field>]) -> SchemaRef {
     Arc::new(Schema::new(fields.iter().map(|field| Field::clone(field).with_nullable(true)).collect::<Vec<_>>()))
 }
 
-/// Plans expressions that depend on nothing but one row with these columns.
+/// Plans expressions that depend on nothing but one row with these columns. The session's dialect does not apply.
 pub(crate) async fn of_one_row(session: &SessionState, columns: &Schema, sql: &[&str]) -> Result<Projection> {
-    let items: Vec<String> = sql.iter().enumerate().map(|(n, sql)| format!("({sql}) AS __ancho_value_{n}")).collect();
+    let isolated = sql.iter().map(|sql| SqlDialect::Ancho.expression(&format!("({sql})")));
+    let items: Vec<String> = isolated.enumerate().map(|(n, sql)| format!("{sql} AS __ancho_value_{n}")).collect();
     let query = parse_query(&format!("SELECT {} FROM {INPUT}", items.join(", ")))?;
     let rows = table_of(RecordBatch::new_empty(nullable(columns.fields())))?;
     over_input(Box::pin(plan_reading(session, query, rows, None)).await?)

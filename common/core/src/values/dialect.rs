@@ -2,6 +2,9 @@
 //!
 //! When `CAST(…)`, `NOT (…)` and the like fail to parse, the parser reads them again as function calls. A mistake or the
 //! recursion limit inside of thirty such levels would cost a billion attempts.
+mod choice;
+mod declared;
+
 use std::{any::TypeId, cell::Cell, ops::ControlFlow};
 
 use datafusion::{
@@ -15,6 +18,11 @@ use datafusion::{
     },
 };
 
+#[doc(hidden)]
+pub use self::{
+    choice::SqlDialect,
+    declared::{Declared, NUMERIC, NUMERIC_SCALE, jsonb},
+};
 use crate::{runtime::error::Result, values::limits::too_complex};
 
 /// Operands that the parser may begin to read in any statement, and for each byte of it.
@@ -49,6 +57,7 @@ pub fn tokens(dialect: &dyn Dialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
     let mut tokens = tokens.map_err(|error| DataFusionError::from(ParserError::from(error)))?;
     for at in 0..tokens.len() {
         match &mut tokens[at].token {
+            token @ Token::Sharp if SqlDialect::parsing().is_postgresql() => *token = Token::make_keyword("XOR"),
             Token::Number(digits, _) => digits.retain(|digit| digit != '_'),
             Token::Word(word) if word.keyword == Keyword::AS => drop_hint(&mut tokens[at + 1..]),
             _ => {}
@@ -178,6 +187,22 @@ impl Dialect for Bounded {
     /// `||` binds less than arithmetic; the generic dialect puts it beside `*`, and the JSON operators below `=`.
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
         use Token::{Arrow, HashArrow, HashLongArrow, LongArrow, StringConcat};
+        if SqlDialect::parsing().is_postgresql() {
+            let next = &parser.peek_token_ref().token;
+            if *next == Token::Caret {
+                return Some(Ok(self.prec_value(Precedence::MulDivModOp) + 1));
+            }
+            if matches!(next, Token::Pipe | Token::Ampersand | Token::ShiftLeft | Token::ShiftRight)
+                || is(next, &[Keyword::XOR])
+            {
+                return Some(Ok(self.prec_value(Precedence::PlusMinus) - 1));
+            }
+        }
+        if let Token::HashMinus | Token::Question | Token::QuestionAnd | Token::QuestionPipe =
+            parser.peek_token_ref().token
+        {
+            return Some(Ok(self.prec_value(Precedence::PlusMinus) - 1));
+        }
         matches!(parser.peek_token_ref().token, StringConcat | Arrow | LongArrow | HashArrow | HashLongArrow)
             .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
             .or_else(|| null_test(parser).map(|_| Ok(self.prec_value(Precedence::Is))))

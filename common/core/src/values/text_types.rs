@@ -14,6 +14,8 @@ use crate::{
     values::convert::quoted,
 };
 
+use super::dialect::Declared;
+
 /// No Arrow extension type, which files and drivers would convert.
 const METADATA_KEY: &str = "ancho.type";
 
@@ -128,31 +130,35 @@ fn check_json(text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Rows for a table, with the values of its `JSON` and `UUID` columns in their stored form.
+/// Rows for a table, with the values of its `JSON`, `UUID` and bounded string columns in their stored form.
 ///
 /// # Errors
 /// `Invalid`, naming the column and the value.
 pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, RecordBatch>> {
-    if table.fields().iter().all(|field| TextType::of(field).is_none()) {
+    let declared = |field: &Field| Declared::of(field).filter(|declared| *declared != Declared::VarChar(None));
+    if table.fields().iter().all(|field| TextType::of(field).is_none() && declared(field).is_none()) {
         return Ok(Cow::Borrowed(rows));
     }
     let mut columns = rows.columns().to_vec();
     for (field, column) in table.fields().iter().zip(&mut columns) {
-        if let Some(text_type) = TextType::of(field) {
-            let stored = normalized_column(text_type, column);
-            *column = stored.map_err(|error| error.context(&format!("column {}", field.name())))?;
-        }
+        let stored = match (declared(field), TextType::of(field)) {
+            (Some(declared), _) => normalized_column(column, |text| declared.parse(text)),
+            (None, Some(text_type)) => normalized_column(column, |text| text_type.parse(text)),
+            (None, None) => continue,
+        };
+        *column = stored.map_err(|error| error.context(&format!("column {}", field.name())))?;
     }
     Ok(Cow::Owned(RecordBatch::try_new(rows.schema(), columns)?))
 }
 
-fn normalized_column(text_type: TextType, column: &ArrayRef) -> Result<ArrayRef> {
+fn normalized_column<'a>(column: &'a ArrayRef, parse: impl Fn(&'a str) -> Result<Cow<'a, str>>) -> Result<ArrayRef> {
     let Some(texts) = column.as_string_view_opt() else {
-        return Err(Error::internal(format!("{} values arrived as {}", text_type.name(), column.data_type())));
+        return Err(Error::internal(format!("strings arrived as {}", column.data_type())));
     };
-    let values = texts.iter().map(|text| text.map(|text| text_type.parse(text)).transpose());
+    let values = texts.iter().map(|text| text.map(&parse).transpose());
     let values = values.collect::<Result<Vec<_>>>()?;
-    if values.iter().flatten().all(|value| matches!(value, Cow::Borrowed(_))) {
+    let mut pairs = values.iter().flatten().zip(texts.iter().flatten());
+    if pairs.all(|(value, text)| matches!(value, Cow::Borrowed(kept) if kept.len() == text.len())) {
         return Ok(Arc::clone(column));
     }
     Ok(Arc::new(values.into_iter().collect::<StringViewArray>()))

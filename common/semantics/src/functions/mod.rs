@@ -23,21 +23,32 @@ pub mod identity_value;
 pub mod json;
 #[doc(hidden)]
 pub mod like;
+mod lists;
+mod make_time;
 pub mod marker;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;
+#[doc(hidden)]
+pub mod postgresql;
+#[doc(hidden)]
+pub mod quoting;
 mod regexp_extract;
+mod regexp_matches;
+mod row;
 pub mod row_filter;
 mod scalar;
+mod series;
 mod session;
 #[cfg(test)]
 mod tests;
+mod to_number;
 pub mod uuids;
 #[doc(hidden)]
 pub mod vectorized;
 pub(crate) mod version;
 pub mod weight;
+mod width_bucket;
 
 use std::sync::Arc;
 
@@ -84,6 +95,11 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([unnest::function(), like::function(false), like::function(true)]);
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
+    all.extend(postgresql::functions());
+    all.extend(
+        [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
+    );
+    all.extend([to_number::function(), series::function(), width_bucket::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
     all.extend([asof::INNER, asof::LEFT, asof::NEAREST].map(asof::function));
     all

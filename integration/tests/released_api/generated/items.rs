@@ -1942,7 +1942,6 @@ call!(durability::problem, (a: &BTreeMap<String, String>) -> Option<(&'static st
 call!(durability::replicas, (a: &BTreeMap<String, String>) -> usize);
 call!(duration::parse, (a: &str) -> Option<Duration>);
 call!(duration::parse_with, (a: &str, b: &[&str], c: bool) -> Option<Duration>);
-all!(Condition { SourceUnavailable TooManyRows BadDateTime DivisionByZero BadCast BadArgument BadLimit BadPattern NotNull DuplicateKey CheckViolation Syntax DuplicateColumn AmbiguousColumn UnknownColumn UnknownType DuplicateAlias Grouping TypeMismatch NoCast UnknownFunction BadPosition UnboundParameter Overloaded LimitExceeded TooComplex UnorderedWindowInput BadSelectivity ManyNewPartitions });
 traits!(Condition: Copy + Eq + Debug + Hash);
 variants!(Condition { SourceUnavailable, TooManyRows, BadDateTime, DivisionByZero, BadCast, BadArgument, BadLimit, BadPattern, NotNull, DuplicateKey, CheckViolation, Syntax, DuplicateColumn, AmbiguousColumn, UnknownColumn, UnknownType, DuplicateAlias, Grouping, TypeMismatch, NoCast, UnknownFunction, BadPosition, UnboundParameter, Overloaded, LimitExceeded, TooComplex, UnorderedWindowInput, BadSelectivity, ManyNewPartitions });
 variants!(Condition { TooManyRows, BadDateTime, DivisionByZero, BadCast, BadArgument, BadLimit, BadPattern, NotNull, DuplicateKey, Syntax, DuplicateColumn, AmbiguousColumn, UnknownColumn, UnknownType, DuplicateAlias, Grouping, TypeMismatch, NoCast, UnknownFunction, BadPosition, UnboundParameter, TooComplex });

@@ -12,6 +12,7 @@ use std::{
 };
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Condition, Error, Result},
     limits::{too_complex, watch},
 };
@@ -70,6 +71,10 @@ impl ViewQuery {
     /// # Errors
     /// It is no query, or is beyond a limit.
     pub fn parse(sql: &str, names: &Names<'_>) -> Result<Self> {
+        SqlDialect::of_stored(sql).0.parse(|| Self::parse_in_dialect(sql, names))
+    }
+
+    fn parse_in_dialect(sql: &str, names: &Names<'_>) -> Result<Self> {
         let no_query = || Error::invalid("a view must be a query that changes nothing");
         let Statement::Statement(mut sql) = parse_with(sql, |parser| Ok(parser.parse_statement()?))? else {
             return Err(no_query());
@@ -126,6 +131,8 @@ impl PlannedViews {
         let tag = format!("_view{}", self.planned.lock().len());
         let unguarded = Guard::for_view(session);
         let session = unguarded.as_deref().unwrap_or(session);
+        let in_dialect = with_dialect(session, SqlDialect::of_stored(&view.sql).0);
+        let session = in_dialect.as_deref().unwrap_or(session);
         let plan = with_columns(files::plan_tagged(session, statement, &tag).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
         let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
@@ -139,6 +146,15 @@ impl PlannedViews {
         let copies = counts.iter().filter_map(|(name, count)| Some(planned.get(name)?.operators * count));
         within(copies.sum(), MAX_OPERATORS, OPERATORS)
     }
+}
+
+/// `None` if that is the session's own.
+fn with_dialect(session: &SessionState, dialect: SqlDialect) -> Option<Box<SessionState>> {
+    (SqlDialect::of(session.config()) != dialect).then(|| {
+        let mut session = Box::new(session.clone());
+        session.config_mut().set_extension(Arc::new(dialect));
+        session
+    })
 }
 
 fn relations(statement: &mut Statement) -> Result<BTreeMap<TableName, usize>> {

@@ -13,6 +13,7 @@ use std::{
 };
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Error, ErrorKind, Result},
     ids::TableId,
     trace::TraceContext,
@@ -20,6 +21,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table, WriteRequest};
 use ancho_frontend::{
     caller::{Caller, RequestId},
+    request::Settings,
     split::encoded_bytes,
 };
 use arrow::array::RecordBatch;
@@ -54,6 +56,7 @@ struct Insert {
     rows: RecordBatch,
     schema_version: u64,
     has_constraints: bool,
+    dialect: SqlDialect,
     request: WriteRequest,
     trace: TraceContext,
     /// Its caller has gone or was stopped.
@@ -90,6 +93,7 @@ impl Groups {
             rows,
             schema_version: table.schema_version,
             has_constraints,
+            dialect: caller.context().settings.dialect(),
             request: asked_by(caller, count),
             trace: TraceContext::current(),
             left: left.clone(),
@@ -195,6 +199,11 @@ async fn write_unless_left(
     let requests: Vec<WriteRequest> = group.iter().map(|member| member.item.request.clone()).collect();
     let trace = group.iter().map(|member| &member.item.trace).find(|trace| trace.is_sampled());
     let (engine, (caller, wanted)) = (Arc::clone(&runner.engine), Caller::while_held(RequestId::default()));
+    // If any member refuses a duplicate key, the group does. Halving then separates those that replace the row.
+    let strictest = group.iter().map(|member| member.item.dialect).find(|dialect| dialect.is_postgresql());
+    let mut context = caller.context().clone();
+    context.settings = Settings::in_dialect(strictest.unwrap_or_default());
+    let caller = caller.with_context(context);
     let write = async move { engine.writer().write_group(&state, &table, &batches, requests, &caller).await };
     let mut write: BoxFuture<'static, Result<(), GroupError>> =
         Box::pin(trace.cloned().unwrap_or_default().scope(write));

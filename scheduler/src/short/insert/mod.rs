@@ -157,7 +157,8 @@ async fn planned(
     let write = Box::pin(plan_apart(&attempt, state, insert, None)).await?.plain;
     let needs = StatementContext::needs_of(&statement, state)?;
     let has_constraints = write.table.generates() || !write.table.constraints()?.named.is_empty();
-    let rows = if replaces_unique_values(&write.table)? { None } else { RowTemplate::of(attempt.session(), &write) };
+    let replaces = !engine.dialect().is_postgresql() && replaces_unique_values(&write.table)?;
+    let rows = if replaces { None } else { RowTemplate::of(attempt.session(), &write) };
     Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))
 }
 

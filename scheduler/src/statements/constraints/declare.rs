@@ -2,7 +2,7 @@
 use std::{mem, ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
     partition::{PartitionSpec, Partitioner},
     release::ClusterVersion,
@@ -240,7 +240,7 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 
 /// The stored form of a column's default.
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
-    let sql = to_sql(value);
+    let sql = stored(session, value)?;
     let verified = match check_closed(value) {
         Ok(()) => Box::pin(defaults::constant(session, column, &sql)).await.map(drop),
         refused => refused,
@@ -251,6 +251,20 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         }
         error.context(&format!("DEFAULT of column {}", column.name()))
     })
+}
+
+/// The text that keeps the meaning which an expression has in the session's dialect.
+fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
+    let (sql, dialect) = (to_sql(expr), SqlDialect::of(session.config()));
+    if !dialect.is_postgresql()
+        || matches!(expr, SqlExpr::Function(call) if call.name.to_string() == SqlDialect::FUNCTION)
+    {
+        return Ok(sql);
+    }
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        topology.state.require(ClusterVersion::V3, "a stored expression in the dialect postgresql")?;
+    }
+    Ok(dialect.expression(&sql))
 }
 
 /// A stored expression runs for every writer, so it reads no table and has no parameter.
@@ -289,7 +303,7 @@ async fn over_row(
             columns.push(folded(name));
         }
     });
-    let sql = to_sql(&expr);
+    let sql = stored(session, &expr)?;
     let planned = of_one_row(session, table.schema, &[sql.as_str()]).await?;
     if planned.expr.iter().any(Expr::is_volatile) {
         return Err(Error::invalid("a volatile function such as random() is not allowed here"));

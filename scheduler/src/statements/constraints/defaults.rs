@@ -3,10 +3,12 @@ use std::sync::Arc;
 
 use ancho_common::{
     convert::match_names,
+    dialect::{Declared, SqlDialect},
     error::{Error, Result},
     text_types::{TextType, normalized},
 };
 use ancho_control::state::Table;
+use ancho_sql::dialect::assigned;
 use arrow::{
     array::{ArrayRef, RecordBatch, new_null_array},
     datatypes::{DataType, Field, FieldRef, Schema},
@@ -15,7 +17,7 @@ use datafusion::{
     error::Result as DfResult,
     execution::{SendableRecordBatchStream, SessionState},
     logical_expr::{
-        Expr, ExprSchemable, LogicalPlan, Projection, lit,
+        Expr, LogicalPlan, Projection, lit,
         sqlparser::ast::{Expr as SqlExpr, Value},
     },
     physical_plan::stream::RecordBatchStreamAdapter,
@@ -44,8 +46,19 @@ pub(crate) fn check_known(table: &Table) -> Result<()> {
 pub(crate) fn of_column(table: &Table, index: usize) -> Result<SqlExpr> {
     check_known(table)?;
     match table.constraints()?.defaults.get(table.schema.0.field(index).name()) {
-        Some(sql) => Ok(SqlExpr::Nested(Box::new(text::parse(sql)?))),
+        Some(sql) => Ok(SqlExpr::Nested(Box::new(text::parse(&for_keyword(table.schema.0.field(index), sql))?))),
         None => Ok(SqlExpr::value(Value::Null)),
+    }
+}
+
+/// A default for the place of the keyword `DEFAULT`. Its own dialect decides how it becomes an integer.
+pub(crate) fn for_keyword(column: &Field, sql: &str) -> String {
+    let (dialect, written) = SqlDialect::of_stored(sql);
+    match column.data_type() {
+        integer if integer.is_integer() && written.parse::<i64>().is_err() => {
+            dialect.expression(&format!("arrow_cast(({written}), '{integer}')"))
+        }
+        _ => text::isolated(sql),
     }
 }
 
@@ -61,8 +74,11 @@ async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Res
     let rows = blank(0)?;
     let Projection { expr, input, .. } = Box::pin(of_one_row(session, rows.schema_ref(), &sql)).await?;
     let mut values = Vec::new();
-    for (value, (field, _)) in expr.into_iter().zip(defaults) {
-        values.push(value.unalias().cast_to(field.data_type(), input.schema().as_ref())?.alias(field.name()));
+    for (value, (field, sql)) in expr.into_iter().zip(defaults) {
+        values.push(
+            assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?
+                .alias(field.name()),
+        );
     }
     Ok(Projection::try_new(values, input)?)
 }
@@ -73,7 +89,7 @@ pub(super) async fn constant(session: &SessionState, column: &FieldRef, sql: &st
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
     let is_volatile = value.expr.iter().any(Expr::is_volatile);
     let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
-    if TextType::of(column).is_some() {
+    if TextType::of(column).is_some() || Declared::of(column).is_some() {
         let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;
         values = normalized(row.schema_ref(), &row)?.columns().to_vec();
     }

@@ -1,6 +1,7 @@
 //! `CREATE TABLE c (LIKE u [INCLUDING …])`, and the definitions of columns and constraints as text.
 use ancho_common::{
     alter::visible,
+    dialect::SqlDialect,
     error::{Error, Result},
     table_options::{INDEXES, TableOptions, index_list},
 };
@@ -13,6 +14,7 @@ use ancho_sql::parse::{
 use datafusion::{
     logical_expr::sqlparser::ast::{
         ColumnOption, CreateTable, CreateTableLikeKind, CreateTableOptions, SqlOption, Statement as Sql,
+        TableConstraint,
     },
     sql::parser::Statement as DfStatement,
 };
@@ -50,7 +52,7 @@ pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> 
 }
 
 /// The statement with what its `LIKE` clause stands for. `CREATE TABLE c LIKE u` includes everything.
-pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState) -> Result<CreateTable> {
+pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState, dialect: SqlDialect) -> Result<CreateTable> {
     let Some(CreateTableLikeKind::Plain(like) | CreateTableLikeKind::Parenthesized(like)) = create.like.take() else {
         return Ok(create);
     };
@@ -63,7 +65,7 @@ pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState) -> Result<
         _ => ALL.join(" "),
     };
     let included: Vec<&str> = listed.split(' ').collect();
-    let mut copied = definition(&*existing(state, &object_name(&like.name)?)?, &included)?;
+    let mut copied = definition(&*existing(state, &object_name(&like.name)?)?, &included, dialect)?;
     let after = create.columns.split_off(marker.unwrap_or(0));
     create.columns.append(&mut copied.columns);
     create.columns.extend(after);
@@ -80,7 +82,27 @@ pub(crate) fn expanded(mut create: CreateTable, state: &ClusterState) -> Result<
     Ok(create)
 }
 
-fn definition(table: &Table, included: &[&str]) -> Result<CreateTable> {
+/// Keeps the session's dialect from applying to the copied expressions.
+fn keep_meanings(create: &mut CreateTable) -> Result<()> {
+    let options = create.columns.iter_mut().flat_map(|column| &mut column.options);
+    let values = options.filter_map(|option| match &mut option.option {
+        ColumnOption::Default(value) | ColumnOption::Generated { generation_expr: Some(value), .. } => Some(value),
+        _ => None,
+    });
+    let conditions = create.constraints.iter_mut().filter_map(|constraint| match constraint {
+        TableConstraint::Check(check) => Some(check.expr.as_mut()),
+        _ => None,
+    });
+    for expr in values.chain(conditions) {
+        let sql = super::text::to_sql(expr);
+        if !sql.starts_with(SqlDialect::FUNCTION) {
+            *expr = super::text::parse(&super::text::isolated(&sql))?;
+        }
+    }
+    Ok(())
+}
+
+fn definition(table: &Table, included: &[&str], dialect: SqlDialect) -> Result<CreateTable> {
     let mut sql = format!("CREATE TABLE t ({})", elements(table, included)?.join(", "));
     let indexes = TableOptions::parse(&table.params).indexes;
     if included.contains(&KEYS) && !indexes.is_empty() {
@@ -90,8 +112,11 @@ fn definition(table: &Table, included: &[&str]) -> Result<CreateTable> {
         sql += &format!(" PARTITION BY ({})", table.partition_spec.expressions.join(", "));
     }
     if let DfStatement::Statement(parsed) = parse_with(&sql, |parser| Ok(parser.parse_statement()?))?
-        && let Sql::CreateTable(create) = *parsed
+        && let Sql::CreateTable(mut create) = *parsed
     {
+        if dialect.is_postgresql() {
+            keep_meanings(&mut create)?;
+        }
         return Ok(create);
     }
     Err(Error::internal(format!("the definition of table {} cannot be read", table.name)))

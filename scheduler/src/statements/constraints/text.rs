@@ -2,7 +2,7 @@
 use std::ops::ControlFlow;
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Error, Result},
     walk::walk_expressions_mut,
 };
@@ -12,6 +12,11 @@ use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, Query, SetExpr};
 /// Text that parses as the same expression.
 pub(crate) fn to_sql(expr: &Expr) -> String {
     ancho_common::table_options::aggregates::to_sql(expr.clone())
+}
+
+/// A stored expression for use inside a statement, whose dialect must not apply to it.
+pub(crate) fn isolated(sql: &str) -> String {
+    SqlDialect::Ancho.expression(&format!("({sql})"))
 }
 
 /// Reads what [`to_sql`] wrote.

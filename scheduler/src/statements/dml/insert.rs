@@ -3,7 +3,7 @@ use std::ops::ControlFlow;
 
 use ancho_common::{
     alter::visible,
-    dialect::folded,
+    dialect::{SqlDialect, folded},
     error::{Error, Result},
     walk::Walk,
 };
@@ -231,6 +231,9 @@ pub(crate) async fn plan_apart(
     let named: Vec<String> = insert.columns.iter().filter_map(column_name).collect();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
+    if SqlDialect::of(attempt.session().config()).is_postgresql() {
+        rows = ancho_sql::dialect::assign_inserted(rows)?;
+    }
     rows = without_nulls(&table, rows, &unchecked)?;
     let (mut given, generation) = (given_columns(&table, &listed), table.generation()?);
     given.retain(|column| !overriding.ignores(&generation, column));
@@ -327,7 +330,7 @@ fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
 fn listed_defaults(table: &Table, columns: &[ObjectName]) -> Result<Vec<SqlExpr>> {
     let declared = table.constraints()?.defaults;
     let default = |name: String| match declared.get(&name) {
-        Some(sql) => text::parse_rewritten(sql),
+        Some(sql) => text::parse_rewritten(&defaults::for_keyword(table.schema.0.field_with_name(&name)?, sql)),
         None => Ok(SqlExpr::value(Value::Null)),
     };
     given_columns(table, columns).into_iter().map(default).collect()

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Condition, Error, Result},
+    functions::vectorized::views::compact_batch,
     plan::changes::WriteForm,
     spec::{Writes, settings::keeps_repeats},
 };
@@ -14,13 +15,12 @@ use ancho_frontend::{caller::Caller, split::encoded_bytes};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sql::logical::parameters::without_aliased;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, UInt64Array},
+    array::{RecordBatch, UInt64Array},
     compute::{concat_batches, filter_record_batch, take_record_batch},
     datatypes::{FieldRef, Schema, SchemaRef},
 };
 use datafusion::{
     datasource::provider_as_source,
-    error::Result as DfResult,
     execution::memory_pool::{MemoryConsumer, MemoryReservation},
     logical_expr::{LogicalPlan, LogicalPlanBuilder, sqlparser::ast::Query},
 };
@@ -88,6 +88,9 @@ impl StatementContext {
             rows = Box::pin(padding::ignored(self, &table, rows)).await?;
         }
         let own = table.schema.0.fields();
+        if self.dialect().is_postgresql() && kind.form() == WriteForm::Changes {
+            rows = ancho_sql::dialect::assign_columns(rows, own)?;
+        }
         let writes_through = table.writes() == Writes::Through;
         if writes_through {
             self.check_through(&table, kind)?;
@@ -119,6 +122,7 @@ impl StatementContext {
         if !first_of.is_empty() {
             held = first_rows(attempt, &held, &first_of)?;
         } else if form == WriteForm::Rows
+            && !self.dialect().is_postgresql()
             && !table.primary_key.is_empty()
             && !keeps_repeats(&table.params)
             && !writes_through
@@ -165,19 +169,10 @@ pub(crate) async fn hold(
             );
             return Err(Error::invalid(text).with(Condition::LimitExceeded).into());
         }
-        batches.push(compacted(&schema, &batch)?);
+        batches.push(compact_batch(&batch)?);
     }
     let rows = concat_batches(&schema, &batches).map_err(|e| Error::internal(e.to_string()))?;
     Ok((rows, memory))
-}
-
-/// The batch without the strings of other rows, which its views would keep in memory.
-fn compacted(schema: &SchemaRef, batch: &RecordBatch) -> DfResult<RecordBatch> {
-    let own = |column: &ArrayRef| match column.as_string_view_opt() {
-        Some(strings) => Arc::new(strings.gc()) as Arc<dyn Array>,
-        None => Arc::clone(column),
-    };
-    Ok(RecordBatch::try_new(Arc::clone(schema), batch.columns().iter().map(own).collect())?)
 }
 
 /// The rows that equal no earlier one that is kept, in any of the keys.

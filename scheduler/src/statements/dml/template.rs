@@ -3,8 +3,9 @@
 //! The casts are planned in a session, once for each pair of types, so they mean what they mean in any statement.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, text_types::normalized};
+use ancho_common::{dialect::SqlDialect, error::Result, text_types::normalized};
 use ancho_control::state::TableName;
+use ancho_sql::dialect::assigned;
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
     compute::interleave,
@@ -250,7 +251,7 @@ fn constant_reads_clock(value: &Expr) -> Option<bool> {
 
 fn planned_cast(session: &SessionState, from: &DataType, to: &DataType) -> Result<Evaluator> {
     let input = input(from)?;
-    let cast = ident(VALUE).cast_to(to, input.schema().as_ref())?.alias("converted");
+    let cast = assigned(SqlDialect::of(session.config()), ident(VALUE), to, input.schema())?.alias("converted");
     Evaluator::new(session, Projection::try_new(vec![cast], input)?)
 }
 

@@ -6,6 +6,7 @@ pub(super) fn note_modifiers(data_type: &DataType) {
     let mut pending = vec![data_type];
     while let Some(data_type) = pending.pop() {
         match data_type {
+            DataType::Char(_) | DataType::Varchar(_) if ancho_core::dialect::SqlDialect::parsing().is_postgresql() => {}
             DataType::Char(Some(CharacterLength::IntegerLength { .. }))
             | DataType::Varchar(Some(CharacterLength::IntegerLength { .. }))
             | DataType::String(Some(_)) => note("the length of a string type"),

@@ -9,6 +9,7 @@
 //! In a `RIGHT` or `FULL` join the left side may be NULL, too: with all joins before it, it becomes a subquery, which has the
 //! merged column, those of both sides under names of their own, and all others. A right side that is a join itself becomes a
 //! subquery, too.
+mod keys_first;
 mod refer;
 mod walk;
 mod wrapped;
@@ -16,7 +17,7 @@ mod wrapped;
 use std::ops::ControlFlow;
 
 use ancho_core::{
-    dialect::{folded, quoted},
+    dialect::{SqlDialect, folded, quoted},
     error::{Error, Result},
     walk::Walk,
 };
@@ -171,6 +172,9 @@ impl Separate<'_> {
     }
 
     fn select(&mut self, select: &mut Select, mut order: Option<&mut OrderBy>, result: bool) -> Result<()> {
+        if SqlDialect::of(self.session.config()).is_postgresql() {
+            self.list_keys_first(select)?;
+        }
         let mut merged = Merged::default();
         for from in &mut select.from {
             self.from(from, &mut merged)?;

@@ -1,0 +1,150 @@
+//! The column types that only PostgreSQL's dialect declares.
+use std::{borrow::Cow, collections::BTreeMap, fmt};
+
+use arrow::datatypes::{DataType, Field};
+use datafusion::logical_expr::sqlparser::ast::{CharacterLength, DataType as SqlType};
+use serde_json::value::RawValue;
+
+use crate::{
+    runtime::error::{Condition, Error, Result},
+    values::{
+        postgres::{Base, PgType},
+        text_types::invalid_json,
+    },
+};
+
+/// The scale of [`NUMERIC`]. A product of two such numbers still has room for 28 digits before the point.
+pub const NUMERIC_SCALE: i8 = 24;
+/// `NUMERIC` without a precision. Its text has no trailing zeros.
+pub const NUMERIC: DataType = DataType::Decimal256(76, NUMERIC_SCALE);
+
+const LENGTH_KEY: &str = "ancho.max_length";
+const MAX_LENGTH: u32 = 10 << 20;
+const MAX_JSONB_DEPTH: usize = 100;
+
+/// A type that is stored as `Utf8View`, and named in the field's metadata.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Declared {
+    /// With the most characters that a value may have.
+    VarChar(Option<u32>),
+    /// Stored without its padding, which comparisons and functions ignore anyway.
+    Char(u32),
+    /// Stored in the form of [`jsonb`].
+    Jsonb,
+}
+
+impl Declared {
+    /// The type that SQL names so. Fails for a length that is out of range.
+    pub fn from_sql(data_type: &SqlType) -> Result<Option<Self>> {
+        let checked = |length: &Option<CharacterLength>| match length {
+            Some(CharacterLength::IntegerLength { length, .. }) => match u32::try_from(*length) {
+                Ok(length @ 1..=MAX_LENGTH) => Ok(Some(length)),
+                _ => Err(Error::invalid(format!("the length of {data_type} must be from 1 to {MAX_LENGTH}"))
+                    .with(Condition::BadArgument)),
+            },
+            _ => Ok(None),
+        };
+        Ok(match data_type {
+            SqlType::Varchar(length) | SqlType::CharacterVarying(length) | SqlType::CharVarying(length) => {
+                Some(Self::VarChar(checked(length)?))
+            }
+            SqlType::Char(length) | SqlType::Character(length) => Some(Self::Char(checked(length)?.unwrap_or(1))),
+            SqlType::JSONB => Some(Self::Jsonb),
+            _ => None,
+        })
+    }
+
+    /// The type of a column.
+    #[must_use]
+    pub fn of(field: &Field) -> Option<Self> {
+        if field.metadata().is_empty() || !field.data_type().is_string() {
+            return None;
+        }
+        let length = field.metadata().get(LENGTH_KEY).and_then(|length| length.parse().ok());
+        match PgType::of(field).base {
+            Base::VarChar => Some(Self::VarChar(length)),
+            Base::BpChar => length.map(Self::Char),
+            Base::Jsonb => Some(Self::Jsonb),
+            _ => None,
+        }
+    }
+
+    /// The most characters of a value.
+    #[must_use]
+    pub fn length(self) -> Option<u32> {
+        match self {
+            Self::VarChar(length) => length,
+            Self::Char(length) => Some(length),
+            Self::Jsonb => None,
+        }
+    }
+
+    /// A column of strings as one of this type.
+    #[must_use]
+    pub fn mark(self, mut field: Field) -> Field {
+        field.metadata_mut().extend(self.length().map(|length| (LENGTH_KEY.to_owned(), length.to_string())));
+        let base = match self {
+            Self::VarChar(_) => Base::VarChar,
+            Self::Char(_) => Base::BpChar,
+            Self::Jsonb => Base::Jsonb,
+        };
+        PgType::from(base).mark(field)
+    }
+
+    /// The stored form of a value. Only spaces are cut off to make it fit.
+    pub fn parse(self, text: &str) -> Result<Cow<'_, str>> {
+        let text = match self {
+            Self::Jsonb => return jsonb(text).map(Cow::Owned),
+            Self::Char(_) => text.trim_end_matches(' '),
+            Self::VarChar(_) => text,
+        };
+        let length = self.length().map(|length| length as usize).filter(|length| text.len() > *length);
+        let Some((end, _)) = length.and_then(|length| text.char_indices().nth(length)) else { return Ok(text.into()) };
+        match text[end..].bytes().all(|byte| byte == b' ') {
+            true => Ok(Cow::Borrowed(&text[..end])),
+            false => Err(Error::invalid(format!("a value is too long for type {self}")).with(Condition::StringTooLong)),
+        }
+    }
+}
+
+impl fmt::Display for Declared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::VarChar(None) => f.write_str("VARCHAR"),
+            Self::VarChar(Some(length)) => write!(f, "VARCHAR({length})"),
+            Self::Char(length) => write!(f, "CHAR({length})"),
+            Self::Jsonb => f.write_str("JSONB"),
+        }
+    }
+}
+
+/// JSON as PostgreSQL prints a `jsonb`: evenly spaced, with the last value of each key, and shorter keys first.
+pub fn jsonb(text: &str) -> Result<String> {
+    canonical(text, 0)
+}
+
+fn canonical(text: &str, depth: usize) -> Result<String> {
+    if depth > MAX_JSONB_DEPTH {
+        let message = format!("JSONB may be nested at most {MAX_JSONB_DEPTH} levels deep");
+        return Err(Error::invalid(message).with(Condition::LimitExceeded));
+    }
+    let invalid = |cause: serde_json::Error| invalid_json(text, &cause);
+    let inner = |value: &RawValue| canonical(value.get(), depth + 1);
+    Ok(match text.trim_start().bytes().next() {
+        Some(b'{') => {
+            let mut members =
+                Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(text).map_err(invalid)?);
+            members.sort_by_key(|(key, _)| key.len());
+            let members = members
+                .into_iter()
+                .map(|(key, value)| Ok(format!("{}: {}", serde_json::Value::String(key), inner(value)?)));
+            format!("{{{}}}", members.collect::<Result<Vec<_>>>()?.join(", "))
+        }
+        Some(b'[') => {
+            let items = serde_json::from_str::<Vec<&RawValue>>(text).map_err(invalid)?;
+            format!("[{}]", items.into_iter().map(inner).collect::<Result<Vec<_>>>()?.join(", "))
+        }
+        Some(b'"') => serde_json::Value::String(serde_json::from_str(text).map_err(invalid)?).to_string(),
+        _ => serde_json::from_str::<&RawValue>(text).map_err(invalid)?.get().to_owned(),
+    })
+}

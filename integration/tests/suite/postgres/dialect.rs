@@ -1,0 +1,142 @@
+//! The setting `dialect`: PostgreSQL's answers where it is set, and the released ones elsewhere.
+use ancho_integration::{
+    client::{Client as Flight, first_column},
+    cluster::in_process::ClusterBuilder,
+    postgres::Postgres,
+    run, turns,
+};
+use anyhow::Result;
+use futures::future::join_all;
+use tokio_postgres::Client;
+
+use super::harness::{connect, rows, sqlstate};
+
+/// The names and types of the columns with the rows, or the SQLSTATE with the message.
+async fn answer(client: &Client, sql: &str) -> (String, String) {
+    let answered = async {
+        let prepared = client.prepare(sql).await?;
+        let columns =
+            Vec::from_iter(prepared.columns().iter().map(|column| format!("{} {}", column.name(), column.type_())));
+        Ok::<_, tokio_postgres::Error>(format!("{columns:?} {:?}", rows(client, sql).await?))
+    };
+    match answered.await {
+        Ok(answer) => (answer, String::new()),
+        Err(error) => (format!("{:?}", error.code()), format!("{error:?}")),
+    }
+}
+
+#[test]
+fn values_types_names_and_sqlstates_are_those_of_postgresql() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
+        let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
+        oracle.batch_execute("SET timezone = 'UTC'").await?;
+        let mut differences = Vec::new();
+        for sql in include_str!("dialect.sql").lines().filter(|line| !line.starts_with("--")) {
+            let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
+            if found != expected {
+                differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
+            }
+        }
+        assert!(differences.is_empty(), "{}", differences.join("\n"));
+        cluster.stop().await
+    });
+}
+
+async fn value(client: &Flight, sql: &str) -> Result<String> {
+    Ok(first_column(&client.query(sql).await?)?.join(","))
+}
+
+#[test]
+fn plans_and_stored_definitions_keep_their_dialect() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let (flight, port) = (Flight::new(&cluster.flight_url())?, connect(&cluster.postgres_url()).await?);
+        // Each dialect defines a table and a view, and both write and read them.
+        for dialect in ["postgresql", "ancho"] {
+            flight.update(&format!("SET dialect = '{dialect}'")).await?;
+            let columns =
+                "n DECIMAL(4,1), d INT DEFAULT 2.7::int, g INT GENERATED ALWAYS AS (n) STORED, CHECK (n::int <> 9)";
+            flight.update(&format!("CREATE TABLE {dialect}_t ({columns})")).await?;
+            let query = format!("SELECT (2 ^ 3)::int AS int4, n::int AS n, d, g FROM {dialect}_t");
+            flight.update(&format!("CREATE VIEW {dialect}_t_view AS {query}")).await?;
+        }
+        for sql in include_str!("../../../fixtures/dialect/definitions.sql").lines() {
+            flight.update(sql).await?;
+        }
+        for (table, row, refused) in [("ancho_t", "1121", 9.5), ("postgresql_t", "8232", 8.5), ("stored", "8232", 8.5)]
+        {
+            for insert in ["(n) VALUES (1.5)", "(n, d) VALUES (1.5, DEFAULT)"] {
+                flight.update(&format!("INSERT INTO {table} {insert}")).await?;
+                port.batch_execute(&format!("INSERT INTO {table} {insert}")).await?;
+            }
+            let read = format!("SELECT DISTINCT concat(int4, n, d, g) FROM {table}_view");
+            assert_eq!([value(&flight, &read).await?, rows(&port, &read).await?.concat()], [row; 2], "{table}");
+            assert_eq!(sqlstate(&port, &format!("INSERT INTO {table} (n) VALUES ({refused})")).await, "23514");
+        }
+        port.batch_execute("CREATE TABLE copied (LIKE ancho_t INCLUDING ALL)").await?;
+        assert_eq!(rows(&port, "INSERT INTO copied (n) VALUES (8.5) RETURNING d, g").await?, ["2|8"]);
+        // One text, as a template and as a cached plan.
+        for sql in ["SELECT 1.5::int", "SELECT DISTINCT n::int FROM ancho_t"] {
+            for (dialect, expected) in [("ancho", "1"), ("postgresql", "2"), ("ancho", "1")] {
+                flight.update(&format!("SET dialect = '{dialect}'")).await?;
+                assert_eq!(value(&flight, sql).await?, expected, "{dialect}: {sql}");
+            }
+        }
+        for (sql, expected) in [
+            ("SELECT DISTINCT d FROM (SELECT d::text FROM ancho_t) q", "2"),
+            ("WITH q AS (SELECT sum(d) FROM ancho_t) SELECT sum FROM q", "8"),
+            ("SELECT count(*) FROM ancho_t GROUP BY d ORDER BY count", "4"),
+        ] {
+            assert_eq!(value(&flight, sql).await?, expected, "{sql}");
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn one_of_concurrent_inserts_of_a_key_succeeds() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let mut clients = Vec::new();
+        for setting in ["on", "on", "on", "off", "off"] {
+            let client = connect(&cluster.postgres_url()).await?;
+            client.batch_execute(&format!("SET short_paths = {setting}")).await?;
+            clients.push(client);
+        }
+        let flight = Flight::new(&cluster.flight_url())?;
+        flight.update("CREATE TABLE t (k INT PRIMARY KEY, v INT)").await?;
+        for key in 1..=8 {
+            let inserts =
+                Vec::from_iter((0..clients.len()).map(|client| format!("INSERT INTO t VALUES ({key}, {client})")));
+            let racing = join_all(clients.iter().zip(&inserts).map(|(client, sql)| sqlstate(client, sql)));
+            // It may share their commit, and still replaces its row.
+            let upsert = format!("INSERT INTO t VALUES (0, {key})");
+            let (states, replaced) = tokio::join!(racing, flight.update(&upsert));
+            replaced?;
+            let winners = Vec::from_iter((0..states.len()).filter(|client| states[*client] != "23505"));
+            assert!(matches!(winners[..], [only] if states[only] == "00000"), "{states:?}");
+            let stored = value(&flight, &format!("SELECT v FROM t WHERE k IN (0, {key}) ORDER BY k")).await?;
+            assert_eq!(stored, format!("{key},{}", winners[0]));
+        }
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use super::*;
+    use crate::python::python;
+
+    #[test]
+    fn generated_statements_get_the_answers_of_postgresql() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().start().await?;
+            python(&["generator.postgresql", "--url", cluster.postgres_url().as_str(), "--statements", "200"]).await?;
+            cluster.stop().await
+        });
+    }
+}

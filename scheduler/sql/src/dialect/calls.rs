@@ -1,0 +1,158 @@
+//! Scalar functions.
+use ancho_core::dialect::NUMERIC;
+use ancho_semantics::functions::{
+    json,
+    postgresql::{Function, call},
+};
+use arrow::datatypes::{DataType, TimeUnit};
+use datafusion::{
+    common::{DFSchema, ScalarValue},
+    error::Result,
+    logical_expr::{Expr, cast, expr::ScalarFunction, lit},
+};
+
+use super::{
+    casts::{as_text, converted},
+    jsonb::{canonical, is_jsonb},
+    numbers::{WHOLE, approximated, cast_in_place, is_int, narrow, replace, text_of, type_of, unify, with_scale},
+};
+
+pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str) -> Result<Expr> {
+    let instant = || DataType::Timestamp(TimeUnit::Microsecond, Some(zone.into()));
+    let name = function.name().to_owned();
+    match (name.as_str(), function.args.as_mut_slice()) {
+        ("coalesce" | "greatest" | "least" | "make_array" | "nvl", values) => {
+            unify(values.iter_mut().collect(), schema)
+        }
+        ("abs" | "pg_typeof" | "array_append" | "array_prepend" | "array_remove_all" | "array_replace_all", values) => {
+            values.iter_mut().for_each(narrow);
+        }
+        ("concat" | "concat_ws", values) => values.iter_mut().for_each(|value| match type_of(value, schema) {
+            DataType::Boolean => replace(value, |value| Function::Text.call(vec![value])),
+            own => replace(value, |value| as_text(value, &own)),
+        }),
+        // `MERGE` and `ON CONFLICT` assign by it.
+        ("arrow_cast", [value, to]) => {
+            if let Some(to) = text_of(to).and_then(|name| name.parse::<DataType>().ok()) {
+                replace(value, |value| converted(value, &to, schema));
+            }
+        }
+        ("date_trunc", [_, value]) if type_of(value, schema) == DataType::Date32 => cast_in_place(value, instant()),
+        ("array_element", [_, index])
+            if !matches!(index, Expr::Literal(ScalarValue::Int64(Some(0..)), _) | Expr::Placeholder(_)) =>
+        {
+            *index = call("greatest", vec![std::mem::take(index), lit(0_i64)])?;
+        }
+        ("nullif", [value, other]) => {
+            narrow(value);
+            narrow(other);
+            let (own, other) = (type_of(value, schema), type_of(other, schema));
+            if own != other && ((own.is_integer() && other.is_integer()) || own.is_floating()) {
+                return Ok(cast(Expr::ScalarFunction(function), own));
+            }
+        }
+        ("gcd" | "lcm", values) if values.iter().all(|value| is_int(value, schema)) => {
+            return Ok(cast(Expr::ScalarFunction(function), DataType::Int32));
+        }
+        ("generate_series", values) if values.iter().all(|value| is_int(value, schema)) => {
+            return Ok(cast(Expr::ScalarFunction(function), DataType::new_list(DataType::Int32, true)));
+        }
+        (
+            "acos" | "asin" | "atan" | "atan2" | "cbrt" | "cos" | "cot" | "degrees" | "radians" | "sin" | "tan",
+            values,
+        ) => {
+            values.iter_mut().for_each(|value| cast_in_place(value, DataType::Float64));
+        }
+        ("json_extract" | "json_extract_path" | "ancho_json_at", [document, ..]) if is_jsonb(document, schema) => {
+            return canonical(Expr::ScalarFunction(function));
+        }
+        (constructor, values) if json::is_constructor(constructor) => {
+            for value in values.iter_mut().filter(|value| type_of(value, schema) == NUMERIC) {
+                *value = json::call(json::CAST, vec![Function::Text.call(vec![std::mem::take(value)])])?;
+            }
+        }
+        ("to_hex", [value]) => {
+            narrow(value);
+            if type_of(value, schema) == DataType::Int32 {
+                replace(value, |value| cast(value, DataType::Int64) & lit(i64::from(u32::MAX)));
+            }
+        }
+        ("ceil" | "floor" | "round" | "sign" | "trunc", [_, ..]) => return Ok(rounded(function, schema)),
+        ("exp" | "ln" | "log" | "log10" | "power" | "sqrt", _) => return Ok(transcendental(function, schema)),
+        _ => {}
+    }
+    let result = Expr::ScalarFunction(function);
+    Ok(match name.as_str() {
+        "array_length" => call("nullif", vec![cast(result, DataType::Int32), lit(0_i32)])?,
+        "array_ndims" | "array_position" | "cardinality" | "regexp_count" | "regexp_instr" => {
+            cast(result, DataType::Int32)
+        }
+        "date_part" => cast(extract(result, schema), DataType::Float64),
+        "factorial" => cast(result, WHOLE),
+        "now" => cast(result, instant()),
+        _ => result,
+    })
+}
+
+/// A call of `date_part` as a `NUMERIC`, with the fraction of a second.
+pub(super) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
+    let Expr::ScalarFunction(mut function) = expr else { return expr };
+    let field = function.args.first().and_then(text_of).unwrap_or_default().to_lowercase();
+    let scale = match field.trim_matches('\'').trim_end_matches('s') {
+        "epoch" if function.args.last().is_some_and(|value| type_of(value, schema) != DataType::Date32) => {
+            return cast(Expr::ScalarFunction(function), DataType::Decimal128(26, 6));
+        }
+        "second" => 6,
+        "millisecond" => 3,
+        _ => return cast(Expr::ScalarFunction(function), WHOLE),
+    };
+    function.args[0] = lit("microsecond");
+    cast(Expr::ScalarFunction(function), DataType::Decimal128(10, 0)) * lit(ScalarValue::Decimal128(Some(1), 6, scale))
+}
+
+fn rounded(mut function: ScalarFunction, schema: &DFSchema) -> Expr {
+    let mut own = type_of(&function.args[0], schema);
+    if function.args.len() == 1 && (own.is_integer() || own.is_floating()) {
+        cast_in_place(&mut function.args[0], DataType::Float64);
+        return if function.name() == "round" {
+            Function::RoundEven.call(function.args)
+        } else {
+            Expr::ScalarFunction(function)
+        };
+    }
+    if own.is_integer() {
+        cast_in_place(&mut function.args[0], WHOLE);
+        own = WHOLE;
+    }
+    let scale = match function.args.get(1) {
+        None => Some(0),
+        Some(Expr::Literal(ScalarValue::Int64(Some(places @ ..=18)), _)) => Some((*places).max(0) as i8),
+        Some(_) => None,
+    };
+    match scale.filter(|_| own.is_decimal()) {
+        Some(scale) => cast(Expr::ScalarFunction(function), with_scale(&WHOLE, scale)),
+        None => Expr::ScalarFunction(function),
+    }
+}
+
+fn transcendental(mut function: ScalarFunction, schema: &DFSchema) -> Expr {
+    let types: Vec<DataType> = function.args.iter().map(|argument| type_of(argument, schema)).collect();
+    let check = match function.name() {
+        "sqrt" => Some(Function::NotNegative),
+        "ln" | "log" | "log10" => Some(Function::Positive),
+        _ => None,
+    };
+    for argument in &mut function.args {
+        cast_in_place(argument, DataType::Float64);
+        if let Some(check) = check {
+            replace(argument, |value| check.call(vec![value]));
+        }
+    }
+    let is_numeric = (types.iter().any(DataType::is_decimal) || (function.name(), types.len()) == ("log", 2))
+        && !types.iter().any(DataType::is_floating);
+    let result = match function.name() {
+        "power" => Function::Power.call(function.args),
+        _ => Expr::ScalarFunction(function),
+    };
+    if is_numeric { approximated(result) } else { result }
+}

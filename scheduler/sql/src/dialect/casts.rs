@@ -1,0 +1,175 @@
+//! Casts, and the assignment of values to columns.
+use std::sync::Arc;
+
+use ancho_core::{
+    dialect::{Declared, NUMERIC, SqlDialect},
+    postgres::{Base, PgType},
+};
+use ancho_semantics::functions::postgresql::{Function, without_offset};
+use arrow::datatypes::{DataType, FieldRef, TimeUnit};
+use datafusion::{
+    common::{DFSchema, ScalarValue},
+    error::Result,
+    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Projection, cast, lit},
+};
+
+use super::numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent};
+
+/// The value in a form that the engine casts to `to` as PostgreSQL would cast the value itself.
+pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
+    let from = type_of(&value, schema);
+    if to.is_string() {
+        as_text(value, &from)
+    } else if from.is_floating() && to.is_integer() {
+        Function::RoundEven.call(vec![value])
+    } else if from.is_decimal() && to.is_integer() {
+        cast(value, with_scale(&from, 0))
+    } else if from.is_floating() && to.is_decimal() {
+        let digits = if from == DataType::Float64 { f64::DIGITS } else { f32::DIGITS };
+        Function::Digits.call(vec![value, lit(i64::from(digits))])
+    } else if let (DataType::Timestamp(own, zone), DataType::Timestamp(unit, _)) = (&from, to)
+        && unit < own
+        && *unit < TimeUnit::Microsecond
+    {
+        cast(rounded_ticks(value, *own, *unit), DataType::Timestamp(*unit, zone.clone()))
+    } else if let DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) = to
+        && from.is_string()
+    {
+        let exact = DataType::Timestamp(TimeUnit::Microsecond, zone.clone());
+        converted(cast(converted(value, &exact, schema), exact), to, schema)
+    } else if from.is_string() && is_local_time(to) {
+        match text_of(&value) {
+            Some(text) => lit(without_offset(text)),
+            None => Function::WithoutOffset.call(vec![value]),
+        }
+    } else if let (DataType::List(own), DataType::List(item)) = (&from, to)
+        && own.data_type().is_decimal()
+        && item.data_type().is_integer()
+    {
+        cast(value, DataType::new_list(with_scale(own.data_type(), 0), true))
+    } else {
+        value
+    }
+}
+
+/// A timestamp as a number of coarser units. PostgreSQL rounds a tie away from the year 2000.
+fn rounded_ticks(value: Expr, from: TimeUnit, to: TimeUnit) -> Expr {
+    let digits = |unit: TimeUnit| 3 * unit as u32;
+    let origin = |unit: TimeUnit| lit(946_684_800 * 10_i64.pow(digits(unit)));
+    let factor = lit(ScalarValue::Decimal128(Some(1), 9, (digits(from) - digits(to)) as i8));
+    let ticks = (cast(cast(value, DataType::Int64), WHOLE) - origin(from)) * factor;
+    cast(cast(ticks, WHOLE), DataType::Int64) + origin(to)
+}
+
+/// An array type says nothing about dimensions, so a cast keeps those of its operand.
+fn with_dimensions(to: &DataType, from: &DataType) -> DataType {
+    match (from, to) {
+        (DataType::List(own), DataType::List(item))
+            if matches!(own.data_type(), DataType::List(_)) && !item.data_type().is_nested() =>
+        {
+            DataType::new_list(with_dimensions(to, own.data_type()), true)
+        }
+        _ => to.clone(),
+    }
+}
+
+pub(super) fn is_local_time(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Date32 | DataType::Timestamp(_, None))
+}
+
+/// The text of a value, unless the engine's is the same.
+pub(super) fn as_text(value: Expr, own: &DataType) -> Expr {
+    let is_same = own.is_string() || own.is_integer() || matches!(own, DataType::Null | DataType::Boolean);
+    if is_same { value } else { Function::Text.call(vec![value]) }
+}
+
+pub(super) fn declared(value: &Expr, schema: &DFSchema) -> Option<Declared> {
+    let is_column = matches!(value, Expr::Column(_) | Expr::OuterReferenceColumn(..));
+    is_column.then(|| Declared::of(&value.to_field(schema).ok()?.1)).flatten()
+}
+
+/// A cast that a statement has.
+pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
+    let (from, to) = (type_of(&written.expr, schema), written.field.data_type().clone());
+    // Without a precision, a number keeps its own scale.
+    if to == NUMERIC {
+        let digits =
+            text_of(&written.expr).and_then(|text| without_exponent(text.trim().trim_start_matches(['+', '-'])));
+        if let Some((whole, fraction)) = digits.as_deref().and_then(|digits| digits.split_once('.')) {
+            return cast(
+                *written.expr,
+                DataType::Decimal128((whole.len() + fraction.len()) as u8, fraction.len() as i8),
+            );
+        } else if from.is_decimal() {
+            return *written.expr;
+        } else if from.is_integer() {
+            return cast(*written.expr, WHOLE);
+        }
+    }
+    if with_dimensions(&to, &from) != to {
+        return cast(*written.expr, with_dimensions(&to, &from));
+    }
+    // A cast alone would keep the column's declared type.
+    if to.is_string() && declared(&written.expr, schema).is_some() {
+        return Function::Text.call(vec![*written.expr]);
+    }
+    // With a name, the target does not take over the type mark of a catalog column.
+    if let Ok((_, field)) = written.expr.to_field(schema)
+        && matches!(
+            PgType::of(&field).base,
+            Base::Char
+                | Base::Oid
+                | Base::Int2Vector
+                | Base::OidVector
+                | Base::RegClass
+                | Base::RegType
+                | Base::RegProc
+        )
+    {
+        written.field = Arc::new(written.field.as_ref().clone().with_name("cast"));
+    }
+    replace(&mut written.expr, |value| converted(value, &to, schema));
+    Expr::Cast(written)
+}
+
+/// The value as a dialect stores it in a column of a type.
+pub fn assigned(dialect: SqlDialect, value: Expr, to: &DataType, schema: &DFSchema) -> Result<Expr> {
+    let value = if dialect.is_postgresql() { converted(value, to, schema) } else { value };
+    value.cast_to(to, schema)
+}
+
+/// Converts in the casts by which the planner fits the rows of an `INSERT` to their table.
+pub fn assign_inserted(rows: LogicalPlan) -> Result<LogicalPlan> {
+    fn assign(value: &mut Expr, schema: &DFSchema) {
+        match value {
+            Expr::Alias(alias) => assign(&mut alias.expr, schema),
+            Expr::Cast(Cast { expr, field }) => replace(expr, |value| converted(value, field.data_type(), schema)),
+            _ => {}
+        }
+    }
+    let LogicalPlan::Projection(mut projection) = rows else { return Ok(rows) };
+    projection.expr.iter_mut().for_each(|value| assign(value, projection.input.schema()));
+    if matches!(*projection.input, LogicalPlan::Values(_)) {
+        let none = DFSchema::empty();
+        if let LogicalPlan::Values(list) = Arc::make_mut(&mut projection.input) {
+            list.values.iter_mut().flatten().for_each(|value| assign(value, &none));
+        }
+    }
+    Ok(LogicalPlan::Projection(projection))
+}
+
+/// Converts the first columns of `rows` for those of a table.
+pub fn assign_columns(rows: LogicalPlan, table: &[FieldRef]) -> Result<LogicalPlan> {
+    let mut values = Vec::new();
+    for (index, column) in rows.schema().columns().into_iter().enumerate() {
+        let (name, value) = (column.name.clone(), Expr::Column(column));
+        values.push(match table.get(index).map(|field| converted(value.clone(), field.data_type(), rows.schema())) {
+            Some(other) if other != value => other.alias(name),
+            _ => value,
+        });
+    }
+    if values.iter().all(|value| matches!(value, Expr::Column(_))) {
+        return Ok(rows);
+    }
+    Projection::try_new(values, Arc::new(rows)).map(LogicalPlan::Projection)
+}

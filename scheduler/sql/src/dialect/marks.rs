@@ -1,0 +1,290 @@
+//! Finds the expressions whose meaning depends on the dialect, and rewrites them once their operands have types.
+//!
+//! DataFusion's only hook that sees types is for binary operators. So each such expression becomes the left operand of
+//! an operator, which the hook takes away again. The right operand is the session's time zone.
+use std::{ops::ControlFlow, sync::Arc};
+
+use ancho_core::{
+    dialect::{Declared, SqlDialect, folded},
+    error::{Error, Result},
+    walk::{Walk, walk_expressions, walk_relations},
+};
+use datafusion::{
+    common::{DFSchema, ScalarValue},
+    error::Result as DfResult,
+    execution::SessionState,
+    logical_expr::{
+        Expr as Planned,
+        planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
+        sqlparser::ast::{
+            BinaryOperator, CastKind, Cte, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, Query,
+            Select, SelectItem, SetExpr, Statement, TableFactor, Value, VisitorMut,
+        },
+    },
+};
+
+use super::{aggregates, calls, casts, numbers, operators, relations};
+use crate::syntax::{function, function_name, plain_arguments, string};
+
+const ADAPT: &str = "__ancho_postgresql";
+/// `extract` is planned as `date_part`, whose result has another type.
+const EXTRACT: &str = "__ancho_postgresql_extract";
+/// Table functions take only 64-bit integers.
+const WIDEN: &str = "__ancho_postgresql_widen";
+/// A column of the first term of a recursion.
+const START: &str = "__ancho_postgresql_start";
+
+/// The pass. It runs in both dialects, since a stored expression may have the other one.
+pub(crate) fn mark(statement: &mut Statement, session: &SessionState) -> Result<()> {
+    let zone = session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
+    let mut marker = Marker { dialects: vec![SqlDialect::of(session.config())], zone };
+    statement.walk_mut(&mut marker).break_value().map_or(Ok(()), Err)
+}
+
+pub(super) fn take(expr: &mut Expr) -> Expr {
+    std::mem::replace(expr, Expr::value(Value::Null))
+}
+
+struct Marker<'a> {
+    /// The session's, then that of each `in_dialect` around the expression.
+    dialects: Vec<SqlDialect>,
+    zone: &'a str,
+}
+
+impl Marker<'_> {
+    fn is_active(&self) -> bool {
+        self.dialects.last() == Some(&SqlDialect::PostgreSql)
+    }
+
+    fn wrap(&self, expr: &mut Expr, operator: &str) {
+        let (left, right) = (Box::new(take(expr)), Box::new(string(self.zone)));
+        *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(operator.to_owned()), right };
+    }
+
+    /// Elsewhere a number may be a position or a count, so the expression around it decides on its type.
+    fn wrap_output(&self, expr: &mut Expr) {
+        if self.is_active() && is_number(expr) {
+            self.wrap(expr, ADAPT);
+        }
+    }
+
+    fn wrap_values(&self, body: &mut SetExpr) {
+        match body {
+            SetExpr::Values(values) => {
+                values.rows.iter_mut().flat_map(|row| &mut row.content).for_each(|cell| self.wrap_output(cell));
+            }
+            SetExpr::SetOperation { left, right, .. } => {
+                self.wrap_values(left);
+                self.wrap_values(right);
+            }
+            _ => {}
+        }
+    }
+
+    fn wrap_start(&self, table: &mut Cte) {
+        let SetExpr::SetOperation { left, right, .. } = table.query.body.as_mut() else { return };
+        let own = Some(folded(&table.alias.name));
+        let search =
+            walk_relations(&**right, |name| match name.0.last().and_then(|part| part.as_ident()).map(folded) == own {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            });
+        if search.is_break() {
+            self.wrap_first_term(left);
+        }
+    }
+
+    fn wrap_first_term(&self, body: &mut SetExpr) {
+        match body {
+            SetExpr::Query(query) => self.wrap_first_term(&mut query.body),
+            SetExpr::Values(values) => {
+                values.rows.iter_mut().flat_map(|row| &mut row.content).for_each(|cell| self.wrap(cell, START));
+            }
+            SetExpr::Select(select) => {
+                for item in &mut select.projection {
+                    if let SelectItem::ExprWithAlias { expr, .. } = item {
+                        self.wrap(expr, START);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn wrap_cast(&self, expr: &mut Expr, declared: Option<Declared>) {
+        self.wrap(expr, ADAPT);
+        if let Some(length) = declared.and_then(Declared::length) {
+            *expr = function("left", vec![take(expr), Expr::value(Value::Number(length.to_string(), false))]);
+        }
+        if let Some(Declared::Char(_)) = declared {
+            *expr = function("rtrim", vec![take(expr)]);
+        }
+    }
+
+    fn rewrite(&self, expr: &mut Expr) -> Result<()> {
+        match &*expr {
+            Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, data_type, .. } => {
+                let declared = Declared::from_sql(data_type)?;
+                self.wrap_cast(expr, declared);
+            }
+            Expr::Extract { .. } => self.wrap(expr, EXTRACT),
+            Expr::BinaryOp { op: BinaryOperator::Custom(_), .. } => {}
+            Expr::Function(call) if function_name(call).is_none_or(|name| name == "unnest") => {}
+            Expr::BinaryOp { .. }
+            | Expr::Function(_)
+            | Expr::Case { .. }
+            | Expr::InList { .. }
+            | Expr::Ceil { .. }
+            | Expr::Floor { .. }
+            | Expr::Array(_)
+            | Expr::TypedString(_)
+            | Expr::CompoundFieldAccess { .. } => self.wrap(expr, ADAPT),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl VisitorMut for Marker<'_> {
+    type Break = Error;
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if self.is_active() {
+            restore_numeric(expr);
+        }
+        self.dialects.extend(in_dialect(expr).map(|(dialect, _)| dialect));
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if let Some((_, value)) = in_dialect(expr) {
+            self.dialects.pop();
+            *expr = Expr::Nested(Box::new(value));
+        } else if self.is_active()
+            && let Err(error) = self.rewrite(expr)
+        {
+            return ControlFlow::Break(error);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        for item in &mut select.projection {
+            if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
+                self.wrap_output(expr);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        if self.is_active() {
+            self.wrap_values(&mut query.body);
+            for table in query.with.iter_mut().filter(|with| with.recursive).flat_map(|with| &mut with.cte_tables) {
+                self.wrap_start(table);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<Error> {
+        let arguments: &mut [FunctionArg] = match &mut *factor {
+            _ if !self.is_active() => return ControlFlow::Continue(()),
+            TableFactor::Table { args: Some(list), .. } => list.args.as_mut_slice(),
+            TableFactor::Function { args, .. } => args.as_mut_slice(),
+            _ => &mut [],
+        };
+        for argument in arguments {
+            if let FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) = argument {
+                self.wrap(expr, WIDEN);
+            }
+        }
+        relations::mark(factor);
+        ControlFlow::Continue(())
+    }
+}
+
+/// The arguments of a call of [`SqlDialect::FUNCTION`].
+fn in_dialect(expr: &Expr) -> Option<(SqlDialect, Expr)> {
+    let Expr::Function(call) = expr else { return None };
+    function_name(call).filter(|name| name == SqlDialect::FUNCTION)?;
+    let [Expr::Value(name), value] = <[Expr; 2]>::try_from(plain_arguments(call)?).ok()? else { return None };
+    Some((SqlDialect::named(&name.into_string()?)?, value))
+}
+
+fn is_number(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_number(inner),
+        other => matches!(other, Expr::Value(literal) if matches!(literal.value, Value::Number(..))),
+    }
+}
+
+/// Undoes the pass `double_literals`, which runs before the dialect of an expression is known.
+fn restore_numeric(expr: &mut Expr) {
+    let Expr::Cast { expr: operand, data_type: DataType::Double(ExactNumberInfo::None), .. } = expr else { return };
+    let find_fraction = |part: &Expr| match part {
+        Expr::Value(literal) if matches!(&literal.value, Value::Number(digits, _) if digits.contains('.')) => {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    };
+    if let Expr::Value(literal) = operand.as_ref() {
+        if let Value::SingleQuotedString(text) = &literal.value
+            && let Some(digits) = numbers::without_exponent(text)
+        {
+            *expr = Expr::value(Value::Number(digits, false));
+        }
+    } else if walk_expressions(&**operand, find_fraction).is_break() {
+        *expr = Expr::Nested(Box::new(take(operand)));
+    }
+}
+
+/// Plans the marked expressions.
+#[must_use]
+pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+    Arc::new(Marked)
+}
+
+#[derive(Debug)]
+struct Marked;
+
+impl ExprPlanner for Marked {
+    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
+        let BinaryOperator::Custom(operator) = &raw.op else { return Ok(PlannerResult::Original(raw)) };
+        let zone = raw.right.as_literal().and_then(ScalarValue::try_as_str).flatten().unwrap_or_default();
+        Ok(PlannerResult::Planned(match operator.as_str() {
+            ADAPT => adapt(raw.left, schema, zone)?,
+            EXTRACT => calls::extract(raw.left, schema),
+            START => numbers::unconstrained(raw.left, schema),
+            WIDEN => numbers::widened(raw.left, schema),
+            _ => return Ok(PlannerResult::Original(raw)),
+        }))
+    }
+}
+
+fn adapt(expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
+    Ok(match expr {
+        // A function that was called by another of its names.
+        Planned::Alias(mut alias) => {
+            *alias.expr = adapt(std::mem::take(&mut *alias.expr), schema, zone)?;
+            Planned::Alias(alias)
+        }
+        Planned::BinaryExpr(binary) => operators::binary(binary, schema)?,
+        Planned::InList(mut list) => {
+            operators::compare(&mut list.expr, &mut list.list, schema)?;
+            Planned::InList(list)
+        }
+        Planned::Case(mut case) => {
+            let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
+            numbers::unify(results.chain(case.else_expr.as_deref_mut()).collect(), schema);
+            Planned::Case(case)
+        }
+        Planned::Cast(cast) => casts::explicit(cast, schema),
+        Planned::ScalarFunction(call) => calls::scalar(call, schema, zone)?,
+        call @ (Planned::AggregateFunction(_) | Planned::WindowFunction(_)) => aggregates::adapt(call, schema)?,
+        mut other => {
+            numbers::narrow(&mut other);
+            other
+        }
+    })
+}

@@ -1,0 +1,123 @@
+//! Arithmetic, concatenation and comparisons.
+use std::{slice, sync::Arc};
+
+use ancho_core::{
+    dialect::{Declared, NUMERIC, NUMERIC_SCALE},
+    expressions::compares,
+};
+use ancho_semantics::functions::{
+    json,
+    postgresql::{Function, call, without_offset},
+};
+use arrow::datatypes::{DataType, Field, TimeUnit};
+use datafusion::{
+    common::DFSchema,
+    error::Result,
+    logical_expr::{BinaryExpr, Expr, Operator, cast, lit},
+};
+
+use super::{
+    casts::{as_text, declared, is_local_time},
+    guards::guarded,
+    jsonb::{canonical, is_json, is_jsonb},
+    numbers::{cast_in_place, is_exact, narrow, replace, text_of, type_of},
+};
+
+pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> {
+    let (left, right) = (binary.left.as_mut(), binary.right.as_mut());
+    match binary.op {
+        op @ (Operator::And | Operator::Or) => *right = guarded(left, op, std::mem::take(right), schema)?,
+        op if compares(op) => match left {
+            Expr::Literal(..) | Expr::Placeholder(_) => compare(right, slice::from_mut(left), schema)?,
+            _ => compare(left, slice::from_mut(right), schema)?,
+        },
+        Operator::StringConcat => {
+            let fits =
+                |value: &Expr| is_json(value, schema) || matches!(value, Expr::Literal(..) | Expr::Placeholder(_));
+            if (is_jsonb(left, schema) && fits(right)) || (is_jsonb(right, schema) && fits(left)) {
+                type_parameter(left, DataType::Utf8View);
+                type_parameter(right, DataType::Utf8View);
+                return canonical(json::concatenated(std::mem::take(left), std::mem::take(right)));
+            }
+            let types = [type_of(left, schema), type_of(right, schema)];
+            if !types.iter().any(DataType::is_binary) {
+                replace(left, |value| as_text(value, &types[0]));
+                replace(right, |value| as_text(value, &types[1]));
+            }
+        }
+        op => {
+            narrow(left);
+            narrow(right);
+            if op.is_numerical_operators() {
+                return Ok(arithmetic(binary, schema));
+            }
+        }
+    }
+    Ok(Expr::BinaryExpr(binary))
+}
+
+fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
+    use DataType::{Date32, Float32, Float64, Interval};
+    let (a, b) = (type_of(&binary.left, schema), type_of(&binary.right, schema));
+    let mut has_reals = false;
+    for (operand, own, other) in [(binary.left.as_mut(), &a, &b), (binary.right.as_mut(), &b, &a)] {
+        match (own, other) {
+            (Date32, Interval(_)) => cast_in_place(operand, DataType::Timestamp(TimeUnit::Microsecond, None)),
+            (Float32, Float32) => has_reals = true,
+            (Float32, _) if is_exact(other) => cast_in_place(operand, Float64),
+            (_, Float32 | Float64) if is_exact(own) => cast_in_place(operand, Float64),
+            (DataType::Null, _) if other.is_decimal() => type_parameter(operand, NUMERIC),
+            (DataType::Null, _) if other.is_numeric() => type_parameter(operand, other.clone()),
+            _ => {}
+        }
+    }
+    let divides = binary.op == Operator::Divide && [&a, &b].iter().all(|own| own.is_numeric() || own.is_null());
+    if divides && (a.is_floating() || b.is_floating()) {
+        let quotient = Function::DivideFloat.call(vec![*binary.left, *binary.right]);
+        return if has_reals { cast(quotient, Float32) } else { quotient };
+    }
+    if divides && (a.is_decimal() || b.is_decimal()) {
+        return Function::DivideNumeric.call(vec![*binary.left, *binary.right]);
+    }
+    let result = Expr::BinaryExpr(binary);
+    match type_of(&result, schema) {
+        DataType::Int64 if a == Date32 && b == Date32 => cast(result, DataType::Int32),
+        own @ DataType::Decimal256(_, NUMERIC_SCALE..) if own != NUMERIC => cast(result, NUMERIC),
+        _ => result,
+    }
+}
+
+/// DataFusion types a parameter only later, and not inside a call.
+fn type_parameter(operand: &mut Expr, data_type: DataType) {
+    if let Expr::Placeholder(parameter) = operand {
+        parameter.field.get_or_insert_with(|| Arc::new(Field::new("", data_type, true)));
+    }
+}
+
+/// Reads what a value is compared with as values of its type.
+pub(super) fn compare(value: &mut Expr, others: &mut [Expr], schema: &DFSchema) -> Result<()> {
+    if let Some(Declared::Char(_)) = declared(value, schema) {
+        for other in others {
+            type_parameter(other, DataType::Utf8View);
+            if let Some(text) = text_of(other) {
+                *other = lit(text.trim_end_matches(' '));
+            } else if let Expr::Placeholder(_) | Expr::Cast(_) = other {
+                *other = call("rtrim", vec![std::mem::take(other)])?;
+            }
+        }
+    } else if is_json(value, schema) {
+        for operand in others.iter_mut().chain([value]) {
+            type_parameter(operand, DataType::Utf8View);
+            *operand = canonical(std::mem::take(operand))?;
+        }
+    } else {
+        for other in others {
+            if let Some(text) = text_of(other).filter(|text| without_offset(text) != *text)
+                && is_local_time(&type_of(value, schema))
+            {
+                *other = lit(without_offset(text));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,152 @@
+//! Gives the columns of relations their final types before anything is bound to them.
+//!
+//! Until the whole statement is planned, DataFusion takes those of the first branch for a set operation.
+use std::sync::Arc;
+
+use ancho_core::dialect::{Declared, folded};
+use ancho_semantics::{exact::unify_numbers, functions::postgresql::Function};
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{
+        DFSchema, NullEquality,
+        tree_node::{Transformed, TreeNode},
+    },
+    error::Result,
+    logical_expr::{
+        Distinct, Expr as Planned, LogicalPlan, Projection, Union, cast,
+        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
+        sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, Ident, TableAlias, TableFactor, TableWithJoins, Value},
+    },
+};
+
+use super::numbers::{common_type, is_int};
+
+const MARK: &str = "__ancho_typed_relation";
+
+/// Marks a subquery, a call, or a name that may be that of a view or a `WITH` query.
+pub(super) fn mark(factor: &mut TableFactor) {
+    if matches!(factor, TableFactor::Table { .. } | TableFactor::Derived { lateral: false, .. }) {
+        let relation =
+            std::mem::replace(factor, TableFactor::TableFunction { expr: Expr::value(Value::Null), alias: None });
+        *factor = TableFactor::NestedJoin {
+            table_with_joins: Box::new(TableWithJoins { relation, joins: Vec::new() }),
+            alias: Some(TableAlias { explicit: true, name: Ident::new(MARK), columns: Vec::new(), at: None }),
+        };
+    }
+}
+
+/// Plans the marked relations.
+#[must_use]
+pub fn relation_planner() -> Arc<dyn RelationPlanner> {
+    Arc::new(Relations)
+}
+
+#[derive(Debug)]
+struct Relations;
+
+impl RelationPlanner for Relations {
+    fn plan_relation(&self, factor: TableFactor, context: &mut dyn RelationPlannerContext) -> Result<RelationPlanning> {
+        let factor = match factor {
+            TableFactor::NestedJoin { table_with_joins, alias: Some(alias) } if alias.name.value == MARK => {
+                table_with_joins.relation
+            }
+            other => return Ok(RelationPlanning::Original(Box::new(other))),
+        };
+        let counts = is_series_of_ints(&factor, context);
+        let mut plan = type_set_operations(context.plan(factor)?)?.data;
+        if counts {
+            plan = with_columns(plan, &|_, column| Some(cast(column, DataType::Int32)))?.data;
+        } else if plan.exists(|node| Ok(matches!(node, LogicalPlan::Union(_))))? {
+            plan = unify_numbers(plan)?;
+        }
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+    }
+}
+
+fn is_series_of_ints(factor: &TableFactor, context: &mut dyn RelationPlannerContext) -> bool {
+    let TableFactor::Table { name, args: Some(list), .. } = factor else { return false };
+    let none = DFSchema::empty();
+    name.0.last().and_then(|part| part.as_ident()).is_some_and(|name| folded(name) == "generate_series")
+        && list.args.iter().all(|argument| match argument {
+            // Inside of the mark that widens it.
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::BinaryOp { left, .. })) => {
+                context.sql_to_expr(Expr::clone(left), &none).is_ok_and(|value| is_int(&value, &none))
+            }
+            _ => false,
+        })
+}
+
+/// Types the set operations at the top of a plan. A view ends in a projection, so it keeps its own types.
+pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let is_passed = match &plan {
+        // `INTERSECT` and `EXCEPT`.
+        LogicalPlan::Join(join) => join.null_equality == NullEquality::NullEqualsNull,
+        LogicalPlan::Distinct(Distinct::All(_))
+        | LogicalPlan::Limit(_)
+        | LogicalPlan::Sort(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Union(_) => true,
+        _ => false,
+    };
+    if !is_passed {
+        return Ok(Transformed::no(plan));
+    }
+    let typed = plan.map_children(type_set_operations)?;
+    let is_changed = typed.transformed;
+    typed.transform_data(|plan| match plan {
+        LogicalPlan::Union(union) => {
+            let schemas: Vec<_> = union.inputs.iter().map(|input| Arc::clone(input.schema())).collect();
+            let (mut inputs, mut is_changed) = (Vec::new(), is_changed);
+            for input in union.inputs {
+                let input = with_common_types(Arc::unwrap_or_clone(input), &schemas)?;
+                is_changed |= input.transformed;
+                inputs.push(Arc::new(input.data));
+            }
+            let union = if is_changed {
+                Union::try_new_with_loose_types(inputs)?
+            } else {
+                Union { inputs, schema: union.schema }
+            };
+            Ok(Transformed::new_transformed(LogicalPlan::Union(union), is_changed))
+        }
+        other => {
+            let plan = if is_changed { other.recompute_schema()? } else { other };
+            let LogicalPlan::Join(join) = &plan else { return Ok(Transformed::no(plan)) };
+            let schemas = [Arc::clone(join.left.schema()), Arc::clone(join.right.schema())];
+            with_common_types(plan, &schemas)
+        }
+    })
+}
+
+fn with_common_types(plan: LogicalPlan, branches: &[Arc<DFSchema>]) -> Result<Transformed<LogicalPlan>> {
+    let schema = Arc::clone(plan.schema());
+    with_columns(plan, &|index, column| {
+        let (own, all) = (schema.field(index), || branches.iter().filter_map(|branch| branch.fields().get(index)));
+        // Otherwise one branch's padding would apply to all.
+        if matches!(Declared::of(own), Some(Declared::Char(_)))
+            && all().any(|other| Declared::of(other) != Declared::of(own))
+        {
+            return Some(Function::Text.call(vec![column]));
+        }
+        let types: Vec<DataType> = all().map(|field| field.data_type().clone()).collect();
+        // A parameter has no type yet.
+        let common = common_type(&types).filter(|common| common != own.data_type() && !own.data_type().is_null())?;
+        Some(cast(column, common))
+    })
+}
+
+/// The plan with other values for some of its columns, under the same names.
+fn with_columns(
+    plan: LogicalPlan,
+    value: &dyn Fn(usize, Planned) -> Option<Planned>,
+) -> Result<Transformed<LogicalPlan>> {
+    let columns = plan.schema().columns().into_iter().enumerate();
+    let values = Vec::from_iter(columns.map(|(index, column)| match value(index, Planned::Column(column.clone())) {
+        Some(value) => value.alias_qualified(column.relation, column.name),
+        None => Planned::Column(column),
+    }));
+    if values.iter().all(|value| matches!(value, Planned::Column(_))) {
+        return Ok(Transformed::no(plan));
+    }
+    Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(values, Arc::new(plan))?)))
+}

@@ -1,0 +1,106 @@
+//! The operators and names of types that mean something else in PostgreSQL, as forms that mean it in both dialects.
+use std::ops::ControlFlow;
+
+use ancho_core::{
+    dialect::{NUMERIC_SCALE, SqlDialect},
+    walk::walk_expressions_mut,
+};
+use datafusion::logical_expr::sqlparser::ast::{
+    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, ExactNumberInfo, Expr,
+    Statement, TypedString, UnaryOperator,
+};
+
+use super::{jsonb::CANONICAL, marks::take, names};
+use crate::syntax::function;
+
+/// The pass over a statement that was just parsed.
+pub(crate) fn rewrite(statement: &mut Statement) {
+    if !SqlDialect::parsing().is_postgresql() {
+        return;
+    }
+    names::name_all(statement);
+    match statement {
+        Statement::CreateTable(create) => create.columns.iter_mut().for_each(|column| of_column(&mut column.data_type)),
+        Statement::AlterTable(alter) => alter.operations.iter_mut().for_each(|operation| match operation {
+            AlterTableOperation::AddColumn { column_def, .. } => of_column(&mut column_def.data_type),
+            AlterTableOperation::AlterColumn { op: AlterColumnOperation::SetDataType { data_type, .. }, .. } => {
+                of_column(data_type);
+            }
+            _ => {}
+        }),
+        _ => {}
+    }
+    // A column normalizes its default itself, and tools compare the default's text.
+    let with_literals = match &*statement {
+        Statement::CreateTable(create) => create.query.is_some(),
+        other => !matches!(other, Statement::AlterTable(_)),
+    };
+    let jsonb = |expr: &mut Expr| of_jsonb(expr, with_literals);
+    for rewrite in [&sign_before_power as &dyn Fn(&mut Expr), &of_expr, &jsonb] {
+        let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
+            rewrite(expr);
+            ControlFlow::Continue(())
+        });
+    }
+}
+
+/// A sign binds more than `^`, so `-2 ^ 2` is 4.
+fn sign_before_power(expr: &mut Expr) {
+    if let Expr::UnaryOp { op: UnaryOperator::Minus, expr: power } = expr
+        && let Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, .. } = power.as_mut()
+    {
+        **left = Expr::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(take(left)) };
+        sign_before_power(left);
+        *expr = take(power);
+    }
+}
+
+fn of_expr(expr: &mut Expr) {
+    use BinaryOperator::{BitwiseAnd, BitwiseOr, PGBitwiseShiftLeft, PGBitwiseShiftRight, Xor};
+    match expr {
+        // Stored text is parsed with Ancho's precedence.
+        Expr::BinaryOp { op: BitwiseAnd | BitwiseOr | PGBitwiseShiftLeft | PGBitwiseShiftRight | Xor, .. } => {
+            *expr = Expr::Nested(Box::new(take(expr)));
+        }
+        Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, right } => {
+            *expr = function("power", vec![take(left), take(right)])
+        }
+        Expr::Cast { data_type, .. } => of_type(data_type),
+        Expr::TypedString(literal) => of_type(&mut literal.data_type),
+        _ => {}
+    }
+}
+
+fn of_jsonb(expr: &mut Expr, with_literals: bool) {
+    match expr {
+        Expr::Cast { expr: operand, data_type: DataType::JSONB, .. }
+            if !with_literals && matches!(**operand, Expr::Value(_)) => {}
+        Expr::Cast { data_type: DataType::JSONB, .. }
+        | Expr::TypedString(TypedString { data_type: DataType::JSONB, .. }) => {
+            *expr = function(CANONICAL, vec![take(expr)]);
+        }
+        _ => {}
+    }
+}
+
+fn of_column(data_type: &mut DataType) {
+    match data_type {
+        // Nanoseconds end in the year 2262.
+        DataType::Timestamp(precision @ None, _) => *precision = Some(6),
+        other => of_type(other),
+    }
+}
+
+fn of_type(data_type: &mut DataType) {
+    match data_type {
+        // `marks` takes a cast to `DOUBLE` for one that the pass `double_literals` has added.
+        DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {
+            *data_type = DataType::DoublePrecision;
+        }
+        DataType::Numeric(size @ ExactNumberInfo::None) | DataType::Decimal(size @ ExactNumberInfo::None) => {
+            *size = ExactNumberInfo::PrecisionAndScale(76, NUMERIC_SCALE.into());
+        }
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => of_type(element),
+        _ => {}
+    }
+}
