@@ -1,4 +1,5 @@
 //! Roles, grants, local files and the audit log.
+mod catalog;
 mod files;
 mod undo;
 

@@ -180,6 +180,16 @@ impl ClusterState {
         access.unless(is_granted || access.has_role(Role::Admin), || format!("the privilege READ FILES for {what}"))
     }
 
+    /// What a stored user may do; nothing if there is none of this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn access_of(&self, name: &str) -> Access {
+        let grants =
+            self.grants.by_user().find(|(user, _)| user.as_str() == name).map(|(_, grants)| Arc::clone(grants));
+        let role = self.user(name).and_then(|user| user.role);
+        Access { user: name.to_owned(), is_stored: true, role, grants: grants.unwrap_or_default() }
+    }
+
     fn owners(&self, name: &TableName) -> Vec<Access> {
         let owned = (Securable::Table(name.clone()), Privilege::Owner);
         let owners = self.grants.by_user().filter(|(_, grants)| grants.contains(&owned));

@@ -23,7 +23,9 @@ use crate::distribute::topology::Topology;
 type ByColumn = BTreeMap<[String; 3], String>;
 
 fn is_of_columns(scan: &TableScan) -> bool {
-    scan.table_name.schema() == Some(INFORMATION_SCHEMA) && scan.table_name.table() == "columns"
+    scan.table_name.schema() == Some(INFORMATION_SCHEMA)
+        && scan.table_name.table() == "columns"
+        && !super::postgres::is_scan(scan)
 }
 
 /// The plan with the defaults and types in its scans of that table.

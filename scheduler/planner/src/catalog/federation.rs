@@ -248,7 +248,7 @@ fn is_self_contained(filter: &Expr) -> DfResult<bool> {
                 | Expr::OuterReferenceColumn(..)
         )
     };
-    Ok(!filter.exists(|expr| Ok(reads_more(expr)))?)
+    Ok(!filter.exists(|expr| Ok(reads_more(expr) || super::postgres::is_call(expr)))?)
 }
 
 #[async_trait]

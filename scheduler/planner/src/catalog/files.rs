@@ -21,7 +21,7 @@ use datafusion::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{columns, keys, time_travel, time_zone, views};
+use super::{columns, keys, postgres, time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -92,7 +92,7 @@ pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement
         true => None,
         false => Some(Box::pin(with_tables(session, calls, tag)).await?),
     };
-    time_travel::plan(with_files.as_deref().unwrap_or(session), statement).await
+    postgres::plan(with_files.as_deref().unwrap_or(session), statement).await
 }
 
 /// The session with the stand-ins of the calls.

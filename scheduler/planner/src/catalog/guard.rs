@@ -91,6 +91,10 @@ impl Guard {
         }
     }
 
+    pub(super) fn access(&self) -> &Access {
+        &self.access
+    }
+
     fn apply(self, session: &mut SessionState) {
         let (guard, catalogs) = (Arc::new(self), MemoryCatalogProviderList::new());
         catalogs.register_catalog(CATALOG.into(), Arc::new(GuardedCatalog(Arc::clone(&guard))));

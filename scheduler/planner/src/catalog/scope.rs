@@ -73,7 +73,14 @@ impl Scope {
         self.current_schema(state).or_else(|| self.path().next()).unwrap_or(DEFAULT_SCHEMA)
     }
 
-    fn path(&self) -> impl Iterator<Item = &str> {
+    /// Whether an unqualified name in a query means a table of `pg_catalog`.
+    pub(super) fn means_pg_catalog(&self, state: &ClusterState, table: &str) -> bool {
+        super::postgres::has_table(table)
+            && (ancho_common::dialect::SqlDialect::parsing().is_postgresql()
+                || !self.searched().any(|schema| contains(state, schema, table)))
+    }
+
+    pub(super) fn path(&self) -> impl Iterator<Item = &str> {
         let is_usable = |schema: &&str| !is_temporary_schema(schema) && !is_internal_schema(schema);
         let named = self.search_path.iter().map(String::as_str).filter(is_usable);
         let default = named.clone().next().is_none().then_some(DEFAULT_SCHEMA);

@@ -226,7 +226,8 @@ impl TableProvider for AnchoTable {
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
         // Inexact: the filters prune partitions here; the physical filter is pushed into the scan later.
-        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+        use TableProviderFilterPushDown::{Inexact, Unsupported};
+        Ok(filters.iter().map(|filter| if super::postgres::has_call(filter) { Unsupported } else { Inexact }).collect())
     }
 
     // What `async_trait` makes of it, but without an async block: nothing is awaited, and that `Expr` is `Send` takes the compiler

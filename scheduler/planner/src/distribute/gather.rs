@@ -1,7 +1,7 @@
 //! Plans that run in one piece: the scans run on the owners, and everything above them in the scheduler, on one stream.
 //!
 //! The fallback for what a distributed plan would get wrong: operators whose settings the plan encoding drops, and
-//! operators that rely on an order which a shuffle does not keep.
+//! operators that rely on an order which a shuffle does not keep. Functions of the catalog need it too.
 use std::{
     fmt::{self, Formatter},
     sync::Arc,
@@ -25,7 +25,10 @@ use datafusion::{
 };
 
 use super::topology::Topology;
-use crate::refusal::{PlanError, PlanResult, Replan};
+use crate::{
+    catalog::postgres,
+    refusal::{PlanError, PlanResult, Replan},
+};
 
 /// Refuses to distribute a finished logical plan that would come out wrong, so that it is planned again in one piece.
 ///
@@ -49,6 +52,10 @@ fn needs_one_piece(plan: &LogicalPlan) -> Result<bool> {
         for expr in exprs {
             found |= expr.exists(|e| Ok(is_reduced_window(e) || groups_by_nothing(e)))?;
         }
+        node.apply_expressions(|expr| {
+            found |= postgres::has_call(expr);
+            Ok(TreeNodeRecursion::Continue)
+        })?;
         Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     Ok(found)

@@ -28,6 +28,7 @@ use datafusion::{
 };
 
 use self::routes::Route;
+use crate::{catalog::postgres, distribute::gather::GatherExec};
 
 type Filter = Arc<dyn PhysicalExpr>;
 type Pushed = FilterPushdownPropagation<Arc<dyn ExecutionPlan>>;
@@ -122,7 +123,11 @@ fn push_into(
     phase: FilterPushdownPhase,
 ) -> Result<(Arc<dyn ExecutionPlan>, Answers)> {
     let is_scan = child.children().is_empty();
-    let may_take = |filter: &Filter| -> Result<bool> { Ok(!(is_scan && is_unsafe_in_scan(filter, &child.schema())?)) };
+    let leaves_scheduler = is_scan || child.is::<GatherExec>();
+    let may_take = |filter: &Filter| -> Result<bool> {
+        let stays = leaves_scheduler && filter.exists(|part| Ok(postgres::is_physical_call(part.as_ref())))?;
+        Ok(!(stays || (is_scan && is_unsafe_in_scan(filter, &child.schema())?)))
+    };
     let mut given = Vec::new();
     let mut own_positions = Vec::new();
     for (position, filter) in own.iter().enumerate() {

@@ -1,0 +1,235 @@
+//! PostgreSQL's catalog: `pg_catalog`, its `information_schema`, and the functions over them.
+//!
+//! Only a statement that names one of them is planned in a session that has them.
+mod dead_branches;
+mod functions;
+mod layouts;
+mod lookups;
+mod model;
+mod pg_tables;
+mod privileges;
+mod provider;
+mod registered;
+mod relations;
+mod standard_views;
+mod value;
+
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
+
+use ancho_common::{
+    dialect::{SqlDialect, folded},
+    error::{Error, Result},
+    walk::Walk,
+};
+use ancho_control::state::{Access, ClusterState};
+use ancho_sql::{ast::catalog_forms, parse::parse_query};
+use datafusion::{
+    catalog::{CatalogProviderList, MemoryCatalogProviderList, information_schema::INFORMATION_SCHEMA_TABLES},
+    common::{TableReference, tree_node::TreeNode},
+    execution::{FunctionRegistry, SessionState},
+    logical_expr::{
+        DdlStatement, Expr, LogicalPlan, TableScan,
+        sqlparser::ast::{Expr as SqlExpr, ObjectName, ObjectNamePart, Statement as Sql, TableFactor, VisitorMut},
+    },
+    physical_expr::{PhysicalExpr, ScalarFunctionExpr},
+    sql::parser::Statement,
+};
+use futures::future::BoxFuture;
+
+use self::{
+    functions::{CatalogFunction, KEYWORDS, Keywords},
+    model::Catalog,
+    provider::{CatalogTable, Overlay},
+};
+use super::{CATALOG, INFORMATION_SCHEMA, guard::Guard, object_name, scope::Scope, time_travel};
+use crate::distribute::topology::Topology;
+
+pub(super) const PG_CATALOG: &str = "pg_catalog";
+
+/// What the catalog shows of a client's connection, as an extension of its sessions.
+pub struct Connection {
+    /// For `pg_backend_pid()`.
+    pub process_id: Option<i32>,
+    /// The name and value of each setting.
+    pub settings: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
+}
+
+/// Whether `pg_catalog` has a table of this name.
+pub(super) fn has_table(name: &str) -> bool {
+    name.starts_with("pg_") && layouts::find(PG_CATALOG, name).is_some()
+}
+
+/// Whether it reads a table of this catalog.
+pub(super) fn is_scan(scan: &TableScan) -> bool {
+    CatalogTable::of(scan).is_some()
+}
+
+/// Whether it calls a function of this catalog, which holds for one user and state, and which executors lack.
+pub(crate) fn is_call(expr: &Expr) -> bool {
+    matches!(expr, Expr::ScalarFunction(call) if call.func.inner().is::<CatalogFunction>())
+}
+
+pub(crate) fn has_call(expr: &Expr) -> bool {
+    expr.exists(|part| Ok(is_call(part))).unwrap_or(true)
+}
+
+pub(crate) fn is_physical_call(expr: &dyn PhysicalExpr) -> bool {
+    expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.fun().inner().is::<CatalogFunction>())
+}
+
+/// As [`time_travel::plan`], with this catalog if the statement needs it.
+pub(super) fn plan(session: &SessionState, mut statement: Statement) -> BoxFuture<'_, Result<LogicalPlan>> {
+    let mut uses = Uses {
+        dialect: SqlDialect::of(session.config()),
+        tables: false,
+        functions: BTreeSet::new(),
+        stored_depth: 0,
+        stored_call: None,
+    };
+    if let Statement::Statement(sql) = &mut statement {
+        let _: ControlFlow<()> = sql.walk_mut(&mut uses);
+        uses.tables |= uses.dialect.is_postgresql() && described(sql).is_some();
+    }
+    match session.config().get_extension::<Topology>().filter(|_| uses.tables || !uses.functions.is_empty()) {
+        Some(topology) => Box::pin(plan_with_catalog(session, statement, Arc::clone(&topology.state), uses)),
+        None => Box::pin(time_travel::plan(session, statement)),
+    }
+}
+
+async fn plan_with_catalog(
+    session: &SessionState,
+    mut statement: Statement,
+    state: Arc<ClusterState>,
+    uses: Uses,
+) -> Result<LogicalPlan> {
+    // It would run with the privileges of whoever writes the row.
+    if let Some(name) = &uses.stored_call {
+        return Err(Error::invalid(format!("a function of the catalog such as {name} is not allowed here")));
+    }
+    let config = session.config();
+    let access = config.get_extension::<Guard>().map_or_else(Access::unrestricted, |guard| guard.access().clone());
+    let scope = config.get_extension::<Scope>().unwrap_or_default();
+    let catalog = Arc::new(Catalog::new(state, access, scope, config.get_extension::<Connection>())?);
+    let mut is_query = false;
+    if let Statement::Statement(sql) = &mut statement {
+        is_query = matches!(**sql, Sql::Query(_));
+        if let Sql::ExplainTable { table_name, .. } = sql.as_ref()
+            && uses.dialect.is_postgresql()
+            && let Some(oid) = object_name(table_name).ok().and_then(|name| catalog.by_name.get(&name))
+        {
+            **sql = Sql::Query(parse_query(&format!(
+                "SELECT attname AS column_name, format_type(atttypid, atttypmod) AS data_type, \
+                 CASE WHEN attnotnull THEN 'NO' ELSE 'YES' END AS is_nullable \
+                 FROM pg_catalog.pg_attribute WHERE attrelid = {oid} ORDER BY attnum"
+            ))?);
+        }
+    }
+    let session = extended(session, &catalog, &uses)?;
+    let plan = dead_branches::remove(time_travel::plan(&session, statement).await?)?;
+    let plan = registered::name_operands(plan, &catalog)?;
+    Ok(match plan {
+        LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(mut create)) => {
+            create.input = Arc::new(registered::results(create.input.as_ref().clone(), &catalog, &session)?);
+            LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create))
+        }
+        plan if is_query => registered::results(plan, &catalog, &session)?,
+        plan => plan,
+    })
+}
+
+/// The table of `DESCRIBE` or `SHOW COLUMNS`, unless it is a system table.
+fn described(sql: &Sql) -> Option<&ObjectName> {
+    let name = match sql {
+        Sql::ExplainTable { table_name, .. } => table_name,
+        Sql::ShowColumns { show_options, .. } => show_options.show_in.as_ref()?.parent_name.as_ref()?,
+        _ => return None,
+    };
+    object_name(name).is_ok().then_some(name)
+}
+
+fn extended(session: &SessionState, catalog: &Arc<Catalog>, uses: &Uses) -> Result<Box<SessionState>> {
+    let overlay = Overlay {
+        inner: session.catalog_list().catalog(CATALOG).ok_or_else(|| Error::internal("the session has no catalog"))?,
+        information_schema: session.schema_for_ref(TableReference::partial(INFORMATION_SCHEMA, "tables"))?,
+        catalog: Arc::clone(catalog),
+        wins: uses.dialect.is_postgresql(),
+    };
+    let (mut extended, catalogs) = (Box::new(session.clone()), MemoryCatalogProviderList::new());
+    catalogs.register_catalog(CATALOG.into(), Arc::new(overlay));
+    extended.register_catalog_list(Arc::new(catalogs));
+    // Otherwise DataFusion does not ask the catalog for that schema.
+    extended.config_mut().options_mut().catalog.information_schema = false;
+    extended.register_udtf(KEYWORDS, Arc::new(Keywords));
+    let names = uses.functions.iter().map(String::as_str).chain(["format_type"]);
+    for function in names.filter_map(|name| functions::function(name, catalog)) {
+        extended.register_udf(function)?;
+    }
+    Ok(extended)
+}
+
+/// Finds what a statement names of this catalog, and turns casts to `regclass` and its kin into calls.
+struct Uses {
+    dialect: SqlDialect,
+    tables: bool,
+    functions: BTreeSet<String>,
+    /// How many stored expressions, such as defaults, are around the visited one.
+    stored_depth: usize,
+    stored_call: Option<String>,
+}
+
+impl Uses {
+    fn call(&mut self, name: &ObjectName) {
+        let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else { return };
+        let name = folded(name);
+        let is_known = name == KEYWORDS || functions::definition(&name).is_some();
+        if is_known && (name != "version" || (self.dialect.is_postgresql() && self.stored_depth == 0)) {
+            if self.stored_depth > 0 {
+                self.stored_call = Some(name.clone());
+            }
+            self.functions.insert(name);
+        }
+    }
+}
+
+fn is_stored(expr: &SqlExpr) -> bool {
+    let SqlExpr::Function(call) = expr else { return false };
+    matches!(call.name.0.as_slice(), [ObjectNamePart::Identifier(name)] if name.value == SqlDialect::FUNCTION)
+}
+
+impl VisitorMut for Uses {
+    type Break = ();
+
+    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
+        if let [.., ObjectNamePart::Identifier(schema), ObjectNamePart::Identifier(table)] = name.0.as_slice() {
+            self.tables |= match folded(schema).as_str() {
+                PG_CATALOG => true,
+                INFORMATION_SCHEMA => {
+                    self.dialect.is_postgresql() || !INFORMATION_SCHEMA_TABLES.contains(&folded(table).as_str())
+                }
+                _ => false,
+            };
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor {
+            self.call(name);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut SqlExpr) -> ControlFlow<()> {
+        self.stored_depth += usize::from(is_stored(expr));
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut SqlExpr) -> ControlFlow<()> {
+        self.stored_depth -= usize::from(is_stored(expr));
+        catalog_forms::cast_as_call(expr);
+        if let SqlExpr::Function(call) = expr {
+            self.call(&call.name);
+        }
+        ControlFlow::Continue(())
+    }
+}

@@ -1,0 +1,265 @@
+//! The objects that one user sees in one state, with their OIDs. Tables and functions read nothing else.
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
+
+use ancho_common::{
+    error::Result,
+    identity::Role,
+    postgres::{Base, PgType},
+};
+use ancho_control::state::{Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName, is_internal_schema};
+pub(super) use ancho_semantics::functions::quoting::quote_ident;
+use arrow::datatypes::Field;
+use xxhash_rust::xxh64::xxh64;
+
+use super::{Connection, PG_CATALOG};
+use crate::catalog::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, guard::is_schema_listed, scope::Scope};
+
+/// OIDs below it are PostgreSQL's own. Those of tables follow, by table ID.
+pub(super) const FIRST_USER_OID: u32 = 16384;
+/// Objects without an ID have hashes from here on, and below 2^31, since clients read OIDs as signed.
+pub(super) const FIRST_HASHED_OID: u32 = 1 << 29;
+pub(super) const PG_CATALOG_OID: u32 = 11;
+pub(super) const DATABASE_OID: u32 = 5;
+/// Stands for an owner that is missing, or that the user may not see.
+pub(super) const DATABASE_OWNER: u32 = 6171;
+
+pub(super) struct Catalog {
+    pub state: Arc<ClusterState>,
+    pub access: Access,
+    pub scope: Arc<Scope>,
+    pub connection: Option<Arc<Connection>>,
+    pub schemas: BTreeMap<String, u32>,
+    pub roles: BTreeMap<String, u32>,
+    pub relations: BTreeMap<u32, Relation>,
+    pub by_name: BTreeMap<TableName, u32>,
+    pub constraints: BTreeMap<u32, Constraint>,
+    taken: HashSet<u32>,
+}
+
+pub(super) struct Relation {
+    pub oid: u32,
+    pub name: TableName,
+    pub kind: Kind,
+    pub owner: u32,
+    pub columns: Vec<Column>,
+    pub comment: Option<String>,
+}
+
+pub(super) enum Kind {
+    Table { rows: u64, bytes: u64 },
+    View(Option<String>),
+    Index { table: u32, keys: Vec<usize>, is_unique: bool, is_primary: bool },
+    Sequence { table: u32, column: usize, pg_type: PgType, options: Sequence },
+}
+
+pub(super) struct Column {
+    pub name: String,
+    pub pg_type: PgType,
+    pub modifier: i32,
+    pub not_null: bool,
+    pub default: Option<String>,
+    pub generated: Option<String>,
+    pub identity: Option<(IdentityKind, Sequence)>,
+    pub sequence: Option<u32>,
+    pub comment: Option<String>,
+}
+
+pub(super) struct Constraint {
+    pub name: String,
+    pub table: u32,
+    pub columns: Vec<String>,
+    /// The index of a key, or of the key that a foreign key refers to; otherwise 0.
+    pub index: u32,
+    pub is_validated: bool,
+    pub rule: Rule,
+}
+
+pub(super) enum Rule {
+    PrimaryKey,
+    Unique,
+    Check(String),
+    ForeignKey { parent: u32, key: ForeignKey },
+}
+
+impl Catalog {
+    pub fn new(
+        state: Arc<ClusterState>,
+        access: Access,
+        scope: Arc<Scope>,
+        connection: Option<Arc<Connection>>,
+    ) -> Result<Self> {
+        let built_in = [(PG_CATALOG, PG_CATALOG_OID), (DEFAULT_SCHEMA, 2200), (INFORMATION_SCHEMA, 13000)];
+        let mut catalog = Self {
+            state: Arc::clone(&state),
+            access,
+            scope: Arc::clone(&scope),
+            connection,
+            schemas: built_in.into_iter().map(|(name, oid)| (name.to_owned(), oid)).collect(),
+            roles: BTreeMap::from([("pg_database_owner".to_owned(), DATABASE_OWNER)]),
+            relations: BTreeMap::new(),
+            by_name: BTreeMap::new(),
+            constraints: BTreeMap::new(),
+            taken: HashSet::new(),
+        };
+        for name in state.schema_names().filter(|name| scope.sees(name) && !is_internal_schema(name)) {
+            if is_schema_listed(&catalog.access, name) && !catalog.schemas.contains_key(name) {
+                let oid = catalog.new_oid("schema", 0, name);
+                catalog.schemas.insert(name.to_owned(), oid);
+            }
+        }
+        let is_admin = catalog.access.has_role(Role::Admin);
+        for name in state.users().map(|(name, _)| name).filter(|_| is_admin).chain([&scope.user]) {
+            if !catalog.roles.contains_key(name) {
+                let oid = catalog.new_oid("role", 0, name);
+                catalog.roles.insert(name.clone(), oid);
+            }
+        }
+        catalog.add_relations(&state)?;
+        Ok(catalog)
+    }
+
+    /// The hash of a name, or the next one that is free.
+    pub fn new_oid(&mut self, kind: &str, parent: u32, name: &str) -> u32 {
+        let mut oid = hashed_oid(kind, parent, name);
+        while !self.taken.insert(oid) {
+            oid += 1;
+        }
+        oid
+    }
+
+    pub fn namespace(&self, relation: &Relation) -> u32 {
+        self.schemas.get(&relation.name.schema).copied().unwrap_or_default()
+    }
+
+    pub fn role_name(&self, oid: u32) -> Option<&String> {
+        self.roles.iter().find(|(_, known)| **known == oid).map(|(name, _)| name)
+    }
+
+    pub fn schema_name(&self, oid: u32) -> Option<&String> {
+        self.schemas.iter().find(|(_, known)| **known == oid).map(|(name, _)| name)
+    }
+
+    /// What a role of [`Self::roles`] may do.
+    pub fn access_of(&self, role: &str) -> Access {
+        if role == self.scope.user { self.access.clone() } else { self.state.access_of(role) }
+    }
+
+    pub fn search_path(&self, with_implicit: bool) -> Vec<&str> {
+        let catalog = self.scope.path().all(|schema| schema != PG_CATALOG).then_some(PG_CATALOG);
+        let implicit = self.scope.temporary.as_deref().into_iter().chain(catalog).filter(|_| with_implicit);
+        implicit.chain(self.scope.path()).filter(|schema| self.schemas.contains_key(*schema)).collect()
+    }
+
+    pub fn find(&self, schema: &str, name: &str) -> Option<u32> {
+        self.by_name.get(&TableName { schema: schema.to_owned(), table: name.to_owned() }).copied()
+    }
+
+    pub fn find_unqualified(&self, name: &str) -> Option<u32> {
+        self.search_path(true).into_iter().find_map(|schema| self.find(schema, name))
+    }
+
+    pub fn is_in_path(&self, relation: &Relation) -> bool {
+        self.find_unqualified(&relation.name.table) == self.by_name.get(&relation.name).copied()
+    }
+
+    /// The name of a relation, with its schema only if it needs one.
+    pub fn short_name(&self, relation: &Relation) -> String {
+        if self.is_in_path(relation) { quote_ident(&relation.name.table) } else { relation.full_name() }
+    }
+
+    pub fn index_definition(&self, index: &Relation, is_pretty: bool) -> Option<String> {
+        let Kind::Index { table, is_unique, .. } = &index.kind else { return None };
+        let table = self.relations.get(table)?;
+        Some(format!(
+            "CREATE {}INDEX {} ON {} USING btree ({})",
+            if *is_unique { "UNIQUE " } else { "" },
+            quote_ident(&index.name.table),
+            if is_pretty { self.short_name(table) } else { table.full_name() },
+            listed(index.columns.iter().map(|column| &column.name))
+        ))
+    }
+
+    pub fn constraint_definition(&self, constraint: &Constraint, is_pretty: bool) -> String {
+        let columns = listed(constraint.columns.iter());
+        let validity = if constraint.is_validated { "" } else { " NOT VALID" };
+        match &constraint.rule {
+            Rule::PrimaryKey => format!("PRIMARY KEY ({columns})"),
+            Rule::Unique => format!("UNIQUE ({columns})"),
+            Rule::Check(sql) if is_pretty => format!("CHECK ({sql}){validity}"),
+            Rule::Check(sql) => format!("CHECK (({sql})){validity}"),
+            Rule::ForeignKey { parent, key } => {
+                let (parent, referenced) = (self.short_name(&self.relations[parent]), listed(key.referenced.iter()));
+                format!("FOREIGN KEY ({columns}) REFERENCES {parent}({referenced}){} NOT ENFORCED", key.options)
+            }
+        }
+    }
+}
+
+impl Relation {
+    pub fn full_name(&self) -> String {
+        format!("{}.{}", quote_ident(&self.name.schema), quote_ident(&self.name.table))
+    }
+
+    pub fn is_built_in(&self) -> bool {
+        self.oid < FIRST_USER_OID
+    }
+
+    /// The `attnum` of each of these columns.
+    pub fn positions(&self, names: &[String]) -> Vec<usize> {
+        names.iter().filter_map(|name| Some(self.columns.iter().position(|column| column.name == *name)? + 1)).collect()
+    }
+
+    pub fn column_at(&self, position: i64) -> Option<&Column> {
+        self.columns.get(usize::try_from(position).ok()?.checked_sub(1)?)
+    }
+
+    pub fn view_definition(&self) -> Option<String> {
+        if let Kind::View(Some(sql)) = &self.kind { Some(format!(" {sql};")) } else { None }
+    }
+}
+
+impl Column {
+    pub fn new(name: &str, pg_type: PgType, modifier: i32) -> Self {
+        let name = name.to_owned();
+        Self {
+            name,
+            pg_type,
+            modifier,
+            not_null: false,
+            default: None,
+            generated: None,
+            identity: None,
+            sequence: None,
+            comment: None,
+        }
+    }
+
+    pub fn of(field: &Field) -> Self {
+        Self::new(field.name(), PgType::of(field), PgType::modifier(field))
+    }
+
+    pub fn expression(&self) -> Option<&String> {
+        self.generated.as_ref().or(self.default.as_ref())
+    }
+}
+
+pub(super) fn hashed_oid(kind: &str, parent: u32, name: &str) -> u32 {
+    FIRST_HASHED_OID + (xxh64(format!("{kind} {name}").as_bytes(), u64::from(parent)) >> 34) as u32
+}
+
+/// What a foreign key declares for `UPDATE` or `DELETE`, and its letter in `pg_constraint`.
+pub(super) fn action(key: &ForeignKey, event: &str) -> (&'static str, char) {
+    let mut actions = [("RESTRICT", 'r'), ("CASCADE", 'c'), ("SET NULL", 'n'), ("SET DEFAULT", 'd')].into_iter();
+    actions.find(|(action, _)| key.options.contains(&format!("ON {event} {action}"))).unwrap_or(("NO ACTION", 'a'))
+}
+
+pub(super) fn collation(pg_type: PgType) -> u32 {
+    if matches!(pg_type.base, Base::Text | Base::VarChar | Base::BpChar | Base::Name) { 100 } else { 0 }
+}
+
+fn listed<'a>(names: impl Iterator<Item = &'a String>) -> String {
+    names.map(|name| quote_ident(name)).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,243 @@
+//! The rows of `pg_catalog`. Tables that are not named here have none.
+use std::collections::{HashMap, HashSet};
+
+use ancho_common::{
+    identity::Role,
+    postgres::{Base, PgType},
+};
+use ancho_control::state::IdentityKind;
+
+use super::{
+    lookups::{function_oid, type_functions},
+    model::{Catalog, DATABASE_OID, DATABASE_OWNER, Kind, PG_CATALOG_OID, Rule, action, collation, hashed_oid},
+    privileges,
+    provider::{Rows, row},
+};
+use crate::catalog::CATALOG;
+
+const PG_CLASS: u32 = 1259;
+const PG_NAMESPACE: u32 = 2615;
+const HEAP: u32 = 2;
+const BTREE: u32 = 403;
+const TABLESPACE: u32 = 1663;
+pub(super) const UTF8: i64 = 6;
+const PAGE_BYTES: u64 = 8192;
+
+pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
+    match table {
+        "pg_am" => {
+            row!(rows, oid: HEAP, amname: "heap", amtype: 't');
+            row!(rows, oid: BTREE, amname: "btree", amtype: 'i');
+        }
+        "pg_attrdef" => defaults(catalog, rows),
+        "pg_attribute" => attributes(catalog, rows),
+        "pg_class" => classes(catalog, rows),
+        "pg_collation" => {
+            for (oid, name, provider) in [(100_u32, "default", 'd'), (950, "C", 'c'), (951, "POSIX", 'c')] {
+                row!(rows, oid: oid, collname: name, collnamespace: PG_CATALOG_OID, collowner: DATABASE_OWNER,
+                    collprovider: provider, collisdeterministic: true, collencoding: -1_i32);
+            }
+        }
+        "pg_constraint" => constraints(catalog, rows),
+        "pg_database" => row!(rows, oid: DATABASE_OID, datname: CATALOG, datdba: DATABASE_OWNER, encoding: UTF8,
+            datlocprovider: 'c', datallowconn: true, datconnlimit: -1_i32, dattablespace: TABLESPACE, datcollate: "C",
+            datctype: "C.UTF-8"),
+        "pg_description" => descriptions(catalog, rows),
+        "pg_namespace" => {
+            for (name, oid) in &catalog.schemas {
+                row!(rows, oid: *oid, nspname: name, nspowner: DATABASE_OWNER);
+            }
+        }
+        "pg_proc" => {
+            for (oid, name) in type_functions() {
+                row!(rows, oid: *oid, proname: name, pronamespace: PG_CATALOG_OID, proowner: DATABASE_OWNER,
+                    prokind: 'f');
+            }
+        }
+        "pg_roles" | "pg_user" => roles(table, catalog, rows),
+        "pg_settings" => {
+            for (name, value) in catalog.connection.iter().flat_map(|connection| (connection.settings)()) {
+                row!(rows, name: name, setting: value, vartype: "string");
+            }
+        }
+        "pg_tablespace" => row!(rows, oid: TABLESPACE, spcname: "pg_default", spcowner: DATABASE_OWNER),
+        "pg_type" => types(rows),
+        _ => relations_of_one_kind(table, catalog, rows),
+    }
+}
+
+fn indexed_tables(catalog: &Catalog) -> HashSet<u32> {
+    let kinds = catalog.relations.values().map(|relation| &relation.kind);
+    kinds.filter_map(|kind| if let Kind::Index { table, .. } = kind { Some(*table) } else { None }).collect()
+}
+
+fn classes(catalog: &Catalog, rows: &mut Rows) {
+    let (indexed, grants) = (indexed_tables(catalog), privileges::granted(catalog));
+    let (mut checks, mut linked) = (HashMap::<u32, usize>::new(), HashSet::<u32>::new());
+    for constraint in catalog.constraints.values() {
+        match &constraint.rule {
+            Rule::Check(_) => *checks.entry(constraint.table).or_default() += 1,
+            // psql looks for foreign keys only where there are triggers.
+            Rule::ForeignKey { parent, .. } => linked.extend([constraint.table, *parent]),
+            Rule::PrimaryKey | Rule::Unique => {}
+        }
+    }
+    for (oid, relation) in &catalog.relations {
+        let (kind, method, tuples, bytes) = match relation.kind {
+            Kind::Table { rows, bytes } => ('r', HEAP, rows, bytes),
+            Kind::View(_) => ('v', 0, 0, 0),
+            Kind::Index { .. } => ('i', BTREE, 0, 0),
+            Kind::Sequence { .. } => ('S', 0, 1, 0),
+        };
+        row!(rows, oid: *oid, relname: &relation.name.table, relnamespace: catalog.namespace(relation),
+            relowner: relation.owner, relam: method, relpages: bytes.div_ceil(PAGE_BYTES), reltuples: tuples,
+            relhasindex: indexed.contains(oid), relpersistence: if relation.name.is_temporary() { 't' } else { 'p' },
+            relkind: kind, relnatts: relation.columns.len(), relchecks: checks.get(oid).copied().unwrap_or(0),
+            relhastriggers: linked.contains(oid), relispopulated: true,
+            relreplident: if kind == 'r' { 'd' } else { 'n' },
+            relacl: grants.get(oid).map(|grants| privileges::acl(catalog, relation, grants)));
+    }
+}
+
+fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
+    let indexed = indexed_tables(catalog);
+    for (oid, relation) in &catalog.relations {
+        let (schema, own_name) = (&relation.name.schema, &relation.name.table);
+        let owner = || catalog.role_name(relation.owner);
+        match (name, &relation.kind) {
+            ("pg_tables", Kind::Table { .. }) => row!(rows, schemaname: schema, tablename: own_name,
+                tableowner: owner(), hasindexes: indexed.contains(oid), hasrules: false, hastriggers: false,
+                rowsecurity: false),
+            ("pg_stat_user_tables", Kind::Table { rows: count, .. }) if !relation.is_built_in() => {
+                row!(rows, relid: *oid, schemaname: schema, relname: own_name, n_live_tup: *count);
+            }
+            ("pg_views", Kind::View(_)) => row!(rows, schemaname: schema, viewname: own_name, viewowner: owner(),
+                definition: relation.view_definition()),
+            ("pg_index", Kind::Index { table, keys, is_unique, is_primary }) => row!(rows, indexrelid: *oid,
+                indrelid: *table, indnatts: keys.len(), indnkeyatts: keys.len(), indisunique: *is_unique,
+                indisprimary: *is_primary, indimmediate: true, indisvalid: true, indisready: true, indislive: true,
+                indkey: keys.clone(), indclass: vec![0_u32; keys.len()], indoption: vec![0_i16; keys.len()],
+                indcollation: relation.columns.iter().map(|column| collation(column.pg_type)).collect::<Vec<_>>()),
+            ("pg_indexes", Kind::Index { table, .. }) => row!(rows, schemaname: schema, indexname: own_name,
+                tablename: &catalog.relations[table].name.table, indexdef: catalog.index_definition(relation, false)),
+            ("pg_sequence", Kind::Sequence { pg_type, options, .. }) => row!(rows, seqrelid: *oid,
+                seqtypid: pg_type.oid(), seqstart: options.start, seqincrement: options.increment, seqmax: options.max,
+                seqmin: options.min, seqcache: 1_i64, seqcycle: options.cycle),
+            ("pg_sequences", Kind::Sequence { pg_type, options, .. }) => row!(rows, schemaname: schema,
+                sequencename: own_name, sequenceowner: owner(), data_type: pg_type.oid(), start_value: options.start,
+                min_value: options.min, max_value: options.max, increment_by: options.increment, cycle: options.cycle,
+                cache_size: 1_i64),
+            // Views bind by name, so they depend on no particular table.
+            ("pg_depend", Kind::Sequence { table, column, .. }) => row!(rows, classid: PG_CLASS, objid: *oid,
+                refclassid: PG_CLASS, refobjid: *table, refobjsubid: *column, deptype: 'i'),
+            _ => {}
+        }
+    }
+}
+
+fn attributes(catalog: &Catalog, rows: &mut Rows) {
+    for (oid, relation) in &catalog.relations {
+        for (at, column) in relation.columns.iter().enumerate() {
+            let identity = column.identity.map_or("", |(kind, _)| if kind == IdentityKind::Always { "a" } else { "d" });
+            let pg_type = column.pg_type;
+            row!(rows, attrelid: *oid, attname: &column.name, atttypid: pg_type.oid(), attstattarget: -1_i32,
+                attlen: pg_type.length(), attnum: at + 1, attndims: i32::from(pg_type.array), attcacheoff: -1_i32,
+                atttypmod: column.modifier, attbyval: is_by_value(pg_type), attalign: alignment(pg_type),
+                attstorage: storage(pg_type), attnotnull: column.not_null, atthasdef: column.expression().is_some(),
+                attidentity: identity, attgenerated: if column.generated.is_some() { "s" } else { "" },
+                attislocal: true, attcollation: collation(pg_type));
+        }
+    }
+}
+
+fn defaults(catalog: &Catalog, rows: &mut Rows) {
+    for (oid, relation) in &catalog.relations {
+        for (at, column) in relation.columns.iter().enumerate() {
+            if let Some(sql) = column.expression() {
+                row!(rows, oid: hashed_oid("default", *oid, &column.name), adrelid: *oid, adnum: at + 1, adbin: sql);
+            }
+        }
+    }
+}
+
+fn constraints(catalog: &Catalog, rows: &mut Rows) {
+    for (oid, constraint) in &catalog.constraints {
+        let table = &catalog.relations[&constraint.table];
+        let (kind, check, foreign) = match &constraint.rule {
+            Rule::PrimaryKey => ('p', None, None),
+            Rule::Unique => ('u', None, None),
+            Rule::Check(sql) => ('c', Some(sql), None),
+            Rule::ForeignKey { parent, key } => ('f', None, Some((&catalog.relations[parent], key))),
+        };
+        row!(rows, oid: *oid, conname: &constraint.name, connamespace: catalog.namespace(table), contype: kind,
+            convalidated: constraint.is_validated, conrelid: table.oid, conindid: constraint.index,
+            confrelid: foreign.map_or(0, |(parent, _)| parent.oid),
+            confupdtype: foreign.map_or(' ', |(_, key)| action(key, "UPDATE").1),
+            confdeltype: foreign.map_or(' ', |(_, key)| action(key, "DELETE").1),
+            confmatchtype: if foreign.is_some() { 's' } else { ' ' }, conislocal: true, connoinherit: check.is_none(),
+            conkey: table.positions(&constraint.columns),
+            confkey: foreign.map(|(parent, key)| parent.positions(&key.referenced)),
+            conbin: check.map(|sql| format!("({sql})")));
+    }
+}
+
+fn descriptions(catalog: &Catalog, rows: &mut Rows) {
+    for (name, oid) in &catalog.schemas {
+        if let Some(text) = catalog.state.schema_comment(name) {
+            row!(rows, objoid: *oid, classoid: PG_NAMESPACE, description: text);
+        }
+    }
+    for (oid, relation) in &catalog.relations {
+        let comments = [&relation.comment].into_iter().chain(relation.columns.iter().map(|column| &column.comment));
+        for (position, text) in comments.enumerate().filter(|(_, text)| text.is_some()) {
+            row!(rows, objoid: *oid, classoid: PG_CLASS, objsubid: position, description: text.as_ref());
+        }
+    }
+}
+
+fn roles(table: &str, catalog: &Catalog, rows: &mut Rows) {
+    for (name, oid) in &catalog.roles {
+        let (is_admin, is_user) = (catalog.access_of(name).has_role(Role::Admin), *oid != DATABASE_OWNER);
+        if table == "pg_roles" {
+            row!(rows, oid: *oid, rolname: name, rolsuper: is_admin, rolinherit: true, rolcreaterole: is_admin,
+                rolcanlogin: is_user, rolconnlimit: -1_i32, rolpassword: "********");
+        } else if is_user {
+            row!(rows, usename: name, usesysid: *oid, usesuper: is_admin, passwd: "********");
+        }
+    }
+}
+
+fn types(rows: &mut Rows) {
+    for pg_type in PgType::all() {
+        let function = |suffix: &str| function_oid(&pg_type.function(suffix));
+        row!(rows, oid: pg_type.oid(), typname: pg_type.name().into_owned(), typnamespace: PG_CATALOG_OID,
+            typowner: DATABASE_OWNER, typlen: pg_type.length(), typbyval: is_by_value(pg_type),
+            typtype: if matches!(pg_type.base, Base::Void | Base::Unknown) { 'p' } else { 'b' },
+            typcategory: pg_type.category(), typisdefined: true, typdelim: ',',
+            typelem: pg_type.element().map_or(0, PgType::oid), typarray: pg_type.array_type().map_or(0, PgType::oid),
+            typinput: function("in"), typoutput: function("out"), typreceive: function("recv"),
+            typsend: function("send"), typalign: alignment(pg_type), typstorage: storage(pg_type), typtypmod: -1_i32,
+            typcollation: collation(pg_type));
+    }
+}
+
+fn is_by_value(pg_type: PgType) -> bool {
+    (1..=8).contains(&pg_type.length())
+}
+
+fn alignment(pg_type: PgType) -> char {
+    match pg_type.length() {
+        1 => 'c',
+        2 => 's',
+        8 => 'd',
+        _ => 'i',
+    }
+}
+
+fn storage(pg_type: PgType) -> char {
+    match pg_type.length() {
+        _ if pg_type == PgType::from(Base::Numeric) => 'm',
+        -1 => 'x',
+        _ => 'p',
+    }
+}

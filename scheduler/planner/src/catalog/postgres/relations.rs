@@ -1,0 +1,172 @@
+//! Turns the tables and views that a user sees into relations and constraints.
+use std::collections::BTreeMap;
+
+use ancho_common::{alter::visible, dialect::SqlDialect, error::Result};
+use ancho_control::state::{ClusterState, Comments, Privilege, Securable, Table, TableName};
+use arrow::datatypes::Schema;
+
+use super::{
+    layouts,
+    model::{Catalog, Column, Constraint, DATABASE_OWNER, FIRST_HASHED_OID, FIRST_USER_OID, Kind, Relation, Rule},
+};
+
+impl Catalog {
+    pub fn add_relations(&mut self, state: &ClusterState) -> Result<()> {
+        for layout in layouts::all() {
+            let name = TableName { schema: layout.schema.to_owned(), table: layout.name.to_owned() };
+            let kind = if layout.is_view { Kind::View(None) } else { Kind::Table { rows: 0, bytes: 0 } };
+            self.add(relation(layout.oid, &name, kind, DATABASE_OWNER, &layout.columns, None));
+        }
+        let mut owners = BTreeMap::new();
+        for (user, object, privilege) in state.grants() {
+            if let (Securable::Table(name), Privilege::Owner, Some(role)) = (object, privilege, self.roles.get(user)) {
+                owners.insert(name.clone(), *role);
+            }
+        }
+        let owner = |name: &TableName| owners.get(name).copied().unwrap_or(DATABASE_OWNER);
+        let tables: Vec<_> = state.listed().filter(|table| self.sees(&table.name)).collect();
+        for table in &tables {
+            self.add_table(table, owner(&table.name), state.comments(table))?;
+        }
+        for table in &tables {
+            self.add_foreign_keys(state, table);
+        }
+        for view in state.views() {
+            if self.sees(&view.name) {
+                let oid = self.new_oid("view", self.schemas[&view.name.schema], &view.name.table);
+                let kind = Kind::View(Some(written(&view.sql)));
+                self.add(relation(oid, &view.name, kind, owner(&view.name), &view.columns.0, Some(&view.comments)));
+            }
+        }
+        Ok(())
+    }
+
+    fn sees(&self, name: &TableName) -> bool {
+        self.schemas.contains_key(&name.schema)
+            && self.access.sees(name)
+            && layouts::find(&name.schema, &name.table).is_none()
+    }
+
+    fn add(&mut self, relation: Relation) {
+        // An index may have the name of a table.
+        if matches!(relation.kind, Kind::Table { .. } | Kind::View(_)) || !self.by_name.contains_key(&relation.name) {
+            self.by_name.insert(relation.name.clone(), relation.oid);
+        }
+        self.relations.insert(relation.oid, relation);
+    }
+
+    /// Adds an index or a sequence of a table.
+    fn add_part(&mut self, table: &Relation, oid: u32, name: String, kind: Kind, columns: Vec<Column>) {
+        let name = TableName { schema: table.name.schema.clone(), table: name };
+        self.add(Relation { oid, name, kind, owner: table.owner, columns, comment: None });
+    }
+
+    fn add_table(&mut self, table: &Table, owner: u32, comments: Option<&Comments>) -> Result<()> {
+        let (schema, declared, generation) = (visible(&table.schema.0), table.constraints()?, table.generation()?);
+        let (oid, kind) = (table_oid(table.id.0), Kind::Table { rows: table.rows(), bytes: table.bytes() });
+        let mut new = relation(oid, &table.name, kind, owner, &schema, comments);
+        for (at, field) in schema.fields().iter().enumerate() {
+            let (name, column) = (field.name(), &mut new.columns[at]);
+            column.not_null = !field.is_nullable() || table.primary_key.contains(name);
+            column.default = declared.defaults.get(name).map(|sql| written(sql));
+            column.generated = generation.expressions.get(name).map(|generated| written(&generated.sql));
+            if let Some(identity) = generation.identities.get(name) {
+                let (options, sequence) = (identity.sequence(field)?, self.new_oid("sequence", oid, name));
+                (column.identity, column.sequence) = (Some((identity.kind, options)), Some(sequence));
+                let kind = Kind::Sequence { table: oid, column: at + 1, pg_type: column.pg_type, options };
+                self.add_part(&new, sequence, format!("{}_{name}_seq", table.name.table), kind, Vec::new());
+            }
+        }
+        if !table.primary_key.is_empty() {
+            let (name, columns) = (format!("{}_pkey", table.name.table), table.primary_key.clone());
+            let index = self.add_index(&new, &name, &columns, Some(Rule::PrimaryKey));
+            self.add_constraint(Constraint {
+                name,
+                table: oid,
+                columns,
+                index,
+                is_validated: true,
+                rule: Rule::PrimaryKey,
+            });
+        }
+        // `CREATE UNIQUE INDEX` is stored as an index and a constraint of one name.
+        for (name, columns) in &declared.indexes {
+            let is_unique = declared.unique().any(|(unique, _)| unique == name);
+            self.add_index(&new, name, columns, is_unique.then_some(Rule::Unique));
+        }
+        for (name, stored) in declared.named {
+            if stored.rejects_null()
+                && stored.columns.iter().any(|column| table.not_null_check(column).as_ref() == Some(&name))
+            {
+                new.positions(&stored.columns)
+                    .into_iter()
+                    .for_each(|position| new.columns[position - 1].not_null = true);
+                continue;
+            }
+            let (rule, index) = match stored.check {
+                Some(sql) => (Rule::Check(written(&sql)), 0),
+                None if declared.indexes.contains_key(&name) => continue,
+                None => (Rule::Unique, self.add_index(&new, &name, &stored.columns, Some(Rule::Unique))),
+            };
+            let (columns, is_validated) = (stored.columns, stored.validated);
+            self.add_constraint(Constraint { name, table: oid, columns, index, is_validated, rule });
+        }
+        self.add(new);
+        Ok(())
+    }
+
+    fn add_index(&mut self, table: &Relation, name: &str, columns: &[String], key: Option<Rule>) -> u32 {
+        let (keys, is_primary) = (table.positions(columns), matches!(key, Some(Rule::PrimaryKey)));
+        let columns = keys.iter().map(|key| &table.columns[key - 1]);
+        let columns = columns.map(|column| Column::new(&column.name, column.pg_type, column.modifier)).collect();
+        // The name of a primary key follows that of its table.
+        let oid = self.new_oid("index", table.oid, if is_primary { "" } else { name });
+        let kind = Kind::Index { table: table.oid, keys, is_unique: key.is_some(), is_primary };
+        self.add_part(table, oid, name.to_owned(), kind, columns);
+        oid
+    }
+
+    fn add_constraint(&mut self, constraint: Constraint) {
+        let name = if matches!(constraint.rule, Rule::PrimaryKey) { "" } else { constraint.name.as_str() };
+        let oid = self.new_oid("constraint", constraint.table, name);
+        self.constraints.insert(oid, constraint);
+    }
+
+    /// Leaves out those that would name a table which the user does not see.
+    fn add_foreign_keys(&mut self, state: &ClusterState, table: &Table) {
+        for (name, key, _) in state.foreign_keys(table.id) {
+            let (name, key) = (name.clone(), key.clone());
+            let Some(parent) = self.relations.get(&table_oid(key.table.0)).map(|parent| parent.oid) else { continue };
+            let is_referenced = |other: &&Constraint| {
+                other.table == parent
+                    && other.columns == key.referenced
+                    && matches!(other.rule, Rule::PrimaryKey | Rule::Unique)
+            };
+            let index = self.constraints.values().find(is_referenced).map_or(0, |other| other.index);
+            let (table, columns, rule) = (table_oid(table.id.0), key.columns.clone(), Rule::ForeignKey { parent, key });
+            self.add_constraint(Constraint { name, table, columns, index, is_validated: false, rule });
+        }
+    }
+}
+
+fn written(stored: &str) -> String {
+    SqlDialect::of_stored(stored).1.to_owned()
+}
+
+fn table_oid(id: u64) -> u32 {
+    FIRST_USER_OID + (id % u64::from(FIRST_HASHED_OID - FIRST_USER_OID)) as u32
+}
+
+fn relation(
+    oid: u32,
+    name: &TableName,
+    kind: Kind,
+    owner: u32,
+    schema: &Schema,
+    comments: Option<&Comments>,
+) -> Relation {
+    let comment_on = |column: &String| comments?.columns.get(column).cloned();
+    let columns = schema.fields().iter().map(|field| Column { comment: comment_on(field.name()), ..Column::of(field) });
+    let comment = comments.and_then(|comments| comments.own.clone());
+    Relation { oid, name: name.clone(), kind, owner, columns: columns.collect(), comment }
+}

@@ -1,0 +1,156 @@
+//! The rows of `information_schema`, with PostgreSQL's type names. Views that are not named here have none.
+use ancho_common::postgres::Base;
+use ancho_control::state::IdentityKind;
+
+use super::{
+    PG_CATALOG,
+    model::{Catalog, Column, DATABASE_OWNER, Kind, Relation, Rule, action},
+    privileges,
+    provider::{Rows, row},
+};
+use crate::catalog::CATALOG;
+
+pub(super) fn fill(view: &str, catalog: &Catalog, rows: &mut Rows) {
+    match view {
+        "schemata" => {
+            for name in catalog.schemas.keys() {
+                row!(rows, catalog_name: CATALOG, schema_name: name, schema_owner: catalog.role_name(DATABASE_OWNER));
+            }
+        }
+        "character_sets" => row!(rows, character_set_name: "UTF8", character_repertoire: "UCS", form_of_use: "UTF8",
+            default_collate_catalog: CATALOG),
+        "table_privileges" => table_privileges(catalog, rows),
+        "tables" | "views" | "columns" => {
+            catalog.relations.values().for_each(|relation| of_relation(view, relation, rows));
+        }
+        _ => of_constraints(view, catalog, rows),
+    }
+}
+
+fn yes(holds: bool) -> &'static str {
+    if holds { "YES" } else { "NO" }
+}
+
+fn of_relation(view: &str, relation: &Relation, rows: &mut Rows) {
+    let (schema, name) = (&relation.name.schema, &relation.name.table);
+    let kind = match relation.kind {
+        Kind::Index { .. } | Kind::Sequence { .. } => return,
+        _ if relation.name.is_temporary() => "LOCAL TEMPORARY",
+        Kind::Table { .. } => "BASE TABLE",
+        Kind::View(_) => "VIEW",
+    };
+    match (view, &relation.kind) {
+        ("tables", _) => row!(rows, table_catalog: CATALOG, table_schema: schema, table_name: name, table_type: kind,
+            is_insertable_into: yes(is_writable(relation)), is_typed: "NO"),
+        ("views", Kind::View(_)) => row!(rows, table_catalog: CATALOG, table_schema: schema, table_name: name,
+            view_definition: relation.view_definition(), check_option: "NONE", is_updatable: "NO",
+            is_insertable_into: "NO", is_trigger_updatable: "NO", is_trigger_deletable: "NO",
+            is_trigger_insertable_into: "NO"),
+        ("columns", _) => columns(relation, rows),
+        _ => {}
+    }
+}
+
+fn is_writable(relation: &Relation) -> bool {
+    matches!(relation.kind, Kind::Table { .. }) && !relation.is_built_in()
+}
+
+/// Precision, radix and scale.
+fn numeric(column: &Column) -> [Option<i32>; 3] {
+    let declared = (column.modifier >= 4).then_some(column.modifier - 4);
+    match column.pg_type.base {
+        _ if column.pg_type.array => [None; 3],
+        Base::Int2 | Base::Int4 | Base::Int8 => [Some(i32::from(column.pg_type.length()) * 8), Some(2), Some(0)],
+        Base::Float4 => [Some(24), Some(2), None],
+        Base::Float8 => [Some(53), Some(2), None],
+        Base::Numeric => [declared.map(|bits| bits >> 16), Some(10), declared.map(|bits| bits & 0xffff)],
+        _ => [None; 3],
+    }
+}
+
+fn columns(relation: &Relation, rows: &mut Rows) {
+    for (at, column) in relation.columns.iter().enumerate() {
+        let (pg_type, [precision, radix, scale]) = (column.pg_type, numeric(column));
+        let is_string = pg_type.category() == 'S';
+        let length = (is_string && column.modifier >= 4).then_some(column.modifier - 4);
+        let digits = match pg_type.category() {
+            'D' if pg_type.base == Base::Date => Some(0),
+            'D' | 'T' => Some(if column.modifier < 0 { 6 } else { column.modifier }),
+            _ => None,
+        };
+        let (kind, sequence) = column.identity.unzip();
+        row!(rows, table_catalog: CATALOG, table_schema: &relation.name.schema, table_name: &relation.name.table,
+            column_name: &column.name, ordinal_position: at + 1, column_default: column.default.as_ref(),
+            is_nullable: yes(!column.not_null),
+            data_type: if pg_type.category() == 'A' { "ARRAY".to_owned() } else { pg_type.sql_name(-1) },
+            character_maximum_length: length,
+            character_octet_length: is_string.then(|| length.map_or(1 << 30, |length| length.saturating_mul(4))),
+            numeric_precision: precision, numeric_precision_radix: radix, numeric_scale: scale,
+            datetime_precision: digits, udt_catalog: CATALOG, udt_schema: PG_CATALOG,
+            udt_name: pg_type.name().into_owned(), dtd_identifier: (at + 1).to_string(), is_self_referencing: "NO",
+            is_identity: yes(kind.is_some()),
+            identity_generation: kind.map(|kind| if kind == IdentityKind::Always { "ALWAYS" } else { "BY DEFAULT" }),
+            identity_start: sequence.map(|sequence| sequence.start.to_string()),
+            identity_increment: sequence.map(|sequence| sequence.increment.to_string()),
+            identity_maximum: sequence.map(|sequence| sequence.max.to_string()),
+            identity_minimum: sequence.map(|sequence| sequence.min.to_string()),
+            identity_cycle: yes(sequence.is_some_and(|sequence| sequence.cycle)),
+            is_generated: if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
+            generation_expression: column.generated.as_ref(), is_updatable: yes(is_writable(relation)));
+    }
+}
+
+fn of_constraints(view: &str, catalog: &Catalog, rows: &mut Rows) {
+    for constraint in catalog.constraints.values() {
+        let (table, name) = (&catalog.relations[&constraint.table].name, &constraint.name);
+        let (schema, is_foreign) = (&table.schema, matches!(constraint.rule, Rule::ForeignKey { .. }));
+        let (kind, used_table, used_columns) = match &constraint.rule {
+            Rule::PrimaryKey => ("PRIMARY KEY", table, &constraint.columns),
+            Rule::Unique => ("UNIQUE", table, &constraint.columns),
+            Rule::Check(_) => ("CHECK", table, &constraint.columns),
+            Rule::ForeignKey { parent, key } => ("FOREIGN KEY", &catalog.relations[parent].name, &key.referenced),
+        };
+        match (view, &constraint.rule) {
+            ("table_constraints", rule) => row!(rows, constraint_catalog: CATALOG, constraint_schema: schema,
+                constraint_name: name, table_catalog: CATALOG, table_schema: schema, table_name: &table.table,
+                constraint_type: kind, is_deferrable: "NO", initially_deferred: "NO", enforced: yes(!is_foreign),
+                nulls_distinct: matches!(rule, Rule::Unique).then_some("YES")),
+            ("check_constraints", Rule::Check(sql)) => row!(rows, constraint_catalog: CATALOG,
+                constraint_schema: schema, constraint_name: name, check_clause: format!("(({sql}))")),
+            ("referential_constraints", Rule::ForeignKey { key, .. }) => row!(rows, constraint_catalog: CATALOG,
+                constraint_schema: schema, constraint_name: name, unique_constraint_catalog: CATALOG,
+                unique_constraint_schema: &used_table.schema,
+                unique_constraint_name: catalog.relations.get(&constraint.index).map(|index| &index.name.table),
+                match_option: "NONE", update_rule: action(key, "UPDATE").0,
+                delete_rule: action(key, "DELETE").0),
+            ("key_column_usage", Rule::PrimaryKey | Rule::Unique | Rule::ForeignKey { .. }) => {
+                for (at, column) in constraint.columns.iter().enumerate() {
+                    row!(rows, constraint_catalog: CATALOG, constraint_schema: schema, constraint_name: name,
+                        table_catalog: CATALOG, table_schema: schema, table_name: &table.table, column_name: column,
+                        ordinal_position: at + 1, position_in_unique_constraint: is_foreign.then_some(at + 1));
+                }
+            }
+            ("constraint_column_usage", _) => {
+                for column in used_columns {
+                    row!(rows, table_catalog: CATALOG, table_schema: &used_table.schema, table_name: &used_table.table,
+                        column_name: column, constraint_catalog: CATALOG, constraint_schema: schema,
+                        constraint_name: name);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn table_privileges(catalog: &Catalog, rows: &mut Rows) {
+    for (oid, grants) in privileges::granted(catalog) {
+        let relation = &catalog.relations[&oid];
+        for (user, held) in grants {
+            for (privilege, _) in held {
+                row!(rows, grantor: catalog.role_name(relation.owner), grantee: user, table_catalog: CATALOG,
+                    table_schema: &relation.name.schema, table_name: &relation.name.table,
+                    privilege_type: privilege.name(), is_grantable: "NO", with_hierarchy: "NO");
+            }
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The spellings and types of queries over PostgreSQL's catalog.
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
+
+use ancho_core::{
+    dialect::{SqlDialect, folded},
+    postgres::{Base, PgType},
+    walk::Walk,
+};
+use arrow::datatypes::{Field, FieldRef};
+use datafusion::{
+    error::Result as DfResult,
+    logical_expr::{
+        planner::TypePlanner,
+        sqlparser::ast::{
+            AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr,
+            Ident, ObjectName, ObjectNamePart, Select, SelectItem, SetExpr, Statement, Subscript, TableFactor,
+            TableFunctionArgs, Value, VisitorMut,
+        },
+    },
+};
+
+use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
+
+const PG_CATALOG: &str = "pg_catalog";
+/// The columns of `pg_index` whose subscripts start at 0.
+const VECTORS: [&str; 4] = ["indkey", "indclass", "indcollation", "indoption"];
+
+pub(crate) fn rewrite(sql: &mut Statement) {
+    let has_no_columns = matches!(sql, Statement::Query(query) if query.with.is_none()
+        && matches!(query.body.as_ref(), SetExpr::Select(select) if select.from.is_empty()));
+    let mut forms = Forms { dialect: SqlDialect::parsing(), has_no_columns, reads_indexes: false };
+    let _: ControlFlow<()> = sql.walk_mut(&mut forms);
+    if forms.reads_indexes {
+        let mut vectors = Vectors { names: VECTORS.map(str::to_owned).into(), shifts: false };
+        let _: ControlFlow<()> = sql.walk_mut(&mut vectors);
+        let _: ControlFlow<()> = sql.walk_mut(&mut Vectors { shifts: true, ..vectors });
+    }
+}
+
+fn is(name: &Ident, word: &str) -> bool {
+    name.value.eq_ignore_ascii_case(word)
+}
+
+fn is_named(name: &ObjectName, parts: &[&str]) -> bool {
+    name.0.len() == parts.len()
+        && name.0.iter().zip(parts).all(|(part, word)| part.as_ident().is_some_and(|part| is(part, word)))
+}
+
+fn remove_schema(name: &mut ObjectName) {
+    if matches!(name.0.as_slice(), [ObjectNamePart::Identifier(schema), _] if is(schema, PG_CATALOG))
+        || is_named(name, &["information_schema", "_pg_expandarray"])
+    {
+        name.0.remove(0);
+    }
+}
+
+struct Forms {
+    dialect: SqlDialect,
+    /// Otherwise `current_schema` may be a column in the dialect `ancho`.
+    has_no_columns: bool,
+    reads_indexes: bool,
+}
+
+impl Forms {
+    fn session_function(&self, name: &Ident) -> Option<&'static str> {
+        let is_keyword = name.quote_style.is_none() && (self.has_no_columns || self.dialect.is_postgresql());
+        let functions = [("current_schema", "current_schema"), ("current_role", "current_user")];
+        functions.into_iter().find(|(word, _)| is_keyword && is(name, word)).map(|(_, called)| called)
+    }
+}
+
+impl VisitorMut for Forms {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        self.has_no_columns &= select.from.is_empty();
+        for item in &mut select.projection {
+            if let SelectItem::UnnamedExpr(Expr::Identifier(name)) = &*item
+                && let Some(called) = self.session_function(name)
+            {
+                *item = SelectItem::ExprWithAlias { expr: function(called, Vec::new()), alias: name.clone() };
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        match factor {
+            TableFactor::Table { name, args: None, .. } => {
+                self.reads_indexes |= is_named(name, &[PG_CATALOG, "pg_index"]) || is_named(name, &["pg_index"]);
+            }
+            TableFactor::Table { name, .. } | TableFactor::Function { name, .. } => remove_schema(name),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        match expr {
+            Expr::Function(call) => remove_schema(&mut call.name),
+            Expr::Identifier(name) => {
+                if let Some(called) = self.session_function(name) {
+                    *expr = function(called, Vec::new());
+                }
+            }
+            // Strings are always compared by their bytes.
+            Expr::Collate { expr: operand, collation } => {
+                remove_schema(collation);
+                if ["default", "C", "POSIX", "ucs_basic"].into_iter().any(|name| is_named(collation, &[name])) {
+                    *expr = std::mem::replace(&mut **operand, number(0));
+                }
+            }
+            Expr::BinaryOp { op, .. } => {
+                if let Some(plain) = plain_operator(op) {
+                    *op = plain;
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// The operator in `OPERATOR(pg_catalog.~)`.
+fn plain_operator(operator: &BinaryOperator) -> Option<BinaryOperator> {
+    use BinaryOperator as Op;
+    let Op::PGCustomBinaryOperator(parts) = operator else { return None };
+    let (symbol, schemas) = parts.split_last()?;
+    let known = [
+        Op::Eq,
+        Op::NotEq,
+        Op::Lt,
+        Op::LtEq,
+        Op::Gt,
+        Op::GtEq,
+        Op::Plus,
+        Op::Minus,
+        Op::Multiply,
+        Op::Divide,
+        Op::Modulo,
+        Op::StringConcat,
+        Op::PGRegexMatch,
+        Op::PGRegexIMatch,
+        Op::PGRegexNotMatch,
+        Op::PGRegexNotIMatch,
+        Op::PGLikeMatch,
+        Op::PGILikeMatch,
+        Op::PGNotLikeMatch,
+        Op::PGNotILikeMatch,
+    ];
+    let is_built_in = schemas.iter().all(|schema| schema.eq_ignore_ascii_case(PG_CATALOG));
+    known.into_iter().find(|known| is_built_in && known.to_string() == *symbol)
+}
+
+/// Finds the aliases of vectors in one walk, and shifts their subscripts in the next.
+struct Vectors {
+    names: BTreeSet<String>,
+    shifts: bool,
+}
+
+impl Vectors {
+    fn is_vector(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Identifier(name) => self.names.contains(&folded(name)),
+            Expr::CompoundIdentifier(parts) => parts.last().is_some_and(|name| self.names.contains(&folded(name))),
+            Expr::Nested(inner) | Expr::Cast { expr: inner, data_type: DataType::Array(_), .. } => {
+                self.is_vector(inner)
+            }
+            _ => false,
+        }
+    }
+}
+
+fn number(value: u8) -> Expr {
+    Expr::value(Value::Number(value.to_string(), false))
+}
+
+impl VisitorMut for Vectors {
+    type Break = ();
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { expr, alias } = item
+                && self.is_vector(expr)
+            {
+                self.names.insert(folded(alias));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { name, args: Some(TableFunctionArgs { args, .. }), .. }
+        | TableFactor::Function { name, args, .. } = factor
+            && is_named(name, &["generate_subscripts"])
+            && let [
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(vector)),
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(dimension)),
+            ] = args.as_slice()
+            && self.shifts
+            && self.is_vector(vector)
+        {
+            // The walk shifts the upper bound.
+            *args =
+                vec![argument(number(0)), argument(function("array_upper", vec![vector.clone(), dimension.clone()]))];
+            *name = ObjectName::from(vec![Ident::new("generate_series")]);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        let raise = |index: &mut Expr| *index = binary(index.clone(), BinaryOperator::Plus, number(1));
+        match expr {
+            Expr::CompoundFieldAccess { root, access_chain } if self.shifts => {
+                let mut follows_vector = self.is_vector(root);
+                for access in access_chain {
+                    match (access, std::mem::take(&mut follows_vector)) {
+                        (AccessExpr::Dot(name), _) => follows_vector = self.is_vector(name),
+                        (AccessExpr::Subscript(Subscript::Index { index }), true) => raise(index),
+                        (AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, .. }), true) => {
+                            lower_bound.iter_mut().chain(upper_bound.iter_mut()).for_each(raise);
+                        }
+                        (AccessExpr::Subscript(_), false) => {}
+                    }
+                }
+            }
+            Expr::Cast { expr: operand, data_type: DataType::Text | DataType::Varchar(None), .. }
+                if self.shifts && self.is_vector(operand) && !matches!(**operand, Expr::Cast { .. }) =>
+            {
+                *expr = function("array_to_string", vec![Expr::clone(operand), string(" ")]);
+            }
+            Expr::Function(call) if self.shifts => {
+                let gives_subscript = matches!(
+                    function_name(call).as_deref(),
+                    Some("array_lower" | "array_upper" | "array_position" | "generate_subscripts")
+                );
+                if gives_subscript
+                    && plain_arguments(call).unwrap_or_default().first().is_some_and(|first| self.is_vector(first))
+                {
+                    *expr = binary(expr.clone(), BinaryOperator::Minus, number(1));
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// A type of PostgreSQL that DataFusion does not know.
+fn catalog_type(data_type: &DataType) -> Option<PgType> {
+    match data_type {
+        DataType::Regclass => Some(Base::RegClass.into()),
+        DataType::Custom(ObjectName(parts), modifiers) if parts.len() == 1 && modifiers.is_empty() => {
+            PgType::from_name(&folded(parts[0].as_ident()?))
+        }
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, None)) => catalog_type(element)?.array_type(),
+        _ => None,
+    }
+}
+
+/// Turns `x::regclass` into `regclass(x)`, and its cast to text into `regclassout(…)`; likewise for their kin.
+pub fn cast_as_call(expr: &mut Expr) {
+    let Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr: operand, data_type, .. } = expr else {
+        return;
+    };
+    let is_reg = |pg_type: &PgType| pg_type.base.is_reg() && !pg_type.array;
+    let name = match (&*data_type, &**operand) {
+        (DataType::Text | DataType::Varchar(None), Expr::Function(call)) => {
+            function_name(call).and_then(|name| PgType::from_name(&name)).filter(is_reg).map(|reg| reg.function("out"))
+        }
+        (other, _) => catalog_type(other).filter(is_reg).map(|reg| reg.name().into_owned()),
+    };
+    if let Some(name) = name {
+        *expr = function(&name, vec![std::mem::replace(&mut **operand, number(0))]);
+    }
+}
+
+/// Plans `oid`, `name` and the like, and leaves other types to the planner that it wraps.
+#[derive(Debug)]
+pub struct CatalogTypes<T>(pub T);
+
+impl<T: TypePlanner> TypePlanner for CatalogTypes<T> {
+    fn plan_type_field(&self, data_type: &DataType) -> DfResult<Option<FieldRef>> {
+        let own =
+            catalog_type(data_type).filter(|own| matches!(own.base, Base::Oid | Base::Xid | Base::Name | Base::Char));
+        match own.and_then(|own| Some(own.mark(Field::new("", own.data_type()?, true)))) {
+            Some(field) => Ok(Some(Arc::new(field))),
+            None => self.0.plan_type_field(data_type),
+        }
+    }
+}
