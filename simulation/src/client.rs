@@ -38,6 +38,8 @@ struct Asked {
     /// Every attempt so far certainly failed.
     failed: bool,
     floors: BTreeMap<PartitionId, u64>,
+    /// Entries applied before it began.
+    entries: u64,
 }
 
 impl Client {
@@ -92,7 +94,8 @@ impl Client {
             ask
         };
         let floors = context.oracle.floors();
-        self.now = Some(Asked { call: 0, ask, attempts: 0, failed: true, floors });
+        self.now =
+            Some(Asked { call: 0, ask, attempts: 0, failed: true, floors, entries: context.oracle.counts.entries });
         self.send(context);
     }
 
@@ -141,7 +144,7 @@ impl Client {
             }
         }
         if let (Ask::Read { table }, Told::Rows(rows)) = (&asked.ask, &told) {
-            context.oracle.told_rows(table, rows, &asked.floors);
+            context.oracle.told_rows_since(asked.entries, table, rows, &asked.floors);
         }
         self.now = None;
     }

@@ -106,6 +106,8 @@ impl Fence {
             Self::CommitEpoch => part.epoch = partition.epoch,
             Self::CommitPrimary if part.executor != primary.id => {
                 (part.executor, part.incarnation) = (primary.id.clone(), primary.incarnation.clone());
+                // A new primary has a new epoch, which would mask this check.
+                part.epoch = partition.epoch;
             }
             Self::PrimaryIncarnation => part.incarnation.clone_from(&primary.incarnation),
             Self::FollowerIncarnation => {

@@ -104,8 +104,16 @@ pub struct Oracle {
     cuts: BTreeMap<(TableId, u64), BTreeMap<PartitionId, u64>>,
     /// The last event of its source that each dataset has.
     events: BTreeMap<TableId, u64>,
-    /// Names that a table got by a rename.
-    renamed: BTreeSet<TableName>,
+    /// The last entry that gave each name to a table by a rename.
+    renamed: BTreeMap<TableName, u64>,
+    /// Of each partition and epoch.
+    owners: BTreeMap<(PartitionId, u64), Vec<ExecutorId>>,
+    /// Partitions and epochs that a leader decided to place while no owner served.
+    orphans: BTreeSet<(PartitionId, u64)>,
+    /// Executors that are to crash after this step.
+    pub(crate) crashes: Vec<usize>,
+    /// Parts that were prepared only because `ExecutorEpoch` is removed.
+    pub(crate) unfenced: BTreeSet<(WriteId, PartitionId)>,
     pub(crate) promises: BTreeMap<WriteId, commits::Promise>,
     /// The nodes that are not upgraded yet, with the newest cluster version that they support.
     pub(crate) old_releases: BTreeMap<Node, ClusterVersion>,
@@ -154,6 +162,13 @@ impl Oracle {
     pub fn verdict(&mut self, term: u64, id: &ExecutorId, incarnation: &str, time: Time) {
         if term == self.newest_term && self.serves(id, Some(incarnation), time) {
             self.fail("LEASE", format!("the leader of term {term} gives up executor {id}, whose session still lasts"));
+        }
+    }
+
+    /// A leader decides to give a partition other owners.
+    pub(crate) fn places(&mut self, partition: &Partition, time: Time) {
+        if !partition.owners.iter().any(|owner| self.serves(owner, None, time)) {
+            self.orphans.insert((partition.id, partition.epoch));
         }
     }
 
@@ -247,7 +262,7 @@ impl Oracle {
                 }
             }
             (Command::RenameTable { to, .. }, Ok(_)) => {
-                self.renamed.insert(to.clone());
+                self.renamed.insert(to.clone(), self.counts.entries);
             }
             (Command::RecordSnapshot { table, snapshot }, Ok(_)) => self.recorded(*table, snapshot, store),
             _ => {}
@@ -257,6 +272,7 @@ impl Oracle {
             self.cuts.entry((table.id, table.version)).or_insert_with(|| cut.collect());
         }
         for (table, partition) in state.tables.values().flat_map(|t| t.partitions.values().map(move |p| (t, p))) {
+            self.owners.entry((partition.id, partition.epoch)).or_insert_with(|| partition.owners.clone());
             let Some(former) = before.tables.get(&table.id).and_then(|t| t.partitions.get(&partition.id)) else {
                 continue;
             };
@@ -274,11 +290,12 @@ impl Oracle {
                 self.handed_over(partition, former, disks);
                 continue;
             }
-            if matches!(request.command, Command::ChangeReplicas { .. }) {
+            if let Command::ChangeReplicas { changes } = &request.command {
                 // Those who go are fenced by the epoch, so they may still hold a lease.
                 self.counts.replica_changes += 1;
                 for (rank, owner) in former.owners.iter().enumerate().filter(|(_, o)| !partition.owners.contains(o)) {
                     self.replica_dropped(partition, disks);
+                    self.check_drop_was_decided(partition, owner, changes);
                     if partition.version > 0
                         && before.serving(owner, former).is_some()
                         && self.serves(owner, None, time)
@@ -296,7 +313,13 @@ impl Oracle {
                 continue;
             }
             for owner in former.owners.iter().filter(|o| !partition.owners.contains(o)) {
-                if self.serves(owner, None, time) {
+                if !self.serves(owner, None, time) {
+                    continue;
+                }
+                // An owner that returns between the decision and its entry is fenced by the epoch.
+                if self.orphans.contains(&(former.id, former.epoch)) {
+                    self.reach("owner returned too late");
+                } else {
                     self.fail("FENCE", format!("partition {} is taken from {owner}, which may serve it", partition.id));
                 }
             }
@@ -427,6 +450,17 @@ impl Oracle {
         answer: &BTreeMap<PartitionId, (u64, BTreeSet<Operation>)>,
         floors: &BTreeMap<PartitionId, u64>,
     ) {
+        self.told_rows_since(self.counts.entries, table, answer, floors);
+    }
+
+    /// As [`told_rows`](Self::told_rows), for a read that began after so many entries.
+    pub(crate) fn told_rows_since(
+        &mut self,
+        entries: u64,
+        table: &TableName,
+        answer: &BTreeMap<PartitionId, (u64, BTreeSet<Operation>)>,
+        floors: &BTreeMap<PartitionId, u64>,
+    ) {
         self.counts.reads += 1;
         for (partition, (version, found)) in answer {
             let newest = self.commits.get(partition).map_or(0, Vec::len);
@@ -446,7 +480,8 @@ impl Oracle {
         let state = Arc::clone(&self.state);
         // Another table with acknowledged rows may have got the name during the read.
         if let Some(table) = state.table(table)
-            && (!self.renamed.contains(&table.name) || answer.keys().any(|id| table.partitions.contains_key(id)))
+            && (self.renamed.get(&table.name).is_none_or(|at| *at <= entries)
+                || answer.keys().any(|id| table.partitions.contains_key(id)))
         {
             for partition in table.partitions.keys().filter(|p| floors.contains_key(p) && !answer.contains_key(p)) {
                 self.fail("READ", format!("partition {partition} is missing in an answer"));

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use ancho_control::{
     placement::{PlacementPolicy, plan},
-    state::{Liveness, Partition},
+    state::{Liveness, MovePhase, Partition},
 };
 
 use crate::{fence::Fence, oracle::Counts, world::World};
@@ -54,6 +54,7 @@ pub fn run_without(fences: &[Fence], seed: u64, traced: bool) -> (Report, BTreeM
     }
     let reads = world.oracle.counts.reads;
     world.run_until(FAULTS + PEACE + SETTLING + READING);
+    // Clients cannot read outboxes, dropped tables or former layouts.
     let filled = world.oracle.state.listed().any(|table| table.name.schema == "public" && !table.partitions.is_empty());
     if world.oracle.counts.reads == reads && world.oracle.lost.is_empty() && filled {
         world.oracle.fail("SETTLE", "no table can be read");
@@ -98,13 +99,15 @@ fn check_settled(world: &mut World) {
     }
     // What there is of a partition that is lost stays until somebody accepts the loss.
     let unserved = |id| state.find_partition(id).is_some_and(|(_, p)| state.serving_owner(p).is_none());
-    if state.moves.keys().any(|id| !(lost.contains(id) && unserved(*id))) {
+    let holds = |p: &Partition| {
+        world.disks.iter().any(|disk| disk.partitions.get(&p.id).is_some_and(|copy| copy.version() == p.version))
+    };
+    // The leader cannot know that the former owner's disk is gone for good, so it keeps that way back.
+    let is_gone = |id| lost.contains(&id) && unserved(id) && state.find_partition(id).is_some_and(|(_, p)| !holds(p));
+    if state.moves.iter().any(|(id, known)| known.phase != MovePhase::Leaving || !is_gone(*id)) {
         world.oracle.fail("SETTLE", format!("partitions still move: {:?}", state.moves));
     }
     for table in state.tables.values() {
-        let holds = |p: &Partition| {
-            world.disks.iter().any(|disk| disk.partitions.get(&p.id).is_some_and(|copy| copy.version() == p.version))
-        };
         for partition in
             table.partitions.values().filter(|p| !lost.contains(&p.id) || state.is_restorable(table, p) || holds(p))
         {

@@ -21,10 +21,13 @@ const SITUATIONS: &[&str] = &[
     "commit with outbox",
     "delivery",
     "rebase",
+    "column change",
     "held commit",
     "fenced commit",
     "swap",
     "refused swap",
+    "true suspicion",
+    "false suspicion",
     "live primary dropped",
     "live follower dropped",
     "commit with mixed releases",
@@ -43,7 +46,7 @@ fn removed() -> Vec<Fence> {
 
 /// Seeds of `make test`, and of `make test-full`.
 fn default_runs() -> u64 {
-    if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 200 } else { 30 }
+    if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 200 } else { 50 }
 }
 
 fn setting(name: &str) -> Option<u64> {
@@ -114,6 +117,11 @@ fn no_seed_breaks_an_invariant() {
             };
             reached.extend(situations);
             add(&mut total, report.counts);
+            if let Some(what) = &report.broken {
+                println!("seed {seed}: {what}");
+            } else if seed.is_multiple_of(500) {
+                println!("at seed {seed} after {:.0?}", began.elapsed());
+            }
             broken.extend(report.broken.map(|what| (seed, what)));
         }
     };
@@ -159,27 +167,32 @@ mod fences {
     mod full {
         use crate::*;
 
-        /// Any change of a run's course gives the seeds other meanings, so others are tried if the README's passes.
+        /// Any change of a run's course gives the seeds other meanings. The failure then names new ones for the README.
         #[test]
         fn removed_fences_are_noticed() {
             let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
-            let chosen = removed();
+            let (chosen, mut outdated) = (removed(), Vec::new());
             for fence in if chosen.is_empty() { Fence::ALL } else { chosen.as_slice() } {
                 let row = readme.lines().find(|line| line.starts_with(&format!("| `{fence:?}` |")));
                 let row = row.unwrap_or_else(|| panic!("the README has no row for {fence:?}"));
                 let named: Option<u64> = row.split('|').find_map(|cell| cell.trim().parse().ok());
-                if named.is_none() && chosen.is_empty() {
-                    continue;
-                }
                 let others = (setting("ANCHO_SIM_FIRST").unwrap_or(1)..)
                     .take(setting("ANCHO_SIM_RUNS").unwrap_or(1000) as usize);
                 let found = named.into_iter().chain(others).find_map(|seed| {
                     let broken = run_without(&[*fence], seed, false).0.broken?;
                     run(seed, false).broken.is_none().then_some((seed, broken))
                 });
-                let (seed, broken) = found.unwrap_or_else(|| panic!("no seed fails without {fence:?}"));
+                let Some((seed, broken)) = found else {
+                    outdated.push(format!("{fence:?}: no seed fails"));
+                    continue;
+                };
                 println!("{fence:?}: seed {seed}: {broken}");
+                let cells = format!("| {seed} | `{}` |", broken.split(':').next().unwrap());
+                if !row.ends_with(&cells) {
+                    outdated.push(format!("{fence:?}: {cells}"));
+                }
             }
+            assert!(outdated.is_empty(), "the README's table is outdated: {outdated:#?}");
         }
     }
 }

@@ -111,11 +111,8 @@ impl Executor {
         let id = assignment.partition;
         let disk = &mut context.disks[self.index];
         let needed = assignment.source.as_ref().map_or(assignment.version, |source| source.version);
-        if needed == 0 || disk.partitions.get(&id).is_some_and(|here| here.version() >= needed) {
-            disk.copies.remove(&id);
-            return Ok(());
-        }
-        if disk.copies.get(&id).is_some_and(|copy| copy.version() >= needed)
+        let here = disk.partitions.get(&id).map_or(0, PartitionDisk::version);
+        if disk.copies.get(&id).is_some_and(|copy| needed > 0 && copy.version() >= needed.max(here))
             && let Some(copy) = disk.copies.remove(&id)
         {
             disk.partitions.insert(id, copy);
@@ -123,6 +120,10 @@ impl Executor {
             if let Some(slot) = self.slots.get_mut(&id) {
                 slot.tenure.opened([]);
             }
+            return Ok(());
+        }
+        if here >= needed {
+            disk.copies.remove(&id);
             return Ok(());
         }
         // If the former owner cannot give it either, it is restored or lost like any other.

@@ -255,6 +255,11 @@ impl Executor {
         if let Some(slot) = self.slots.get_mut(&id) {
             slot.tenure.staged(write, epoch);
         }
+        if self.slots.get(&id).is_some_and(|slot| slot.tenure.fit(epoch) != Fit::Held)
+            && self.check_held(id, epoch, context).is_ok()
+        {
+            context.oracle.unfenced.insert((write, id));
+        }
         let answer = match self.check_held(id, epoch, context).and_then(|()| self.journal(&stage, context)) {
             Ok(uploaded) => Answer::Sealed {
                 executor: context.disks[self.index].id.clone(),

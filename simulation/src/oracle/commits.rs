@@ -1,4 +1,4 @@
-//! The checks `SERIAL`, `POSITION`, `OUTBOX`, `LAYOUT`, `REPLICA` and `VERSION`, against the model's rows.
+//! The checks `SERIAL`, `SCHEMA`, `POSITION`, `OUTBOX`, `LAYOUT`, `REPLICA` and `VERSION`, against the model's rows.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
@@ -8,7 +8,7 @@ use ancho_common::{
     release::{ClusterVersion, Release},
 };
 use ancho_control::state::{
-    ClusterState, Command, Outcome, Partition, Response, Table,
+    ClusterState, Command, Outcome, Partition, ReplicaChange, Response, Schema, Table,
     relayout::{RelayoutChange, RelayoutStep},
 };
 
@@ -42,6 +42,8 @@ impl Query {
 /// What must hold when a write commits, beyond its rows.
 #[derive(Debug)]
 pub(crate) struct Promise {
+    /// Its table, and the columns of its rows.
+    pub(crate) columns: (TableId, Schema),
     /// The further operations of its group.
     pub(crate) others: Vec<Operation>,
     pub(crate) query: Option<Query>,
@@ -80,7 +82,12 @@ impl Oracle {
 
     /// Called before the model takes the write's rows. The log's order must be a serial one.
     pub(super) fn check_promise(&mut self, write: WriteId) {
-        let Some(Promise { others, query, event }) = self.promises.remove(&write) else { return };
+        let Some(Promise { columns: (table, columns), others, query, event }) = self.promises.remove(&write) else {
+            return;
+        };
+        if self.state.tables.get(&table).is_some_and(|table| table.schema != columns) {
+            self.fail("SCHEMA", format!("write {write} has other columns than table {table}"));
+        }
         for operation in others {
             self.operation_applied(operation, write);
         }
@@ -121,6 +128,7 @@ impl Oracle {
                 }
                 (Command::CommitWrite { .. }, Ok(Outcome::Closing { .. })) => "held commit",
                 (Command::CommitWrite { .. }, Err(refusal)) if refusal.kind == ErrorKind::StaleRoute => "fenced commit",
+                (Command::AlterColumns { .. }, Ok(_)) => "column change",
                 (Command::RaiseClusterVersion { .. }, Err(_)) => "refused upgrade",
                 _ => continue,
             };
@@ -182,6 +190,23 @@ impl Oracle {
         let has_all = |owner| self.commits.get(id).into_iter().flatten().all(|write| has(owner, write));
         if !owners.iter().any(has_all) && !self.lost.contains(id) {
             self.fail("REPLICA", format!("partition {id} is left to {owners:?}, of which none has every commit"));
+        }
+    }
+
+    /// A replica that was made after a decision is not lost to it.
+    pub(super) fn check_drop_was_decided(
+        &mut self,
+        partition: &Partition,
+        owner: &ExecutorId,
+        changes: &[ReplicaChange],
+    ) {
+        let id = partition.id;
+        let seen = changes
+            .iter()
+            .find(|change| change.partition == id)
+            .and_then(|change| self.owners.get(&(id, change.epoch)));
+        if partition.version > 0 && !seen.is_some_and(|owners| owners.contains(owner)) {
+            self.fail("REPLICA", format!("partition {id} loses its replica on {owner}, which nobody decided to drop"));
         }
     }
 

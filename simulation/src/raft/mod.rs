@@ -118,6 +118,11 @@ impl Raft {
         self.applied
     }
 
+    /// Whether all of its log is applied.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.applied() == self.stored.last_index()
+    }
+
     /// The next committed entry, which counts as applied from now on.
     pub fn next_committed(&mut self) -> Option<(u64, Entry)> {
         if self.applied >= self.commit {

@@ -1,5 +1,5 @@
 //! The calls and timers of a write. From its prepared parts on, the product's `Coordinator` decides.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -9,7 +9,7 @@ use ancho_control::{
     commit::{Round, Step, behind},
     state::{Command, CommittedPart, NewPartition, Outcome},
 };
-use rand::Rng;
+use rand::{Rng, seq::IteratorRandom};
 
 use super::{
     AfterIndex, Scheduler, Then, Waiting,
@@ -20,7 +20,7 @@ use crate::{
     context::{Context, Timer},
     fence::Fence,
     message::{Answer, Call, Message, Node, Read, Stage, Told},
-    settings::{EXECUTOR_LIMIT, INDEX_LIMIT},
+    settings::{EXECUTOR_LIMIT, INDEX_LIMIT, OPERATOR_UNTIL},
 };
 
 /// Calls to executors, each about a partition.
@@ -98,27 +98,60 @@ impl Scheduler {
     pub(super) fn advance(&mut self, id: u64, context: &mut Context<'_>) {
         let Some(write) = self.write_of(id) else { return };
         match write.phase {
+            Phase::Reads if context.rng.random_ratio(1, 16) => self.stall(id, context),
             Phase::Reads => self.stage(id, context),
             Phase::NextRound => match write.coordinator.next_round(write.query.is_some()) {
                 Some(Round::Validate) => self.validate(id, context),
-                Some(Round::Propose) => write.propose_soon(id, context),
+                Some(Round::Propose) => self.propose_soon(id, context),
                 None => self.fail(id, ErrorKind::Conflict, "other writes came between", context),
             },
             Phase::Validation => {
                 if write.query.as_ref().is_none_or(|(query, _)| query.result == write.query_result()) {
-                    write.propose_soon(id, context);
                     if let Some(command) = write.phantom().filter(|_| context.rng.random_bool(0.5)) {
                         self.propose(command, Then::Nothing, context);
                     }
-                    return;
+                    return self.propose_soon(id, context);
                 }
                 context.oracle.reach("serialization failure");
                 self.fail(id, ErrorKind::Conflict, "rows that were read have changed", context);
             }
             Phase::Proposal => {
+                // The commit's check of the epoch would mask the executor's.
+                for (partition, part) in &mut write.parts {
+                    if context.oracle.unfenced.contains(&(write.id, *partition))
+                        && let Some((_, now)) = context.oracle.state.find_partition(*partition)
+                    {
+                        part.commit.staged.epoch = now.epoch;
+                    }
+                }
                 let command = write.proposal();
                 self.propose(command, Then::Statement(id), context);
             }
+        }
+    }
+
+    fn propose_soon(&mut self, id: u64, context: &mut Context<'_>) {
+        let Some(write) = self.write_of(id) else { return };
+        write.phase = Phase::Proposal;
+        let is_unfenced = write.parts.keys().any(|partition| context.oracle.unfenced.contains(&(write.id, *partition)));
+        if context.rng.random_ratio(1, 8) || is_unfenced {
+            return self.stall(id, context);
+        }
+        context.after(Duration::ZERO, Timer::Commit(id));
+    }
+
+    /// Much can happen meanwhile. Sometimes just one partition of the write gets a new epoch, or an owner restarts.
+    fn stall(&mut self, id: u64, context: &mut Context<'_>) {
+        let stall = context.between(0, 4_000);
+        context.after(stall, Timer::Commit(id));
+        let Some(write) = self.write_of(id).filter(|_| context.time <= OPERATOR_UNTIL) else { return };
+        if context.rng.random_ratio(1, 6) {
+            let owner = write.parts.values().flat_map(|part| &part.nodes).choose(context.rng);
+            return context.oracle.crashes.extend(owner);
+        }
+        let partition = write.parts.keys().choose(context.rng).or(write.table.partitions.keys().next()).copied();
+        if let Some(partition) = partition.filter(|_| context.rng.random_bool(0.5)) {
+            self.drop_follower(partition, context);
         }
     }
 
@@ -226,14 +259,6 @@ impl Write {
         let (query, table) = self.query.as_ref()?;
         let key = query.key.clone().filter(|_| query.partitions(table).is_empty() && table.name.schema == "public")?;
         Some(Command::EnsurePartitions { table: table.id, partitions: vec![NewPartition { key, owners: Vec::new() }] })
-    }
-
-    /// Now and then the scheduler stalls first, and much can happen meanwhile.
-    fn propose_soon(&mut self, id: u64, context: &mut Context<'_>) {
-        self.phase = Phase::Proposal;
-        let longest = if context.rng.random_ratio(1, 8) { 4_000 } else { 0 };
-        let stall = context.between(0, longest);
-        context.after(stall, Timer::Commit(id));
     }
 }
 

@@ -1,8 +1,8 @@
-//! What schedulers begin without a client: CDC, write-back, and dropping the replicas of a suspect.
+//! What schedulers begin without a client: CDC and write-back.
 use std::sync::{Arc, LazyLock};
 
 use ancho_common::spec::ClusterSpec;
-use ancho_control::state::{Command, Dataset, ReplicaChange, TableName};
+use ancho_control::state::{Command, Dataset, TableName};
 use rand::{Rng, seq::IteratorRandom};
 
 use super::{Scheduler, Then, statement::new_table, write::Job};
@@ -42,22 +42,5 @@ impl Scheduler {
             Some(_) => {}
         }
         self.begin_job(Job::Cdc, table.id, context);
-    }
-
-    /// The leader drops any executor from all its replica sets, without awaiting its lease.
-    pub(super) fn suspect(&mut self, context: &mut Context<'_>) {
-        let Some(term) = self.led.filter(|_| context.rng.random_ratio(1, 80)) else { return };
-        let Some(suspect) = self.state.executors.keys().choose(context.rng) else { return };
-        let all = self.state.tables.values().flat_map(|table| table.partitions.values());
-        let changes: Vec<ReplicaChange> = all
-            .filter(|p| p.owners.len() > 1 && p.owners.contains(suspect))
-            .map(|p| {
-                let owners = p.owners.iter().filter(|owner| *owner != suspect).cloned().collect();
-                ReplicaChange { partition: p.id, epoch: p.epoch, owners }
-            })
-            .collect();
-        if !changes.is_empty() {
-            self.propose_in_term(term, Command::ChangeReplicas { changes }, Then::Nothing, context);
-        }
     }
 }

@@ -6,9 +6,11 @@ mod index;
 mod moving;
 mod propose;
 mod publish;
+mod races;
 mod relayout;
 mod session;
 mod statement;
+mod suspicions;
 mod write;
 
 use std::{
@@ -79,6 +81,7 @@ pub struct Scheduler {
     verdicts: BTreeSet<ExecutorId>,
     publications: BTreeMap<u64, Publication>,
     absence: Absence,
+    suspicions: suspicions::Suspicions,
     /// When the next executor that is away is given up.
     look_again: Option<Instant>,
     placing: bool,
@@ -89,6 +92,10 @@ pub struct Scheduler {
     moving: bool,
     /// Since when there is something to be moved.
     due_since: Option<Instant>,
+    /// The revision on which moves were last planned, and when.
+    planned: (u64, Instant),
+    /// The placements and changes of replicas that it has proposed.
+    decisions: Vec<Command>,
     relayout: relayout::Attempt,
 }
 
@@ -117,11 +124,14 @@ impl Scheduler {
             publications: BTreeMap::new(),
             absence: Absence::new(Duration::ZERO, RESTART_GRACE),
             look_again: None,
+            suspicions: Default::default(),
             placing: false,
             watch: MoveWatch::new(MovingOptions { leave_grace: LEAVE_GRACE, ..MovingOptions::default() }),
             copied: Copies::default(),
             moving: false,
             due_since: None,
+            planned: (0, context.now),
+            decisions: Vec::new(),
             relayout: relayout::Attempt::default(),
         }
     }
@@ -190,9 +200,11 @@ impl Scheduler {
                 self.move_on(context);
                 self.begin_publication(context);
                 self.tend_layouts(context);
+                self.suspect(context);
                 if context.time <= OPERATOR_UNTIL {
                     self.tend_datasets(context);
-                    self.suspect(context);
+                    self.add_column(context);
+                    self.repeat_decision(context);
                 }
                 if self.look_again.take_if(|at| *at <= context.now).is_some() {
                     self.plan_placement(context);
@@ -270,6 +282,7 @@ impl Scheduler {
         self.end_all_sessions(context);
         self.verdicts.clear();
         self.absence.clear();
+        self.suspicions = Default::default();
         self.forget_moves();
         if let Some(term) = term {
             context.oracle.leads(term);
@@ -291,10 +304,18 @@ impl Scheduler {
 
     fn place(&mut self, context: &mut Context<'_>) {
         let Some(term) = self.led else { return };
-        let (given_up, next) = self.absence.look(&self.state, context.now.into());
-        self.look_again = next.map(Into::into);
-        if let Some(command) = placement::next(&self.state, &PlacementPolicy { given_up, ..PlacementPolicy::default() })
-        {
+        let (mut given_up, next) = self.absence.look(&self.state, context.now.into());
+        let quarantine = &self.suspicions.quarantine;
+        let (barred, release) = quarantine.barred(&self.state, context.now.into());
+        given_up.extend(barred.iter().filter(|id| quarantine.is_overdue(id)).cloned());
+        self.look_again = next.into_iter().chain(release).min().map(Into::into);
+        let policy = PlacementPolicy { given_up, ..PlacementPolicy::default() };
+        if let Some(command) = placement::next_without(&self.state, &policy, &barred) {
+            if let Command::Place { placements } = &command {
+                for (_, partition) in placements.iter().filter_map(|place| self.state.find_partition(place.partition)) {
+                    context.oracle.places(partition, context.time);
+                }
+            }
             self.placing = true;
             self.propose_in_term(term, command, Then::Placed, context);
         }

@@ -24,6 +24,7 @@ impl Scheduler {
     pub(super) fn forget_moves(&mut self) {
         self.watch.clear();
         self.copied.clear();
+        self.planned.0 = 0;
         self.moving = false;
         self.due_since = None;
     }
@@ -40,6 +41,12 @@ impl Scheduler {
             self.moving = true;
             return self.propose_in_term(term, Command::AdvanceMoves { steps }, Then::Moved, context);
         }
+        // Planning is a fifth of a run's cost if it is done at every tick.
+        let (revision, at) = self.planned;
+        if context.now < at + SETTLE || (revision == self.state.revision && self.due_since.is_none()) {
+            return;
+        }
+        self.planned = (self.state.revision, context.now);
         let plan = moves::due(&self.state, &PlacementPolicy::default());
         let command = match plan.is_empty() {
             true => ancho_control::placement::primaries::even_out(&self.state, &PlacementPolicy::default()),
@@ -51,6 +58,7 @@ impl Scheduler {
         };
         if context.now.duration_since(*self.due_since.get_or_insert(context.now)) >= SETTLE {
             self.due_since = None;
+            self.planned.0 = 0;
             self.moving = true;
             self.propose_in_term(term, command, Then::Moved, context);
         }

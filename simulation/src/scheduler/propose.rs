@@ -71,7 +71,11 @@ impl Scheduler {
     }
 
     fn propose_by(&mut self, term: Option<u64>, command: Command, then: Then, context: &mut Context<'_>) {
-        let changes_owners = matches!(command, Command::AdvanceMoves { .. } | Command::ChangeReplicas { .. });
+        let is_decision = matches!(command, Command::Place { .. } | Command::ChangeReplicas { .. });
+        let changes_owners = is_decision || matches!(command, Command::AdvanceMoves { .. });
+        if is_decision && self.led.is_some() {
+            self.decisions.push(command.clone());
+        }
         let request = Arc::new(Request { id: RequestId(context.uuid()), now_ms: 0, command });
         let deadline = context.now + PROPOSE_LIMIT;
         let id = context.number();

@@ -23,7 +23,7 @@ use crate::{
     context::{Context, Timer},
     fence::Fence,
     message::{Answer, Call, Node},
-    settings::{EXECUTOR_LIMIT, INDEX_LIMIT, SNAPSHOT_LEASE_MS},
+    settings::{EXECUTOR_LIMIT, INDEX_LIMIT, OPERATOR_UNTIL, SNAPSHOT_LEASE_MS},
     store,
 };
 
@@ -45,7 +45,7 @@ pub(super) struct Publication {
 impl Scheduler {
     /// Now and then a snapshot or a pin is asked for.
     pub(super) fn begin_publication(&mut self, context: &mut Context<'_>) {
-        if !context.rng.random_ratio(1, 50) {
+        if !context.rng.random_ratio(1, if context.time <= OPERATOR_UNTIL { 40 } else { 300 }) {
             return;
         }
         let is_idle = |table: &&Arc<Table>| self.publications.values().all(|running| running.table.id != table.id);
@@ -53,7 +53,7 @@ impl Scheduler {
             .state
             .tables
             .values()
-            .filter(|table| table.layout_owner().is_none())
+            .filter(|table| table.layout_owner().is_none() && table.partitions.values().any(|p| p.version > 0))
             .filter(is_idle)
             .choose(context.rng)
             .cloned()
@@ -98,7 +98,7 @@ impl Scheduler {
             return self.end_publication(number, context);
         };
         publication.epoch = *epoch;
-        self.linearize(AfterIndex::Publication(number), INDEX_LIMIT, context);
+        later(number, context);
     }
 
     /// Asks the primaries for the versions that one state names.
@@ -152,6 +152,10 @@ impl Scheduler {
     /// The next request of a change reaches the store: the conditional write if one is due, otherwise a look at the head.
     pub(super) fn change_head(&mut self, number: u64, context: &mut Context<'_>) {
         let Some(publication) = self.publications.get_mut(&number) else { return };
+        if !publication.pins && publication.parts.is_empty() {
+            // So far it only has its lease.
+            return self.linearize(AfterIndex::Publication(number), INDEX_LIMIT, context);
+        }
         let table = publication.table.id;
         let found = context.store.heads.get(&table).cloned();
         if let Some((head, condition)) = publication.pending.take() {
@@ -246,7 +250,7 @@ fn folder(table: TableId) -> String {
 }
 
 fn later(number: u64, context: &mut Context<'_>) {
-    let stalls = context.rng.random_ratio(1, 6);
+    let stalls = context.rng.random_ratio(1, 5);
     let wait = context.between(5, if stalls { 4 * SNAPSHOT_LEASE_MS } else { 100 });
     context.after(wait, Timer::Head(number));
 }

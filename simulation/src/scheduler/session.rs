@@ -43,6 +43,8 @@ pub(super) struct Session {
     told_at: Instant,
     correcting: bool,
     correct_from: Instant,
+    /// The revision at which its claims were last found to need no correction.
+    verified: Option<u64>,
 }
 
 impl Session {
@@ -82,6 +84,7 @@ impl Scheduler {
                     told_at: context.now,
                     correcting: false,
                     correct_from: context.now,
+                    verified: None,
                 };
                 self.sessions.insert(connection, session);
                 self.propose_in_term(term, registration, Then::Registered(connection), context);
@@ -116,7 +119,8 @@ impl Scheduler {
         if !self.renew(connection, context) {
             return;
         }
-        if let Some(Session { claims, .. }) = self.sessions.get(&connection) {
+        if let Some(Session { claims, verified, .. }) = self.sessions.get_mut(&connection) {
+            *verified = None;
             self.copied.take(&claims.id, &claims.hello.incarnation, &beat.copies);
         }
         self.linearize(AfterIndex::Ack(connection, beat.sequence), TTL / 2, context);
@@ -132,6 +136,7 @@ impl Scheduler {
     fn renew(&mut self, connection: u64, context: &mut Context<'_>) -> bool {
         let Some(session) = self.sessions.get(&connection) else { return false };
         let now = LedgerInstant::from_std(context.now);
+        self.suspicions.heard.insert(session.claims.id.clone(), context.now);
         let held = self.ledger.heard(session.term, &session.claims.id, session.key, now) == Standing::Held;
         if !held {
             self.hang_up(connection, context);
@@ -183,7 +188,10 @@ impl Scheduler {
             return self.hang_up(connection, context);
         }
         let correction = session.claims.check(&self.state);
-        if correction == Correction::None && session.claims.correction(&self.state) != Correction::None {
+        if correction == Correction::None
+            && session.verified.replace(self.state.revision) != Some(self.state.revision)
+            && session.claims.correction(&self.state) != Correction::None
+        {
             context.oracle.fail("AGREE", "a change that calls for a correction was overlooked");
         }
         match correction {

@@ -160,6 +160,7 @@ impl Write {
             self.parts.insert(id, part);
         }
         Some(Promise {
+            columns: (self.table.id, self.table.schema.clone()),
             others: self.operations[1..].to_vec(),
             query: self.query.as_ref().map(|(query, _)| query.clone()),
             event: self.event().map(|event| (self.table.id, event)),

@@ -177,6 +177,10 @@ impl World {
             let Some(Reverse(due)) = self.queue.pop() else { break };
             self.now = due.at;
             self.handle(due.event);
+            while let Some(executor) = self.oracle.crashes.pop() {
+                self.say(|| format!("--- Executor({executor}) crashes"));
+                self.strike(fault::Fault::Crash(vec![Node::Executor(executor)], Duration::from_millis(100)));
+            }
             for line in self.oracle.untraced.as_mut().map(std::mem::take).unwrap_or_default() {
                 self.say(|| line);
             }
