@@ -15,6 +15,7 @@ use ancho_core::{
     calendar::instants::is_utc,
     error::{Error, Result},
     literals,
+    postgres::PgType,
     storable::is_text,
 };
 use arrow::{
@@ -31,6 +32,23 @@ use super::{edge::edge_schema, service::StatementKind};
 const OPERAND: &str = "ancho.operand";
 /// Its value for an operand of a division.
 const DIVISION: &str = "/";
+/// Key of the metadata with the OID that a PostgreSQL client is told.
+const SUGGESTED: &str = "ancho.suggested";
+
+/// Notes a parameter's type for PostgreSQL clients. It changes nothing for others.
+#[doc(hidden)]
+#[must_use]
+pub fn with_suggested_type(mut parameter: Field, suggested: Option<PgType>) -> Field {
+    if let Some(suggested) = suggested.filter(|suggested| *suggested != PgType::of(&parameter)) {
+        parameter.metadata_mut().insert(SUGGESTED.to_owned(), suggested.oid().to_string());
+    }
+    parameter
+}
+
+pub(crate) fn suggested_type(parameter: &Field) -> PgType {
+    let noted = parameter.metadata().get(SUGGESTED).and_then(|oid| PgType::from_oid(oid.parse().ok()?));
+    noted.unwrap_or_else(|| PgType::of(parameter))
+}
 
 /// Marks a parameter as an operand of arithmetic.
 #[must_use]
@@ -54,6 +72,7 @@ fn parameters_with(wanted: &Schema, unknown: &DataType) -> SchemaRef {
     let fields = wanted.fields().iter().map(|field| {
         let mut field = field.as_ref().clone();
         field.metadata_mut().remove(OPERAND);
+        field.metadata_mut().remove(SUGGESTED);
         if field.data_type().is_null() { field.with_data_type(unknown.clone()) } else { field }
     });
     edge_schema(&Schema::new(fields.collect::<Vec<_>>()))

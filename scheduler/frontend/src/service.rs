@@ -157,6 +157,16 @@ pub struct Request<'a> {
     pub parameters: Option<&'a RecordBatch>,
 }
 
+/// The table of a `COPY` from or to the client.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct CopiedTable<'a> {
+    /// The parts of its name.
+    pub name: &'a [String],
+    pub transaction: Option<&'a str>,
+    pub is_written: bool,
+}
+
 /// What to do with a statement.
 #[doc(hidden)]
 pub enum Operation {
@@ -225,6 +235,11 @@ pub trait Service: Any + Send + Sync {
 
     /// The schemas and tables that the user may list.
     fn catalog(&self, context: &RequestContext) -> Result<CatalogListing>;
+
+    /// The columns of a table that `COPY` takes: all that are not generated.
+    fn copied_columns<'a>(&'a self, _: &'a RequestContext, _: CopiedTable<'a>) -> BoxFuture<'a, Result<SchemaRef>> {
+        Box::pin(async { Err(Error::unsupported("this service does not support COPY FROM STDIN")) })
+    }
 
     /// Runs a management action such as `ancho.apply`, and answers with JSON. `NotFound` if there is no such action.
     fn action<'a>(&'a self, context: &'a RequestContext, name: &'a str, body: Bytes) -> BoxFuture<'a, Result<Bytes>>;

@@ -3,8 +3,9 @@
 //! * `execute` – the path of every statement, from its request to its result
 //! * `run` – a statement's place in the registry and in admission, and the delivery of its rows
 //! * `statement`, `transaction`, `audited` – the part of the path on the compute runtime
-//! * `listing` – the catalog as clients see it
+//! * `listing`, `copied` – the catalog as clients see it
 mod audited;
+mod copied;
 mod execute;
 mod listing;
 mod run;
@@ -17,8 +18,9 @@ use ancho_common::{compute::Compute, error::Result};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
-    service::{CatalogListing, Operation, Outcome, Readiness, Request, Service},
+    service::{CatalogListing, CopiedTable, Operation, Outcome, Readiness, Request, Service},
 };
+use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tracing::Instrument;
@@ -87,6 +89,20 @@ impl Service for SchedulerSql {
 
     fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
         self.engine.for_request(context).listing()
+    }
+
+    fn copied_columns<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        table: CopiedTable<'a>,
+    ) -> BoxFuture<'a, Result<SchemaRef>> {
+        Box::pin(async move {
+            let mut statement = self.engine.for_request(context);
+            if let Some(id) = table.transaction {
+                statement = statement.inside(&self.engine.transactions.get(id)?);
+            }
+            statement.copied_columns(table).await
+        })
     }
 
     fn action<'a>(&'a self, context: &'a RequestContext, name: &'a str, body: Bytes) -> BoxFuture<'a, Result<Bytes>> {

@@ -10,6 +10,8 @@ pub mod ipc;
 pub mod limits;
 #[doc(hidden)]
 pub mod literals;
+#[doc(hidden)]
+pub mod postgres;
 pub mod row_ids;
 pub mod schema;
 pub mod sql_text;

@@ -7,9 +7,9 @@ use ancho_core::{
     text_types::TextType,
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray},
+    array::{Array, ArrayRef, AsArray, ListArray},
     compute::cast,
-    datatypes::DataType,
+    datatypes::{DataType, Field},
 };
 use datafusion::{
     common::Result,
@@ -17,12 +17,15 @@ use datafusion::{
 };
 use uuid::Uuid;
 
-use super::scalar::{Scalar, Takes, text_at, text_column};
+use super::scalar::{Scalar, Takes, list_of_texts, text_at, text_column};
 
 /// The function that `CAST(x AS UUID)` becomes.
 pub const CAST: &str = "ancho_uuid";
 /// The function that `TRY_CAST(x AS UUID)` becomes.
 pub const TRY_CAST: &str = "ancho_try_uuid";
+/// The function that reads a parameter as `UUID[]`.
+#[doc(hidden)]
+pub const ARRAY_CAST: &str = "ancho_uuid_array";
 /// The functions that give another UUID at each call.
 pub const GENERATORS: [&str; 3] = ["gen_random_uuid", "uuidv4", "uuidv7"];
 
@@ -38,6 +41,23 @@ pub fn cast_to_uuid(value: Expr) -> Expr {
     strict_cast().call(vec![value])
 }
 
+/// A call of [`ARRAY_CAST`].
+#[doc(hidden)]
+#[must_use]
+pub fn cast_to_uuid_array(parameter: Expr) -> Expr {
+    array_cast().call(vec![parameter])
+}
+
+fn array_cast() -> Arc<ScalarUDF> {
+    Scalar::new(ARRAY_CAST, &[Takes::Texts], list_of_texts(), |arguments, _| convert_lists(&arguments[0])).function()
+}
+
+fn convert_lists(lists: &ArrayRef) -> Result<ArrayRef> {
+    let (_, offsets, values, nulls) = lists.as_list::<i32>().clone().into_parts();
+    let item = Arc::new(Field::new_list_field(DataType::Utf8View, true));
+    Ok(Arc::new(ListArray::try_new(item, offsets, convert(&values, true)?, nulls)?))
+}
+
 fn strict_cast() -> Arc<ScalarUDF> {
     Scalar::new(CAST, &[Takes::Any], DataType::Utf8View, |arguments, _| convert(&arguments[0], true)).function()
 }
@@ -47,6 +67,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let version_4 = |name| Scalar::new(name, &[], DataType::Utf8View, |_, rows| generate(rows, Uuid::new_v4));
     vec![
         strict_cast(),
+        array_cast(),
         Scalar::new(TRY_CAST, &[Takes::Any], DataType::Utf8View, |arguments, _| convert(&arguments[0], false))
             .function(),
         version_4(random).volatile().function(),

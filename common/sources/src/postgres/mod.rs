@@ -13,12 +13,11 @@ mod ranges;
 pub(crate) mod replication;
 mod table;
 mod types;
-mod values;
 pub(crate) mod write;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, source::remote::Remote};
+use ancho_common::{error::Result, postgres::binary as values, source::remote::Remote};
 
 pub(crate) use self::copy::read;
 use self::table::PostgresTable;

@@ -9,9 +9,11 @@
 //! * `handles` – statement handles and Arrow IPC
 //! * `specs` – the cluster spec, options, partition expressions and keys
 //! * `manifests` – manifests, deletion vectors and snapshot documents
+//! * `postgres` – values and `COPY` of the PostgreSQL protocol
 mod handles;
 mod manifests;
 mod mutator;
+mod postgres;
 mod runner;
 mod specs;
 mod statements;

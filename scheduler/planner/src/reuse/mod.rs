@@ -18,7 +18,10 @@ mod physical;
 use std::sync::Arc;
 
 use ancho_control::state::{ClusterState, Table, TableName};
-use ancho_sql::{ast::duplicate_columns, logical::result_types};
+use ancho_sql::{
+    ast::duplicate_columns,
+    logical::{client_types, result_types},
+};
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::SchemaRef,
@@ -88,7 +91,8 @@ impl ReusablePlan {
     pub fn announced(&self, session: &SessionState) -> Result<SchemaRef> {
         let analyzed = analyze(self.plan.clone(), session)?;
         self.memo.keep_analyzed(&analyzed);
-        Ok(duplicate_columns::shown(result_types::fold(analyzed, session)?.schema().as_arrow()))
+        let columns = duplicate_columns::shown(result_types::fold(analyzed, session)?.schema().as_arrow());
+        Ok(client_types::of_result(columns, &self.plan, session))
     }
 
     /// The same plan, which has unbound parameters of these types.

@@ -1,5 +1,7 @@
 //! Rewrites and checks of logical plans.
 pub(crate) mod asof_join;
+#[doc(hidden)]
+pub mod client_types;
 pub(crate) mod equal_sets;
 pub mod intervals;
 pub mod misplaced;

@@ -97,6 +97,29 @@ fn typed(operand: &mut Expr, wanted: &DataType) -> bool {
     is_interval
 }
 
+/// The type of each parameter, by name. One that meets columns of different types takes any value.
+///
+/// # Errors
+/// The plan also has a list of `VALUES`, which needs one type.
+#[doc(hidden)]
+pub fn parameter_types(plan: &LogicalPlan) -> Result<HashMap<String, Option<DataType>>> {
+    plan.get_parameter_types().or_else(|conflict| {
+        if plan.exists(|node| Ok(matches!(node, LogicalPlan::Values(_))))? {
+            return Err(conflict);
+        }
+        let mut types: HashMap<String, Option<DataType>> = HashMap::new();
+        let mut note = |expr: &Expr| {
+            if let Expr::Placeholder(parameter) = expr {
+                let own = parameter.field.as_ref().map(|field| field.data_type());
+                types.entry(parameter.id.clone()).or_insert_with(|| own.cloned()).take_if(|known| Some(&*known) != own);
+            }
+            Ok(TreeNodeRecursion::Continue)
+        };
+        plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut note)))?;
+        Ok(types)
+    })
+}
+
 /// The names of the parameters that are an operand of `+`, `-`, `*`, `/` or `%`, each with whether it is one of `/`.
 ///
 /// # Errors

@@ -25,6 +25,7 @@ pub use self::{
     text::{parse, parse_doubting_points},
     types::{common_type, storable_type, without_null_types},
 };
+pub(crate) use self::{number::decimal_extent, text::parse_strings, time::local_time};
 
 /// How dates and numbers are written in a text file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

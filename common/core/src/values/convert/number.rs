@@ -254,3 +254,8 @@ fn exponent(bytes: &[u8]) -> Option<i64> {
     let value = digits.iter().fold(0_i64, |value, digit| (value * 10 + i64::from(digit - b'0')).min(1 << 40));
     Some(if negative { -value } else { value })
 }
+
+/// The digits of a number before the point, and those written after it.
+pub(crate) fn decimal_extent(text: &str) -> Option<(i64, i64)> {
+    Number::scan(text).map(|number| (number.extent().0, number.written_scale()))
+}

@@ -53,7 +53,7 @@ pub fn parse_doubting_points<'a>(
 }
 
 /// As [`parse`], for a source to which the CSV options do not apply.
-pub(super) fn parse_strings<'a>(
+pub(crate) fn parse_strings<'a>(
     values: impl ExactSizeIterator<Item = Option<&'a str>>,
     to: &DataType,
 ) -> Result<ArrayRef, BadValue> {

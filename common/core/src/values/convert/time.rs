@@ -229,6 +229,12 @@ impl Written {
     }
 }
 
+/// The local time of a text in nanoseconds since 1970, and its offset in seconds.
+pub(crate) fn local_time(text: &str) -> Option<(i128, Option<i32>)> {
+    let written = Written::read_leniently(text, &TextRules::default()).ok()?;
+    Some((nanoseconds(written.seconds, SECOND) + i128::from(written.nanoseconds), written.offset))
+}
+
 /// The zone of a timestamp type, unless its local time is UTC.
 pub(super) fn local_zone(name: Option<&str>) -> Result<Option<Tz>, String> {
     let name = name.filter(|name| !is_utc(Some(*name)));

@@ -1,4 +1,4 @@
-//! The binary formats of single values. Those without an Arrow type become the text that the server prints.
+//! Reads the binary forms of single values. Those without an Arrow type become the text that the server prints.
 use std::{
     fmt::{self, Write},
     net::{Ipv4Addr, Ipv6Addr},
@@ -7,13 +7,13 @@ use std::{
 use arrow::datatypes::ArrowNativeTypeOp;
 
 /// From 1970-01-01 to 2000-01-01, where the server counts from.
-const EPOCH_DAYS: i32 = 10_957;
-const SECOND: i64 = 1_000_000;
-const DAY: i64 = 86_400 * SECOND;
+pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub(super) const SECOND: i64 = 1_000_000;
+pub(super) const DAY: i64 = 86_400 * SECOND;
 
 /// Why a value cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BadValue {
+pub enum BadValue {
     /// The bytes are not of the expected format.
     Malformed,
     /// The Arrow type has no such value, which the text describes.
@@ -26,40 +26,46 @@ impl From<fmt::Error> for BadValue {
     }
 }
 
-pub(super) type Decoded<T> = Result<T, BadValue>;
+pub type Decoded<T> = Result<T, BadValue>;
 
 /// Takes `N` bytes off the front.
-pub(super) fn take<const N: usize>(bytes: &mut &[u8]) -> Decoded<[u8; N]> {
+pub fn take<const N: usize>(bytes: &mut &[u8]) -> Decoded<[u8; N]> {
     let (first, rest) = bytes.split_first_chunk::<N>().ok_or(BadValue::Malformed)?;
     *bytes = rest;
     Ok(*first)
 }
 
 /// Takes a value with a length prefix off the front; `None` is NULL.
-pub(super) fn take_value<'a>(bytes: &mut &'a [u8]) -> Decoded<Option<&'a [u8]>> {
+pub fn take_value<'a>(bytes: &mut &'a [u8]) -> Decoded<Option<&'a [u8]>> {
     let Ok(length) = usize::try_from(i32::from_be_bytes(take(bytes)?)) else { return Ok(None) };
     let (value, rest) = bytes.split_at_checked(length).ok_or(BadValue::Malformed)?;
     *bytes = rest;
     Ok(Some(value))
 }
 
-pub(super) fn exactly<const N: usize>(bytes: &[u8]) -> Decoded<[u8; N]> {
+pub fn exactly<const N: usize>(bytes: &[u8]) -> Decoded<[u8; N]> {
     bytes.try_into().map_err(|_| BadValue::Malformed)
 }
 
-pub(super) fn date(bytes: &[u8]) -> Decoded<i32> {
+pub fn date(bytes: &[u8]) -> Decoded<i32> {
     match i32::from_be_bytes(exactly(bytes)?) {
         i32::MIN | i32::MAX => Err(BadValue::Unrepresentable("an infinite date")),
         days => days.checked_add(EPOCH_DAYS).ok_or(BadValue::Malformed),
     }
 }
 
-pub(super) fn time(bytes: &[u8]) -> Decoded<i64> {
+pub fn time(bytes: &[u8]) -> Decoded<i64> {
     let micros = i64::from_be_bytes(exactly(bytes)?);
-    if micros < DAY { Ok(micros) } else { Err(BadValue::Unrepresentable("the time 24:00:00")) }
+    if micros < 0 {
+        Err(BadValue::Malformed)
+    } else if micros < DAY {
+        Ok(micros)
+    } else {
+        Err(BadValue::Unrepresentable("the time 24:00:00"))
+    }
 }
 
-pub(super) fn timestamp(bytes: &[u8]) -> Decoded<i64> {
+pub fn timestamp(bytes: &[u8]) -> Decoded<i64> {
     match i64::from_be_bytes(exactly(bytes)?) {
         i64::MIN | i64::MAX => Err(BadValue::Unrepresentable("an infinite timestamp")),
         micros => micros
@@ -69,7 +75,7 @@ pub(super) fn timestamp(bytes: &[u8]) -> Decoded<i64> {
 }
 
 /// A `numeric` times 10 to the power of `scale`. `T` holds `precision` digits.
-pub(super) fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precision: u8, scale: i8) -> Decoded<T> {
+pub fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precision: u8, scale: i8) -> Decoded<T> {
     let count = usize::from(u16::from_be_bytes(take(&mut bytes)?));
     let weight = i32::from(i16::from_be_bytes(take(&mut bytes)?));
     let negative = match u16::from_be_bytes(take(&mut bytes)?) {
@@ -86,6 +92,9 @@ pub(super) fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precis
     let (mut value, mut exponent) = (T::ZERO, 4 * (weight + 1) + i32::from(scale));
     for group in bytes.as_chunks::<2>().0 {
         let group = i32::from(u16::from_be_bytes(*group));
+        if group > 9999 {
+            return Err(BadValue::Malformed);
+        }
         exponent -= 4;
         if group.checked_ilog10().is_some_and(|log| exponent + log.cast_signed() >= i32::from(precision)) {
             return Err(BadValue::Unrepresentable("a number with too many digits"));
@@ -107,7 +116,7 @@ pub(super) fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precis
     Ok(if negative { value.neg_wrapping() } else { value })
 }
 
-pub(super) fn uuid(bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn uuid(bytes: &[u8], out: &mut String) -> Decoded<()> {
     for (index, byte) in exactly::<16>(bytes)?.into_iter().enumerate() {
         if matches!(index, 4 | 6 | 8 | 10) {
             out.push('-');
@@ -117,7 +126,7 @@ pub(super) fn uuid(bytes: &[u8], out: &mut String) -> Decoded<()> {
     Ok(())
 }
 
-pub(super) fn mac_address(bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn mac_address(bytes: &[u8], out: &mut String) -> Decoded<()> {
     for (index, byte) in bytes.iter().enumerate() {
         if index > 0 {
             out.push(':');
@@ -127,7 +136,7 @@ pub(super) fn mac_address(bytes: &[u8], out: &mut String) -> Decoded<()> {
     Ok(())
 }
 
-pub(super) fn inet(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn inet(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
     let [_family, prefix, is_cidr, length] = take::<4>(&mut bytes)?;
     match length {
         4 => write!(out, "{}", Ipv4Addr::from(exactly::<4>(bytes)?))?,
@@ -139,14 +148,14 @@ pub(super) fn inet(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
     Ok(())
 }
 
-pub(super) fn bits(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn bits(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
     let length = u32::from_be_bytes(take(&mut bytes)?) as usize;
     let all = bytes.iter().flat_map(|byte| (0..8).rev().map(move |bit| char::from(b'0' + ((byte >> bit) & 1))));
     out.extend(all.take(length));
     Ok(())
 }
 
-pub(super) fn time_with_zone(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn time_with_zone(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
     let micros = i64::from_be_bytes(take(&mut bytes)?);
     let west = i32::from_be_bytes(exactly(bytes)?);
     let (seconds, offset) = (micros / SECOND, west.unsigned_abs());
@@ -162,7 +171,7 @@ pub(super) fn time_with_zone(mut bytes: &[u8], out: &mut String) -> Decoded<()> 
 }
 
 /// In the form of ISO 8601, which keeps months, days and time apart.
-pub(super) fn interval(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
+pub fn interval(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
     let micros = i64::from_be_bytes(take(&mut bytes)?);
     let days = i32::from_be_bytes(take(&mut bytes)?);
     let months = i32::from_be_bytes(exactly(bytes)?);

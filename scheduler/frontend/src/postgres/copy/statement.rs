@@ -1,0 +1,173 @@
+//! Parses `COPY … FROM STDIN` and `COPY … TO STDOUT`.
+//!
+//! sqlparser expects the rows inside the statement, and refuses what clients send: `freeze on`, `FORMAT 'binary'`.
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+    sql_text::significant,
+};
+use datafusion::logical_expr::sqlparser::{
+    dialect::PostgreSqlDialect,
+    keywords::Keyword,
+    parser::{Parser, ParserError},
+    tokenizer::Token,
+};
+
+use super::options::{Options, Written, syntax};
+
+/// Most bytes of the column list, and of the options.
+const MAX_CLAUSE_BYTES: usize = 256 << 10;
+
+type Parsed<T> = std::result::Result<T, ParserError>;
+
+/// A `COPY` whose rows travel on the connection.
+#[derive(Debug, Clone)]
+pub struct CopyStatement {
+    pub(super) rows: Rows,
+    pub(super) options: Options,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Rows {
+    IntoTable(Target),
+    OfTable(Target),
+    OfQuery(String),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Target {
+    pub(super) name: Vec<String>,
+    /// Empty for all.
+    pub(super) columns: Vec<String>,
+}
+
+impl CopyStatement {
+    /// `None` for any other statement, such as a `COPY` of files.
+    pub fn parse(sql: &str) -> Result<Option<Self>> {
+        let Some((subject, is_in, rest)) = split(sql) else { return Ok(None) };
+        let mut written = Written::new();
+        let mut options = parse_all(rest, options)?;
+        let rows = match (significant(subject).next(), significant(subject).last()) {
+            (Some(open), Some(close)) if open.is("(") && close.is(")") && !is_in => {
+                Rows::OfQuery(subject[open.start + 1..close.start].to_owned())
+            }
+            _ => {
+                let (is_binary, target) =
+                    parse_all(subject, |parser| Ok((parser.parse_keyword(Keyword::BINARY), target(parser)?)))?;
+                options.extend(is_binary.then(|| ("format".to_owned(), vec!["binary".to_owned()])));
+                if is_in { Rows::IntoTable(target) } else { Rows::OfTable(target) }
+            }
+        };
+        for (name, values) in options {
+            if written.insert(name.clone(), values).is_some() {
+                return Err(syntax(format!("COPY option {name} is given twice")));
+            }
+        }
+        Ok(Some(Self { rows, options: Options::new(written, is_in)? }))
+    }
+}
+
+/// What is copied, whether it is copied in, and the text of the options.
+fn split(sql: &str) -> Option<(&str, bool, &str)> {
+    let mut tokens = significant(sql);
+    let copy = tokens.next().filter(|token| token.is("copy"))?;
+    let mut depth = 0_i64;
+    let direction = tokens.find(|token| {
+        depth += i64::from(token.is("(")) - i64::from(token.is(")"));
+        token.is(";") || (depth == 0 && (token.is("from") || token.is("to")))
+    })?;
+    let stream = tokens.next().filter(|token| !direction.is(";") && (token.is("stdin") || token.is("stdout")))?;
+    Some((
+        &sql[copy.start + copy.text.len()..direction.start],
+        direction.is("from"),
+        &sql[stream.start + stream.text.len()..],
+    ))
+}
+
+fn parse_all<T>(clause: &str, parse: impl FnOnce(&mut Parser<'_>) -> Parsed<T>) -> Result<T> {
+    if clause.len() > MAX_CLAUSE_BYTES {
+        return Err(Error::invalid("the columns or options of COPY exceed 256 KiB").with(Condition::LimitExceeded));
+    }
+    if significant(clause).any(|token| token.is("where")) {
+        return Err(Error::unsupported("COPY with WHERE is not supported"));
+    }
+    let parsed = Parser::new(&PostgreSqlDialect {}).try_with_sql(clause).and_then(|mut parser| {
+        let value = parse(&mut parser)?;
+        while parser.consume_token(&Token::SemiColon) {}
+        parser.expect_token(&Token::EOF).map(|_| value)
+    });
+    parsed.map_err(|error| syntax(format!("COPY: {error}")))
+}
+
+fn name(parser: &mut Parser<'_>) -> Parsed<String> {
+    parser.parse_identifier().map(|name| folded(&name))
+}
+
+fn target(parser: &mut Parser<'_>) -> Parsed<Target> {
+    let mut parts = vec![name(parser)?];
+    while parts.len() < 3 && parser.consume_token(&Token::Period) {
+        parts.push(name(parser)?);
+    }
+    Ok(Target { name: parts, columns: in_parentheses(parser, name)?.unwrap_or_default() })
+}
+
+fn in_parentheses<T>(parser: &mut Parser<'_>, item: fn(&mut Parser<'_>) -> Parsed<T>) -> Parsed<Option<Vec<T>>> {
+    if !parser.consume_token(&Token::LParen) {
+        return Ok(None);
+    }
+    let items = parser.parse_comma_separated(item)?;
+    parser.expect_token(&Token::RParen).map(|_| Some(items))
+}
+
+fn value(parser: &mut Parser<'_>) -> Parsed<String> {
+    let text = match parser.peek_token().token {
+        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) | Token::Number(text, _) => text,
+        Token::DollarQuotedString(text) => text.value,
+        Token::Mul => "*".to_owned(),
+        _ => return name(parser),
+    };
+    parser.advance_token();
+    Ok(text)
+}
+
+fn options(parser: &mut Parser<'_>) -> Parsed<Vec<(String, Vec<String>)>> {
+    let mut options = Vec::new();
+    loop {
+        let _ = parser.parse_one_of_keywords(&[Keyword::WITH, Keyword::USING]);
+        if let Some(listed) = in_parentheses(parser, option)? {
+            options.extend(listed);
+            return Ok(options);
+        }
+        if !matches!(parser.peek_token().token, Token::Word(_)) {
+            return Ok(options);
+        }
+        options.push(old_option(parser)?);
+    }
+}
+
+fn option(parser: &mut Parser<'_>) -> Parsed<(String, Vec<String>)> {
+    let option = name(parser)?;
+    let values = match in_parentheses(parser, value)? {
+        Some(values) => values,
+        None if matches!(parser.peek_token().token, Token::Comma | Token::RParen) => Vec::new(),
+        None => vec![value(parser)?],
+    };
+    Ok((option, values))
+}
+
+/// The syntax without parentheses.
+fn old_option(parser: &mut Parser<'_>) -> Parsed<(String, Vec<String>)> {
+    let word = name(parser)?;
+    Ok(match word.as_str() {
+        "binary" | "csv" => ("format".to_owned(), vec![word]),
+        "force" => {
+            let not = if parser.parse_keyword(Keyword::NOT) { "not_" } else { "" };
+            (format!("force_{not}{}", name(parser)?), parser.parse_comma_separated(value)?)
+        }
+        "delimiter" | "delimiters" | "null" | "quote" | "escape" | "encoding" => {
+            let _ = parser.parse_keyword(Keyword::AS);
+            (word.trim_end_matches('s').to_owned(), vec![value(parser)?])
+        }
+        _ => (word, Vec::new()),
+    })
+}

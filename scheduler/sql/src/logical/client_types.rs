@@ -1,0 +1,196 @@
+//! The types that a PostgreSQL client is told, where a plan's own do not say enough.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_core::{
+    dialect::SqlDialect,
+    postgres::{Base, PgType},
+    text_types::TextType,
+};
+use ancho_semantics::functions::uuids::{ARRAY_CAST, returns_uuid};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use datafusion::{
+    common::{
+        DFSchema,
+        tree_node::{TreeNode, TreeNodeRecursion},
+    },
+    error::Result,
+    execution::SessionState,
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, Projection, expr::ScalarFunction, type_coercion::functions::fields_with_udf,
+        utils::merge_schema,
+    },
+};
+
+use super::text_types::of_columns;
+
+/// What an argument is tried as, in this order.
+const ARGUMENT_TYPES: [Base; 4] = [Base::Text, Base::Float8, Base::Int4, Base::TimestampTz];
+
+/// The columns of `plan`, with computed `JSON` and `UUID` values marked in the dialect `postgresql`.
+#[must_use]
+pub fn of_result(columns: SchemaRef, plan: &LogicalPlan, session: &SessionState) -> SchemaRef {
+    if !SqlDialect::of(session.config()).is_postgresql() {
+        return columns;
+    }
+    let has_oids = columns.fields().iter().any(|field| PgType::of(field).base == Base::Oid);
+    let traced = of_columns(plan);
+    let fields = columns.fields().iter().enumerate().map(|(index, field)| {
+        let field = field.as_ref().clone();
+        match (traced.get(index).copied().flatten(), TextType::of(&field)) {
+            (Some(text_type), None) => text_type.mark(field),
+            // A cast to text has kept the metadata.
+            (None, Some(_)) => PgType::from(Base::Text).mark(field),
+            // Aggregates drop the mark of an OID, and asyncpg needs `oid[]` to read the catalog.
+            _ if has_oids && is_oid_array(&field) => PgType { base: Base::Oid, array: true }.mark(field),
+            _ => field,
+        }
+    });
+    Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), columns.metadata().clone()))
+}
+
+fn is_oid_array(field: &Field) -> bool {
+    matches!(field.data_type(), DataType::List(item) if *item.data_type() == DataType::UInt32)
+        && PgType::of(field).base == Base::Int8
+}
+
+/// The type that its first use suggests for each parameter, by name.
+///
+/// # Errors
+/// Only what walking a plan can raise.
+pub fn of_parameters(plan: &LogicalPlan) -> Result<HashMap<String, PgType>> {
+    let mut types = HashMap::new();
+    plan.apply_with_subqueries(|node| {
+        let mut uses = Uses { schema: merge_schema(&node.inputs()), types: &mut types };
+        match node {
+            LogicalPlan::Filter(filter) => uses.suggest(&filter.predicate, Some(Base::Bool.into())),
+            LogicalPlan::Projection(projection) => uses.inserted(projection),
+            _ => {}
+        }
+        node.apply_expressions(|expr| {
+            expr.apply(|part| {
+                uses.visit(part);
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    })?;
+    Ok(types)
+}
+
+struct Uses<'a> {
+    schema: DFSchema,
+    types: &'a mut HashMap<String, PgType>,
+}
+
+fn unaliased(expr: &Expr) -> &Expr {
+    if let Expr::Alias(alias) = expr { unaliased(&alias.expr) } else { expr }
+}
+
+fn is_untyped(expr: &Expr) -> bool {
+    matches!(expr, Expr::Placeholder(parameter) if parameter.field.as_ref().is_none_or(|field| field.data_type().is_null()))
+}
+
+impl Uses<'_> {
+    fn suggest(&mut self, expr: &Expr, pg_type: Option<PgType>) {
+        if let (Expr::Placeholder(parameter), Some(pg_type)) = (expr, pg_type) {
+            self.types.entry(parameter.id.clone()).or_insert(pg_type);
+        }
+    }
+
+    fn type_of(&self, expr: &Expr) -> Option<PgType> {
+        let (_, field) = expr.to_field(&self.schema).ok()?;
+        (!field.data_type().is_null()).then(|| PgType::of(&field))
+    }
+
+    /// Expressions that have one type.
+    fn alike(&mut self, all: Vec<&Expr>) {
+        if all.iter().copied().any(is_untyped) {
+            let common = all.iter().find_map(|expr| self.type_of(expr));
+            all.into_iter().for_each(|expr| self.suggest(expr, common));
+        }
+    }
+
+    /// `INSERT … SELECT $1` casts the columns of its query.
+    fn inserted(&mut self, outer: &Projection) {
+        let LogicalPlan::Projection(inner) = outer.input.as_ref() else { return };
+        for expr in &outer.expr {
+            if let Expr::Cast(cast) = unaliased(expr)
+                && let Some(index) =
+                    cast.expr.try_as_col().and_then(|column| inner.schema.maybe_index_of_column(column))
+            {
+                self.suggest(unaliased(&inner.expr[index]), Some(PgType::of(&cast.field)));
+            }
+        }
+    }
+
+    fn visit(&mut self, expr: &Expr) {
+        let boolean = Some(PgType::from(Base::Bool));
+        match expr {
+            Expr::Placeholder(_) => self.suggest(expr, self.type_of(expr)),
+            Expr::Cast(cast) if is_untyped(&cast.expr) => self.suggest(&cast.expr, Some(PgType::of(&cast.field))),
+            Expr::Not(operand) | Expr::IsTrue(operand) | Expr::IsFalse(operand) => self.suggest(operand, boolean),
+            Expr::BinaryExpr(pair) => self.alike(vec![pair.left.as_ref(), pair.right.as_ref()]),
+            // `MERGE` and `ON CONFLICT` assign by it.
+            Expr::ScalarFunction(call) if call.name() == "arrow_cast" && call.args.first().is_some_and(is_untyped) => {
+                self.suggest(&call.args[0], self.type_of(expr));
+            }
+            Expr::Between(range) => self.alike(vec![range.expr.as_ref(), range.low.as_ref(), range.high.as_ref()]),
+            Expr::InList(list) => self.alike(list.list.iter().chain([list.expr.as_ref()]).collect()),
+            Expr::Case(case) => {
+                let whens = case.when_then_expr.iter().map(|(when, _)| when.as_ref());
+                match case.expr.as_deref() {
+                    Some(operand) => self.alike(whens.chain([operand]).collect()),
+                    None => whens.for_each(|when| self.suggest(when, boolean)),
+                }
+                self.alike(
+                    case.when_then_expr
+                        .iter()
+                        .map(|(_, then)| then.as_ref())
+                        .chain(case.else_expr.as_deref())
+                        .collect(),
+                );
+            }
+            Expr::ScalarFunction(call) if call.args.iter().any(|argument| matches!(argument, Expr::Placeholder(_))) => {
+                self.call(call)
+            }
+            _ => {}
+        }
+    }
+
+    fn call(&mut self, call: &ScalarFunction) {
+        match (call.name(), call.args.as_slice()) {
+            // `= ANY` and `<> ALL` are planned as the first.
+            ("array_has" | "array_append" | "array_remove" | "array_position", [array, element, ..]) => {
+                self.suggest(array, self.type_of(element).and_then(PgType::array_type));
+                self.suggest(element, self.type_of(array).and_then(PgType::element));
+            }
+            ("cardinality", _) => {}
+            (
+                "coalesce" | "nullif" | "greatest" | "least" | "make_array" | "array_has_all" | "array_has_any"
+                | "array_concat",
+                all,
+            ) => {
+                self.alike(all.iter().collect());
+            }
+            (ARRAY_CAST, [array]) => self.suggest(array, PgType::from(Base::Uuid).array_type()),
+            (name, [operand]) if returns_uuid(name) => self.suggest(operand, Some(Base::Uuid.into())),
+            // Trying each argument takes quadratic time.
+            (_, arguments) if arguments.len() <= 8 => {
+                for (position, argument) in arguments.iter().enumerate().filter(|(_, argument)| is_untyped(argument)) {
+                    self.suggest(argument, self.argument_type(call, position));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// What the function converts the first type to that it accepts at this position.
+    fn argument_type(&self, call: &ScalarFunction, position: usize) -> Option<PgType> {
+        let fields = call.args.iter().map(|argument| argument.to_field(&self.schema).map(|(_, field)| field));
+        let mut fields = fields.collect::<Result<Vec<FieldRef>>>().ok()?;
+        ARGUMENT_TYPES.into_iter().find_map(|tried| {
+            fields[position] = Arc::new(Field::new("", PgType::from(tried).data_type()?, true));
+            let converted = fields_with_udf(&fields, call.func.as_ref()).ok()?;
+            Some(PgType::of_type(converted.get(position)?.data_type()))
+        })
+    }
+}
