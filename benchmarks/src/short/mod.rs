@@ -8,6 +8,7 @@ mod clients;
 mod inserts;
 mod lookups;
 mod pgbench;
+mod port;
 mod statement;
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};

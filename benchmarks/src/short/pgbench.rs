@@ -19,7 +19,7 @@ use crate::{
 const DURABLE: &str = "fsync = on\nsynchronous_commit = on\nfull_page_writes = on\nwal_level = replica\n";
 
 /// `\gset` fails unless there is exactly one row, and the division if its value is wrong.
-const LOOKUP: &str = "\\set k random(0, :rows - 1)\nSELECT v FROM numbers WHERE k = :k \\gset\n\
+pub(super) const LOOKUP: &str = "\\set k random(0, :rows - 1)\nSELECT v FROM numbers WHERE k = :k \\gset\n\
     \\set checked 1 / (CASE WHEN :v = :k * 7 THEN 1 ELSE 0 END)\n";
 const INSERT: &str = "\\set n :n + 1\nINSERT INTO singles VALUES (:client_id, :n, 'row :n of client :client_id')\n";
 
@@ -30,11 +30,16 @@ impl ShortBench {
     /// # Errors
     /// The server or `pgbench` fails, an answer is wrong, or a row is missing.
     pub async fn postgres(&mut self) -> anyhow::Result<()> {
+        self.measured_postgres().await.map(drop)
+    }
+
+    /// Leaves the server running.
+    pub(super) async fn measured_postgres(&mut self) -> anyhow::Result<Option<Server>> {
         let programs = match programs() {
             Ok(programs) => programs,
             Err(error) => {
                 self.findings.note(format!("{error:#}"));
-                return Ok(());
+                return Ok(None);
             }
         };
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
@@ -53,23 +58,28 @@ impl ShortBench {
             server.psql(sql).await?;
         }
         for clients in [CLIENTS, 1] {
-            let (_, rate) = pgbench(&server, LOOKUP, rows, clients, duration).await?;
+            let (_, rate) = pgbench(&server, LOOKUP, rows, clients, duration, &[]).await?;
             self.beside_postgres(&line(lookups::NAME, clients), rate);
         }
-        if server.dir().metadata()?.dev() != self.options.work_dir.metadata()?.dev() {
-            self.findings
-                .note("PostgreSQL's inserts are left out: set TMPDIR to a directory on the cluster's disk".into());
-            return Ok(());
+        if !self.shares_disk(&server)? {
+            self.findings.note(
+                "PostgreSQL's inserts and COPY are left out: set TMPDIR to a directory on the cluster's disk".into(),
+            );
+            return Ok(Some(server));
         }
         let mut inserted = 0;
         for clients in [CLIENTS, 1] {
-            let (count, rate) = pgbench(&server, INSERT, rows, clients, duration).await?;
+            let (count, rate) = pgbench(&server, INSERT, rows, clients, duration, &[]).await?;
             inserted += count;
             let stored = server.psql("SELECT count(*) FROM singles").await?;
             ensure!(stored.parse::<u64>()? == inserted, "{inserted} rows inserted and {stored} stored");
             self.beside_postgres(&line(inserts::NAME, clients), rate);
         }
-        Ok(())
+        Ok(Some(server))
+    }
+
+    pub(super) fn shares_disk(&self, server: &Server) -> anyhow::Result<bool> {
+        Ok(server.dir().metadata()?.dev() == self.options.work_dir.metadata()?.dev())
     }
 
     fn beside_postgres(&mut self, name: &str, rate: f64) {
@@ -79,19 +89,20 @@ impl ShortBench {
 }
 
 /// The number of transactions, and their rate.
-async fn pgbench(
+pub(super) async fn pgbench(
     server: &Server,
     script: &str,
     rows: i64,
     clients: usize,
     duration: Duration,
+    arguments: &[&str],
 ) -> anyhow::Result<(u64, f64)> {
     let file = server.dir().join("script.sql");
     fs::write(&file, script)?;
     let mut command = server.command("pgbench");
-    command.args(["--no-vacuum", "--protocol=simple", "--define=n=0", "--file"]).arg(&file);
+    command.args(["--no-vacuum", "--define=n=0", "--file"]).arg(&file);
     command.arg(format!("--define=rows={rows}")).arg(format!("--client={clients}"));
-    command.arg(format!("--time={}", duration.as_secs().max(1)));
+    command.arg(format!("--time={}", duration.as_secs().max(1))).args(arguments);
     let output = output_of(command).await?;
     let after = |prefix: &str| {
         let rest = output.lines().find_map(|line| line.strip_prefix(prefix)?.split_whitespace().next());

@@ -9,11 +9,12 @@ use ancho_benchmarks::{
     short::{DEFAULT_ROWS, ShortBench, ShortOptions},
     tpch::DEFAULT_BUCKETS,
 };
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use clap::ValueEnum;
 
 use super::{Cluster, OutputArgs, cores, with_cluster};
 use crate::{
+    local::ClusterFile,
     tpch,
     values::{duration, scale},
 };
@@ -32,7 +33,7 @@ enum Section {
     Inserts,
     /// Bound rows through ADBC, beside their bulk ingestion
     Executemany,
-    /// Look-ups and inserts of pgbench
+    /// pgbench and COPY, beside PostgreSQL
     Postgres,
     /// The latency of look-ups while TPC-H runs
     Analytics,
@@ -75,7 +76,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let work_dir = tempfile::tempdir_in(&dir)?;
     let cluster = Cluster { dir: &dir, executors: usize::from(args.executors), streams: None, keep: args.keep };
     let (rows, cores, executors) = (args.rows, cores(), args.executors);
-    with_cluster(&cluster, async |url: String, _: Vec<PathBuf>| {
+    with_cluster(&cluster, async |url: String, executor_dirs: Vec<PathBuf>| {
+        let cluster_dir = executor_dirs.first().and_then(|dir| dir.parent()).context("the cluster has no executor")?;
         let work_dir = work_dir.path().to_owned();
         let options = ShortOptions { url: url.clone(), work_dir, cores, rows, duration: args.duration };
         let mut bench = ShortBench::connect(options, python).await?;
@@ -83,7 +85,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         let limit = PATIENCE + args.duration * 20;
         for section in Section::value_variants() {
             if args.only.is_empty() || args.only.contains(section) {
-                let measuring = Box::pin(measure(&mut bench, *section, &url, &dir, args.scale));
+                let measuring = Box::pin(measure(&mut bench, *section, &url, cluster_dir, &dir, args.scale));
                 let result = tokio::time::timeout(limit, measuring).await;
                 let result = result.unwrap_or_else(|_| Err(anyhow!("no end within {limit:?}")));
                 bench.findings.check(&format!("{section:?}").to_lowercase(), result);
@@ -94,13 +96,24 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     .await
 }
 
-async fn measure(bench: &mut ShortBench, section: Section, url: &str, dir: &Path, scale: f64) -> anyhow::Result<()> {
+async fn measure(
+    bench: &mut ShortBench,
+    section: Section,
+    url: &str,
+    cluster_dir: &Path,
+    dir: &Path,
+    scale: f64,
+) -> anyhow::Result<()> {
     match section {
         Section::Lookups => bench.lookups().await,
         Section::Adbc => bench.adbc_lookups().await,
         Section::Inserts => bench.inserts().await,
         Section::Executemany => bench.executemany().await,
-        Section::Postgres => bench.postgres().await,
+        Section::Postgres => {
+            let cluster = ClusterFile::read(cluster_dir)?.context("the cluster has no cluster.json")?;
+            let port = cluster.schedulers.first().and_then(|scheduler| cluster.postgres_url(scheduler));
+            bench.postgres_and_port(&port.context("the cluster has no PostgreSQL port")?).await
+        }
         Section::Analytics => {
             let data = tpch::generate(&dir.join(format!("tpch-{scale}")), scale).await?;
             tpch::load(url, &data, DEFAULT_BUCKETS).await?;
