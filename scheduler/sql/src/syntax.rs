@@ -1,5 +1,12 @@
 //! Builds nodes of syntax trees.
-use ancho_core::dialect::folded;
+use std::ops::ControlFlow;
+
+use ancho_core::{
+    dialect::folded,
+    error::Result,
+    limits::too_complex,
+    walk::{Walk, walk_expressions},
+};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
     ObjectName, Value,
@@ -50,4 +57,20 @@ pub(crate) fn string(text: &str) -> Expr {
 pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
     let nested = |expr: Expr| Box::new(Expr::Nested(Box::new(expr)));
     Expr::Nested(Box::new(Expr::BinaryOp { left: nested(left), op, right: nested(right) }))
+}
+
+pub(crate) fn contains(node: &impl Walk, is_wanted: impl Fn(&Expr) -> bool) -> bool {
+    walk_expressions(node, |part| if is_wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        .is_break()
+}
+
+/// Refuses to repeat a long expression, which nesting would double at each level.
+pub(crate) fn check_copy(expr: &Expr) -> Result<()> {
+    const MAX_BYTES: usize = 4096;
+    if expr.to_string().len() > MAX_BYTES {
+        return Err(too_complex(format!(
+            "an argument that is evaluated several times has over {MAX_BYTES} bytes; compute it in a subquery"
+        )));
+    }
+    Ok(())
 }

@@ -123,6 +123,24 @@ impl StatementContext {
         }
     }
 
+    /// Refuses `FOR UPDATE` and its kin in a transaction that does not validate its reads, since nothing is locked.
+    /// It goes by the text, so that it also holds for cached plans.
+    pub(crate) fn check_row_locks(&self, sql: &str) -> Result<()> {
+        if self.transaction().is_none_or(|own| own.isolation(self.default_isolation()) == Isolation::Serializable) {
+            return Ok(());
+        }
+        let mut follows_for = false;
+        for token in ancho_common::sql_text::significant(sql) {
+            if follows_for && ["update", "share", "no", "key"].iter().any(|word| token.is(word)) {
+                return Err(Error::unsupported(
+                    "FOR UPDATE and FOR SHARE need a SERIALIZABLE transaction: no row is ever locked",
+                ));
+            }
+            follows_for = token.is("for");
+        }
+        Ok(())
+    }
+
     /// Refuses serializable writes below cluster version 2.
     pub(super) async fn require_serializable(&self) -> Result<()> {
         if self.node().state().cluster_version() >= ClusterVersion::V2 {

@@ -4,7 +4,10 @@
 //! `TRY_CAST` would make NULL of them. So a string is normalized before it is cast.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_core::expressions::{changed, columns_of};
+use ancho_core::{
+    expressions::{changed, columns_of},
+    postgres::interval_with_units,
+};
 use arrow::{
     array::{AsArray, StringViewArray},
     compute::cast,
@@ -16,6 +19,8 @@ use datafusion::{
     logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
 };
 
+use super::time::{written_dates, written_intervals};
+
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
@@ -23,6 +28,10 @@ pub(super) enum Kind {
     Time,
     Decimal,
     Interval,
+    /// These three also read PostgreSQL's other spellings, of which `TRY_CAST` keeps making NULL.
+    WrittenTime,
+    WrittenInstant,
+    WrittenInterval,
 }
 
 impl Kind {
@@ -39,8 +48,11 @@ impl Kind {
         let trimmed = text.trim();
         let respelled = match self {
             Self::Time => time(trimmed),
+            Self::WrittenTime => written_dates::respell(trimmed, false).or_else(|| time(trimmed)),
+            Self::WrittenInstant => written_dates::respell(trimmed, true).or_else(|| time(trimmed)),
+            Self::WrittenInterval => written_intervals::respell(trimmed).or_else(|| Self::Interval.normalize(trimmed)),
             Self::Decimal => decimal(trimmed),
-            Self::Interval => interval(trimmed),
+            Self::Interval => interval_with_units(trimmed),
         };
         respelled.or_else(|| (trimmed.len() != text.len()).then(|| trimmed.to_owned()))
     }
@@ -48,6 +60,9 @@ impl Kind {
     fn function_name(self) -> &'static str {
         match self {
             Self::Time => "ancho_normalize_time",
+            Self::WrittenTime => "ancho_written_time",
+            Self::WrittenInstant => "ancho_written_instant",
+            Self::WrittenInterval => "ancho_written_interval",
             Self::Decimal => "ancho_normalize_decimal",
             Self::Interval => "ancho_normalize_interval",
         }
@@ -122,18 +137,6 @@ fn decimal(text: &str) -> Option<String> {
     })
 }
 
-/// A number alone counts seconds, where Arrow counts months; `1 day 02:30` has hours and minutes.
-fn interval(text: &str) -> Option<String> {
-    let is_number = |part: &str| part.bytes().all(|b| b.is_ascii_digit() || b == b'.') && !part.is_empty();
-    let (before, last) = text.split_at(text.rfind(' ').map_or(0, |space| space + 1));
-    let (sign, last) = last.split_at(usize::from(last.starts_with('-')));
-    let parts: Vec<&str> = last.split(':').collect();
-    let units: &[&str] = if parts.len() == 1 { &["seconds"] } else { &["hours", "minutes", "seconds"] };
-    let spelled = parts.iter().zip(units).map(|(part, unit)| format!("{sign}{part} {unit}"));
-    (parts.len() <= 3 && parts.iter().all(|part| is_number(part)))
-        .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
-}
-
 /// The spelling that Arrow reads of a date or timestamp, if it is another one.
 #[doc(hidden)]
 #[must_use]
@@ -153,11 +156,13 @@ pub fn interval_with_time(text: &str) -> Option<String> {
     if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
         return None;
     }
-    interval(text)
+    interval_with_units(text)
 }
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    [Kind::Time, Kind::Decimal, Kind::Interval].map(Kind::function).into()
+    [Kind::Time, Kind::Decimal, Kind::Interval, Kind::WrittenTime, Kind::WrittenInstant, Kind::WrittenInterval]
+        .map(Kind::function)
+        .into()
 }
 
 /// The rule. It runs once strings are cast to the types that they meet.
@@ -170,10 +175,16 @@ pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
+    let is_strict = matches!(expr, Expr::Cast(_));
     let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
         return None;
     };
-    let kind = Kind::of(field.data_type())?;
+    let kind = match (Kind::of(field.data_type())?, field.data_type()) {
+        (Kind::Time, DataType::Timestamp(_, Some(_))) if is_strict => Kind::WrittenInstant,
+        (Kind::Time, _) if is_strict => Kind::WrittenTime,
+        (Kind::Interval, _) if is_strict => Kind::WrittenInterval,
+        (kind, _) => kind,
+    };
     **operand = match operand.as_mut() {
         Expr::Literal(value, _) => Expr::Literal(kind.normalize(value.try_as_str()??)?.into(), None),
         Expr::ScalarFunction(call) if call.name() == kind.function_name() => return None,

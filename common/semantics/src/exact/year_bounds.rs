@@ -86,6 +86,7 @@ impl ScalarUDFImpl for DatePart {
             return Ok(parts);
         }
         crate::dialect::time::extract::of_interval(&arguments)
+            .or_else(|| crate::dialect::time::extract::of_era(&arguments))
             .unwrap_or_else(|| self.engine.invoke_with_args(arguments))
     }
 

@@ -12,6 +12,7 @@ use ancho_core::{
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, ListBuilder, StringViewArray, StringViewBuilder},
+    compute::{CastOptions, cast_with_options},
     datatypes::{DataType, TimeUnit},
 };
 use datafusion::{
@@ -29,6 +30,11 @@ pub(super) enum Takes {
     Integer,
     /// One of those two.
     TextOrInteger,
+    /// `Float64`.
+    Double,
+    Boolean,
+    /// A list of `Utf8View`; a string is read as one.
+    Texts,
     /// A date or a timestamp; a string is read as a timestamp.
     Time,
     /// Any type; strings as `Utf8View`.
@@ -42,6 +48,10 @@ impl Takes {
             (_, DataType::Dictionary(_, values)) => self.coerce(values),
             (Self::Text | Self::TextOrInteger | Self::Any, _) if is_text => Some(DataType::Utf8View),
             (Self::Integer | Self::TextOrInteger, _) if given.is_integer() || given.is_null() => Some(DataType::Int64),
+            (Self::Double, _) if is_text || given.is_numeric() => Some(DataType::Float64),
+            (Self::Boolean, _) if is_text || *given == DataType::Boolean => Some(DataType::Boolean),
+            (Self::Texts, _) if is_text => Some(list_of_texts()),
+            (Self::Texts, DataType::List(item)) => Self::Text.coerce(item.data_type()).map(|_| list_of_texts()),
             (Self::Time, _) if is_text => Some(DataType::Timestamp(TimeUnit::Microsecond, None)),
             (Self::Time, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..)) | (Self::Any, _) => {
                 Some(given.clone())
@@ -55,6 +65,9 @@ impl Takes {
             Self::Text => "a string",
             Self::Integer => "an integer",
             Self::TextOrInteger => "a string or an integer",
+            Self::Double => "a number",
+            Self::Boolean => "a boolean",
+            Self::Texts => "an array of strings",
             Self::Time => "a date or timestamp",
             Self::Any => "a value",
         }
@@ -71,6 +84,7 @@ pub(super) struct Scalar {
     fewest: usize,
     most: usize,
     returns: DataType,
+    returns_for: Option<fn(&[DataType]) -> Result<DataType>>,
     run: Run,
     signature: Signature,
 }
@@ -78,12 +92,17 @@ pub(super) struct Scalar {
 impl Scalar {
     pub(super) fn new(name: &'static str, takes: &'static [Takes], returns: DataType, run: Run) -> Self {
         let signature = Signature::user_defined(Volatility::Immutable);
-        Self { name, takes, fewest: takes.len(), most: takes.len(), returns, run, signature }
+        Self { name, takes, fewest: takes.len(), most: takes.len(), returns, returns_for: None, run, signature }
     }
 
     /// Its last `count` arguments may be left out.
     pub(super) fn optional(self, count: usize) -> Self {
         Self { fewest: self.fewest - count, ..self }
+    }
+
+    /// Its type depends on those of the arguments.
+    pub(super) fn returning(self, returns_for: fn(&[DataType]) -> Result<DataType>) -> Self {
+        Self { returns_for: Some(returns_for), ..self }
     }
 
     /// Its last argument may be repeated.
@@ -143,8 +162,8 @@ impl ScalarUDFImpl for Scalar {
         given.iter().enumerate().map(coerce).collect()
     }
 
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(self.returns.clone())
+    fn return_type(&self, given: &[DataType]) -> Result<DataType> {
+        self.returns_for.map_or_else(|| Ok(self.returns.clone()), |returns_for| returns_for(given))
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
@@ -162,6 +181,11 @@ impl ScalarUDFImpl for Scalar {
 
 pub(super) fn bad_argument(message: String) -> DataFusionError {
     Error::invalid(message).with(Condition::BadArgument).into()
+}
+
+/// A cast that fails where a value does not fit.
+pub(super) fn strict_cast(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+    Ok(cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })?)
 }
 
 /// An argument that takes [`Takes::Text`].

@@ -27,7 +27,7 @@ use datafusion::{
 
 #[doc(hidden)]
 pub use self::statements::resolve_drop;
-use super::{file_calls, sampling};
+use super::{file_calls, sampling, set_functions};
 use crate::parse::parse_query;
 
 const OPTIMIZER_HINT: &str = "an optimizer hint inside a statement";
@@ -198,6 +198,13 @@ fn of_groups(group_by: &mut GroupByExpr) -> Result<()> {
         GroupByExpr::All(modifiers) => return refuse(&[(!modifiers.is_empty(), "GROUP BY ALL with a modifier")]),
         GroupByExpr::Expressions(keys, modifiers) => (keys, mem::take(modifiers)),
     };
+    let is_empty = |key: &Expr| matches!(key, Expr::Tuple(values) if values.is_empty());
+    if keys.iter().any(is_empty) {
+        keys.retain(|key| !is_empty(key));
+        if keys.is_empty() {
+            keys.push(Expr::GroupingSets(vec![Vec::new()]));
+        }
+    }
     let sets = match modifiers.as_slice() {
         [] => return Ok(()),
         [GroupByWithModifier::Rollup] => Expr::Rollup,
@@ -213,6 +220,7 @@ fn of_joins(from: &TableWithJoins) {
 }
 
 fn of_table(table: &TableFactor) -> Result<()> {
+    let can_number = set_functions::called(table).is_some_and(|(name, _)| set_functions::returns_rows(&name));
     match table {
         TableFactor::Table {
             alias,
@@ -227,7 +235,7 @@ fn of_table(table: &TableFactor) -> Result<()> {
         } => {
             ignore(&[(!with_hints.is_empty() || !index_hints.is_empty(), "a table hint")]);
             refuse(&[
-                (*with_ordinality, "WITH ORDINALITY"),
+                (*with_ordinality && !can_number, "WITH ORDINALITY of this table"),
                 (!partitions.is_empty(), "PARTITION after a table (write a WHERE condition)"),
                 (version.is_some(), "this form of a table's version"),
                 (json_path.is_some(), "a JSON path after a table"),
@@ -237,7 +245,10 @@ fn of_table(table: &TableFactor) -> Result<()> {
         }
         TableFactor::Function { alias, args, with_ordinality, .. } => {
             let is_named = args.iter().any(|argument| !matches!(argument, FunctionArg::Unnamed(_)));
-            refuse(&[(*with_ordinality, "WITH ORDINALITY"), (is_named, "a named argument of a table function")])?;
+            refuse(&[
+                (*with_ordinality && !can_number, "WITH ORDINALITY of this table"),
+                (is_named, "a named argument of a table function"),
+            ])?;
             of_alias(alias.as_ref())
         }
         TableFactor::NestedJoin { table_with_joins, alias } => {
@@ -262,7 +273,7 @@ fn names<'a>(name: &'a str, aliases: &'a [String]) -> impl Iterator<Item = Strin
 }
 
 /// The planner looks a name up among these first.
-static SCALAR_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
+pub(super) static SCALAR_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
     let all = [SessionStateDefaults::default_scalar_functions(), functions(), partition::functions::all()].concat();
     let unnests = ["unnest", "unnest_outer"].map(str::to_owned);
     all.iter().flat_map(|function| names(function.name(), function.aliases())).chain(unnests).collect()
@@ -336,7 +347,10 @@ fn of_arguments(call: &mut Function, name: &str) -> Result<()> {
 fn of_call(call: &mut Function) -> Result<()> {
     refuse(&[
         (call.parameters != FunctionArguments::None, "a call with two lists of arguments"),
-        (matches!(call.args, FunctionArguments::Subquery(_)), "a query as the list of arguments"),
+        (
+            matches!(call.args, FunctionArguments::Subquery(_)) && !call.name.to_string().eq_ignore_ascii_case("array"),
+            "a query as the list of arguments",
+        ),
     ])?;
     let Some(name) = call.name.0.last().and_then(|part| part.as_ident()).map(folded) else { return Ok(()) };
     of_arguments(call, &name)?;

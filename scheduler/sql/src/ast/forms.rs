@@ -12,7 +12,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 /// Turns `FETCH FIRST n ROWS ONLY` and `TOP n` into `LIMIT n`.
 ///
 /// # Errors
-/// `Unsupported`: `WITH TIES`, a percentage, `FOR UPDATE`, which would promise a lock.
+/// `Unsupported`: `WITH TIES`, a percentage, `SKIP LOCKED` and `NOWAIT`.
 pub fn simplify(query: &mut impl VisitMut) -> Result<()> {
     match walk_any_mut(query, &mut Simplify) {
         ControlFlow::Continue(()) => Ok(()),
@@ -34,9 +34,10 @@ impl VisitorMut for Simplify {
 }
 
 fn fetched(query: &mut Query) -> Result<()> {
-    if !query.locks.is_empty() {
+    // A serializable transaction validates its reads instead of locking them. The scheduler refuses other levels.
+    if query.locks.drain(..).any(|lock| lock.nonblock.is_some()) {
         return Err(Error::unsupported(
-            "FOR UPDATE and FOR SHARE are not offered: no row is ever locked; leave it out",
+            "FOR UPDATE with SKIP LOCKED or NOWAIT is not supported: no row is ever locked",
         ));
     }
     let Some(fetch) = query.fetch.take() else { return Ok(()) };
@@ -94,7 +95,7 @@ mod tests {
             assert_eq!(query.to_string(), expected);
         }
         for sql in [
-            "SELECT a FROM t FOR SHARE",
+            "SELECT a FROM t FOR SHARE NOWAIT",
             "SELECT a FROM t FETCH FIRST 2 ROWS WITH TIES",
             "SELECT TOP 2 a FROM t LIMIT 1",
         ] {

@@ -18,7 +18,7 @@ use datafusion::logical_expr::sqlparser::ast::{
     Select, SelectItem, TimezoneInfo, Value, VisitorMut, helpers::attached_token::AttachedToken,
 };
 
-use super::clauses::flow;
+use super::{clauses::flow, postgres_calls};
 use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
 
 /// Functions that are `date_part` of a field. `year`, `month`, `day` and `hour` are partition functions.
@@ -74,7 +74,13 @@ impl VisitorMut for Expand {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        super::array_subqueries::unwrap_quantified(expr);
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        postgres_calls::quote_fields(expr);
         flow(expanded(expr).map(|expanded| {
             if let Some(expanded) = expanded {
                 *expr = expanded;
@@ -83,10 +89,21 @@ impl VisitorMut for Expand {
     }
 }
 
-fn expanded(expr: &Expr) -> Result<Option<Expr>> {
+pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
+    common(expr)?.map_or_else(|| postgres_calls::expanded(expr), |expanded| Ok(Some(expanded)))
+}
+
+pub(super) fn is_try(kind: &CastKind) -> bool {
+    matches!(kind, CastKind::TryCast | CastKind::SafeCast)
+}
+
+fn common(expr: &Expr) -> Result<Option<Expr>> {
     Ok(match expr {
-        Expr::Cast { kind, expr, data_type, format: None, .. } => TextType::from_sql(data_type)
-            .map(|to| text_cast(expr.as_ref().clone(), to, matches!(kind, CastKind::TryCast | CastKind::SafeCast))),
+        Expr::Cast { kind, expr, data_type, format: None, .. } => {
+            let is_uuid_array = is_parameter(expr) && !is_try(kind) && data_type.to_string() == "UUID[]";
+            let scalar = TextType::from_sql(data_type).map(|to| text_cast(expr.as_ref().clone(), to, is_try(kind)));
+            scalar.or_else(|| is_uuid_array.then(|| function(uuids::ARRAY_CAST, vec![expr.as_ref().clone()])))
+        }
         Expr::TypedString(literal) => {
             TextType::from_sql(&literal.data_type).map(|to| text_cast(Expr::Value(literal.value.clone()), to, false))
         }
@@ -111,10 +128,14 @@ fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     })
 }
 
-fn has_no_clauses(call: &Function) -> bool {
+pub(super) fn has_no_clauses(call: &Function) -> bool {
     let FunctionArguments::List(list) = &call.args else { return false };
     let is_plain = list.clauses.is_empty() && list.duplicate_treatment.is_none() && call.null_treatment.is_none();
     is_plain && call.over.is_none() && call.filter.is_none() && call.within_group.is_empty()
+}
+
+fn is_parameter(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(value) if matches!(value.value, Value::Placeholder(_)))
 }
 
 fn text_cast(value: Expr, to: TextType, is_try: bool) -> Expr {
@@ -124,8 +145,7 @@ fn text_cast(value: Expr, to: TextType, is_try: bool) -> Expr {
         (TextType::Uuid, false) => uuids::CAST,
         (TextType::Uuid, true) => uuids::TRY_CAST,
     };
-    let is_parameter = matches!(&value, Expr::Value(value) if matches!(value.value, Value::Placeholder(_)));
-    function(name, vec![if is_parameter { cast(value, DataType::Varchar(None)) } else { value }])
+    function(name, vec![if is_parameter(&value) { cast(value, DataType::Varchar(None)) } else { value }])
 }
 
 fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<Expr> {
@@ -193,7 +213,7 @@ fn of_aggregate(name: &str, call: &Function) -> Result<Option<Expr>> {
     let is_descending = call.within_group.first().is_some_and(|key| key.options.asc == Some(false));
     let (name, arguments) = match (name, arguments.as_slice(), call.within_group.as_slice()) {
         ("mode", [], [key]) => (if is_descending { MODE_DESCENDING } else { "mode" }, vec![key.expr.clone()]),
-        ("mode", ..) => return Ok(None),
+        ("mode", ..) | ("percentile_disc", [Expr::Array(_)], _) => return Ok(None),
         ("percentile_disc", [fraction], [key]) => {
             let name = if is_descending { QUANTILE_DESCENDING } else { "quantile_disc" };
             (name, vec![key.expr.clone(), fraction.clone()])
@@ -223,12 +243,12 @@ fn takes(function: &str, arguments: &str) -> Error {
     Error::invalid(format!("{function} takes {arguments}")).with(Condition::UnknownFunction)
 }
 
-fn literal(expr: &Expr) -> Option<&str> {
+pub(super) fn literal(expr: &Expr) -> Option<&str> {
     let Expr::Value(value) = expr else { return None };
     if let Value::SingleQuotedString(text) = &value.value { Some(text) } else { None }
 }
 
-fn cast(value: Expr, data_type: DataType) -> Expr {
+pub(super) fn cast(value: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(value), data_type, array: false, format: None }
 }
 

@@ -7,11 +7,11 @@ use ancho_core::{
 };
 use ancho_semantics::dialect::{
     spellings::{interval_with_time, respell_time},
-    time::{distant::is_distant, untyped, zones},
+    time::{distant::is_distant, untyped, written_dates, written_intervals, zones},
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,
-    TableFactor, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut,
+    TableFactor, TimezoneInfo, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut,
 };
 
 use crate::syntax::function;
@@ -67,15 +67,55 @@ fn respell(expr: &mut Expr) {
     }
 }
 
+/// Respells literals early, since the unit of a timestamp depends on its year.
+fn respell_written(expr: &mut Expr) {
+    let (data_type, literal) = match expr {
+        Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
+        Expr::Cast { kind, expr: operand, data_type, .. } => match operand.as_mut() {
+            Expr::Value(value) if !super::shorthands::is_try(kind) => (data_type, value),
+            _ => return,
+        },
+        Expr::Interval(interval) => return drop_fields(interval),
+        _ => return,
+    };
+    let keeps_zone = matches!(data_type, DataType::Timestamp(_, TimezoneInfo::WithTimeZone | TimezoneInfo::Tz));
+    if matches!(data_type, DataType::Date | DataType::Timestamp(..))
+        && let Some(text) = string_of(literal).and_then(|text| written_dates::respell(text, keeps_zone))
+    {
+        literal.value = Value::SingleQuotedString(text);
+    }
+}
+
+/// Drops `DAY TO SECOND` and its kin where the string means the same without them.
+fn drop_fields(interval: &mut Interval) {
+    use DateTimeField::{Day, Hour, Minute, Month, Second, Year};
+    let Some(text) = string(&interval.value).filter(|text| !text.contains(char::is_alphabetic)) else { return };
+    let is_implied = match (&interval.leading_field, &interval.last_field, text.matches(':').count()) {
+        (Some(Year), Some(Month), 0) => text.trim_start_matches('-').contains('-') && !text.contains(' '),
+        (Some(Day | Hour), Some(Minute | Second), 1) => !text.contains('.'),
+        (_, Some(Second), 2) => true,
+        _ => false,
+    };
+    if is_implied && interval.fractional_seconds_precision.is_none() {
+        (interval.leading_field, interval.last_field) = (None, None);
+    }
+}
+
 fn rewrite_one(expr: &mut Expr) {
     let take = |expr: &mut Expr| mem::replace(expr, Expr::value(Value::Null));
     let quoted = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
+    respell_written(expr);
     match expr {
         Expr::AtTimeZone { timestamp, time_zone } => {
+            if let Some(zone) = string(time_zone).and_then(written_dates::abbreviated_zone) {
+                **time_zone = quoted(zone);
+            }
             *expr = function(zones::NAME, vec![take(timestamp), take(time_zone)]);
         }
         Expr::Interval(Interval { value, leading_field: None, .. }) => {
-            if let Some(spelled) = string(value).and_then(interval_with_time) {
+            if let Some(spelled) =
+                string(value).and_then(|text| written_intervals::respell(text).or_else(|| interval_with_time(text)))
+            {
                 **value = quoted(&spelled);
             }
         }

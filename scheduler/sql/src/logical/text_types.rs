@@ -4,6 +4,8 @@
 //! * `JSON` in an argument of `json_object` and its kin is embedded, not quoted.
 //! * `||` of `JSON` merges objects and appends arrays.
 //! * `DESCRIBE` names both types.
+mod json_lists;
+
 use std::sync::Arc;
 
 use ancho_core::{
@@ -40,9 +42,10 @@ pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
     }
     plan.transform_up_with_subqueries(|node| {
         let scope = Scope::of(&node);
+        let original = node.clone();
         try_changed(node, |mut expr| {
             let has_new_members = scope.adapt_members(&mut expr)?;
-            let is_changed = scope.adapt(&mut expr);
+            let is_changed = scope.adapt(&mut expr, &original);
             Ok(Transformed::new_transformed(expr, has_new_members || is_changed))
         })
     })
@@ -186,7 +189,7 @@ impl Scope {
     }
 
     /// Returns whether it changed the expression.
-    fn adapt(&self, expr: &mut Expr) -> bool {
+    fn adapt(&self, expr: &mut Expr, node: &LogicalPlan) -> bool {
         match expr {
             Expr::BinaryExpr(pair) if pair.op == Operator::StringConcat && self.are_json(&pair.left, &pair.right) => {
                 *expr = json::concatenated(std::mem::take(pair.left.as_mut()), std::mem::take(pair.right.as_mut()));
@@ -202,9 +205,18 @@ impl Scope {
                 self.compare(whens.chain(case.expr.as_deref_mut()).collect())
             }
             Expr::ScalarFunction(call) if call.name() == "nullif" => self.compare(call.args.iter_mut().collect()),
-            Expr::ScalarFunction(call) if json::CONSTRUCTORS.contains(&call.name()) => {
+            Expr::ScalarFunction(call) if json::is_constructor(call.name()) => {
+                let embeds_lists = json::JSONB_CONSTRUCTORS.contains(&call.name());
+                let is_list = |value: &Expr| {
+                    matches!(value.get_type(&self.schema), Ok(arrow::datatypes::DataType::List(_)))
+                        && json_lists::is_list(value, node)
+                };
                 let mut is_changed = false;
-                for argument in call.args.iter_mut().filter(|a| self.type_of(a) == Some(TextType::Json)) {
+                for argument in call
+                    .args
+                    .iter_mut()
+                    .filter(|a| self.type_of(a) == Some(TextType::Json) || (embeds_lists && is_list(a)))
+                {
                     *argument = json::embedded(std::mem::take(argument));
                     is_changed = true;
                 }
@@ -253,6 +265,11 @@ impl Scope {
                     }
                 }
                 Ok(is_changed)
+            }
+            Expr::ScalarFunction(call) if call.name() == uuids::ARRAY_CAST => Ok(false),
+            Expr::Placeholder(_) => {
+                *array = uuids::cast_to_uuid_array(std::mem::take(array));
+                Ok(true)
             }
             _ => Err(Error::unsupported(
                 "comparing a UUID with the elements of an array that is not written out is not supported; \

@@ -1,7 +1,9 @@
 //! Text to syntax trees.
 pub mod as_of;
 mod asof_join;
+mod catalog_prefix;
 mod column_names;
+mod ddl_spellings;
 mod definitions;
 pub(crate) mod frame_exclusion;
 #[doc(hidden)]
@@ -11,6 +13,8 @@ pub mod like;
 pub mod positions;
 pub mod precedence;
 mod quantified_values;
+#[doc(hidden)]
+pub mod spellings;
 #[doc(hidden)]
 pub mod statement;
 #[cfg(test)]
@@ -64,8 +68,9 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 }
 
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
+    let tokens = catalog_prefix::removed(tokens);
     let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
-    let tokens = quantified_values::wrapped(tokens);
+    let tokens = quantified_values::wrapped(spellings::rewritten(tokens));
     Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
 }
 

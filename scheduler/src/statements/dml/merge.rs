@@ -5,7 +5,7 @@ use ancho_common::{
     plan::{changes::NEW_COLUMN, row_ids},
 };
 use ancho_control::state::Table;
-use ancho_sql::parse::parse_query;
+use ancho_sql::parse::{parse_query, spellings::NOTHING};
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
     Expr as SqlExpr, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, OutputClause,
@@ -56,7 +56,8 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     let target = Target::of(&merge.table, table)?;
     let merge = &super::merge_scope::resolved(merge, &target.alias, table);
     let clauses = merge.clauses.iter().map(|clause| Clause::of(clause, table)).collect::<Result<Vec<_>>>()?;
-    let clause = case(clauses.iter().enumerate().map(|(i, c)| (c.condition(&target), (i + 1).to_string())), "0");
+    let number = |at: usize| if does_nothing(&merge.clauses[at].action) { 0 } else { at + 1 };
+    let clause = case(clauses.iter().enumerate().map(|(i, c)| (c.condition(&target), number(i).to_string())), "0");
     let mut columns = Vec::new();
     for (index, field) in table.schema.0.fields().iter().enumerate() {
         let old = target.column(index).to_string();
@@ -89,6 +90,14 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     Ok(query)
 }
 
+fn does_nothing(action: &MergeAction) -> bool {
+    match action {
+        MergeAction::Update(update) => matches!(&update.assignments[..], [only] if only.target.to_string() == NOTHING),
+        MergeAction::Insert(insert) => matches!(&insert.columns[..], [only] if only.to_string() == NOTHING),
+        MergeAction::Delete { .. } => false,
+    }
+}
+
 /// One `WHEN` clause.
 struct Clause<'a> {
     kind: MergeClauseKind,
@@ -102,6 +111,7 @@ struct Clause<'a> {
 impl<'a> Clause<'a> {
     fn of(clause: &'a MergeClause, table: &Table) -> Result<Self> {
         let (values, adds) = match &clause.action {
+            action if does_nothing(action) => (Vec::new(), false),
             MergeAction::Update(update) => (assigned(&update.assignments, table)?, true),
             MergeAction::Insert(insert) => (inserted(insert, table)?, true),
             MergeAction::Delete { .. } => (vec![None; table.schema.0.fields().len()], false),

@@ -43,16 +43,22 @@ impl Text {
         if !self.found.has_question_marks {
             return Ok(self);
         }
-        let (mut numbered, mut count) = (String::with_capacity(self.len()), 0);
+        let (mut numbered, mut count, mut previous) = (String::with_capacity(self.len()), 0, None);
+        let mut has_numbers = false;
         for token in Scanner::DEFAULT.tokens(&self) {
-            if token.kind == Kind::Parameter {
-                return Err(Error::invalid("the statement mixes ? and $n placeholders; use one kind"));
-            } else if token.text == "?" {
+            has_numbers |= token.kind == Kind::Parameter;
+            if token.text == "?" && !is_json_operator(previous.as_ref(), &self[token.end()..]) {
                 count += 1;
                 numbered.push_str(&format!("${count}"));
             } else {
                 numbered.push_str(token.text);
             }
+            if !token.is_blank() {
+                previous = Some(token);
+            }
+        }
+        if has_numbers && count > 0 {
+            return Err(Error::invalid("the statement mixes ? and $n placeholders; use one kind"));
         }
         Ok(Self::new(&numbered))
     }
@@ -114,6 +120,20 @@ fn scan(sql: &Arc<str>, verb: Verb) -> Found {
         found.shape = Shape::of(sql, verb, &tokens, found.placeholders.last().copied().unwrap_or(0));
     }
     found
+}
+
+/// Whether a `?` stands between an operand and a literal key or array of keys, where no parameter can.
+fn is_json_operator(previous: Option<&Token<'_>>, rest: &str) -> bool {
+    // After these, the string would be the alias of a parameter.
+    const KEYWORDS: [&str; 10] = ["select", "distinct", "all", "and", "or", "not", "like", "ilike", "from", "zone"];
+    let ends_operand = |token: &Token<'_>| {
+        (token.kind != Kind::Other || token.is(")") || token.is("]")) && !KEYWORDS.iter().any(|word| token.is(word))
+    };
+    let has_keys = match rest.strip_prefix(['|', '&']).map(str::trim_start) {
+        Some(keys) => keys.starts_with("'{") || keys.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("array[")),
+        None => rest.trim_start().starts_with('\''),
+    };
+    has_keys && previous.is_some_and(ends_operand)
 }
 
 /// False for hints, and for what the parser might tokenize otherwise.

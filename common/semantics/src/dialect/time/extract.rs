@@ -9,9 +9,9 @@ use ancho_core::{
     error::{Condition, Error},
 };
 use arrow::{
-    array::{ArrayRef, Float64Array, Int64Array},
-    compute::{cast, kernels::cast_utils::IntervalUnit},
-    datatypes::{DataType, IntervalMonthDayNano},
+    array::{ArrayRef, AsArray, Float64Array, Int64Array},
+    compute::{DatePart, cast, date_part, kernels::cast_utils::IntervalUnit},
+    datatypes::{DataType, Int32Type, IntervalMonthDayNano},
 };
 use datafusion::{
     common::Result,
@@ -31,6 +31,22 @@ pub fn of_interval(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
     }
     let field = field.try_as_str()??.trim_matches(['\'', '"']).to_lowercase();
     Some(on_arrays(&call.args[1..], |values| extract(&field, &values[0], call.return_type())))
+}
+
+/// The result of a call of `date_part`, if it asks for the decade, century or millennium of a date or timestamp.
+pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
+    let [ColumnarValue::Scalar(field), _] = call.args.as_slice() else { return None };
+    // The year 0 is 1 BC, and there is no century 0.
+    let era: fn(i32) -> i32 = match field.try_as_str()??.trim_matches(['\'', '"']).to_lowercase().as_str() {
+        "decade" => |year| year.div_euclid(10),
+        "century" => |year| (year - 1).div_euclid(100) + i32::from(year > 0),
+        "millennium" => |year| (year - 1).div_euclid(1000) + i32::from(year > 0),
+        _ => return None,
+    };
+    Some(on_arrays(&call.args[1..], |values| {
+        let eras = date_part(&values[0], DatePart::Year)?.as_primitive::<Int32Type>().unary::<_, Int32Type>(era);
+        Ok(cast(&eras, call.return_type())?)
+    }))
 }
 
 fn extract(field: &str, values: &ArrayRef, result: &DataType) -> Result<ArrayRef> {

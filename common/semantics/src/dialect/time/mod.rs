@@ -23,6 +23,10 @@ mod template;
 mod to_char;
 pub mod untyped;
 pub mod widening;
+#[doc(hidden)]
+pub mod written_dates;
+#[doc(hidden)]
+pub mod written_intervals;
 pub mod zones;
 
 use std::sync::Arc;

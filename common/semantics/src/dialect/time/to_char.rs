@@ -70,6 +70,7 @@ impl ScalarUDFImpl for ToChar {
         let value = match value {
             _ if value.is_string() || value.is_null() => DataType::Timestamp(TimeUnit::Nanosecond, Some(UTC.into())),
             _ if value.is_temporal() && !matches!(value, DataType::Interval(_)) => value.clone(),
+            _ if value.is_numeric() && self.name == TO_CHAR => value.clone(),
             other => return plan_err!("{} takes a date, time or timestamp, not {other}", self.name),
         };
         Ok(vec![value, DataType::Utf8])
@@ -86,6 +87,9 @@ impl ScalarUDFImpl for ToChar {
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let [value, format] = take_function_args(self.name, &arguments.args)?;
         let data_type = value.data_type();
+        if data_type.is_numeric() {
+            return on_arrays(&arguments.args, crate::dialect::number_template::to_char);
+        }
         if let ColumnarValue::Scalar(format) = format
             && format.try_as_str().flatten().is_none_or(|format| is_builtin(format, &data_type))
         {

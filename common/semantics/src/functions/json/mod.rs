@@ -1,12 +1,17 @@
 //! JSON functions, with DuckDB's meanings. They work on the text, so numbers and the order of keys stay as written.
 mod concat;
+mod edit;
 mod path;
 mod read;
+mod search;
+mod sets;
+mod tree;
 mod write;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use datafusion::{
+    common::{Result, internal_datafusion_err},
     functions::core::expr_fn::named_struct,
     logical_expr::{Expr, ScalarUDF, lit},
 };
@@ -17,6 +22,15 @@ pub const CAST: &str = "ancho_json";
 pub const TRY_CAST: &str = "ancho_try_json";
 /// The functions that make JSON of their arguments.
 pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array", "json_object", "json_build_object"];
+/// Those that also embed the elements of a list of `JSON`, which the others quote.
+#[doc(hidden)]
+pub const JSONB_CONSTRUCTORS: [&str; 3] = ["to_jsonb", "jsonb_build_array", "jsonb_build_object"];
+
+#[rustfmt::skip]
+const EDITORS: [&str; 10] = [
+    "ancho_json_at", "ancho_json_of_pairs", "ancho_jsonb", "ancho_jsonb_delete_index", "ancho_jsonb_delete_keys",
+    "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_strip_nulls",
+];
 
 /// The only field of a struct that stands for a `JSON` value.
 const EMBEDDED: &str = "__ancho_json";
@@ -25,7 +39,22 @@ const EMBEDDED: &str = "__ancho_json";
 #[must_use]
 pub fn returns_json(function: &str) -> bool {
     [CAST, TRY_CAST, concat::NAME, "json", "json_extract", "json_extract_path"].contains(&function)
-        || CONSTRUCTORS.contains(&function)
+        || EDITORS.contains(&function)
+        || is_constructor(function)
+}
+
+#[doc(hidden)]
+#[must_use]
+pub fn is_constructor(function: &str) -> bool {
+    CONSTRUCTORS.contains(&function) || JSONB_CONSTRUCTORS.contains(&function)
+}
+
+/// A call of one of this module's functions.
+#[doc(hidden)]
+pub fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(functions);
+    let function = ALL.iter().find(|function| function.name() == name);
+    Ok(function.ok_or_else(|| internal_datafusion_err!("{name} is no JSON function"))?.call(arguments))
 }
 
 /// A `JSON` argument of one of the [`CONSTRUCTORS`], which would otherwise quote it like any string.
@@ -42,5 +71,13 @@ pub fn concatenated(left: Expr, right: Expr) -> Expr {
 }
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    [read::functions(), write::functions(), vec![concat::function()]].concat()
+    [
+        read::functions(),
+        write::functions(),
+        edit::functions(),
+        search::functions(),
+        sets::functions(),
+        vec![concat::function()],
+    ]
+    .concat()
 }

@@ -11,13 +11,17 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 use serde_json::Value;
 
-use super::{CAST, CONSTRUCTORS, EMBEDDED, TRY_CAST, path::minified};
+use super::{CAST, CONSTRUCTORS, EMBEDDED, JSONB_CONSTRUCTORS, TRY_CAST, path::minified};
 use crate::functions::scalar::{Scalar, Takes, bad_argument, text_at, text_column};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const ANY: &[Takes] = &[Takes::Any];
     let [to, array, build_array, object, build_object] = CONSTRUCTORS;
+    let [to_jsonb, jsonb_array, jsonb_object] = JSONB_CONSTRUCTORS;
     let all = [
+        Scalar::new(to_jsonb, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
+        Scalar::new(jsonb_array, ANY, DataType::Utf8View, json_array).optional(1).variadic(),
+        Scalar::new(jsonb_object, ANY, DataType::Utf8View, json_object).optional(1).variadic(),
         Scalar::new(CAST, ANY, DataType::Utf8View, |arguments, _| convert(&arguments[0], true)),
         Scalar::new(TRY_CAST, ANY, DataType::Utf8View, |arguments, _| convert(&arguments[0], false)),
         Scalar::new(to, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
@@ -116,6 +120,18 @@ fn list(json: &mut String, elements: &ArrayRef) -> Result<()> {
     sequence(json, ('[', ']'), elements.len(), &mut |json, at| write(json, elements, at))
 }
 
+/// Appends a `JSON` value, or a list of them.
+fn write_embedded(json: &mut String, texts: &ArrayRef, row: usize) -> Result<()> {
+    if texts.is_null(row) {
+        json.push_str("null");
+    } else if let Some(elements) = texts.as_list_opt::<i32>().map(|lists| lists.value(row)) {
+        sequence(json, ('[', ']'), elements.len(), &mut |json, at| write_embedded(json, &elements, at))?;
+    } else {
+        json.push_str(&minified(&TextType::Json.parse(&array_value_to_string(texts, row)?)?));
+    }
+    Ok(())
+}
+
 /// Appends one value. What JSON has no form for, such as a date or NaN, becomes a string.
 fn write(json: &mut String, values: &ArrayRef, row: usize) -> Result<()> {
     let plain = embedded(values).unwrap_or(values);
@@ -124,8 +140,7 @@ fn write(json: &mut String, values: &ArrayRef, row: usize) -> Result<()> {
         return Ok(());
     }
     if let Some(texts) = embedded(values) {
-        json.push_str(&minified(&TextType::Json.parse(&array_value_to_string(texts, row)?)?));
-        return Ok(());
+        return write_embedded(json, texts, row);
     }
     match values.data_type() {
         DataType::List(_) => list(json, &values.as_list::<i32>().value(row)),

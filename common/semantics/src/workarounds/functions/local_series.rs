@@ -11,7 +11,9 @@ use arrow::{
     array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, TimestampNanosecondArray, timezone::Tz},
     buffer::{NullBuffer, OffsetBuffer},
     compute::cast,
-    datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampNanosecondType},
+    datatypes::{
+        DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit, TimestampNanosecondType,
+    },
 };
 use datafusion::{
     catalog::{MemTable, TableFunctionArgs, TableFunctionImpl, TableProvider},
@@ -40,6 +42,8 @@ struct LocalSeries {
 impl TableFunctionImpl for LocalSeries {
     fn call_with_args(&self, args: TableFunctionArgs<'_, '_>) -> Result<Arc<dyn TableProvider>> {
         use ScalarValue::{IntervalMonthDayNano as Interval, TimestampNanosecond as Time};
+        let arguments = coerced(args.exprs())?;
+        let args = TableFunctionArgs::new(&arguments, args.session());
         let literals: Vec<_> = args.exprs().iter().map(Expr::as_literal).collect();
         let table = self.builtin.call_with_args(args)?;
         let [Some(Time(Some(start), _)), Some(Time(Some(stop), _)), Some(Interval(Some(step)))] = literals[..] else {
@@ -54,6 +58,35 @@ impl TableFunctionImpl for LocalSeries {
         let rows = RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(times.with_data_type(data_type))])?;
         Ok(Arc::new(MemTable::try_new(schema, vec![vec![rows]])?))
     }
+}
+
+/// The built-in function takes only `BIGINT`, or two dates or timestamps in nanoseconds and an interval.
+fn coerced(arguments: &[Expr]) -> Result<Vec<Expr>> {
+    let types: Vec<DataType> = arguments.iter().filter_map(Expr::as_literal).map(ScalarValue::data_type).collect();
+    let bound = match types.iter().any(|own| matches!(own, DataType::Timestamp(..))) {
+        false if types.contains(&DataType::Date32) && !types.iter().take(2).any(DataType::is_string) => {
+            DataType::Date32
+        }
+        _ => DataType::Timestamp(TimeUnit::Nanosecond, types.iter().find_map(ancho_core::calendar::instants::zone_of)),
+    };
+    let has_times = types.iter().any(DataType::is_temporal);
+    let coerce = |(at, argument): (usize, &Expr)| -> Result<Expr> {
+        let Some(value) = argument.as_literal() else { return Ok(argument.clone()) };
+        let to = match value.data_type() {
+            DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Nanosecond, zone),
+            own if own.is_integer() || (own.is_string() && !has_times) => DataType::Int64,
+            own if own.is_string() && at == 2 => DataType::Interval(IntervalUnit::MonthDayNano),
+            own if own.is_string() || own == DataType::Date32 => bound.clone(),
+            own => own,
+        };
+        let respelled = value
+            .try_as_str()
+            .flatten()
+            .filter(|_| has_times && at == 2)
+            .and_then(ancho_core::postgres::interval_with_units);
+        Ok(Expr::Literal(respelled.map_or_else(|| value.clone(), ScalarValue::from).cast_to(&to)?, None))
+    };
+    arguments.iter().enumerate().map(coerce).collect()
 }
 
 /// The lists of the scalar function of this name. `None` leaves them to the built-in one.

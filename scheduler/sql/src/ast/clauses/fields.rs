@@ -108,8 +108,8 @@ classified! {
     Statement::ExplainTable { used: table_name; notice: hive_format; spelling: describe_alias has_table_keyword; }
     ShowStatementOptions { used: show_in; refused: starts_with limit limit_from filter_position; }
     Query {
-        used: with body order_by limit_clause fetch pipe_operators;
-        refused: locks for_clause settings format_clause;
+        used: with body order_by limit_clause fetch pipe_operators locks;
+        refused: for_clause settings format_clause;
     }
     With { used: recursive cte_tables; spelling: with_token; }
     Cte { used: alias query; refused: from; notice: materialized; spelling: closing_paren_token; }
@@ -131,13 +131,13 @@ classified! {
     LimitClause::LimitOffset { used: limit offset; refused: limit_by; }
     Fetch { used: quantity; refused: with_ties percent; }
     TableFactor::Table {
-        used: name alias args sample;
-        refused: version with_ordinality partitions json_path;
+        used: name alias args sample with_ordinality;
+        refused: version partitions json_path;
         notice: with_hints index_hints;
     }
     TableFactor::Derived { used: lateral subquery alias sample; }
-    TableFactor::Function { used: lateral name args alias; refused: with_ordinality; }
-    TableFactor::UNNEST { used: alias array_exprs; refused: with_offset with_offset_alias with_ordinality; }
+    TableFactor::Function { used: lateral name args alias with_ordinality; }
+    TableFactor::UNNEST { used: alias array_exprs with_ordinality; refused: with_offset with_offset_alias; }
     TableFactor::NestedJoin { used: table_with_joins alias; }
     TableFunctionArgs { used: args; refused: settings; }
     TableSample { used: quantity; refused: seed bucket offset; spelling: modifier name; }

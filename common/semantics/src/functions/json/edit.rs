@@ -1,0 +1,149 @@
+//! PostgreSQL's functions that change a `jsonb` value.
+use std::{collections::HashSet, sync::Arc};
+
+use ancho_core::convert::quoted;
+use arrow::{array::ArrayRef, datatypes::DataType::Utf8View};
+use datafusion::{common::Result, logical_expr::ScalarUDF};
+
+use super::tree::{Tree, key};
+use crate::functions::{
+    row::{Row, map_to_texts},
+    scalar::{
+        Scalar,
+        Takes::{Boolean, Integer, Text, Texts},
+        bad_argument,
+    },
+};
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let all = [
+        Scalar::new("ancho_jsonb", &[Text], Utf8View, |a, n| edit(a, n, |_, _| Ok(()))),
+        Scalar::new("jsonb_set", &[Text, Texts, Text, Boolean], Utf8View, |a, n| {
+            edit(a, n, |row, tree| {
+                at_path(row, tree, Change::Set { value: Tree::parse(row.text(2))?, creates: row.boolean(3, true) })
+            })
+        })
+        .optional(1),
+        Scalar::new("jsonb_insert", &[Text, Texts, Text, Boolean], Utf8View, |a, n| {
+            edit(a, n, |row, tree| {
+                at_path(row, tree, Change::Insert { value: Tree::parse(row.text(2))?, after: row.boolean(3, false) })
+            })
+        })
+        .optional(1),
+        Scalar::new("jsonb_delete_path", &[Text, Texts], Utf8View, |a, n| {
+            edit(a, n, |row, tree| at_path(row, tree, Change::Delete))
+        }),
+        Scalar::new("jsonb_delete", &[Text, Text], Utf8View, |a, n| {
+            edit(a, n, |row, tree| delete(tree, &HashSet::from([row.text(1)])))
+        }),
+        Scalar::new("ancho_jsonb_delete_keys", &[Text, Texts], Utf8View, |a, n| {
+            edit(a, n, |row, tree| delete(tree, &row.texts(1).into_iter().flatten().collect()))
+        }),
+        Scalar::new("ancho_jsonb_delete_index", &[Text, Integer], Utf8View, |a, n| edit(a, n, delete_index)),
+        Scalar::new("jsonb_strip_nulls", &[Text], Utf8View, |a, n| {
+            edit(a, n, |_, tree| {
+                strip_nulls(tree);
+                Ok(())
+            })
+        }),
+    ];
+    all.into_iter().map(Scalar::function).collect()
+}
+
+fn edit<'a>(
+    arguments: &'a [ArrayRef],
+    rows: usize,
+    change: fn(Row<'a>, &mut Tree<'a>) -> Result<()>,
+) -> Result<ArrayRef> {
+    map_to_texts(arguments, rows, |row| {
+        let mut tree = Tree::parse(row.text(0))?;
+        change(row, &mut tree)?;
+        Ok(Some(tree.to_string()))
+    })
+}
+
+enum Change<'a> {
+    Set { value: Tree<'a>, creates: bool },
+    Insert { value: Tree<'a>, after: bool },
+    Delete,
+}
+
+fn at_path<'a>(row: Row<'a>, tree: &mut Tree<'a>, change: Change<'a>) -> Result<()> {
+    if matches!(tree, Tree::Scalar(_)) {
+        return Err(bad_argument("a JSON scalar has no path to change".to_owned()));
+    }
+    apply(tree, &row.texts(1), change)
+}
+
+/// The position of an element, or the end of the array that the index lies beyond.
+fn position(index: i64, length: usize) -> Result<usize, usize> {
+    match usize::try_from(if index < 0 { index + length as i64 } else { index }) {
+        Ok(at) if at < length => Ok(at),
+        Ok(_) => Err(length),
+        Err(_) => Err(0),
+    }
+}
+
+fn apply<'a>(tree: &mut Tree<'a>, path: &[Option<&'a str>], change: Change<'a>) -> Result<()> {
+    let Some((step, rest)) = path.split_first() else { return Ok(()) };
+    let step = step.ok_or_else(|| bad_argument("an element of a JSON path must not be NULL".to_owned()))?;
+    match tree {
+        Tree::Scalar(_) => {}
+        Tree::Object(members) => match (members.get_mut(&key(step)), change) {
+            (Some(inner), change) if !rest.is_empty() => apply(inner, rest, change)?,
+            (Some(old), Change::Set { value, .. }) => *old = value,
+            (Some(_), Change::Delete) => _ = members.remove(&key(step)),
+            (Some(_), Change::Insert { .. }) => {
+                return Err(bad_argument(format!("the key {} exists; replace it with jsonb_set", quoted(step))));
+            }
+            (None, Change::Set { value, creates: true } | Change::Insert { value, .. }) if rest.is_empty() => {
+                members.insert(key(step), value);
+            }
+            (None, _) => {}
+        },
+        Tree::Array(elements) => {
+            let index = step.parse().map_err(|_| bad_argument(format!("{} is not an array index", quoted(step))))?;
+            match (position(index, elements.len()), change) {
+                (Ok(at), change) if !rest.is_empty() => apply(&mut elements[at], rest, change)?,
+                (Ok(at), Change::Set { value, .. }) => elements[at] = value,
+                (Ok(at), Change::Delete) => _ = elements.remove(at),
+                (Ok(at), Change::Insert { value, after }) => elements.insert(at + usize::from(after), value),
+                (Err(end), Change::Set { value, creates: true } | Change::Insert { value, .. }) if rest.is_empty() => {
+                    elements.insert(end, value);
+                }
+                (Err(_), _) => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+fn delete(tree: &mut Tree<'_>, keys: &HashSet<&str>) -> Result<()> {
+    match tree {
+        Tree::Scalar(_) => return Err(bad_argument("a JSON scalar has no key to delete".to_owned())),
+        Tree::Object(members) => members.retain(|(_, name), _| !keys.contains(&**name)),
+        Tree::Array(elements) => elements.retain(|element| element.as_string().is_none_or(|s| !keys.contains(&*s))),
+    }
+    Ok(())
+}
+
+fn delete_index(row: Row<'_>, tree: &mut Tree<'_>) -> Result<()> {
+    let Tree::Array(elements) = tree else {
+        return Err(bad_argument("only a JSON array has an index to delete".to_owned()));
+    };
+    if let Ok(at) = position(row.integer(1, 0), elements.len()) {
+        elements.remove(at);
+    }
+    Ok(())
+}
+
+fn strip_nulls(tree: &mut Tree<'_>) {
+    match tree {
+        Tree::Scalar(_) => {}
+        Tree::Array(elements) => elements.iter_mut().for_each(strip_nulls),
+        Tree::Object(members) => {
+            members.retain(|_, value| !matches!(value, Tree::Scalar("null")));
+            members.values_mut().for_each(strip_nulls);
+        }
+    }
+}

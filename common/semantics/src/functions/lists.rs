@@ -1,0 +1,78 @@
+//! `array_lower`, `array_upper`, and `LIKE ANY` of a list.
+use std::sync::Arc;
+
+use ancho_core::convert::type_name;
+use arrow::{
+    array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array},
+    compute::{
+        kernels::comparison::{ilike, like},
+        take,
+    },
+    datatypes::DataType,
+};
+use datafusion::{common::Result, logical_expr::ScalarUDF};
+
+use super::{
+    row::{Row, map_rows},
+    scalar::{
+        Scalar,
+        Takes::{Any, Boolean, Integer, Text, Texts},
+        bad_argument,
+    },
+};
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let all = [
+        Scalar::new("array_lower", &[Any, Integer], DataType::Int32, |a, n| {
+            map_rows::<Int32Array, i32>(a, n, |row| Ok(length(&a[0], row)?.map(|_| 1)))
+        }),
+        Scalar::new("array_upper", &[Any, Integer], DataType::Int32, |a, n| {
+            map_rows::<Int32Array, i32>(a, n, |row| length(&a[0], row))
+        }),
+        Scalar::new("ancho_like_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, false)),
+        Scalar::new("ancho_ilike_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, true)),
+    ];
+    all.into_iter().map(Scalar::function).collect()
+}
+
+fn elements(lists: &ArrayRef, row: usize) -> Option<ArrayRef> {
+    match lists.data_type() {
+        _ if row >= lists.len() || lists.is_null(row) => None,
+        DataType::List(_) => Some(lists.as_list::<i32>().value(row)),
+        DataType::LargeList(_) => Some(lists.as_list::<i64>().value(row)),
+        DataType::FixedSizeList(..) => Some(lists.as_fixed_size_list().value(row)),
+        _ => None,
+    }
+}
+
+/// `None` for a dimension that is empty or missing.
+fn length(lists: &ArrayRef, row: Row<'_>) -> Result<Option<i32>> {
+    let list = elements(lists, row.index)
+        .ok_or_else(|| bad_argument(format!("an array is needed, not {}", type_name(lists.data_type()))))?;
+    let dimension = row.integer(1, 1);
+    let list = (1..dimension).try_fold(list, |list, _| elements(&list, 0));
+    Ok(list.filter(|list| dimension > 0 && !list.is_empty()).and_then(|list| i32::try_from(list.len()).ok()))
+}
+
+/// Whether `LIKE` gives the third argument for some pattern. It goes by position, so that a constant is compiled once.
+fn like_any(arguments: &[ArrayRef], rows: usize, ignores_case: bool) -> Result<ArrayRef> {
+    let (lists, wanted) = (arguments[1].as_list::<i32>(), arguments[2].as_boolean());
+    let mut results: Vec<Option<bool>> = (0..rows).map(|row| lists.is_valid(row).then_some(false)).collect();
+    let mut open: Vec<usize> = (0..rows).filter(|row| lists.is_valid(*row)).collect();
+    for position in 0..i32::MAX {
+        open.retain(|row| position < lists.value_length(*row) && results[*row] != Some(true));
+        if open.is_empty() {
+            break;
+        }
+        let texts = take(&arguments[0], &Int32Array::from_iter_values(open.iter().map(|row| *row as i32)), None)?;
+        let positions = Int32Array::from_iter_values(open.iter().map(|row| lists.value_offsets()[*row] + position));
+        let patterns = take(lists.values(), &positions, None)?;
+        let matched = if ignores_case { ilike(&texts, &patterns)? } else { like(&texts, &patterns)? };
+        for (row, matched) in open.iter().zip(&matched) {
+            if matched != Some(!wanted.value(*row)) {
+                results[*row] = matched.map(|_| true);
+            }
+        }
+    }
+    Ok(Arc::new(BooleanArray::from(results)))
+}

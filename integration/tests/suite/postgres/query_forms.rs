@@ -1,0 +1,28 @@
+//! Query forms that depend on the dialect or the transaction. The SQL corpus has the others.
+use ancho_integration::{cluster::in_process::ClusterBuilder, run};
+
+use super::{catalog::expect, harness::connect};
+
+const CASES: &[(&str, &str)] = &[
+    ("SELECT generate_series(1, 3) * 2, unnest(ARRAY['a']) ORDER BY 1", "2|a 4|NULL 6|NULL"),
+    ("SELECT * FROM generate_series(DATE '2024-01-01', DATE '2024-01-01', '1 day')", "2024-01-01 00:00:00+00"),
+    ("SELECT (q.k).x, (q.k).n FROM (SELECT information_schema._pg_expandarray(ARRAY[7]) AS k) q", "7|1"),
+    ("SELECT to_json(ARRAY['{}'::json]), '[\"a\"]'::jsonb ? lower('A')", "[{}]|t"),
+    ("SELECT pg_typeof(a), b FROM generate_series(1, 1) a FULL JOIN unnest(ARRAY[1]) b ON a = b", "integer|1"),
+    ("BEGIN; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE; COMMIT", "1"),
+    ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE", "0A000"),
+    ("ROLLBACK", ""),
+    // The released results.
+    ("SET dialect = 'ancho'", ""),
+    ("SELECT generate_series(1, 3)", "{1,2,3}"),
+    ("SELECT g, value, localtime FROM (SELECT 5 AS g, 6 AS localtime) t, generate_series(1, 1) g", "5|1|6"),
+    ("SELECT TRY_CAST('1/2/2023' AS DATE), to_json(ARRAY['{}'::json])", "NULL|[\"{}\"]"),
+];
+
+#[test]
+fn forms_follow_the_dialect_and_the_isolation_level() {
+    run(async {
+        let cluster = ClusterBuilder::default().start().await?;
+        expect(&connect(&cluster.postgres_url()).await?, CASES).await
+    });
+}

@@ -1,0 +1,217 @@
+//! PostgreSQL's functions and operators that are short for others. [`shorthands`](super::shorthands) applies them.
+use std::slice::from_ref;
+
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+};
+use datafusion::logical_expr::sqlparser::ast::{
+    AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
+    ObjectName, Subscript, TypedString, UnaryOperator, Value,
+};
+
+use super::{
+    array_subqueries,
+    shorthands::{cast, has_no_clauses, literal},
+    templates::filled,
+};
+use crate::syntax::{argument, check_copy, function, function_name, plain_arguments, string};
+
+/// Other names of functions and aggregates.
+const NAMES: &[(&str, &str)] = &[
+    ("array_to_json", "to_jsonb"),
+    ("ceiling", "ceil"),
+    ("every", "bool_and"),
+    ("json_strip_nulls", "jsonb_strip_nulls"),
+    ("jsonb_array_length", "json_array_length"),
+    ("jsonb_concat", "ancho_json_concat"),
+    ("jsonb_extract_path", "json_extract_path"),
+    ("jsonb_extract_path_text", "json_extract_path_text"),
+    ("jsonb_typeof", "json_typeof"),
+    ("row_to_json", "to_jsonb"),
+    ("statement_timestamp", "now"),
+    ("variance", "var_samp"),
+];
+
+/// Functions by their name and number of arguments.
+const TEMPLATES: &[(&str, usize, &str)] = &[
+    ("age", 1, "age(current_date, $1)"),
+    ("date_trunc", 3, "CAST(date_trunc($1, CAST($2 AS TIMESTAMPTZ) AT TIME ZONE $3) AT TIME ZONE $3 AS TIMESTAMPTZ)"),
+    ("jsonb_contained", 2, "jsonb_contains($2, $1)"),
+    ("make_timestamptz", 6, "CAST(make_timestamp($1, $2, $3, $4, $5, $6) AS TIMESTAMPTZ(6))"),
+    ("make_timestamptz", 7, "(make_timestamp($1, $2, $3, $4, $5, $6) AT TIME ZONE $7)"),
+    ("mod", 2, "($1 % $2)"),
+    ("quote_literal", 1, "ancho_quote_literal(CAST($1 AS TEXT))"),
+    ("quote_nullable", 1, "coalesce(ancho_quote_literal(CAST($1 AS TEXT)), 'NULL')"),
+    ("timezone", 2, "($2 AT TIME ZONE $1)"),
+];
+
+/// The other functions that [`of_call`] looks at.
+const CALLS: [&str; 4] = ["json_object_agg", "jsonb_object_agg", "percentile_cont", "percentile_disc"];
+
+pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
+    match expr {
+        Expr::Function(call) => of_call(call),
+        Expr::BinaryOp { left, op, right } => of_operator(left, op, right),
+        Expr::UnaryOp { op: UnaryOperator::BitwiseNot, expr } => {
+            filled("(CAST(-1 AS SMALLINT) - $1)", from_ref(&**expr)).map(Some)
+        }
+        Expr::Like { negated, any, expr, pattern, escape_char: None } => {
+            quantified_like("ancho_like_any", expr, pattern, *any, *negated)
+        }
+        Expr::ILike { negated, any, expr, pattern, escape_char: None } => {
+            quantified_like("ancho_ilike_any", expr, pattern, *any, *negated)
+        }
+        Expr::TypedString(TypedString { data_type, value, .. }) => match &value.value {
+            Value::SingleQuotedString(text) => relative_time(text, data_type),
+            _ => Ok(None),
+        },
+        Expr::Cast { kind, expr, data_type, .. } if !super::shorthands::is_try(kind) => {
+            literal(expr).map_or(Ok(None), |text| relative_time(text, data_type))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// `(value).field`, where the planner takes only a string for the field.
+pub(super) fn quote_fields(expr: &mut Expr) {
+    let Expr::CompoundFieldAccess { root, access_chain } = expr else { return };
+    for access in access_chain.iter_mut().filter(|_| matches!(**root, Expr::Nested(_))) {
+        if let AccessExpr::Dot(Expr::Identifier(name)) = access {
+            *access = AccessExpr::Subscript(Subscript::Index { index: string(&folded(name)) });
+        }
+    }
+}
+
+fn relative_time(text: &str, data_type: &DataType) -> Result<Option<Expr>> {
+    const WORDS: [(&str, &str); 4] = [
+        ("now", "now()"),
+        ("today", "current_date"),
+        ("tomorrow", "current_date + 1"),
+        ("yesterday", "current_date - 1"),
+    ];
+    let is_time = matches!(data_type, DataType::Date | DataType::Timestamp(..));
+    let found = WORDS.iter().find(|(word, _)| is_time && text.eq_ignore_ascii_case(word));
+    found.map(|(_, value)| filled(value, &[]).map(|value| cast(value, data_type.clone()))).transpose()
+}
+
+fn renamed(call: &Function, name: &str) -> Function {
+    Function { name: ObjectName::from(vec![Ident::new(name)]), ..call.clone() }
+}
+
+/// The call's clauses on another function and argument.
+fn with_argument(call: &Function, name: &str, value: Expr) -> Expr {
+    let mut call = renamed(call, name);
+    if let FunctionArguments::List(list) = &mut call.args {
+        list.args = vec![argument(value)];
+    }
+    Expr::Function(call)
+}
+
+fn of_call(call: &Function) -> Result<Option<Expr>> {
+    let Some(name) = function_name(call) else { return Ok(None) };
+    let name = name.as_str();
+    if let Some((_, other)) = NAMES.iter().find(|(known, _)| *known == name) {
+        return Ok(Some(Expr::Function(renamed(call, other))));
+    }
+    match (name, &call.args) {
+        ("array", FunctionArguments::Subquery(query)) => return array_subqueries::array(query).map(Some),
+        ("make_interval", FunctionArguments::List(list)) => return interval_by_names(&list.args),
+        ("json_agg" | "jsonb_agg", _) => {
+            return Ok(Some(function("to_jsonb", vec![Expr::Function(renamed(call, "array_agg"))])));
+        }
+        _ if !CALLS.contains(&name) && !TEMPLATES.iter().any(|(known, ..)| *known == name) => return Ok(None),
+        _ => {}
+    }
+    let Some(arguments) = plain_arguments(call) else { return Ok(None) };
+    match (name, arguments.as_slice()) {
+        ("json_object_agg" | "jsonb_object_agg", [_, _]) => {
+            let pairs = with_argument(call, "array_agg", function("jsonb_build_array", arguments));
+            let object = function("ancho_json_of_pairs", vec![function("to_jsonb", vec![pairs])]);
+            Ok(Some(if name == "json_object_agg" { object } else { function("ancho_jsonb", vec![object]) }))
+        }
+        ("percentile_cont" | "percentile_disc", [Expr::Array(fractions)]) => percentiles(call, name, &fractions.elem),
+        _ if !has_no_clauses(call) => Ok(None),
+        ("date_trunc", [unit, time]) => start_of_era(unit, time),
+        _ => {
+            let found = TEMPLATES.iter().find(|(known, count, _)| *known == name && *count == arguments.len());
+            found.map(|(.., template)| filled(template, &arguments)).transpose()
+        }
+    }
+}
+
+/// An aggregate for each fraction. Without rows, the whole list is NULL.
+fn percentiles(call: &Function, name: &str, fractions: &[Expr]) -> Result<Option<Expr>> {
+    check_copy(&Expr::Function(call.clone()))?;
+    let mut values = Vec::new();
+    for fraction in fractions {
+        let value = with_argument(call, name, fraction.clone());
+        values.push(super::shorthands::expanded(&value)?.unwrap_or(value));
+    }
+    let Some(first) = values.first().cloned() else { return Ok(None) };
+    filled("CASE WHEN $1 IS NOT NULL THEN $2 END", &[first, function("make_array", values)]).map(Some)
+}
+
+fn start_of_era(unit: &Expr, time: &Expr) -> Result<Option<Expr>> {
+    let (years, first) = match literal(unit).map(str::to_ascii_lowercase).as_deref() {
+        Some("decade") => (10, 0),
+        Some("century") => (100, 1),
+        Some("millennium") => (1000, 1),
+        _ => return Ok(None),
+    };
+    let elapsed = format!("((CAST(date_part('year', $1) AS BIGINT) - {first}) % {years} + {years}) % {years}");
+    filled(&format!("(date_trunc('year', $1) - make_interval({elapsed}))"), from_ref(time)).map(Some)
+}
+
+fn interval_by_names(arguments: &[FunctionArg]) -> Result<Option<Expr>> {
+    const FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+    if !arguments.is_empty() && arguments.iter().all(|argument| matches!(argument, FunctionArg::Unnamed(_))) {
+        return Ok(None);
+    }
+    let mut values: [Option<&Expr>; FIELDS.len()] = [None; FIELDS.len()];
+    for (at, argument) in arguments.iter().enumerate() {
+        let (at, value) = match argument {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (Some(at), value),
+            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
+                (FIELDS.iter().position(|field| *field == folded(name)), value)
+            }
+            _ => return Ok(None),
+        };
+        if at.and_then(|at| values.get_mut(at)).is_none_or(|field| field.replace(value).is_some()) {
+            let message = format!("make_interval takes each of {} at most once", FIELDS.join(", "));
+            return Err(Error::invalid(message).with(Condition::UnknownFunction));
+        }
+    }
+    let zero = Expr::value(Value::Number("0".to_owned(), false));
+    Ok(Some(function("make_interval", values.iter().map(|value| value.unwrap_or(&zero).clone()).collect())))
+}
+
+fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Result<Option<Expr>> {
+    let template = match op {
+        BinaryOperator::HashArrow => "ancho_json_at($1, $2)",
+        BinaryOperator::HashLongArrow => "json_extract_string(ancho_json_at($1, $2), '$')",
+        BinaryOperator::HashMinus => "jsonb_delete_path($1, $2)",
+        BinaryOperator::Question => "jsonb_exists($1, $2)",
+        BinaryOperator::QuestionPipe => "jsonb_exists_any($1, $2)",
+        BinaryOperator::QuestionAnd => "jsonb_exists_all($1, $2)",
+        _ => return Ok(None),
+    };
+    filled(template, &[left.clone(), right.clone()]).map(Some)
+}
+
+/// The parser reads `LIKE ALL (…)` as a call of `all`.
+fn quantified_like(name: &str, text: &Expr, patterns: &Expr, is_any: bool, is_negated: bool) -> Result<Option<Expr>> {
+    let patterns = match patterns {
+        Expr::Subquery(query) if is_any => array_subqueries::array(query)?,
+        Expr::Nested(list) if is_any => list.as_ref().clone(),
+        Expr::Function(call) if !is_any && function_name(call).as_deref() == Some("all") => {
+            let Some(list) = plain_arguments(call).filter(|all| all.len() == 1).and_then(|mut all| all.pop()) else {
+                return Ok(None);
+            };
+            list
+        }
+        _ => return Ok(None),
+    };
+    let template = format!("({} {name}($1, $2, {}))", if is_any { "" } else { "NOT" }, is_any != is_negated);
+    filled(&template, &[text.clone(), patterns]).map(Some)
+}

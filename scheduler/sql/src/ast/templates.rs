@@ -1,0 +1,44 @@
+//! Builds syntax trees from SQL templates.
+use std::ops::ControlFlow;
+
+use ancho_core::{
+    error::{Error, Result},
+    walk::walk_expressions_mut,
+};
+use datafusion::logical_expr::sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
+
+use crate::{parse::parse_query, syntax::check_copy};
+
+/// A query of Ancho's own, with the arguments in place of `$1`, `$2`, …
+pub(super) fn filled_query(template: &str, arguments: &[Expr]) -> Result<Box<Query>> {
+    let (mut query, mut is_used) = (parse_query(template)?, vec![false; arguments.len()]);
+    let outcome = walk_expressions_mut(&mut query, |part| {
+        if let Expr::Value(value) = &*part
+            && let Value::Placeholder(name) = &value.value
+            && let Ok(number) = name[1..].parse::<usize>()
+        {
+            let argument = &arguments[number - 1];
+            if std::mem::replace(&mut is_used[number - 1], true)
+                && let Err(error) = check_copy(argument)
+            {
+                return ControlFlow::Break(error);
+            }
+            *part = match argument {
+                Expr::Value(_) | Expr::Function(_) => argument.clone(),
+                _ => Expr::Nested(Box::new(argument.clone())),
+            };
+        }
+        ControlFlow::Continue(())
+    });
+    outcome.break_value().map_or(Ok(query), Err)
+}
+
+/// The same for an expression.
+pub(super) fn filled(template: &str, arguments: &[Expr]) -> Result<Expr> {
+    if let SetExpr::Select(select) = filled_query(&format!("SELECT {template}"), arguments)?.body.as_mut()
+        && let Some(SelectItem::UnnamedExpr(expr)) = select.projection.pop()
+    {
+        return Ok(expr);
+    }
+    Err(Error::internal(format!("{template} is no expression")))
+}

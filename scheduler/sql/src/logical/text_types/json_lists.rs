@@ -1,0 +1,42 @@
+//! Traces lists whose elements are `JSON`, such as `array_agg` of a `JSON` column.
+use ancho_core::text_types::TextType;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+
+use super::Scope;
+
+/// Whether an expression of `node` is such a list.
+pub(super) fn is_list(expr: &Expr, node: &LogicalPlan) -> bool {
+    let are_json = |values: &[Expr]| Scope::of(node).common(values.iter().collect()) == Some(TextType::Json);
+    match expr {
+        Expr::Alias(alias) => is_list(&alias.expr, node),
+        Expr::ScalarSubquery(subquery) => is_column(&subquery.subquery, 0),
+        Expr::AggregateFunction(call) => call.func.name() == "array_agg" && are_json(&call.params.args),
+        Expr::WindowFunction(call) => call.fun.name().ends_with("array_agg") && are_json(&call.params.args),
+        Expr::ScalarFunction(call) if call.name() == "make_array" => are_json(&call.args),
+        // Such as `coalesce` and `array_slice`.
+        Expr::ScalarFunction(call) => call.args.first().is_some_and(|first| is_list(first, node)),
+        Expr::Column(column) => node
+            .inputs()
+            .into_iter()
+            .any(|input| input.schema().maybe_index_of_column(column).is_some_and(|at| is_column(input, at))),
+        _ => false,
+    }
+}
+
+fn is_column(plan: &LogicalPlan, at: usize) -> bool {
+    let computed: &[Expr] = match plan {
+        LogicalPlan::SubqueryAlias(alias) => return is_column(&alias.input, at),
+        LogicalPlan::Subquery(subquery) => return is_column(&subquery.subquery, at),
+        LogicalPlan::Union(union) => return union.inputs.iter().all(|input| is_column(input, at)),
+        LogicalPlan::Projection(projection) => &projection.expr,
+        LogicalPlan::Aggregate(aggregate) => &aggregate.aggr_expr,
+        LogicalPlan::Window(window) => &window.window_expr,
+        _ => &[],
+    };
+    // The computed columns are the last ones.
+    let columns = plan.schema().columns();
+    match (at + computed.len()).checked_sub(columns.len()) {
+        Some(at) => computed.get(at).is_some_and(|value| is_list(value, plan)),
+        None => is_list(&Expr::Column(columns[at].clone()), plan),
+    }
+}
