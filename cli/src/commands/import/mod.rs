@@ -4,7 +4,7 @@
 mod options;
 mod paths;
 mod read;
-mod send;
+pub(super) mod send;
 mod table;
 
 use std::{

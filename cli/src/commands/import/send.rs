@@ -30,7 +30,7 @@ const END: &str = "end";
 /// Sends the batches and returns the number of rows written. If one is an error, nothing is written.
 ///
 /// The library's `execute_ingest` is not used: after an error it ends the stream normally, and the server commits.
-pub(super) async fn ingest(
+pub(crate) async fn ingest(
     connection: &mut Connection,
     mut command: CommandStatementIngest,
     schema: SchemaRef,

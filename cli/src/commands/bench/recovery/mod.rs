@@ -1,7 +1,12 @@
 //! `ancho bench recovery`: what the loss of an executor, a snapshot and growth cost, with default settings. DuckDB judges every
 //! answer; a query that fails or is wrong ends the run.
+mod bulk;
+mod clients;
+mod cluster;
 mod download;
+mod failover;
 mod load;
+mod overload;
 
 use std::{
     fs,
@@ -24,7 +29,7 @@ use arrow::{
     datatypes::{DataType, UInt64Type},
 };
 
-use self::load::Load;
+use self::{cluster::Replicated, load::Load};
 use super::{Cluster, cores, peers, with_cluster, working_dir};
 use crate::{
     cluster_status::ClusterStatus,
@@ -32,7 +37,7 @@ use crate::{
     connection::Connection,
     local::{self, ClusterFile, UpOptions},
     tpch,
-    values::scale,
+    values::{duration, scale},
 };
 
 const MB: f64 = 1e6;
@@ -51,6 +56,23 @@ pub struct Args {
     /// Directory for the generated files (kept) and the clusters (removed at the end); by default in the cache folder
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Run only these parts, separated by commas
+    #[arg(long, value_name = "PARTS", value_delimiter = ',')]
+    only: Vec<Part>,
+    /// Replicas of the tables in the parts `faults`, `overload` and `spooling`
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(2..=3))]
+    replicas: u64,
+    /// How long the part `overload` lasts
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration)]
+    overload: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    Tpch,
+    Faults,
+    Overload,
+    Spooling,
 }
 
 /// A cluster with TPC-H in it.
@@ -64,11 +86,34 @@ struct Loaded {
 /// Measures.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = &working_dir(args.data_dir.as_deref())?;
+    let runs = |part| args.only.is_empty() || args.only.contains(&part);
+    // A smaller result fits into buffers, where no fault reaches it.
+    let rows = ((args.scale * 5e6) as u64).max(2_000_000);
+    if runs(Part::Tpch) {
+        Box::pin(measure_tpch(&args, dir)).await?;
+    }
+    if runs(Part::Faults) {
+        println!("3 schedulers, 3 executors, {} replicas, {} cores", args.replicas, cores());
+        Replicated::with(dir, args.replicas, failover::measure_waits).await?;
+        Replicated::with(dir, args.replicas, async |cluster| failover::measure_long_statements(cluster, rows).await)
+            .await?;
+    }
+    if runs(Part::Overload) {
+        Replicated::with(dir, args.replicas, async |cluster| overload::measure(cluster, rows, args.overload).await)
+            .await?;
+    }
+    if runs(Part::Spooling) {
+        Box::pin(bulk::measure_cost(dir, rows, args.replicas)).await?;
+    }
+    Ok(())
+}
+
+async fn measure_tpch(args: &Args, dir: &Path) -> anyhow::Result<()> {
     let data = &tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
     let suite = SuiteOptions::new(args.scale, cores());
     let load = &Load::judged_by(&mut peers::start_duckdb(&data.dataset(), &suite).await?).await?;
     let folder = tempfile::tempdir_in(dir)?;
-    let url = args.store.unwrap_or_else(|| format!("file://{}", folder.path().display()));
+    let url = args.store.clone().unwrap_or_else(|| format!("file://{}", folder.path().display()));
     let run = format!("recovery-{}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
     let location = SnapshotLocation::parse(&url, &Default::default()).map_err(anyhow::Error::msg)?.below(&run);
     let store = &location.open()?;
@@ -147,7 +192,7 @@ impl Loaded {
         let (survivor, victim) =
             (file.executors[0].process.pid.context("a running executor")?, file.executors[1].address);
         let owned = "SELECT partition_id FROM system.partitions JOIN system.executors ON owners = executor_id";
-        let lost = self.numbers(&format!("{owned} WHERE url = 'http://{victim}'")).await?;
+        let lost = numbers(&mut self.sql, &format!("{owned} WHERE url = 'http://{victim}'")).await?;
         let (bytes, copy) =
             download::download(store, &download::objects_of(store, &lost).await?, &self.options.data_dir).await?;
 
@@ -202,8 +247,8 @@ impl Loaded {
         let newest = "FROM system.snapshots WHERE table_name = 'lineitem' ORDER BY epoch DESC";
         self.sql.update("CREATE SNAPSHOT OF lineitem").await?;
         let (uploads, bytes) = (
-            self.numbers(&format!("SELECT uploaded_bytes {newest}")).await?,
-            self.numbers(&format!("SELECT bytes {newest}")).await?,
+            numbers(&mut self.sql, &format!("SELECT uploaded_bytes {newest}")).await?,
+            numbers(&mut self.sql, &format!("SELECT bytes {newest}")).await?,
         );
         at_most(
             "snapshot after 1 % of lineitem changed",
@@ -214,7 +259,7 @@ impl Loaded {
         );
         self.sql.update("CREATE SNAPSHOT OF lineitem").await?;
         ensure!(
-            self.numbers(&format!("SELECT uploaded_bytes {newest}")).await? == uploads,
+            numbers(&mut self.sql, &format!("SELECT uploaded_bytes {newest}")).await? == uploads,
             "a snapshot without a change has uploaded something"
         );
         println!("snapshot without a change: nothing uploaded");
@@ -225,7 +270,7 @@ impl Loaded {
     async fn double(&mut self) -> anyhow::Result<()> {
         // Each move of a partition raises its epoch.
         let travelled = "SELECT sum(bytes * epoch) FROM system.partitions";
-        let before = self.numbers(travelled).await?[0];
+        let before = numbers(&mut self.sql, travelled).await?[0];
         self.options.executors *= 2;
         local::up(&self.options, &|_| {}).await?;
         self.wait(Duration::from_millis(500), |status| {
@@ -233,10 +278,10 @@ impl Loaded {
         })
         .await?;
         let (moved, all) = (
-            self.numbers(travelled).await?[0] - before,
-            self.numbers("SELECT sum(bytes) FROM system.partitions").await?[0],
+            numbers(&mut self.sql, travelled).await?[0] - before,
+            numbers(&mut self.sql, "SELECT sum(bytes) FROM system.partitions").await?[0],
         );
-        let rows = self.numbers("SELECT \"rows\" FROM system.executors").await?;
+        let rows = numbers(&mut self.sql, "SELECT \"rows\" FROM system.executors").await?;
         let even = rows.iter().sum::<u64>() as f64 / rows.len() as f64;
         let off = rows.iter().map(|rows| (*rows as f64 - even).abs()).fold(0.0, f64::max);
         at_most(
@@ -266,16 +311,16 @@ impl Loaded {
         }
         Ok(())
     }
+}
 
-    /// The first column of an answer that has rows.
-    async fn numbers(&mut self, sql: &str) -> anyhow::Result<Vec<u64>> {
-        let mut numbers = Vec::new();
-        for batch in self.sql.run(sql).await? {
-            numbers.extend(cast(batch.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().iter().flatten());
-        }
-        ensure!(!numbers.is_empty(), "no rows from {sql}");
-        Ok(numbers)
+/// The first column of an answer that has rows.
+async fn numbers(engine: &mut FlightSqlEngine, sql: &str) -> anyhow::Result<Vec<u64>> {
+    let mut numbers = Vec::new();
+    for batch in engine.run(sql).await? {
+        numbers.extend(cast(batch.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().iter().flatten());
     }
+    ensure!(!numbers.is_empty(), "no rows from {sql}");
+    Ok(numbers)
 }
 
 fn at_most(name: &str, unit: &'static str, ancho: f64, (peer, peer_figure): (&'static str, f64), aim: f64) {
