@@ -1,12 +1,23 @@
 //! Hashes rows to 128 bits, with random keys. DataFusion's hashes only choose buckets: they have 64 bits and skip NULLs.
 use ancho_common::error::Result;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch},
+    array::{Array, ArrayRef, AsArray, ByteView, RecordBatch},
+    buffer::Buffer,
     datatypes::DataType,
     row::{RowConverter, SortField},
 };
 
-/// Two independent hashes of a row.
+/// By the length of a string that is inside its view: the bits that are not padding.
+static INLINE_MASKS: [u128; 13] = {
+    let (mut masks, mut length) = ([u128::MAX; 13], 0);
+    while length < masks.len() {
+        masks[length] >>= 96 - 8 * length;
+        length += 1;
+    }
+    masks
+};
+
+/// Two hashes of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Fingerprint {
     pub(super) key: u64,
@@ -18,18 +29,29 @@ pub(super) struct Fingerprint {
 pub(super) struct RowHasher {
     start: Fingerprint,
     secrets: (u64, u64),
+    length_factor: u64,
     null: u128,
 }
 
 impl RowHasher {
     pub(super) fn new() -> Self {
         let start = Fingerprint { key: rand::random(), check: rand::random() };
-        Self { start, secrets: (rand::random(), rand::random()), null: rand::random() }
+        Self {
+            start,
+            secrets: (rand::random(), rand::random()),
+            length_factor: rand::random::<u64>() | 1,
+            null: rand::random(),
+        }
     }
 
     pub(super) fn hash(&self, batch: &RecordBatch) -> Result<Vec<Fingerprint>> {
         let mut rows = vec![self.start; batch.num_rows()];
         batch.columns().iter().try_for_each(|column| self.add_column(&mut rows, column))?;
+        // Either half of a product alone depends on too few bits.
+        for row in &mut rows {
+            let again = self.mix(*row, 0);
+            *row = Fingerprint { key: again.key ^ again.check, check: row.key ^ row.check };
+        }
         Ok(rows)
     }
 
@@ -42,15 +64,22 @@ impl RowHasher {
             (_, Some(16)) => self.add_fixed::<16>(rows, column),
             (DataType::Utf8, _) => {
                 let strings = column.as_string::<i32>();
-                self.add_each(rows, column, |row, i| self.mix_bytes(row, strings.value(i).as_bytes()));
+                let (ends, bytes) = (strings.value_offsets().windows(2), strings.value_data());
+                self.add_each(rows, column, ends, |row, at| {
+                    self.mix_bytes(row, &bytes[at[0] as usize..at[1] as usize])
+                });
             }
             (DataType::Utf8View, _) => {
                 let strings = column.as_string_view();
-                let views: &[u128] = strings.views();
-                self.add_each(rows, column, |row, i| match views[i] as u32 {
-                    // The view holds the length and the string. The shift drops its padding.
-                    length @ 0..=12 => self.mix(row, views[i] & (u128::MAX >> (96 - 8 * length))),
-                    _ => self.mix_bytes(row, strings.value(i).as_bytes()),
+                let buffers: &[Buffer] = strings.data_buffers();
+                self.add_each(rows, column, strings.views().iter(), |row, &view| {
+                    let ByteView { length, buffer_index, offset, .. } = ByteView::from(view);
+                    match INLINE_MASKS.get(length as usize) {
+                        Some(mask) => self.mix(row, view & mask),
+                        None => {
+                            self.mix_bytes(row, &buffers[buffer_index as usize][offset as usize..][..length as usize])
+                        }
+                    }
                 });
             }
             (other, _) => {
@@ -67,45 +96,56 @@ impl RowHasher {
     fn add_fixed<const WIDTH: usize>(&self, rows: &mut [Fingerprint], column: &ArrayRef) {
         let data = column.to_data();
         let values = &data.buffers()[0].as_slice().as_chunks::<WIDTH>().0[data.offset()..];
-        self.add_each(rows, column, |row, i| self.mix(row, padded(&values[i])));
+        self.add_each(rows, column, values.iter(), |row, value| self.mix(row, padded(value)));
     }
 
-    fn add_each(&self, rows: &mut [Fingerprint], column: &ArrayRef, add: impl Fn(Fingerprint, usize) -> Fingerprint) {
-        let nulls = column.nulls();
-        for (i, row) in rows.iter_mut().enumerate() {
-            *row = if nulls.is_some_and(|nulls| nulls.is_null(i)) { self.mix(*row, self.null) } else { add(*row, i) };
+    #[inline(always)]
+    fn add_each<T>(
+        &self,
+        rows: &mut [Fingerprint],
+        column: &ArrayRef,
+        values: impl Iterator<Item = T>,
+        add: impl Fn(Fingerprint, T) -> Fingerprint,
+    ) {
+        let nulls = column.nulls().filter(|nulls| nulls.null_count() > 0);
+        for (i, (row, value)) in rows.iter_mut().zip(values).enumerate() {
+            *row =
+                if nulls.is_some_and(|nulls| nulls.is_null(i)) { self.mix(*row, self.null) } else { add(*row, value) };
         }
     }
 
-    #[inline]
-    fn mix_bytes(&self, row: Fingerprint, bytes: &[u8]) -> Fingerprint {
-        let mut row = self.mix(row, bytes.len() as u128);
-        for chunk in bytes.as_chunks::<16>().0 {
+    #[inline(always)]
+    fn mix_bytes(&self, mut row: Fingerprint, bytes: &[u8]) -> Fingerprint {
+        // The factor keeps the content from cancelling a difference in length.
+        row.key ^= (bytes.len() as u64).wrapping_mul(self.length_factor);
+        let Some(last) = bytes.last_chunk::<16>() else { return self.mix(row, short(bytes)) };
+        for chunk in bytes[..bytes.len() - 1].as_chunks::<16>().0 {
             row = self.mix(row, u128::from_le_bytes(*chunk));
         }
-        self.mix(row, bytes.last_chunk::<16>().map_or_else(|| padded(bytes), |last| u128::from_le_bytes(*last)))
+        self.mix(row, u128::from_le_bytes(*last))
     }
 
-    #[inline]
+    #[inline(always)]
     fn mix(&self, row: Fingerprint, value: u128) -> Fingerprint {
-        let (low, high) = (value as u64, (value >> 64) as u64);
-        Fingerprint {
-            key: folded_product(row.key ^ low, self.secrets.0 ^ high),
-            check: folded_product(row.check ^ high, self.secrets.1 ^ low),
-        }
+        let product = u128::from(row.key ^ value as u64) * u128::from(row.check ^ (value >> 64) as u64);
+        Fingerprint { key: (product >> 64) as u64 ^ self.secrets.0, check: product as u64 ^ self.secrets.1 }
     }
 }
 
-#[inline]
-fn folded_product(a: u64, b: u64) -> u64 {
-    let product = u128::from(a) * u128::from(b);
-    product as u64 ^ (product >> 64) as u64
+/// Fewer than 16 bytes as a word that tells strings of that length apart. Overlapping loads are faster than a copy.
+#[inline(always)]
+fn short(bytes: &[u8]) -> u128 {
+    #[inline(always)]
+    fn ends<const N: usize>(bytes: &[u8]) -> Option<u128> {
+        Some(padded(bytes.first_chunk::<N>()?) | padded(bytes.last_chunk::<N>()?) << 64)
+    }
+    ends::<8>(bytes).or_else(|| ends::<4>(bytes)).or_else(|| ends::<2>(bytes)).or_else(|| ends::<1>(bytes)).unwrap_or(0)
 }
 
-#[inline]
-fn padded(bytes: &[u8]) -> u128 {
+#[inline(always)]
+fn padded<const N: usize>(bytes: &[u8; N]) -> u128 {
     let mut word = [0; 16];
-    word[..bytes.len()].copy_from_slice(bytes);
+    word[..N].copy_from_slice(bytes);
     u128::from_le_bytes(word)
 }
 
@@ -120,6 +160,19 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn every_byte_of_a_string_counts() {
+        let strings =
+            (1..70).flat_map(|n| (0..n).map(move |at| format!("{}b{}", "a".repeat(at), "a".repeat(n - at - 1))));
+        let strings: Vec<_> = strings.chain((0..70).map(|n| "a".repeat(n))).collect();
+        let columns: [ArrayRef; 2] =
+            [Arc::new(StringArray::from(strings.clone())), Arc::new(StringViewArray::from(strings))];
+        for column in columns {
+            let rows = RowHasher::new().hash(&RecordBatch::try_from_iter([("s", column)]).unwrap()).unwrap();
+            assert_eq!(rows.iter().map(|row| row.key).collect::<HashSet<_>>().len(), rows.len());
+        }
+    }
 
     #[test]
     fn all_pairs_of_values_differ_in_both_halves_wherever_they_are_in_a_batch() {
