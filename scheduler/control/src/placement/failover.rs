@@ -97,9 +97,17 @@ pub fn drop_replicas(state: &ClusterState, suspicions: &[Suspicion], policy: &Pl
                 partition.owners.iter().cloned().partition(|id| suspects.contains_key(id));
             // A full disk still holds its rows, so it is no reason to leave a single copy.
             let needed = if gone.iter().any(|id| suspects[id] == Cause::DiskFull) { 2 } else { needed };
-            if !gone.is_empty() && owners.iter().filter_map(|id| state.serving(id, partition)).count() >= needed {
-                changes.push(ReplicaChange { partition: partition.id, epoch: partition.epoch, owners });
-            }
+            let serving = owners.iter().filter_map(|id| state.serving(id, partition)).count();
+            let is_primary_silent = partition.owners.first().and_then(|id| suspects.get(id)) == Some(&Cause::Silent);
+            let owners = if !gone.is_empty() && serving >= needed {
+                owners
+            } else if is_primary_silent && serving > 0 && partition.owners.len() < table.replicas() {
+                // It has to stay, but not as the primary, from which the missing replica is copied.
+                [owners, gone].concat()
+            } else {
+                continue;
+            };
+            changes.push(ReplicaChange { partition: partition.id, epoch: partition.epoch, owners });
         }
     }
     changes.truncate(policy.max_placements);

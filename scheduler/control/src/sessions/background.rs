@@ -247,7 +247,9 @@ impl Balance {
             return promotions;
         }
         let (barred, _) = inner.quarantine.lock().barred(state, now);
-        plan.moves.retain(|planned| !barred.contains(&planned.to));
+        // A partition that lacks a replica needs a copy, not a move.
+        let is_whole = |id| state.find_partition(id).is_some_and(|(table, p)| p.owners.len() >= table.replicas());
+        plan.moves.retain(|planned| !barred.contains(&planned.to) && is_whole(planned.partition));
         if plan.is_empty() {
             return None;
         }

@@ -57,6 +57,17 @@ fn a_dropped_primary_commits_nothing_and_returns_only_when_released_or_needed() 
 }
 
 #[test]
+fn a_second_suspect_stays_but_is_not_the_source_of_the_missing_replica() {
+    let (mut cluster, table) = with_rows(&["a", "b", "c"], "3");
+    cluster.ok(decide(&cluster, &["a"]).unwrap());
+    cluster.load_all();
+    cluster.ok(decide(&cluster, &["b"]).unwrap());
+    assert_eq!(cluster.partition(table, 0).owners, [id("c"), id("b")]);
+    cluster.load_all();
+    assert!(decide(&cluster, &["b"]).is_none());
+}
+
+#[test]
 fn a_spare_gets_a_copy_once_the_suspect_is_overdue() {
     let (mut cluster, table) = with_rows(&["a", "b", "c", "d"], "3");
     cluster.ok(decide(&cluster, &["a"]).unwrap());
