@@ -12,11 +12,15 @@ const CASES: &[(&str, &str)] = &[
     ("BEGIN; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE; COMMIT", "1"),
     ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT a FROM (SELECT 1 AS a) t FOR UPDATE", "0A000"),
     ("ROLLBACK", ""),
+    ("SELECT j#>'{a}' FROM (SELECT '{\"a\": 1}'::json AS j) t", "1"),
+    ("SELECT 1 AS x, q FROM (VALUES (5)) t(q) GROUP BY GROUPING SETS (1, 2) ORDER BY q", "NULL|5 1|NULL"),
     // The released results.
     ("SET dialect = 'ancho'", ""),
     ("SELECT generate_series(1, 3)", "{1,2,3}"),
     ("SELECT g, value, localtime FROM (SELECT 5 AS g, 6 AS localtime) t, generate_series(1, 1) g", "5|1|6"),
     ("SELECT TRY_CAST('1/2/2023' AS DATE), to_json(ARRAY['{}'::json])", "NULL|[\"{}\"]"),
+    ("SELECT character varying, 2::character varying FROM (SELECT 1 AS character) t", "1|2"),
+    ("SELECT n#>'[a' FROM (SELECT 'z' AS n#) t", "t"),
 ];
 
 #[test]

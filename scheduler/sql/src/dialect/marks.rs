@@ -122,6 +122,10 @@ impl Marker<'_> {
     }
 
     fn rewrite(&self, expr: &mut Expr) -> Result<()> {
+        // A constant key must still equal its output column. Positions are resolved by now.
+        if let Expr::GroupingSets(sets) | Expr::Rollup(sets) | Expr::Cube(sets) = expr {
+            sets.iter_mut().flatten().for_each(|key| self.wrap_output(key));
+        }
         match &*expr {
             Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, data_type, .. } => {
                 let declared = Declared::from_sql(data_type)?;

@@ -1,5 +1,5 @@
 //! Rewrites PostgreSQL's spellings of definitions into those that the parser and the planner know.
-use ancho_core::ignored::note;
+use ancho_core::{dialect::SqlDialect, ignored::note};
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
 use super::is;
@@ -16,8 +16,9 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
         .filter(|t| !matches!(t, Token::Whitespace(_) | Token::SemiColon))
         .collect();
     for at in 0..words.len() {
+        let is_type = SqlDialect::parsing().is_postgresql() || precede_a_type(&words[..at]);
         match &mut words[at..] {
-            [name, varying, ..] if is(name, &["character", "char"]) && is(varying, &["varying"]) => {
+            [name, varying, ..] if is_type && is(name, &["character", "char"]) && is(varying, &["varying"]) => {
                 (**name, **varying) = (Token::make_keyword("VARCHAR"), BLANK);
             }
             [name, Token::LParen, Token::Number(..), Token::RParen, ..] if is(name, &["character"]) => {
@@ -48,5 +49,16 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
             }
         }
         _ => {}
+    }
+}
+
+/// Elsewhere, `character varying` is a name and its alias.
+fn precede_a_type(words: &[&mut Token]) -> bool {
+    let (Some(first), Some(last)) = (words.first(), words.last()) else { return false };
+    let defines = is(first, &["create", "alter"]) && !is(last, &["select", "distinct", "from", "join"]);
+    match &**last {
+        Token::DoubleColon | Token::LParen => true,
+        Token::Word(_) => defines || is(last, &["as"]),
+        _ => false,
     }
 }

@@ -1,4 +1,5 @@
 //! PostgreSQL's spellings that the parser does not know, as others that it does.
+use ancho_core::dialect::SqlDialect;
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan},
@@ -108,7 +109,8 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
             }
             _ => return None,
         },
-        _ => return split_operator(next),
+        // In `ancho`, a name may end with `#` or `@`.
+        _ => return split_operator(next).filter(|_| SqlDialect::parsing().is_postgresql()),
     })
 }
 
