@@ -1,4 +1,7 @@
 //! The setting `dialect`: PostgreSQL's answers where it is set, and the released ones elsewhere.
+use std::collections::HashMap;
+
+use ancho_common::dialect::Declared;
 use ancho_integration::{
     client::{Client as Flight, first_column},
     cluster::in_process::ClusterBuilder,
@@ -6,6 +9,7 @@ use ancho_integration::{
     run, turns,
 };
 use anyhow::Result;
+use arrow::datatypes::{DataType, Field};
 use futures::future::join_all;
 use tokio_postgres::Client;
 
@@ -138,5 +142,17 @@ mod full {
             python(&["generator.postgresql", "--url", cluster.postgres_url().as_str(), "--statements", "200"]).await?;
             cluster.stop().await
         });
+    }
+}
+
+#[test]
+fn stored_column_metadata_keeps_its_type() {
+    let stored: HashMap<String, HashMap<String, String>> =
+        serde_json::from_str(include_str!("../../../fixtures/dialect/column_metadata.json")).unwrap();
+    for declared in [Declared::Char(3), Declared::Jsonb, Declared::VarChar(None), Declared::VarChar(Some(5))] {
+        let plain = Field::new("c", DataType::Utf8View, true);
+        let column = plain.clone().with_metadata(stored[&declared.to_string()].clone());
+        assert_eq!(Declared::of(&column), Some(declared));
+        assert_eq!(declared.mark(plain), column);
     }
 }
