@@ -17,10 +17,10 @@ use std::{
 use ancho_common::{
     disk::Disk,
     error::{Error, Result},
-    functions::vectorized::views::compacted,
+    functions::vectorized::views::compact_batch,
 };
 use arrow::{
-    array::{RecordBatch, RecordBatchOptions},
+    array::RecordBatch,
     ipc::{reader::StreamReader, writer::StreamWriter},
 };
 use datafusion::common::utils::memory::get_record_batch_memory_size;
@@ -190,12 +190,7 @@ impl SpoolFile {
         let output = BufWriter::with_capacity(32 << 10, self);
         let mut writer = StreamWriter::try_new(output, batches[0].schema_ref()).map_err(failed)?;
         for batch in batches {
-            let mut columns = Vec::new();
-            for column in batch.columns() {
-                columns.push(compacted(column)?.unwrap_or_else(|| Arc::clone(column)));
-            }
-            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-            writer.write(&RecordBatch::try_new_with_options(batch.schema(), columns, &options)?).map_err(failed)?;
+            writer.write(&compact_batch(batch)?).map_err(failed)?;
         }
         writer.finish().and_then(|()| writer.flush()).map_err(failed)?;
         Ok(start..self.length.load(Relaxed))

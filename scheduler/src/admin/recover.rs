@@ -110,11 +110,8 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
         ));
     }
     // Left to the command, this would empty a partition whose owner fails in between.
-    if let Some(owner) = state.serving_owner(partition).filter(|_| partition.version > 0) {
-        return Err(Error::conflict(format!(
-            "partition {} of table {} is served by executor {}; nothing was given up",
-            partition.key, table.name, owner.url
-        )));
+    if partition.version > 0 {
+        state.check_lost(table, partition)?;
     }
     let older = if wanted.empty || partition.version == 0 {
         Ok(None)

@@ -68,7 +68,8 @@ impl StatementContext {
             let plan = self.plan_part(&mut attempt, &state, sql, row, part).await?;
             let schema = attempt.announced(&plan)?;
             let stream = attempt.stream(plan.clone()).await;
-            let resumption = self.resumption((&attempt, &state), Call { sql, parameters: row }, &plan);
+            let resumption =
+                |attempt: &Attempt| self.resumption((attempt, &state), Call { sql, parameters: row }, &plan);
             delivered(schema, stream, attempt, resumption).await
         })
         .await

@@ -103,7 +103,7 @@ pub fn buckets(version: u32, values: &ArrayRef, buckets: u32) -> Result<Int32Arr
     }
     let bucket = |hash: u64| -> i32 {
         // Below MAX_BUCKETS, so it fits.
-        i32::try_from(hash % n).unwrap_or(0)
+        i32::try_from(number_hash::remainder(hash, n)).unwrap_or(0)
     };
     let hashes = hashes(version, values)?;
     Ok(hashes.into_iter().map(|h| h.map_or(0, bucket)).collect::<Vec<i32>>().into())
@@ -118,7 +118,7 @@ pub(super) fn row_buckets(version: u32, columns: &[&ArrayRef], buckets: u32) -> 
             *all = xxh64(&own.unwrap_or(0).to_le_bytes(), *all);
         }
     }
-    let bucket = |hash: u64| i32::try_from(hash % u64::from(buckets.max(1))).unwrap_or(0);
+    let bucket = |hash: u64| i32::try_from(number_hash::remainder(hash, u64::from(buckets.max(1)))).unwrap_or(0);
     Ok(Int32Array::from_iter_values(combined.into_iter().map(bucket)))
 }
 

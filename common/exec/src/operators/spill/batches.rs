@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_core::ipc::string_views::{self, held_bytes};
-use ancho_semantics::functions::vectorized::views::compacted;
+pub(in crate::operators) use ancho_semantics::functions::vectorized::views::compact_batch as compact;
 use arrow::{
     array::{Array, ArrayData, RecordBatch, RecordBatchOptions},
     compute::interleave,
@@ -37,13 +37,6 @@ fn nested_text(data: &ArrayData) -> usize {
         DataType::Utf8View | DataType::BinaryView => data.buffers().iter().skip(1).map(|buffer| buffer.len()).sum(),
         _ => data.child_data().iter().map(nested_text).sum(),
     }
-}
-
-/// The batch with view arrays that keep little more text alive than they refer to.
-pub(in crate::operators) fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
-    let columns = batch.columns().iter().map(|column| Ok(compacted(column)?.unwrap_or_else(|| Arc::clone(column))));
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    Ok(RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_>>()?, &options)?)
 }
 
 /// One batch of the rows at `rows`, each a batch's index and a row in it. `batches` must not be empty.
