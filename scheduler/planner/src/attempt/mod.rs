@@ -271,7 +271,7 @@ impl Attempt {
     /// The distributed plan of an optimized plan, or of a part of one.
     async fn distributed(&self, plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = rules::finish_logical(plan, &self.session)?;
-        gather::check(&plan, &self.session)?;
+        gather::check_with(&plan, &self.session, crate::catalog::postgres::has_call)?;
         let fitted = fitted_session::fit(&self.session, &plan, costs.map(|(_, (_, estimator))| estimator))?;
         let session = fitted.as_deref().unwrap_or(&self.session);
         let selected = match costs {

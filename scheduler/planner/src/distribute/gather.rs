@@ -25,23 +25,25 @@ use datafusion::{
 };
 
 use super::topology::Topology;
-use crate::{
-    catalog::postgres,
-    refusal::{PlanError, PlanResult, Replan},
-};
+use crate::refusal::{PlanError, PlanResult, Replan};
 
 /// Refuses to distribute a finished logical plan that would come out wrong, so that it is planned again in one piece.
 ///
 /// # Errors
 /// The plan has such a part and the session does not gather.
 pub fn check(plan: &LogicalPlan, session: &SessionState) -> PlanResult<()> {
-    if session.config().get_extension::<Topology>().is_some_and(|t| t.gather) || !needs_one_piece(plan)? {
+    check_with(plan, session, |_| false)
+}
+
+/// The same, also for a plan with an expression that only a scheduler can evaluate.
+pub(crate) fn check_with(plan: &LogicalPlan, session: &SessionState, is_local: fn(&Expr) -> bool) -> PlanResult<()> {
+    if session.config().get_extension::<Topology>().is_some_and(|t| t.gather) || !needs_one_piece(plan, is_local)? {
         return Ok(());
     }
     Err(PlanError::refused(Replan::InOnePiece, "a part of it would come out wrong when it is spread"))
 }
 
-fn needs_one_piece(plan: &LogicalPlan) -> Result<bool> {
+fn needs_one_piece(plan: &LogicalPlan, is_local: fn(&Expr) -> bool) -> Result<bool> {
     let mut found = false;
     plan.apply_with_subqueries(|node| {
         let exprs: &[Expr] = match node {
@@ -53,7 +55,7 @@ fn needs_one_piece(plan: &LogicalPlan) -> Result<bool> {
             found |= expr.exists(|e| Ok(is_reduced_window(e) || groups_by_nothing(e)))?;
         }
         node.apply_expressions(|expr| {
-            found |= postgres::has_call(expr);
+            found |= is_local(expr);
             Ok(TreeNodeRecursion::Continue)
         })?;
         Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
