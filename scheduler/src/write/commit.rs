@@ -173,7 +173,8 @@ impl Writer {
                 (Some(definitions), Some(request)) => {
                     Command::CommitDefinitions { definitions, parts: own.parts(), request }
                 }
-                (_, request) => Command::CommitTransaction { parts: own.parts(), request },
+                (Some(_), None) => return Err(Error::internal("DDL is committed without a request")),
+                (None, request) => Command::CommitTransaction { parts: own.parts(), request },
             };
             let command = coordinator.proposal(command, self.attachments(&validation, Vec::new()));
             let answer = propose(&self.node, command).await;
