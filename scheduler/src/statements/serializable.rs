@@ -129,14 +129,21 @@ impl StatementContext {
         if self.transaction().is_none_or(|own| own.isolation(self.default_isolation()) == Isolation::Serializable) {
             return Ok(());
         }
-        let mut follows_for = false;
+        // Of each open parenthesis: whether `FOR` precedes a length in it.
+        let (mut takes_length, mut follows_name, mut follows_for) = (Vec::new(), false, false);
         for token in ancho_common::sql_text::significant(sql) {
             if follows_for && ["update", "share", "no", "key"].iter().any(|word| token.is(word)) {
                 return Err(Error::unsupported(
                     "FOR UPDATE and FOR SHARE need a SERIALIZABLE transaction: no row is ever locked",
                 ));
             }
-            follows_for = token.is("for");
+            if token.is("(") {
+                takes_length.push(follows_name);
+            } else if token.is(")") {
+                takes_length.pop();
+            }
+            follows_name = ["substring", "substr", "overlay"].iter().any(|name| token.is(name));
+            follows_for = token.is("for") && takes_length.last() != Some(&true);
         }
         Ok(())
     }

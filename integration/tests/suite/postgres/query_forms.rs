@@ -14,6 +14,9 @@ const CASES: &[(&str, &str)] = &[
     ("ROLLBACK", ""),
     ("SELECT j#>'{a}' FROM (SELECT '{\"a\": 1}'::json AS j) t", "1"),
     ("SELECT 1 AS x, q FROM (VALUES (5)) t(q) GROUP BY GROUPING SETS (1, 2) ORDER BY q", "NULL|5 1|NULL"),
+    ("CREATE TABLE c (a INT, CONSTRAINT mine CHECK (a IS NOT NULL))", ""),
+    ("ALTER TABLE c ALTER a DROP NOT NULL", ""),
+    ("INSERT INTO c VALUES (NULL)", "23514"),
     // The released results.
     ("SET dialect = 'ancho'", ""),
     ("SELECT generate_series(1, 3)", "{1,2,3}"),
@@ -21,6 +24,10 @@ const CASES: &[(&str, &str)] = &[
     ("SELECT TRY_CAST('1/2/2023' AS DATE), to_json(ARRAY['{}'::json])", "NULL|[\"{}\"]"),
     ("SELECT character varying, 2::character varying FROM (SELECT 1 AS character) t", "1|2"),
     ("SELECT n#>'[a' FROM (SELECT 'z' AS n#) t", "t"),
+    ("SELECT 1 AS current_schema, current_schema + 1", "1|2"),
+    ("SELECT '2020-01-05 10:00'::timestamp(0) - '2020-01-05 09:59:59.5'", "00:00:00.5"),
+    ("SELECT ARRAY(SELECT 1 AS x UNION ALL SELECT 2 ORDER BY -x)", "0A000"),
+    ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT substring('abc' FROM 1 FOR no) FROM (SELECT 2 AS no) t", "ab"),
 ];
 
 #[test]

@@ -33,6 +33,9 @@ pub(super) fn array(query: &Query) -> Result<Expr> {
         _ => Vec::new(),
     };
     for key in keys {
+        if query.body.as_select().is_none() && !matches!(key.expr, Expr::Identifier(_) | Expr::Value(_)) {
+            return Err(Error::unsupported("this ARRAY(…) can be ordered only by its column"));
+        }
         let mut column = 1;
         if let SetExpr::Select(select) = query.body.as_mut()
             && !is_output(&key.expr, select)

@@ -73,7 +73,14 @@ impl VisitorMut for Forms {
     type Break = ();
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        self.has_no_columns &= select.from.is_empty();
+        let is_shadowed = select.projection.iter().any(|item| match item {
+            SelectItem::ExprWithAlias { expr: Expr::Identifier(name), .. } if self.session_function(name).is_some() => {
+                false
+            }
+            SelectItem::ExprWithAlias { alias, .. } => self.session_function(alias).is_some(),
+            _ => false,
+        });
+        self.has_no_columns &= select.from.is_empty() && !is_shadowed;
         for item in &mut select.projection {
             if let SelectItem::UnnamedExpr(Expr::Identifier(name)) = &*item
                 && let Some(called) = self.session_function(name)

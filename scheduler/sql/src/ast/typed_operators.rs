@@ -11,7 +11,7 @@ use ancho_core::{
     walk::Walk,
 };
 use ancho_semantics::functions::json;
-use arrow::datatypes::{DataType, IntervalUnit};
+use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 use datafusion::{
     common::{Column, DFSchema},
     error::Result as DfResult,
@@ -298,6 +298,9 @@ fn type_literal(literal: &mut Planned, op: &BinaryOperator, other: &Planned, sch
         (Multiply | Divide, _) if is_span(&beside) => DataType::Float64,
         (_, DataType::Duration(_)) | (Plus | Minus, DataType::Interval(_)) => INTERVAL,
         (Plus, DataType::Timestamp(..) | DataType::Time64(_)) => INTERVAL,
+        (Minus, DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone)) => {
+            DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
+        }
         (Minus, DataType::Timestamp(..) | DataType::Date32 | DataType::Time64(_)) => beside,
         _ if !computes || !beside.is_numeric() => return,
         // The literal keeps its own digits.

@@ -92,7 +92,9 @@ impl Edit {
                         "column {column} was created as NOT NULL or as a key; DROP NOT NULL only undoes SET NOT NULL"
                     )));
                 }
-                change.constraints.named.retain(|_, found| !(found.rejects_null() && found.columns.contains(column)));
+                change.constraints.named.retain(|name, found| {
+                    !(name.ends_with("_not_null") && found.rejects_null() && found.columns.contains(column))
+                });
             }
             Self::DropIndex(name) => drop_index(table, &mut change, name),
         }

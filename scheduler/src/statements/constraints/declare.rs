@@ -256,15 +256,18 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
 /// The text that keeps the meaning which an expression has in the session's dialect.
 fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
     let (sql, dialect) = (to_sql(expr), SqlDialect::of(session.config()));
-    if !dialect.is_postgresql()
-        || matches!(expr, SqlExpr::Function(call) if call.name.to_string() == SqlDialect::FUNCTION)
+    let names_dialect = |part: &SqlExpr| matches!(part, SqlExpr::Function(call) if call.name.to_string().eq_ignore_ascii_case(SqlDialect::FUNCTION));
+    let found =
+        walk_expressions(
+            expr,
+            |part| if names_dialect(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
+        );
+    if (dialect.is_postgresql() || found.is_break())
+        && let Some(topology) = session.config().get_extension::<Topology>()
     {
-        return Ok(sql);
-    }
-    if let Some(topology) = session.config().get_extension::<Topology>() {
         topology.state.require(ClusterVersion::V3, "a stored expression in the dialect postgresql")?;
     }
-    Ok(dialect.expression(&sql))
+    Ok(if dialect.is_postgresql() && !names_dialect(expr) { dialect.expression(&sql) } else { sql })
 }
 
 /// A stored expression runs for every writer, so it reads no table and has no parameter.
