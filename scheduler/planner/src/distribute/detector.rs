@@ -10,6 +10,10 @@ const LATE_TICKS: u32 = SILENT_TICKS / 2;
 const FAILURE_TICKS: u32 = LATE_TICKS - 1;
 /// The ticks for a first answer. After a start of the whole cluster, the state has executors up that are not yet.
 const FIRST_TICKS: u32 = 25;
+/// Each tick of an executor's recent delay gives it so many more, since overload announces itself by slow answers.
+const DELAY_FACTOR: u32 = 3;
+/// After so many ticks a delay counts half.
+const DELAY_HALF_LIFE: u32 = 150;
 /// For so many ticks an executor that went down stays a suspect. By then keep-alive has ended all calls to it.
 const DOWN_TICKS: u32 = 100;
 
@@ -24,6 +28,11 @@ struct Record {
     missed: Option<u32>,
     /// It went silent while most others answered.
     is_suspect: bool,
+    /// A probe has failed since its last answer.
+    has_failed: bool,
+    /// The most ticks that a recent answer took, and the ticks since.
+    delay: u32,
+    delay_age: u32,
     /// It was late since the links were last probed.
     was_late: bool,
     /// Ticks since it was last up.
@@ -36,7 +45,28 @@ impl Record {
     }
 
     fn is_silent(&self) -> bool {
-        self.missed >= Some(if self.has_answered { SILENT_TICKS } else { FIRST_TICKS })
+        let limit = match (self.has_answered, self.has_failed) {
+            (false, _) => FIRST_TICKS,
+            (true, true) => SILENT_TICKS,
+            (true, false) => FIRST_TICKS.min(SILENT_TICKS + DELAY_FACTOR * self.delay),
+        };
+        self.missed >= Some(limit)
+    }
+
+    fn answered(&mut self) {
+        // An outage says nothing about load.
+        let was_running = self.has_answered && !self.has_failed && !self.is_silent();
+        if let Some(delay) = self.missed.filter(|delay| was_running && *delay >= self.delay) {
+            (self.delay, self.delay_age) = (delay, 0);
+        }
+        (self.has_answered, self.has_failed, self.missed) = (true, false, None);
+    }
+
+    fn age_delay(&mut self) {
+        self.delay_age += 1;
+        if self.delay_age >= DELAY_HALF_LIFE {
+            (self.delay, self.delay_age) = (self.delay / 2, 0);
+        }
     }
 }
 
@@ -45,6 +75,8 @@ impl Record {
 pub(super) struct Detector {
     executors: BTreeMap<ExecutorId, Record>,
     broken: Vec<Link>,
+    /// The links that failed in the last round. One with a slow end must fail twice.
+    failed_links: Vec<Link>,
 }
 
 impl Detector {
@@ -61,6 +93,7 @@ impl Detector {
         for (id, incarnation) in live {
             let new = || Record { incarnation: (*incarnation).to_owned(), was_late: true, ..Record::default() };
             let record = self.executors.entry((*id).clone()).or_insert_with(new);
+            record.age_delay();
             let counts = is_on_time || record.is_suspect;
             record.missed = record.missed.map(|missed| if counts { missed.saturating_add(1) } else { 0 });
             record.was_late |= record.is_late() || !is_on_time;
@@ -89,13 +122,14 @@ impl Detector {
     /// Returns whether it was a suspect.
     pub(super) fn answered(&mut self, id: &ExecutorId) -> bool {
         self.executors.get_mut(id).is_some_and(|record| {
-            (record.has_answered, record.missed) = (true, None);
+            record.answered();
             std::mem::take(&mut record.is_suspect)
         })
     }
 
     pub(super) fn failed(&mut self, id: &ExecutorId) {
         if let Some(record) = self.executors.get_mut(id).filter(|record| record.has_answered) {
+            record.has_failed = true;
             record.missed = record.missed.map(|missed| missed.saturating_add(FAILURE_TICKS));
         }
     }
@@ -112,11 +146,14 @@ impl Detector {
     pub(super) fn end_links(&mut self, mut broken: Vec<Link>) {
         let is_prompt = |id: &ExecutorId| self.executors.get(id).is_some_and(|record| !record.was_late);
         broken.retain(|link| self.broken.contains(link) || (is_prompt(&link.0) && is_prompt(&link.1)));
-        self.broken = broken;
+        let is_fast = |id: &ExecutorId| self.executors.get(id).is_some_and(|record| record.delay == 0);
+        let is_sure = |link: &&Link| self.failed_links.contains(link) || (is_fast(&link.0) && is_fast(&link.1));
+        self.broken = broken.iter().filter(is_sure).cloned().collect();
+        self.failed_links = broken;
     }
 
     pub(super) fn has_broken_links(&self) -> bool {
-        !self.broken.is_empty()
+        !self.failed_links.is_empty()
     }
 
     /// The silent executors, and one end of each broken link.
@@ -188,9 +225,37 @@ mod tests {
         }
     }
 
+    /// `c` has answered after two ticks.
+    fn overloaded() -> Detector {
+        let mut detector = healthy();
+        run(&mut detector, 2, "ab", true);
+        run(&mut detector, 1, "abc", true);
+        detector
+    }
+
+    #[test]
+    fn slow_answers_extend_the_timeout_for_a_while() {
+        let mut detector = overloaded();
+        for limit in [12, 9, 6] {
+            assert_eq!(run(&mut detector, limit - 1, "ab", true), "", "{limit}");
+            assert_eq!(run(&mut detector, 1, "ab", true), "c", "{limit}");
+            run(&mut detector, DELAY_HALF_LIFE, "abc", true);
+        }
+    }
+
+    #[test]
+    fn a_link_with_a_slow_end_must_fail_twice() {
+        let mut detector = overloaded();
+        for expected in ["", "c"] {
+            detector.begin_links();
+            detector.end_links(vec![(id('a'), id('c'))]);
+            assert_eq!(run(&mut detector, 1, "abc", true), expected);
+        }
+    }
+
     #[test]
     fn two_failed_probes_make_a_suspect_unless_it_never_answered() {
-        for (mut detector, suspect) in [(healthy(), "c"), (Detector::default(), "")] {
+        for (mut detector, suspect) in [(healthy(), "c"), (overloaded(), "c"), (Detector::default(), "")] {
             for expected in ["", suspect] {
                 detector.sent(&id('c'));
                 detector.failed(&id('c'));
