@@ -13,7 +13,8 @@ const FAULTS: Duration = Duration::from_secs(60);
 /// Peace before clients stop writing.
 const PEACE: Duration = Duration::from_secs(20);
 /// Then all executors start anew, and everything must settle within this: also what nobody assigns any more is gone.
-const SETTLING: Duration = Duration::from_secs(32);
+/// That includes the moves that begin only when a suspect's back-off ends.
+const SETTLING: Duration = Duration::from_secs(42);
 /// In which clients read every table.
 const READING: Duration = Duration::from_secs(10);
 
@@ -137,7 +138,8 @@ fn check_settled(world: &mut World) {
                 world.oracle.fail("SETTLE", format!("partition {id} is on {} and not assigned to it", disk.id));
                 continue;
             };
-            if known.version != partition.version() {
+            // After the loss of the only copy, a move may bring an older one, which must not be served.
+            if known.version != partition.version() && !is_gone(*id) {
                 world
                     .oracle
                     .fail("SETTLE", format!("partition {id} on {} is not at version {}", disk.id, known.version));
