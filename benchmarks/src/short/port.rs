@@ -83,7 +83,7 @@ impl ShortBench {
                 rates[at].push(rate);
             }
         }
-        self.medians(&line(&format!("prepared {what}"), CLIENTS), &rates, aim);
+        self.report(&line(&format!("prepared {what}"), CLIENTS), &rates, aim);
         Ok(counts)
     }
 
@@ -101,13 +101,15 @@ impl ShortBench {
                 side.psql("DROP TABLE copied").await?;
             }
         }
-        self.medians(&format!("rows of COPY in, {format}"), &inward, 1.0);
-        self.medians(&format!("rows of COPY out, {format}"), &outward, 1.0);
+        self.report(&format!("rows of COPY in, {format}"), &inward, 1.0);
+        self.report(&format!("rows of COPY out, {format}"), &outward, 1.0);
         Ok(())
     }
 
-    fn medians(&mut self, name: &str, [ours, theirs]: &[Vec<f64>; 2], aim: f64) {
+    /// The medians, which have the aim, and the first runs.
+    fn report(&mut self, name: &str, [ours, theirs]: &[Vec<f64>; 2], aim: f64) {
         self.findings.rate(name, percentile(ours, 50), ("postgres", percentile(theirs, 50)), Some(aim));
+        self.findings.rate(&format!("{name}, first run"), ours[0], ("postgres", theirs[0]), None);
     }
 }
 

@@ -1,5 +1,6 @@
 """The options and errors of COPY, its place in transactions, and psql's `\\copy`."""
 
+import struct
 import subprocess
 import tempfile
 from pathlib import Path
@@ -17,6 +18,18 @@ INWARD = [
     ("c FROM STDIN CSV HEADER QUOTE '''' ESCAPE E'\\\\' FORCE NOT NULL \"D\"", b"x\n7,'a\\'\\b',\n"),
     ("c FROM STDIN (FORMAT 'csv', FORCE_NULL (s), NULL 'x', ENCODING 'utf-8')", b'8,"x","x"\n'),
     ("BINARY c (k) FROM STDIN", HEADER + b"\0\1\0\0\0\4\0\0\0\x09"),
+    ("c FROM STDIN CSV", b'"10","a,\r","b"\r\n11,"a"b,""""\r\n'),
+    ("c FROM STDIN", b"12\t\\Na\t\\N\r\n"),
+    ("c (k, s) FROM STDIN", b"20\t\\xc3\n21\t\\xa9\n"),
+    ("c (k, s) FROM STDIN", b"20\ta\\0\n"),
+    ("v (f) FROM STDIN", b"-1.5e300\nNaN\ninf\n0e-400\n"),
+    ("v (f) FROM STDIN", b"1e-400\n"),
+    ("v (t, whole) FROM STDIN", b"2024-01-01 00:00:00.0000025\t1999-01-01 00:00:00.5\n"),
+    ("v (t, whole) FROM STDIN", b"1024-01-01 00:00:00.1234567\t2001-01-01 00:00:00.4999996\n"),
+    *[
+        ("v (n) FROM STDIN BINARY", HEADER + struct.pack("!hi6h", 1, 12, 2, 0, 0x4000, 4, whole, fraction))
+        for whole, fraction in ((1, 2300), (1, 2350), (999, 9950), (1000, 100))
+    ],
     ("c FROM STDIN", b""),
     ("c (k) FROM STDIN", b"20\n1\n"),
     ("c (k) FROM STDIN", b"20\n20\n"),
@@ -52,6 +65,9 @@ OUTWARD = [
     "(DELETE FROM c WHERE k = 9 RETURNING k) TO STDOUT",
     "(DELETE FROM c) TO STDOUT",
     "(SELECT 1 / (k - k) FROM c) TO STDOUT",
+    *[f"v TO STDOUT CSV DELIMITER '{delimiter}'" for delimiter in ",-+.: 1eNy"],
+    "v TO STDOUT CSV NULL 'NaN'",
+    "v TO STDOUT DELIMITER ':'",
     "missing TO STDOUT",
 ]
 
@@ -89,6 +105,7 @@ def observe(url: str) -> Observations:
             "CREATE TABLE c (k int PRIMARY KEY CHECK (k > 0), s text, \"D\" varchar(3) DEFAULT 'd-d',"
             " g int GENERATED ALWAYS AS (k * 2) STORED)"
         )
+        cursor.execute("CREATE TABLE v (f float8, t timestamp, whole timestamp(0), n numeric(5, 2))")
         for sql, data in INWARD:
             yield f"{sql} with {data!r}", outcome(cursor, sql, data)
         for sql in OUTWARD:
@@ -97,4 +114,4 @@ def observe(url: str) -> Observations:
         with tempfile.TemporaryDirectory() as directory:
             yield "psql", subprocess.check_output(["bash", "-ec", recipe("COPY")], cwd=directory)
             yield "its file", Path(directory, "large.csv").read_text()
-        cursor.execute("DROP TABLE c, cities")
+        cursor.execute("DROP TABLE c, v, cities")

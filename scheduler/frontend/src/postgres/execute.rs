@@ -113,7 +113,8 @@ impl Connection {
 
     async fn open(&mut self, planned: &Planned, handle: StatementHandle) -> Result<State> {
         let (statements, mut meter) = (self.statements(), StatementMeter::start(FRONTEND, Measured::Query));
-        let started = self.wire.unless_cancelled(&self.cancel.token, Box::pin(statements.run(handle))).await;
+        let query = Box::pin(statements.run_query(planned.text.clone(), handle));
+        let started = self.wire.unless_cancelled(&self.cancel.token, query).await;
         let result = started.inspect_err(|failure| meter.fail(failure.kind))?;
         if planned.columns.as_ref().is_some_and(|columns| columns.fields().len() != result.schema.fields().len()) {
             return Err(Failure::changed_result());
@@ -124,7 +125,8 @@ impl Connection {
     async fn update(&mut self, planned: &Planned, handle: StatementHandle) -> Result<Started> {
         let (statements, mut meter) = (self.statements(), StatementMeter::start(FRONTEND, Measured::Update));
         // A cancel request reaches the write itself, which alone knows whether it has committed.
-        let applied = self.wire.while_open(Box::pin(statements.apply(handle, RequestId::default(), usize::MAX))).await;
+        let update = Box::pin(statements.apply_one(planned.text.clone(), handle, RequestId::default(), usize::MAX));
+        let applied = self.wire.while_open(update).await;
         let done = applied.inspect_err(|failure| meter.fail(failure.kind))?;
         self.cancel.reset();
         if let Some(returned) = done.parameters {
@@ -250,14 +252,13 @@ impl Connection {
             Transfer::Out(mut rows) => {
                 meter.measure(Measured::Query);
                 wire.send(CopyOutResponse::new(format, columns, formats))?;
-                let (mut data, mut has_more) = (Vec::new(), true);
-                while has_more {
-                    has_more = wire.unless_cancelled(cancel, rows.next(&mut data)).await?;
-                    wire.output.append(&mut data);
+                while let Some(batch) = wire.unless_cancelled(cancel, rows.next()).await? {
+                    rows.write(&batch, &mut wire.output)?;
                     wire.flush_if_full().await?;
                 }
+                let count = rows.finish(&mut wire.output)?;
                 wire.send(CopyDone::new())?;
-                Ok(rows.rows())
+                Ok(count)
             }
         }
     }

@@ -5,6 +5,7 @@ use std::{
 };
 
 use arrow::datatypes::ArrowNativeTypeOp;
+use uuid::Uuid;
 
 /// From 1970-01-01 to 2000-01-01, where the server counts from.
 pub(super) const EPOCH_DAYS: i32 = 10_957;
@@ -29,6 +30,7 @@ impl From<fmt::Error> for BadValue {
 pub type Decoded<T> = Result<T, BadValue>;
 
 /// Takes `N` bytes off the front.
+#[inline]
 pub fn take<const N: usize>(bytes: &mut &[u8]) -> Decoded<[u8; N]> {
     let (first, rest) = bytes.split_first_chunk::<N>().ok_or(BadValue::Malformed)?;
     *bytes = rest;
@@ -36,6 +38,7 @@ pub fn take<const N: usize>(bytes: &mut &[u8]) -> Decoded<[u8; N]> {
 }
 
 /// Takes a value with a length prefix off the front; `None` is NULL.
+#[inline]
 pub fn take_value<'a>(bytes: &mut &'a [u8]) -> Decoded<Option<&'a [u8]>> {
     let Ok(length) = usize::try_from(i32::from_be_bytes(take(bytes)?)) else { return Ok(None) };
     let (value, rest) = bytes.split_at_checked(length).ok_or(BadValue::Malformed)?;
@@ -43,10 +46,12 @@ pub fn take_value<'a>(bytes: &mut &'a [u8]) -> Decoded<Option<&'a [u8]>> {
     Ok(Some(value))
 }
 
+#[inline]
 pub fn exactly<const N: usize>(bytes: &[u8]) -> Decoded<[u8; N]> {
     bytes.try_into().map_err(|_| BadValue::Malformed)
 }
 
+#[inline]
 pub fn date(bytes: &[u8]) -> Decoded<i32> {
     match i32::from_be_bytes(exactly(bytes)?) {
         i32::MIN | i32::MAX => Err(BadValue::Unrepresentable("an infinite date")),
@@ -54,6 +59,7 @@ pub fn date(bytes: &[u8]) -> Decoded<i32> {
     }
 }
 
+#[inline]
 pub fn time(bytes: &[u8]) -> Decoded<i64> {
     let micros = i64::from_be_bytes(exactly(bytes)?);
     if micros < 0 {
@@ -65,6 +71,7 @@ pub fn time(bytes: &[u8]) -> Decoded<i64> {
     }
 }
 
+#[inline]
 pub fn timestamp(bytes: &[u8]) -> Decoded<i64> {
     match i64::from_be_bytes(exactly(bytes)?) {
         i64::MIN | i64::MAX => Err(BadValue::Unrepresentable("an infinite timestamp")),
@@ -99,15 +106,17 @@ pub fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precision: u8
         if group.checked_ilog10().is_some_and(|log| exponent + log.cast_signed() >= i32::from(precision)) {
             return Err(BadValue::Unrepresentable("a number with too many digits"));
         }
-        let (shift, kept) = if exponent >= 0 {
-            (10_000, group)
-        } else {
-            let cut = 10_i32.pow(exponent.unsigned_abs().min(4));
-            if group % cut != 0 {
-                return Err(BadValue::Unrepresentable("a number with too many decimal places"));
-            }
-            (10_000 / cut, group / cut)
+        // Constant divisors need no division.
+        let (shift, kept, cut) = match exponent {
+            0.. => (10_000, group, 0),
+            -1 => (1000, group / 10, group % 10),
+            -2 => (100, group / 100, group % 100),
+            -3 => (10, group / 1000, group % 1000),
+            _ => (1, 0, group),
         };
+        if cut != 0 {
+            return Err(BadValue::Unrepresentable("a number with too many decimal places"));
+        }
         value = value.mul_wrapping(T::from(shift)).add_wrapping(T::from(kept));
     }
     if exponent > 0 {
@@ -117,12 +126,7 @@ pub fn numeric<T: ArrowNativeTypeOp + From<i32>>(mut bytes: &[u8], precision: u8
 }
 
 pub fn uuid(bytes: &[u8], out: &mut String) -> Decoded<()> {
-    for (index, byte) in exactly::<16>(bytes)?.into_iter().enumerate() {
-        if matches!(index, 4 | 6 | 8 | 10) {
-            out.push('-');
-        }
-        push_hex(byte, out);
-    }
+    out.push_str(Uuid::from_bytes(exactly(bytes)?).hyphenated().encode_lower(&mut Uuid::encode_buffer()));
     Ok(())
 }
 

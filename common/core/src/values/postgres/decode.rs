@@ -7,7 +7,10 @@ use std::{
 };
 
 use arrow::{
-    array::{Array, ArrayRef, BinaryArray, BooleanArray, PrimitiveBuilder, StringArray, StringViewBuilder},
+    array::{
+        Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanArray, PrimitiveBuilder, StringArray,
+        StringViewBuilder,
+    },
     compute::cast,
     datatypes::*,
 };
@@ -19,7 +22,7 @@ use super::{
     times,
 };
 use crate::{
-    runtime::error::{Condition, Error, Result, beyond_nanoseconds},
+    runtime::error::{Condition, Error, Refinement, Result, beyond_nanoseconds},
     values::{
         calendar::{
             instants::{DAY, SECOND, datetime, is_utc, nanoseconds, tick},
@@ -70,13 +73,13 @@ impl Decoder<'_> {
             Base::Oid | Base::Xid => self.integers::<UInt32Type>(values),
             Base::Bool | Base::Float4 | Base::Float8 | Base::Numeric => self.parsed(values),
             Base::Bytea => {
-                let texts: ArrayRef = Arc::new(StringArray::from(all_utf8(values)?));
+                let texts: ArrayRef = Arc::new(all_utf8(values)?);
                 literals::read(&texts, &DataType::Binary, false, |_, _| None).map_err(as_bad_text)
             }
             Base::Date => self
                 .times::<Date32Type>(values, |text| times::timestamp(text)?.0.div_euclid(DAY.into()).try_into().ok()),
             Base::Time => self.times::<Time64MicrosecondType>(values, |text| {
-                Some((times::time(text)? + 500) / 1000).filter(|micros| *micros < binary::DAY)
+                rounded(times::time(text)?.into(), 1000).filter(|micros| *micros < binary::DAY)
             }),
             Base::Timestamp | Base::TimestampTz => self.timestamps(values),
             Base::Interval => self.times::<IntervalMonthDayNanoType>(values, times::interval),
@@ -100,7 +103,7 @@ impl Decoder<'_> {
             Base::Float4 => self.fixed::<Float32Type>(values, |bytes| exactly(bytes).map(f32::from_be_bytes)),
             Base::Float8 => self.fixed::<Float64Type>(values, |bytes| exactly(bytes).map(f64::from_be_bytes)),
             Base::Numeric => self.binary_decimals(values),
-            Base::Bytea => Ok(Arc::new(values.iter().map(Option::as_deref).collect::<BinaryArray>())),
+            Base::Bytea => Ok(Arc::new(gathered(values)?)),
             Base::Date => self.fixed::<Date32Type>(values, binary::date),
             Base::Time => self.fixed::<Time64MicrosecondType>(values, binary::time),
             Base::Timestamp | Base::TimestampTz => self.timestamps(values),
@@ -113,14 +116,17 @@ impl Decoder<'_> {
     }
 
     fn strings(self, values: &[Value<'_>]) -> Result<ArrayRef> {
+        if !matches!(self.pg_type.base, Base::Uuid | Base::Json | Base::Jsonb) {
+            return Ok(Arc::new(all_utf8(values)?));
+        }
         let mut strings = StringViewBuilder::with_capacity(values.len());
         for value in values {
-            strings.append_option(value.as_deref().map(|bytes| self.string(bytes)).transpose()?);
+            strings.append_option(value.as_deref().map(|bytes| self.uuid_or_json(bytes)).transpose()?);
         }
         if self.to.is_some() { Ok(Arc::new(strings.finish())) } else { Ok(cast(&strings.finish(), &DataType::Utf8)?) }
     }
 
-    fn string(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
+    fn uuid_or_json(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
         match (self.pg_type.base, self.format) {
             (Base::Uuid, Format::Binary) => {
                 let mut text = String::with_capacity(36);
@@ -128,12 +134,11 @@ impl Decoder<'_> {
                 Ok(Cow::Owned(text))
             }
             (Base::Uuid, Format::Text) => TextType::Uuid.parse(utf8(bytes)?).map_err(as_bad_text),
-            (Base::Json | Base::Jsonb, format) => {
+            (_, format) => {
                 // Only `jsonb` has this version byte, but a `JSONB` column of the dialect `ancho` is announced as `json`.
                 let text = bytes.strip_prefix(b"\x01").filter(|_| format == Format::Binary).unwrap_or(bytes);
                 TextType::Json.parse(utf8(text)?).map_err(as_bad_text)
             }
-            _ => utf8(bytes).map(Cow::Borrowed),
         }
     }
 
@@ -141,8 +146,7 @@ impl Decoder<'_> {
         self,
         values: &[Value<'_>],
     ) -> Result<ArrayRef> {
-        primitives::<T>(values, T::DATA_TYPE, |bytes| {
-            let text = utf8(bytes)?;
+        primitives::<T, _>(all_utf8(values)?.iter(), T::DATA_TYPE, |text| {
             text.trim_ascii().parse::<T::Native>().map_err(|cause| match cause.kind() {
                 IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => self.out_of_range(&quoted(text)),
                 _ => self.invalid(text),
@@ -160,11 +164,20 @@ impl Decoder<'_> {
             Some(to) => to,
             None => decimal_type(texts.iter().flatten().filter_map(|text| decimal_extent(text.trim_ascii())))?,
         };
-        parse_strings(texts.iter().copied(), &to).map_err(|bad| {
-            let text = texts.get(bad.row).copied().flatten().unwrap_or_default();
+        let parsed = parse_strings(texts.iter(), &to).map_err(|bad| {
+            let text = texts.iter().nth(bad.row).flatten().unwrap_or_default();
             let is_number = to.is_numeric() && text.trim_ascii().parse::<f64>().is_ok();
             if is_number { Error::out_of_range(bad.message) } else { self.invalid(text) }
-        })
+        })?;
+        if to.is_floating() {
+            let floats = cast(&parsed, &DataType::Float64)?;
+            let floats = floats.as_primitive::<Float64Type>().values().iter().enumerate();
+            let mut zeros = floats.filter(|(_, float)| **float == 0.0).map(|(row, _)| texts.value(row).trim_ascii());
+            if let Some(tiny) = zeros.find(|text| decimal_extent(text).is_some_and(|(whole, _)| whole < 0)) {
+                return Err(self.out_of_range(&quoted(tiny)));
+            }
+        }
+        Ok(parsed)
     }
 
     fn times<T: ArrowPrimitiveType>(
@@ -172,8 +185,7 @@ impl Decoder<'_> {
         values: &[Value<'_>],
         read: impl Fn(&str) -> Option<T::Native>,
     ) -> Result<ArrayRef> {
-        primitives::<T>(values, T::DATA_TYPE, |bytes| {
-            let text = utf8(bytes)?;
+        primitives::<T, _>(all_utf8(values)?.iter(), T::DATA_TYPE, |text| {
             read(text.trim_ascii()).ok_or_else(|| self.invalid(text))
         })
     }
@@ -185,11 +197,7 @@ impl Decoder<'_> {
             Some(DataType::Timestamp(unit, label)) => (*unit, label.clone()),
             _ => (TimeUnit::Microsecond, has_zone.then(|| Arc::from("+00:00"))),
         };
-        let instant = |bytes: &[u8]| -> Result<i128> {
-            if self.format == Format::Binary {
-                return Ok(nanoseconds(binary::timestamp(bytes).map_err(|cause| self.refused(cause))?, 1000));
-            }
-            let text = utf8(bytes)?;
+        let instant = |text: &str| -> Result<i128> {
             let (local, offset) = times::timestamp(text.trim_ascii()).ok_or_else(|| self.invalid(text))?;
             let offset = match (offset.filter(|_| has_zone), &zone) {
                 (Some(offset), _) => offset,
@@ -198,11 +206,17 @@ impl Decoder<'_> {
             };
             Ok(local - nanoseconds(offset.into(), SECOND))
         };
-        let step = i128::from(tick(unit));
-        let ticks = primitives::<Int64Type>(values, DataType::Int64, |bytes| {
-            i64::try_from((instant(bytes)? + step / 2).div_euclid(step))
-                .map_err(|_| if step == 1 { beyond_nanoseconds() } else { self.out_of_range("the value") })
-        })?;
+        let step = tick(unit);
+        let too_far = || if step == 1 { beyond_nanoseconds() } else { self.out_of_range("the value") };
+        let ticks = match self.format {
+            Format::Text => primitives::<Int64Type, _>(all_utf8(values)?.iter(), DataType::Int64, |text| {
+                rounded(instant(text)?, step).ok_or_else(too_far)
+            })?,
+            Format::Binary => primitives::<Int64Type, _>(slices(values), DataType::Int64, |bytes| {
+                let micros = binary::timestamp(bytes).map_err(|cause| self.refused(cause))?;
+                rounded(nanoseconds(micros, 1000), step).ok_or_else(too_far)
+            })?,
+        };
         Ok(cast(&ticks, &DataType::Timestamp(unit, label))?)
     }
 
@@ -211,67 +225,117 @@ impl Decoder<'_> {
         values: &[Value<'_>],
         read: impl Fn(&[u8]) -> Decoded<T::Native>,
     ) -> Result<ArrayRef> {
-        primitives::<T>(values, T::DATA_TYPE, |bytes| read(bytes).map_err(|cause| self.refused(cause)))
+        primitives::<T, _>(slices(values), T::DATA_TYPE, |bytes| read(bytes).map_err(|cause| self.refused(cause)))
     }
 
     fn binary_decimals(self, values: &[Value<'_>]) -> Result<ArrayRef> {
-        match decimal_type(values.iter().flatten().filter_map(|bytes| binary_extent(bytes).ok()))? {
-            to @ DataType::Decimal128(precision, scale) => primitives::<Decimal128Type>(values, to, |bytes| {
+        // Most values fit their column without rounding.
+        if let Some(Ok(exact)) = self.to.map(|to| self.exact_decimals(values, to.clone())) {
+            return Ok(exact);
+        }
+        self.exact_decimals(
+            values,
+            decimal_type(values.iter().flatten().filter_map(|bytes| binary_extent(bytes).ok()))?,
+        )
+    }
+
+    fn exact_decimals(self, values: &[Value<'_>], to: DataType) -> Result<ArrayRef> {
+        match to {
+            DataType::Decimal128(precision, scale) => primitives::<Decimal128Type, _>(slices(values), to, |bytes| {
                 binary::numeric::<i128>(bytes, precision, scale).map_err(|cause| self.refused(cause))
             }),
-            to @ DataType::Decimal256(precision, scale) => primitives::<Decimal256Type>(values, to, |bytes| {
+            DataType::Decimal256(precision, scale) => primitives::<Decimal256Type, _>(slices(values), to, |bytes| {
                 binary::numeric::<i256>(bytes, precision, scale).map_err(|cause| self.refused(cause))
             }),
             other => Err(Error::internal(format!("{other} is not a decimal"))),
         }
     }
 
+    #[cold]
     fn invalid(self, text: &str) -> Error {
         let has_only_numbers =
             text.contains(['-', ':']) && text.split(['-', ':', ' ', '.']).all(|part| part.parse::<u32>().is_ok());
-        let condition = match self.pg_type.category() {
-            'D' if has_only_numbers => Condition::DateTimeOverflow,
-            'D' | 'T' => Condition::BadDateTime,
-            _ => Condition::BadText,
+        let refinement = match self.pg_type.category() {
+            'D' if has_only_numbers => Refinement::DateTimeOverflow,
+            'D' | 'T' => Refinement::Of(Condition::BadDateTime),
+            _ => Refinement::BadText,
         };
-        Error::invalid(format!("{} is not a valid {}", quoted(text), self.pg_type.sql_name(-1))).with(condition)
+        Error::invalid(format!("{} is not a valid {}", quoted(text), self.pg_type.sql_name(-1))).refined(refinement)
     }
 
+    #[cold]
     fn out_of_range(self, what: &str) -> Error {
         Error::out_of_range(format!("{what} is out of range for {}", self.pg_type.sql_name(-1)))
     }
 
+    #[cold]
     pub(super) fn refused(self, cause: BadValue) -> Error {
         match cause {
             BadValue::Unrepresentable(what) => self.out_of_range(what),
             BadValue::Malformed => {
                 Error::invalid(format!("the bytes are not the binary form of {}", self.pg_type.sql_name(-1)))
-                    .with(Condition::BadBinary)
+                    .refined(Refinement::BadBinary)
             }
         }
     }
 }
 
-fn primitives<T: ArrowPrimitiveType>(
-    values: &[Value<'_>],
+fn primitives<T: ArrowPrimitiveType, V>(
+    values: impl ExactSizeIterator<Item = Option<V>>,
     to: DataType,
-    read: impl Fn(&[u8]) -> Result<T::Native>,
+    read: impl Fn(V) -> Result<T::Native>,
 ) -> Result<ArrayRef> {
     let mut builder = PrimitiveBuilder::<T>::with_capacity(values.len());
     for value in values {
-        builder.append_option(value.as_deref().map(&read).transpose()?);
+        match value {
+            Some(value) => builder.append_value(read(value)?),
+            None => builder.append_null(),
+        }
     }
     Ok(Arc::new(builder.finish().with_data_type(to)))
 }
 
-#[inline]
-pub(super) fn utf8(bytes: &[u8]) -> Result<&str> {
-    let text = str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0));
-    text.ok_or_else(|| Error::invalid("the text is not UTF-8, or has a zero byte").with(Condition::BadEncoding))
+fn slices<'a>(values: &'a [Value<'a>]) -> impl ExactSizeIterator<Item = Option<&'a [u8]>> {
+    values.iter().map(Option::as_deref)
 }
 
-fn all_utf8<'a>(values: &'a [Value<'_>]) -> Result<Vec<Option<&'a str>>> {
-    values.iter().map(|value| value.as_deref().map(utf8).transpose()).collect()
+fn gathered(values: &[Value<'_>]) -> Result<BinaryArray> {
+    let bytes: usize = values.iter().flatten().map(|value| value.len()).sum();
+    if i32::try_from(bytes).is_err() {
+        return Err(Error::invalid("the values of one batch exceed the limit of 2 GiB").with(Condition::LimitExceeded));
+    }
+    let mut builder = BinaryBuilder::with_capacity(values.len(), bytes);
+    slices(values).for_each(|value| builder.append_option(value));
+    Ok(builder.finish())
+}
+
+pub(super) fn utf8(bytes: &[u8]) -> Result<&str> {
+    str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0)).ok_or_else(bad_encoding)
+}
+
+/// Copying short values and checking them at once is faster than checking each.
+fn all_utf8(values: &[Value<'_>]) -> Result<StringArray> {
+    let texts = StringArray::try_from_binary(gathered(values)?).ok();
+    texts.filter(|texts| !texts.value_data().contains(&0)).ok_or_else(bad_encoding)
+}
+
+fn bad_encoding() -> Error {
+    Error::invalid("the text is not UTF-8, or has a zero byte").refined(Refinement::BadEncoding)
+}
+
+/// Nanoseconds as ticks of `step`. PostgreSQL rounds the fraction to microseconds as a double, and then rounds ties
+/// away from the year 2000.
+#[inline]
+fn rounded(nanos: i128, step: i64) -> Option<i64> {
+    // Dividing 128 bits is slow.
+    let near = i64::try_from(nanos).ok();
+    if step == 1 || near.is_some_and(|near| near % step == 0) {
+        return Some(near? / step);
+    }
+    let (seconds, fraction) = (nanos.div_euclid(SECOND.into()), nanos.rem_euclid(SECOND.into()) as f64 / 1e9);
+    let (micros, step) = (seconds * 1_000_000 + (fraction * 1e6).round_ties_even() as i128, i128::from(step / 1000));
+    let is_early = nanos < nanoseconds(binary::EPOCH_DAYS.into(), DAY);
+    (micros + (step - i128::from(is_early)) / 2).div_euclid(step).try_into().ok()
 }
 
 /// The narrowest type for numbers with so many digits before and after the point.

@@ -22,7 +22,7 @@ use crate::{
             instants::{datetime, is_utc, nanoseconds, tick},
             offsets::{offset_at, parse_zone},
         },
-        dialect::{Declared, NUMERIC},
+        dialect::{Declared, NUMERIC, QUOTIENT, quotient_scale},
     },
 };
 
@@ -33,6 +33,7 @@ pub struct Encoder {
     pg_type: PgType,
     format: Format,
     trims_decimals: bool,
+    is_quotient: bool,
     /// The characters that a `char(n)` is padded to.
     width: usize,
 }
@@ -106,6 +107,7 @@ impl Encoder {
             pg_type,
             format,
             trims_decimals: *array.data_type() == NUMERIC,
+            is_quotient: *array.data_type() == QUOTIENT,
             width: 0,
         })
     }
@@ -128,6 +130,18 @@ impl Encoder {
     #[must_use]
     pub fn is_null(&self, row: usize) -> bool {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
+    }
+
+    /// Whether `has` may hold for the text of a value. It must ask whether any byte is in some set.
+    pub fn may_have(&self, has: impl Fn(&[u8]) -> bool) -> bool {
+        match &self.values {
+            Values::Bytes(values) if self.pg_type.base != Base::Bytea => {
+                let offsets = values.value_offsets();
+                has(b" ") || has(&values.value_data()[offsets[0] as usize..offsets[values.len()] as usize])
+            }
+            Values::Bytes(_) | Values::Duration(..) | Values::Interval(_) | Values::List(..) => true,
+            _ => has(b"0123456789+-.:e NaN Infinity BC t f"),
+        }
     }
 
     /// Appends a value that is not NULL.
@@ -156,12 +170,16 @@ impl Encoder {
             Values::Unsigned(values) => print::integer(values[row], out),
             Values::Float4(values) => print::float4(values[row], out),
             Values::Float8(values) => print::float8(values[row], out),
-            Values::Decimal(values, scale) => self.decimal(itoa::Buffer::new().format(values[row]), *scale, out),
+            Values::Decimal(values, scale) => match i64::try_from(values[row]) {
+                Ok(narrow) => self.decimal(itoa::Buffer::new().format(narrow), *scale, out),
+                Err(_) => self.decimal(itoa::Buffer::new().format(values[row]), *scale, out),
+            },
             Values::WideDecimal(values, scale) => self.decimal(&values[row].to_string(), *scale, out),
             Values::Bytes(values) if self.pg_type.base == Base::Bytea => {
                 out.extend_from_slice(b"\\x");
-                let nibbles = values.value(row).iter().flat_map(|byte| [byte >> 4, byte & 15]);
-                out.extend(nibbles.map(|nibble| b"0123456789abcdef"[usize::from(nibble)]));
+                let (value, start) = (values.value(row), out.len());
+                out.resize(start + 2 * value.len(), 0);
+                self.in_range(hex::encode_to_slice(value, &mut out[start..]).ok())?;
             }
             Values::Bytes(values) => self.padded(values.value(row), out),
             Values::Date(values) => print::date(values[row].into(), out, |_| {}),
@@ -195,14 +213,16 @@ impl Encoder {
             Values::Bool(values) => out.push(values.value(row).into()),
             Values::Signed(values) => self.integer(values[row], out)?,
             Values::Unsigned(values) => self.integer(self.in_range(values[row].try_into().ok())?, out)?,
-            Values::Float4(values) => out.extend(values[row].to_be_bytes()),
-            Values::Float8(values) => out.extend(values[row].to_be_bytes()),
+            Values::Float4(values) => out.extend_from_slice(&values[row].to_be_bytes()),
+            Values::Float8(values) => out.extend_from_slice(&values[row].to_be_bytes()),
             Values::Bytes(values) => self.bytes(values.value(row), out)?,
-            Values::Date(values) => out.extend(self.in_range(values[row].checked_sub(EPOCH_DAYS))?.to_be_bytes()),
-            Values::Time(values, unit) => out.extend(self.micros(values[row], *unit)?.to_be_bytes()),
+            Values::Date(values) => {
+                out.extend_from_slice(&self.in_range(values[row].checked_sub(EPOCH_DAYS))?.to_be_bytes())
+            }
+            Values::Time(values, unit) => out.extend_from_slice(&self.micros(values[row], *unit)?.to_be_bytes()),
             Values::Timestamp(values, unit, _) => {
                 let micros = self.micros(values[row], *unit)?.checked_sub(i64::from(EPOCH_DAYS) * DAY);
-                out.extend(self.in_range(micros)?.to_be_bytes());
+                out.extend_from_slice(&self.in_range(micros)?.to_be_bytes());
             }
             Values::List(..) => self.array(row, out)?,
             // These choose their form once they are taken apart.
@@ -213,12 +233,17 @@ impl Encoder {
         Ok(())
     }
 
+    #[inline]
     fn in_range<T>(&self, value: Option<T>) -> Result<T> {
-        value.ok_or_else(|| {
-            Error::out_of_range(format!("a value is out of range for {}; cast it to text", self.pg_type.sql_name(-1)))
-        })
+        value.ok_or_else(|| self.out_of_range())
     }
 
+    #[cold]
+    fn out_of_range(&self) -> Error {
+        Error::out_of_range(format!("a value is out of range for {}; cast it to text", self.pg_type.sql_name(-1)))
+    }
+
+    #[inline]
     fn micros(&self, ticks: i64, unit: TimeUnit) -> Result<i64> {
         match unit {
             TimeUnit::Nanosecond => Ok(ticks.div_euclid(1000)),
@@ -226,18 +251,24 @@ impl Encoder {
         }
     }
 
+    #[inline]
     fn integer(&self, value: i64, out: &mut Vec<u8>) -> Result<()> {
         match self.pg_type.base {
-            Base::Int8 => out.extend(value.to_be_bytes()),
-            Base::Int4 => out.extend(self.in_range(i32::try_from(value).ok())?.to_be_bytes()),
-            Base::Int2 => out.extend(self.in_range(i16::try_from(value).ok())?.to_be_bytes()),
-            _ => out.extend(self.in_range(u32::try_from(value).ok())?.to_be_bytes()),
+            Base::Int8 => out.extend_from_slice(&value.to_be_bytes()),
+            Base::Int4 => out.extend_from_slice(&self.in_range(i32::try_from(value).ok())?.to_be_bytes()),
+            Base::Int2 => out.extend_from_slice(&self.in_range(i16::try_from(value).ok())?.to_be_bytes()),
+            _ => out.extend_from_slice(&self.in_range(u32::try_from(value).ok())?.to_be_bytes()),
         }
         Ok(())
     }
 
     fn decimal(&self, mut unscaled: &str, mut scale: i8, out: &mut Vec<u8>) {
-        while self.trims_decimals && scale > 0 && unscaled.ends_with('0') {
+        let least = match (self.trims_decimals, self.is_quotient) {
+            (true, _) => 0,
+            (_, true) => quotient_scale(unscaled),
+            _ => scale,
+        };
+        while scale > least && unscaled.ends_with('0') {
             (unscaled, scale) = (&unscaled[..(unscaled.len() - 1).max(1)], scale - 1);
         }
         match self.format {
@@ -271,6 +302,7 @@ impl Encoder {
         Ok(())
     }
 
+    #[inline]
     fn padded(&self, value: &[u8], out: &mut Vec<u8>) {
         out.extend_from_slice(value);
         if self.width > 0 {
@@ -282,7 +314,7 @@ impl Encoder {
     fn bytes(&self, value: &[u8], out: &mut Vec<u8>) -> Result<()> {
         match self.pg_type.base {
             Base::Text | Base::VarChar | Base::BpChar | Base::Bytea => self.padded(value, out),
-            Base::Uuid => out.extend(self.in_range(Uuid::try_parse_ascii(value).ok())?.into_bytes()),
+            Base::Uuid => out.extend_from_slice(&self.in_range(Uuid::try_parse_ascii(value).ok())?.into_bytes()),
             Base::Char => out.push(value.first().copied().unwrap_or(0)),
             base if base.is_reg() => {
                 let name = self.pg_type.name();
@@ -337,13 +369,13 @@ impl Encoder {
         if rows.is_empty() {
             lengths.clear();
         }
-        out.extend((lengths.len() as i32).to_be_bytes());
-        out.extend(i32::from(rows.clone().any(|row| level.is_null(row))).to_be_bytes());
-        out.extend(PgType::from(level.pg_type.base).oid().to_be_bytes());
+        out.extend_from_slice(&(lengths.len() as i32).to_be_bytes());
+        out.extend_from_slice(&i32::from(rows.clone().any(|row| level.is_null(row))).to_be_bytes());
+        out.extend_from_slice(&PgType::from(level.pg_type.base).oid().to_be_bytes());
         for length in lengths {
-            out.extend(length.to_be_bytes());
+            out.extend_from_slice(&length.to_be_bytes());
             // The first index.
-            out.extend(i32::from(self.pg_type.array).to_be_bytes());
+            out.extend_from_slice(&i32::from(self.pg_type.array).to_be_bytes());
         }
         rows.try_for_each(|row| level.write_field(row, out))
     }

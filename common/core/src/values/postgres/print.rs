@@ -12,33 +12,44 @@ pub(super) fn integer(value: impl itoa::Integer, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
-fn padded(value: u64, width: usize, out: &mut Vec<u8>) {
-    out.extend(repeat_n(b'0', width.saturating_sub(value.max(1).ilog10() as usize + 1)));
-    integer(value, out);
+/// With at least `WIDTH` digits.
+#[inline]
+fn padded<const WIDTH: usize>(mut value: u64, out: &mut Vec<u8>) {
+    if value >= 10_u64.pow(WIDTH as u32) {
+        return integer(value, out);
+    }
+    let mut digits = [b'0'; WIDTH];
+    for digit in digits.iter_mut().rev() {
+        *digit += (value % 10) as u8;
+        value /= 10;
+    }
+    out.extend_from_slice(&digits);
 }
 
 /// A separator and a number below 100.
+#[inline]
 fn pair(separator: u8, value: u64, out: &mut Vec<u8>) {
     out.extend_from_slice(&[separator, b'0' + (value / 10) as u8, b'0' + (value % 10) as u8]);
 }
 
 pub(super) fn float4(value: f32, out: &mut Vec<u8>) {
     if value == 0.0 || (1e-4..1e6).contains(&value.abs()) {
-        return fixed(ryu::Buffer::new().format_finite(value), out);
+        return fixed(zmij::Buffer::new().format_finite(value), out);
     }
     scientific(value.into(), shortest(value.abs()), (value.abs().next_up() - value.abs()).into(), out);
 }
 
 pub(super) fn float8(value: f64, out: &mut Vec<u8>) {
     if value == 0.0 || (1e-4..1e15).contains(&value.abs()) {
-        return fixed(ryu::Buffer::new().format_finite(value), out);
+        return fixed(zmij::Buffer::new().format_finite(value), out);
     }
     scientific(value, shortest(value.abs()), value.abs().next_up() - value.abs(), out);
 }
 
-/// With an exponent. Between two equally near numbers, only `ryu` takes the even one, as PostgreSQL does.
-fn shortest(value: impl ryu::Float + LowerExp) -> String {
-    let text = ryu::Buffer::new().format(value).to_owned();
+/// With an exponent. Between two equally near numbers, only `zmij` takes the even one, as PostgreSQL does.
+#[cold]
+fn shortest(value: impl zmij::Float + LowerExp) -> String {
+    let text = zmij::Buffer::new().format(value).to_owned();
     if text.contains('e') { text } else { format!("{value:e}") }
 }
 
@@ -55,7 +66,7 @@ fn scientific(value: f64, mut shortest: String, gap: f64, out: &mut Vec<u8>) {
         return out.extend_from_slice(if value.is_nan() { "NaN" } else { "Infinity" }.as_bytes());
     }
     let mut places = shortest.find('e').unwrap_or(0).saturating_sub(2);
-    // The ties for which `ryu` writes no exponent.
+    // The ties for which `zmij` writes no exponent.
     if (0.1..1.0).contains(&gap) {
         shortest = format!("{:.places$e}", value.abs());
     }
@@ -77,9 +88,8 @@ fn whole(scientific: &str) -> Option<u128> {
 
 /// A decimal, given the sign and digits of its stored integer.
 pub(super) fn decimal(unscaled: &str, scale: i8, out: &mut Vec<u8>) {
-    let (sign, digits) = unscaled.as_bytes().split_at(usize::from(unscaled.starts_with('-')));
+    let digits = unscaled.strip_prefix('-').inspect(|_| out.push(b'-')).unwrap_or(unscaled).as_bytes();
     let places = usize::from(scale.unsigned_abs());
-    out.extend_from_slice(sign);
     if scale <= 0 {
         out.extend_from_slice(digits);
         return out.extend(repeat_n(b'0', if unscaled == "0" { 0 } else { places }));
@@ -93,17 +103,15 @@ pub(super) fn decimal(unscaled: &str, scale: i8, out: &mut Vec<u8>) {
 
 /// The binary form of the same: groups of four digits, aligned at the point.
 pub(super) fn binary_decimal(unscaled: &str, scale: i8, out: &mut Vec<u8>) {
-    let digits = unscaled.trim_start_matches('-');
+    let digits = unscaled.strip_prefix('-').unwrap_or(unscaled).as_bytes();
     // The power of ten of the first digit.
     let first = digits.len() as i16 - 1 - i16::from(scale);
-    let digits = digits.trim_end_matches('0').as_bytes();
+    let digits = &digits[..digits.iter().rposition(|digit| *digit != b'0').map_or(0, |last| last + 1)];
     let leading = 3 - first.rem_euclid(4) as usize;
     let (groups, weight) =
         if digits.is_empty() { (0, 0) } else { ((leading + digits.len()).div_ceil(4), first.div_euclid(4)) };
     let sign = if unscaled.starts_with('-') { 0x4000 } else { 0 };
-    for word in [groups as i16, weight, sign, i16::from(scale.max(0))] {
-        out.extend_from_slice(&word.to_be_bytes());
-    }
+    out.extend_from_slice([groups as i16, weight, sign, i16::from(scale.max(0))].map(i16::to_be_bytes).as_flattened());
     let digit = |at: usize| digits.get(at.wrapping_sub(leading)).map_or(0, |digit| u16::from(digit - b'0'));
     for group in 0..groups {
         let value: u16 = (4 * group..4 * group + 4).fold(0, |value, at| value * 10 + digit(at));
@@ -116,7 +124,7 @@ pub(super) fn date(days: i64, out: &mut Vec<u8>, rest: impl FnOnce(&mut Vec<u8>)
     // PostgreSQL has later dates than chrono.
     let date = NaiveDate::from_epoch_days(days.rem_euclid(CYCLE_DAYS) as i32).unwrap_or_default();
     let year = i64::from(date.year()) + 400 * days.div_euclid(CYCLE_DAYS);
-    padded(if year > 0 { year } else { 1 - year }.unsigned_abs(), 4, out);
+    padded::<4>(if year > 0 { year } else { 1 - year }.unsigned_abs(), out);
     pair(b'-', date.month().into(), out);
     pair(b'-', date.day().into(), out);
     rest(out);
@@ -127,12 +135,12 @@ pub(super) fn date(days: i64, out: &mut Vec<u8>, rest: impl FnOnce(&mut Vec<u8>)
 
 pub(super) fn clock(micros: u64, out: &mut Vec<u8>) {
     let (seconds, fraction) = (micros / SECOND as u64, micros % SECOND as u64);
-    padded(seconds / 3600, 2, out);
+    padded::<2>(seconds / 3600, out);
     pair(b':', seconds / 60 % 60, out);
     pair(b':', seconds % 60, out);
     if fraction != 0 {
         out.push(b'.');
-        padded(fraction, 6, out);
+        padded::<6>(fraction, out);
         while out.pop_if(|digit| *digit == b'0').is_some() {}
     }
 }

@@ -189,7 +189,8 @@ impl CopyIn {
 
     /// Returns whether the write still reads.
     async fn flush(&mut self, is_last: bool) -> bool {
-        let is_sent = self.chunks.send(Chunk { data: mem::take(&mut self.data), is_last }).await.is_ok();
+        let next = Vec::with_capacity(if is_last { 0 } else { self.data.len() * 9 / 8 });
+        let is_sent = self.chunks.send(Chunk { data: mem::replace(&mut self.data, next), is_last }).await.is_ok();
         self.flushed = Instant::now();
         is_sent
     }
@@ -210,14 +211,18 @@ pub(crate) struct CopyOut {
 }
 
 impl CopyOut {
-    /// Appends the messages of one batch, and returns whether more may follow.
-    pub(crate) async fn next(&mut self, out: &mut Vec<u8>) -> Result<bool> {
-        let Some(batch) = self.batches.try_next().await? else { return self.writer.finish(out).map(|()| false) };
-        self.rows += batch.num_rows() as i64;
-        self.writer.write(&batch, out).map(|()| true)
+    pub(crate) async fn next(&mut self) -> Result<Option<RecordBatch>> {
+        self.batches.try_next().await
     }
 
-    pub(crate) fn rows(&self) -> i64 {
-        self.rows
+    /// Appends the messages of a batch.
+    pub(crate) fn write(&mut self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
+        self.rows += batch.num_rows() as i64;
+        self.writer.write(batch, out)
+    }
+
+    /// Appends what follows the rows, and returns their number.
+    pub(crate) fn finish(mut self, out: &mut Vec<u8>) -> Result<i64> {
+        self.writer.finish(out).map(|()| self.rows)
     }
 }

@@ -35,6 +35,8 @@ pub struct Reader {
     awaits_header: bool,
     /// The mark of the end was read.
     has_ended: bool,
+    /// Enough for a batch like the last one.
+    capacity: usize,
 }
 
 /// The fields of whole rows, by column, and the line of each row.
@@ -58,6 +60,7 @@ impl Reader {
             search: LineSearch::default(),
             line: 1,
             has_ended: false,
+            capacity: 0,
         })
     }
 
@@ -73,11 +76,13 @@ impl Reader {
 
     /// Also returns how many bytes are left over.
     fn batch(&mut self, data: &[u8], is_last: bool) -> Result<(RecordBatch, usize)> {
-        let mut cells = Cells { columns: vec![Vec::new(); self.schema.fields().len()], lines: Vec::new() };
+        let columns = self.schema.fields().iter().map(|_| Vec::with_capacity(self.capacity)).collect();
+        let mut cells = Cells { columns, lines: Vec::with_capacity(self.capacity) };
         let left = match self.options.layout {
             Layout::Binary => self.tuples(data, &mut cells),
             Layout::Text | Layout::Csv => self.lines(data, is_last, &mut cells),
         };
+        self.capacity = cells.lines.len() * 9 / 8;
         let left = left.and_then(|left| match left {
             MAX_ROW_BYTES.. => Err(Error::invalid("a row exceeds the limit of 64 MiB").with(Condition::LimitExceeded)),
             _ if is_last && (left > 0 || (self.awaits_header && self.options.layout == Layout::Binary)) => {

@@ -2,7 +2,7 @@
 use std::borrow::Cow;
 
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Error, Refinement, Result},
     postgres::{Value, binary::take},
 };
 use memchr::{memchr2, memchr3};
@@ -11,8 +11,9 @@ use super::options::{Layout, Options};
 
 pub(super) const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 
+#[cold]
 pub(super) fn malformed(message: impl Into<String>) -> Error {
-    Error::invalid(message).with(Condition::BadCopyData)
+    Error::invalid(message).refined(Refinement::BadCopyData)
 }
 
 /// The search for the end of a line, which goes on when more data has come.
@@ -26,6 +27,7 @@ pub(super) struct LineSearch {
 
 impl LineSearch {
     /// The position of the line feed that ends the first row.
+    #[inline]
     pub(super) fn find(&mut self, data: &[u8], options: &Options) -> Option<usize> {
         let is_csv = options.layout == Layout::Csv;
         let (quote, escape) = if is_csv { (options.quote, options.escape) } else { (b'\\', b'\\') };
@@ -57,6 +59,30 @@ pub(super) struct Cell<'a> {
 pub(super) fn cell<'a>(line: &'a [u8], options: &Options) -> Result<Cell<'a>> {
     let is_csv = options.layout == Layout::Csv;
     let special = if is_csv { options.quote } else { b'\\' };
+    let (value, end) = match line {
+        [first, rest @ ..] if is_csv && *first == special => match memchr2(special, options.escape, rest) {
+            Some(length) if rest[length] == special => (&rest[..length], length + 2),
+            _ => return escaped_cell(line, options),
+        },
+        [b'\\', b'N', ..] if !is_csv => (&line[1..2], 2),
+        _ => {
+            let end = memchr3(options.delimiter, special, b'\r', line).unwrap_or(line.len());
+            (&line[..end], end)
+        }
+    };
+    let rest = match &line[end..] {
+        [] | [b'\r'] => None,
+        [byte, rest @ ..] if *byte == options.delimiter => Some(rest),
+        _ => return escaped_cell(line, options),
+    };
+    Ok(Cell { raw: &line[..end], value: Cow::Borrowed(value), rest })
+}
+
+/// The same for a value that is not a slice of the line.
+#[cold]
+fn escaped_cell<'a>(line: &'a [u8], options: &Options) -> Result<Cell<'a>> {
+    let is_csv = options.layout == Layout::Csv;
+    let special = if is_csv { options.quote } else { b'\\' };
     let (mut at, mut value) = (0, Vec::new());
     loop {
         let end = memchr3(options.delimiter, special, b'\r', &line[at..]).map_or(line.len(), |distance| at + distance);
@@ -70,12 +96,8 @@ pub(super) fn cell<'a>(line: &'a [u8], options: &Options) -> Result<Cell<'a>> {
                 continue;
             }
         };
-        let raw = &line[..end];
-        if at == 0 {
-            return Ok(Cell { raw, value: Cow::Borrowed(raw), rest });
-        }
         value.extend_from_slice(&line[at..end]);
-        return Ok(Cell { raw, value: Cow::Owned(value), rest });
+        return Ok(Cell { raw: &line[..end], value: Cow::Owned(value), rest });
     }
 }
 

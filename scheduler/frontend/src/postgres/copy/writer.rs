@@ -37,7 +37,9 @@ impl Writer {
                 header.extend((index > 0).then_some(options.delimiter));
                 let start = header.len();
                 header.extend_from_slice(field.name().as_bytes());
-                writer.escape(&mut header, start, false);
+                if writer.needs_escape(&header[start..], true) {
+                    writer.escape(&mut header, start);
+                }
             }
             header.push(b'\n');
         }
@@ -48,13 +50,17 @@ impl Writer {
         let columns = self.encoder.columns(batch)?;
         if self.options.layout != Layout::Binary {
             self.flush_header(out)?;
+            let searched: Vec<bool> =
+                columns.iter().map(|column| column.may_have(|bytes| self.has_special(bytes))).collect();
             return (0..batch.num_rows())
-                .try_for_each(|row| message(COPY_DATA, out, |out| self.line(&columns, row, out)));
+                .try_for_each(|row| message(COPY_DATA, out, |out| self.line(&columns, &searched, row, out)));
         }
         (0..batch.num_rows()).try_for_each(|row| {
             message(COPY_DATA, out, |out| {
                 // Drivers expect it in the message of the first row.
-                out.append(&mut self.header);
+                if row == 0 {
+                    out.append(&mut self.header);
+                }
                 tuple(&columns, row, out)
             })
         })
@@ -77,7 +83,8 @@ impl Writer {
         })
     }
 
-    fn line(&mut self, columns: &[Encoder], row: usize, out: &mut Vec<u8>) -> Result<()> {
+    /// Only the `searched` columns may have special bytes.
+    fn line(&mut self, columns: &[Encoder], searched: &[bool], row: usize, out: &mut Vec<u8>) -> Result<()> {
         for (index, column) in columns.iter().enumerate() {
             if index > 0 {
                 out.push(self.options.delimiter);
@@ -87,29 +94,35 @@ impl Writer {
             } else {
                 let start = out.len();
                 column.write(row, out)?;
-                self.escape(out, start, self.force_quote[index]);
+                if self.force_quote[index] || self.needs_escape(&out[start..], searched[index]) {
+                    self.escape(out, start);
+                }
             }
         }
         out.push(b'\n');
         Ok(())
     }
 
-    /// Quotes or escapes the value that begins at `start`, if it needs that.
-    fn escape(&mut self, out: &mut Vec<u8>, start: usize, is_forced: bool) {
-        let Options { layout, delimiter, quote, escape, .. } = self.options;
-        let (value, is_csv) = (&out[start..], layout == Layout::Csv);
-        let is_needed = if is_csv {
-            let looks_special =
-                value == self.options.null.as_slice() || (self.force_quote.len() == 1 && value == b"\\.");
-            is_forced
-                || looks_special
-                || has(value, |byte| byte == delimiter || byte == quote || byte == b'\n' || byte == b'\r')
+    #[inline]
+    fn needs_escape(&self, value: &[u8], is_searched: bool) -> bool {
+        let looks_special =
+            || value == self.options.null.as_slice() || (self.force_quote.len() == 1 && value == b"\\.");
+        (self.options.layout == Layout::Csv && looks_special()) || (is_searched && self.has_special(value))
+    }
+
+    fn has_special(&self, bytes: &[u8]) -> bool {
+        let Options { layout, delimiter, quote, .. } = self.options;
+        if layout == Layout::Csv {
+            has(bytes, |byte| (byte == delimiter) | (byte == quote) | (byte == b'\n') | (byte == b'\r'))
         } else {
-            has(value, |byte| byte == delimiter || matches!(byte, b'\\' | 8..=13))
-        };
-        if !is_needed {
-            return;
+            has(bytes, |byte| (byte == delimiter) | (byte == b'\\') | (byte.wrapping_sub(8) < CONTROLS.len() as u8))
         }
+    }
+
+    /// Quotes or escapes the value that begins at `start`.
+    fn escape(&mut self, out: &mut Vec<u8>, start: usize) {
+        let Options { layout, delimiter, quote, escape, .. } = self.options;
+        let is_csv = layout == Layout::Csv;
         self.scratch.clear();
         self.scratch.extend(out.drain(start..));
         out.extend(is_csv.then_some(quote));
