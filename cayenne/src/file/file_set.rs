@@ -241,7 +241,7 @@ impl FileSet {
         let Ok(rows) = arrow::compute::concat_batches(first.schema_ref(), &self.few) else {
             return self.write_few().await;
         };
-        let Some(record) = tail::encode(&self.context, &self.schema, (id, self.write_id), &rows).await? else {
+        let Some(record) = tail::encode(&self.context, &self.schema, (id, self.write_id), &rows)? else {
             return self.write_few().await;
         };
         let mut index = Collector::new(&self.context, &self.schema, id, self.pool.as_ref())?;

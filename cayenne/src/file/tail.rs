@@ -8,18 +8,10 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::Schema;
-use bytes::Bytes;
-use futures::stream;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
-use vortex::array::stream::ArrayStreamAdapter;
-use vortex::arrow::ArrowSessionExt;
 use vortex::buffer::ByteBuffer;
-use vortex::error::VortexResult;
-use vortex::expr::stats::Stat;
-use vortex::file::{OpenOptionsSessionExt, WriteOptionsSessionExt};
-use vortex::layout::layouts::flat::writer::FlatLayoutStrategy;
+use vortex::file::OpenOptionsSessionExt;
 
 use super::late_timestamps::IntegerColumns;
 use super::record::{FileRecord, Storage};
@@ -27,8 +19,8 @@ use super::writer::{check_content, vortex_error};
 use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
 use crate::file::context::FileContext;
-use crate::format::layout;
 use crate::format::session::read_session;
+use crate::format::{flat_file, layout};
 use crate::schema::TableSchema;
 use crate::stats::SummaryBuilder;
 
@@ -36,7 +28,7 @@ use crate::stats::SummaryBuilder;
 pub const LARGEST_TAIL_FILE: u64 = 1 << 20;
 
 /// Rows as a file of the tail, checked. `None` if they turn out to be too large for it.
-pub(crate) async fn encode(
+pub(crate) fn encode(
     context: &FileContext,
     schema: &TableSchema,
     (file, write_id): (Uuid, Uuid),
@@ -47,7 +39,7 @@ pub(crate) async fn encode(
     let mut integers = IntegerColumns::default();
     integers.cover(rows);
     let stored = integers.convert(schema.to_stored(rows.clone())?)?;
-    let bytes = flat_file(stored, &integers.schema(&schema.stored)).await.map_err(failed)?;
+    let bytes = flat_file::encode(stored, &integers.schema(&schema.stored)).map_err(failed)?;
     if bytes.len() as u64 > LARGEST_TAIL_FILE {
         return Ok(None);
     }
@@ -74,21 +66,6 @@ pub(crate) async fn encode(
     check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
     context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer));
     Ok(Some(record))
-}
-
-/// One segment, not compressed: too little work to hand to another thread.
-async fn flat_file(rows: RecordBatch, schema: &Schema) -> VortexResult<Bytes> {
-    let array = read_session().arrow().from_arrow_record_batch(rows, schema)?;
-    let rows = ArrayStreamAdapter::new(array.dtype().clone(), stream::iter([Ok(array)]));
-    let mut bytes = Vec::new();
-    read_session()
-        .write_options()
-        .with_strategy(Arc::new(FlatLayoutStrategy::default()))
-        // The record has the bounds, and a file of one segment has nothing else to skip.
-        .with_file_statistics(vec![Stat::NullCount])
-        .write(&mut bytes, rows)
-        .await?;
-    Ok(bytes.into())
 }
 
 pub(crate) fn damaged(context: &FileContext, file: &str, detail: String) -> Error {

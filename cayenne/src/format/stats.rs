@@ -5,13 +5,17 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, Int8Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
-use arrow::ipc::writer::StreamWriter;
+use arrow::ipc::MetadataVersion;
+use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
 use datafusion::common::ScalarValue;
 
 use crate::error::{Error, Result};
 use crate::stats::{ColumnSummary, KeyCounts, has_bounds};
 
 const NULL_COUNTS: &str = "null_counts";
+/// Enough for every type. Arrow's default of 64 pads even a narrow table's row of `writes` into an overflow page, which
+/// SQLite reads for each comparison of its key.
+const ALIGNMENT: usize = 16;
 
 /// Column summaries as bytes: an Arrow IPC stream with one batch of two rows (minimum, maximum), so
 /// that every value keeps its exact type, and the NULL counts in the schema's metadata.
@@ -34,7 +38,8 @@ pub(crate) fn encode_columns(columns: &[ColumnSummary], schema: &Schema) -> Resu
     let schema = Arc::new(Schema::new_with_metadata(fields, HashMap::from([(NULL_COUNTS.to_owned(), nulls)])));
     let batch = RecordBatch::try_new(Arc::clone(&schema), arrays).map_err(failed)?;
     let mut bytes = Vec::new();
-    let mut writer = StreamWriter::try_new(&mut bytes, &schema).map_err(failed)?;
+    let options = IpcWriteOptions::try_new(ALIGNMENT, false, MetadataVersion::V5).map_err(failed)?;
+    let mut writer = StreamWriter::try_new_with_options(&mut bytes, &schema, options).map_err(failed)?;
     writer.write(&batch).map_err(failed)?;
     writer.finish().map_err(failed)?;
     drop(writer);

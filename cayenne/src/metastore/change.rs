@@ -52,7 +52,12 @@ impl Metastore {
     /// The same, forgetting some files of the write that it replaces.
     pub(crate) fn seal_without(&mut self, write: &NewWrite<'_>, dropped: &[String]) -> Result<Committed> {
         let stats = encode_columns(&write.summary.data.columns, &write.schema.logical)?;
-        let file_stats = self.file_stats(write.files)?;
+        let file_stats = match write.files {
+            [only] if only.schema_id == write.schema.id && only.summary.columns == write.summary.data.columns => {
+                vec![stats.clone()]
+            }
+            files => self.file_stats(files)?,
+        };
         let deletes = write
             .deletes
             .iter()

@@ -290,6 +290,17 @@ impl Metastore {
         let id = write_id.to_string();
         Ok(self.read_writes("SELECT * FROM writes WHERE write_id = ?1", &[&id])?.pop())
     }
+
+    /// The base version of a sealed write, and its own if it is published. Decodes no statistics.
+    pub(crate) fn write_versions(&self, write_id: Uuid) -> Result<Option<(u64, Option<u64>)>> {
+        let select = self.connection()?.prepare_cached("SELECT base_version, version FROM writes WHERE write_id = ?1");
+        let found = select.and_then(|mut select| {
+            select.query_row([write_id.to_string()], |row| {
+                Ok((unsigned(row.get(0)?), row.get::<_, Option<i64>>(1)?.map(unsigned)))
+            })
+        });
+        found.optional().map_err(self.failed("read writes"))
+    }
 }
 
 /// A deletion vector before it is checked.

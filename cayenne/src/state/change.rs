@@ -82,6 +82,7 @@ impl State {
         match write.mode {
             WriteMode::Alter => {}
             WriteMode::Overwrite => removed.extend(self.current.files.iter().map(|entry| Arc::clone(&entry.file))),
+            WriteMode::Append if hidden.is_empty() => {}
             WriteMode::Append => {
                 let visible = self.visible();
                 for (id, mut positions) in hidden {

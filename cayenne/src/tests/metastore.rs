@@ -3,10 +3,34 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use arrow::array::{ArrayRef, Int32Array, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema};
 
 use crate::format::layout;
-use crate::{MetastoreTuning, Partition, PartitionIdentity, PartitionOptions, Tuning, WriteMode};
+use crate::{MetastoreTuning, Partition, PartitionIdentity, PartitionOptions, Tuning, WriteMode, WriteOptions};
+
+#[tokio::test]
+async fn a_small_commit_writes_few_pages() {
+    const COMMITS: u64 = 40;
+    const LOG_BYTES_PER_PAGE: u64 = 24 + 4096;
+    let columns: [(&str, ArrayRef); 3] = [
+        ("a", Arc::new(Int32Array::from_iter_values(0..16))),
+        ("b", Arc::new(Int64Array::from_iter_values(0..16))),
+        ("c", Arc::new(StringViewArray::from(vec!["a short text"; 16]))),
+    ];
+    let (rows, dir) = (RecordBatch::try_from_iter(columns).unwrap(), tempfile::tempdir().unwrap());
+    let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
+    let partition = Partition::create(dir.path(), identity, rows.schema(), PartitionOptions::default()).unwrap();
+    for version in 1..=COMMITS {
+        let (id, options) = (uuid::Uuid::now_v7(), WriteOptions { tail_bytes: 1 << 20, ..WriteOptions::default() });
+        let mut writer = partition.begin_new_write(id, WriteMode::Append, options).unwrap();
+        writer.write(rows.clone()).await.unwrap();
+        writer.finish().await.unwrap();
+        partition.publish(id, version).await.unwrap();
+    }
+    let pages = std::fs::metadata(dir.path().join(layout::METASTORE_LOG)).unwrap().len() / LOG_BYTES_PER_PAGE;
+    assert!(pages <= 17 * COMMITS, "{pages} pages");
+}
 
 #[tokio::test]
 async fn settings_are_in_force_and_the_log_is_drained_beside_commits() {

@@ -229,8 +229,9 @@ fn publish(
     let mut metastore = inner.metastore.lock();
     inner.step(Step::Publish)?;
     let place = || Arc::clone(&inner.place);
-    let record = metastore.write(write_id)?.ok_or_else(|| Error::UnknownWrite { place: place(), write_id })?;
-    match record.version {
+    let (base_version, published) =
+        metastore.write_versions(write_id)?.ok_or_else(|| Error::UnknownWrite { place: place(), write_id })?;
+    match published {
         // It may have been published just now, and not be durable yet.
         Some(published) if published == version => {
             inner.step(Step::Published)?;
@@ -253,7 +254,7 @@ fn publish(
             None => state.plan_publish(write_id, version, &hides),
         }
     };
-    let change = planned.map_err(|detail| inner.conflict(write_id, record.base_version, detail))?;
+    let change = planned.map_err(|detail| inner.conflict(write_id, base_version, detail))?;
     let now_ms = inner.options.clock.now_ms();
     let counts = by_key.as_ref().map(|(_, effects)| effects.counts);
     let committed = metastore.publish(write_id, &change, counts, now_ms)?;

@@ -94,8 +94,16 @@ pub fn canonical(values: &ArrayRef) -> Result<Vec<Option<String>>> {
 /// # Errors
 /// The type cannot be a partition value.
 pub fn canonical_scalar(value: &ScalarValue) -> Result<Option<String>> {
-    let array = value.to_array().map_err(|e| Error::internal(e.to_string()))?;
-    Ok(canonical(&array)?.pop().flatten())
+    match value {
+        // Each commit converts the bounds of all columns, so the usual types make no arrays.
+        ScalarValue::Int32(number) => Ok(number.map(|number| number.to_string())),
+        ScalarValue::Int64(number) => Ok(number.map(|number| number.to_string())),
+        ScalarValue::Utf8(text) | ScalarValue::Utf8View(text) => Ok(text.clone()),
+        _ => {
+            let array = value.to_array().map_err(|e| Error::internal(e.to_string()))?;
+            Ok(canonical(&array)?.pop().flatten())
+        }
+    }
 }
 
 /// The values that canonical texts of one type stand for.
