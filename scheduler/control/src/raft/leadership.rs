@@ -2,7 +2,7 @@
 use std::{mem::replace, sync::Arc};
 
 use ancho_core::duty::Terms;
-use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
+use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -59,9 +59,17 @@ pub(super) async fn replaced(mut leadership: watch::Receiver<Leadership>, url: &
     }
 }
 
+/// Whether the node has the role, the vote and the membership that it had in `before`.
+fn is_unchanged(now: &RaftServerMetrics<TypeConfig>, before: &RaftMetrics<TypeConfig>) -> bool {
+    now.state == before.state
+        && now.vote == before.vote
+        && now.current_leader == before.current_leader
+        && now.membership_config == before.membership_config
+}
+
 /// Follows the node's metrics until it stops, and keeps the membership in `peers` current.
 pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (watch::Receiver<Leadership>, Terms) {
-    let mut metrics = raft.metrics();
+    let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
     let mut lost = peers.leader_lost.subscribe();
     let read = move |metrics: &RaftMetrics<TypeConfig>| {
         // The metrics are empty until the node has run.
@@ -80,13 +88,28 @@ pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (w
         };
         ::metrics::describe_counter!(LEADER_CHANGES, "Elections that this scheduler has seen after its first leader");
         let (changes, mut last_term) = (::metrics::counter!(LEADER_CHANGES), None);
+        let mut leading: Option<RaftMetrics<TypeConfig>> = None;
         loop {
+            let news = async {
+                // The full metrics change several times per entry, which tells an established leader nothing.
+                while leading.as_ref().is_some_and(|before| is_unchanged(&server.borrow_watched(), before)) {
+                    if server.changed().await.is_err() {
+                        break;
+                    }
+                }
+                metrics.changed().await
+            };
             tokio::select! {
                 () = cancel.cancelled() => break,
-                changed = metrics.changed() => if changed.is_err() { break },
+                changed = news => if changed.is_err() { break },
                 Ok(()) = lost.changed() => {}
             }
-            let now = read(&metrics.borrow_watched());
+            let now = {
+                let latest = metrics.borrow_watched();
+                let now = read(&latest);
+                leading = now.is_leader.then(|| (*latest).clone());
+                now
+            };
             if now.leader_id.is_some() && last_term.replace(now.term).is_some_and(|term| term != now.term) {
                 changes.increment(1);
             }

@@ -141,7 +141,8 @@ impl RaftNode {
     /// it was shut down.
     pub async fn stopped(&self) -> Error {
         let mut refusal = self.inner.refusal.subscribe();
-        let mut metrics = self.inner.raft.metrics();
+        // These do not change with each entry, and their channel closes once the reason is recorded.
+        let mut metrics = self.inner.raft.server_metrics();
         loop {
             if let Some(error) = &*refusal.borrow_and_update() {
                 return error.clone();
