@@ -6,12 +6,19 @@ use std::time::Duration;
 
 use tokio::{
     sync::Notify,
-    time::{Instant, timeout},
+    time::{Instant, timeout, timeout_at},
 };
 
 /// The wait ends when no insert has arrived for this long.
 const MAX_GAP: Duration = Duration::from_millis(2);
 const MAX_WAIT: Duration = Duration::from_millis(10);
+
+/// Waits while the queue `is_empty`, which holds nobody up. If that time counted as a gap, the first client to return from a
+/// longer round trip would get a commit of its own, and all others would wait for it.
+pub(super) async fn await_first(arrived: &Notify, is_empty: impl Fn() -> bool) {
+    let deadline = Instant::now() + MAX_WAIT;
+    while is_empty() && timeout_at(deadline, arrived.notified()).await.is_ok() {}
+}
 
 /// Waits while `is_incomplete` and inserts keep arriving, but no longer than the last write took: that is all it can save.
 pub(super) async fn gather(arrived: &Notify, is_incomplete: impl Fn() -> bool, last_write: Duration) {
@@ -47,6 +54,15 @@ mod tests {
         assert_eq!(next_wait(ms(10), SLOW_WRITE), None);
         assert_eq!(next_wait(ms(3), ms(4)), Some(ms(1)));
         assert_eq!(next_wait(ms(5), ms(4)), None);
+    }
+
+    #[tokio::test]
+    async fn the_first_insert_is_awaited_beyond_a_gap_and_a_stale_signal() {
+        let (arrived, start) = (Notify::new(), Instant::now());
+        assert!(await_first(&arrived, || false).now_or_never().is_some());
+        arrived.notify_one();
+        await_first(&arrived, || true).await;
+        assert!(start.elapsed() >= MAX_WAIT);
     }
 
     #[tokio::test]

@@ -37,7 +37,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    gather::gather,
+    gather::{await_first, gather},
     queue::{Member, Queue},
 };
 use super::Runner;
@@ -157,6 +157,7 @@ impl Groups {
         let answered = group.len();
         answer(group, || Outcome::Committed);
         let Some((others, arrived)) = others.filter(|(others, _)| others + answered > 1) else { return };
+        await_first(&arrived, || self.0.lock().get(&table).is_some_and(|waiting| waiting.queue.lacks(1))).await;
         let is_incomplete = || self.0.lock().get(&table).is_some_and(|waiting| waiting.queue.lacks(others + answered));
         gather(&arrived, is_incomplete, took).await;
     }
