@@ -2,10 +2,10 @@
 //!
 //! Three more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and `ast::wildcards` and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
-//! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` and `ast::outer_tables`
+//! once parameters have values, and `logical::result_types` only for writes. The `FALLBACKS`
 //! run after planning has failed on an unknown column, and `ast::subquery_names` gives a second plan where names may clash.
 //! `ast::key_groups` is called by the planner, which knows the tables' keys.
-use std::{collections::HashSet, pin::Pin};
+use std::pin::Pin;
 
 use ancho_core::{
     dialect::SqlDialect,
@@ -39,7 +39,7 @@ use crate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
         values,
     },
-    dialect::{marks, names, relations, spellings},
+    dialect::{input_order, marks, names, relations, spellings},
     limits,
     logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
     parse::{positions, precedence},
@@ -90,7 +90,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(&mut Shared(query))))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(&mut Shared(query))))),
-    ("join_using", Pass::Bound(join_using::separate)),
+    ("join_using", Pass::Bound(|sql, session| join_using::separate_typed(sql, session, marks::mark))),
     ("case_in_values", Pass::Bound(|sql, _| done(|| case_in_values::rewrite(sql)))),
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
     ("array_strings", Pass::Bound(|sql, _| crate::ast::array_strings::rewrite(sql))),
@@ -127,6 +127,30 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("grouped_subqueries", Pass::Plan(|plan| Ok(grouped_subqueries::rewrite(plan)?))),
     // Last: it takes every correlated subquery that the others left.
     ("dependent_joins", Pass::Plan(|plan| Ok(dependent_join::rewrite(plan)?))),
+];
+
+/// Another meaning of a name that is no column.
+struct Fallback {
+    /// Whether the statement has such a name. Only then is it copied before planning.
+    applies: fn(&mut Sql, SqlDialect) -> bool,
+    rewrite: fn(&mut Sql) -> Result<()>,
+    /// Its errors would not show names as they were written.
+    keeps_error: bool,
+}
+
+/// While planning finds an unknown column, these are added one by one. Released meanings come first.
+const FALLBACKS: &[Fallback] = &[
+    Fallback { applies: |sql, _| output_names::are_used(sql), rewrite: output_names::rewrite, keeps_error: false },
+    Fallback {
+        applies: |sql, _| outer_tables::are_used(sql),
+        rewrite: |sql| done(|| outer_tables::qualify(sql)),
+        keeps_error: true,
+    },
+    Fallback {
+        applies: |sql, dialect| !dialect.is_postgresql() && names::are_referred(sql),
+        rewrite: |sql| done(|| names::name_referred(sql)),
+        keeps_error: false,
+    },
 ];
 
 fn done(infallible: impl FnOnce()) -> Result<()> {
@@ -188,75 +212,46 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 /// # Errors
 /// The statement is wrong.
 pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
-    let Statement::Statement(sql) = statement else { return plan_as_written(session, statement).await };
-    let used = set_functions::used_as_columns(&sql);
-    let copy = (!used.is_empty()).then(|| sql.clone());
-    match (plan_with_functions(session, sql, &used, false).await, copy) {
-        (Err(error), Some(sql)) if is_unknown_column(&error) => plan_with_functions(session, sql, &used, true).await,
+    let Statement::Statement(mut sql) = statement else { return plan_as_written(session, statement).await };
+    set_functions::rewrite(&mut sql, session)?;
+    let numbered = subquery_names::with_numbered_unnests(&sql);
+    let written = plan_with_fallbacks(session, sql).await;
+    let Some(numbered) = numbered else { return written };
+    match (plan_with_fallbacks(session, numbered).await, written) {
+        (Ok(plan), Ok(written)) => subquery_names::named_like(plan, &written),
+        (Err(_), Err(error)) => Err(error),
         (planned, _) => planned,
     }
 }
 
 /// Its type is erased, since callers nest futures up to the compiler's limit.
-fn plan_with_functions<'a>(
-    session: &'a SessionState,
+fn plan_with_fallbacks(
+    session: &SessionState,
     mut sql: Box<Sql>,
-    used: &'a HashSet<String>,
-    renames: bool,
-) -> Pin<Box<dyn Future<Output = Result<LogicalPlan>> + Send + 'a>> {
+) -> Pin<Box<dyn Future<Output = Result<LogicalPlan>> + Send + '_>> {
+    let dialect = SqlDialect::of(session.config());
+    let copy = FALLBACKS.iter().any(|fallback| (fallback.applies)(&mut sql, dialect)).then(|| sql.clone());
     Box::pin(async move {
-        set_functions::rewrite(&mut sql, session, used, renames)?;
-        let numbered = subquery_names::with_numbered_unnests(&sql);
-        let written = plan_with_fallbacks(session, sql).await;
-        let Some(numbered) = numbered else { return written };
-        match (Box::pin(plan_with_fallbacks(session, numbered)).await, written) {
-            (Ok(plan), Ok(written)) => subquery_names::named_like(plan, &written),
-            (Err(_), Err(error)) => Err(error),
-            (planned, _) => planned,
+        let (mut error, mut sql) = match (plan_with_unique_names(session, sql).await, copy) {
+            (Err(error), Some(sql)) if is_unknown_column(&error) => (error, sql),
+            (planned, _) => return planned,
+        };
+        for fallback in FALLBACKS {
+            if is_unknown_column(&error) && (fallback.applies)(&mut sql, dialect) {
+                (fallback.rewrite)(&mut sql)?;
+                match plan_with_unique_names(session, sql.clone()).await {
+                    Ok(plan) => return output_names::sort_by_all(plan),
+                    Err(_) if fallback.keeps_error => {}
+                    Err(next) => error = next,
+                }
+            }
         }
+        Err(error)
     })
-}
-
-async fn plan_with_fallbacks(session: &SessionState, sql: Box<Sql>) -> Result<LogicalPlan> {
-    let referred = names::referred(&sql);
-    let copy = (!referred.is_empty()).then(|| sql.clone());
-    match (plan_with_own_names(session, sql).await, copy) {
-        (Err(error), Some(mut sql)) if is_unknown_column(&error) => {
-            names::name_referred(&mut sql, &referred);
-            Box::pin(plan_with_own_names(session, sql)).await.map_err(|_| error)
-        }
-        (planned, _) => planned,
-    }
-}
-
-async fn plan_with_own_names(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
-    let copy = (output_names::are_used(&sql) || outer_tables::are_used(&mut sql)).then(|| sql.clone());
-    match (plan_with_unique_names(session, sql).await, copy) {
-        (Err(error), Some(sql)) if is_unknown_column(&error) => {
-            Box::pin(plan_with_other_names(session, sql, error)).await
-        }
-        (planned, _) => planned,
-    }
 }
 
 fn is_unknown_column(error: &Error) -> bool {
     error.sqlstate() == Condition::UnknownColumn.sqlstate()
-}
-
-async fn plan_with_other_names(session: &SessionState, mut sql: Box<Sql>, mut error: Error) -> Result<LogicalPlan> {
-    if output_names::are_used(&sql) {
-        output_names::rewrite(&mut sql)?;
-        match plan_with_unique_names(session, sql.clone()).await {
-            Err(next) if is_unknown_column(&next) => error = next,
-            planned => return output_names::sort_by_all(planned?),
-        }
-    }
-    if !outer_tables::are_used(&mut sql) {
-        return Err(error);
-    }
-    outer_tables::qualify(&mut sql);
-    // The earlier error has the names as they were written.
-    output_names::sort_by_all(plan_with_unique_names(session, sql).await.map_err(|_| error)?)
 }
 
 async fn plan_with_unique_names(session: &SessionState, sql: Box<Sql>) -> Result<LogicalPlan> {
@@ -280,6 +275,7 @@ async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Re
     let mut plan = inner_values::plan(session, statement).await?;
     if SqlDialect::of(session.config()).is_postgresql() {
         plan = relations::type_set_operations(plan)?.data;
+        plan = input_order::keep(text_types::declared::resolve_jsonb(plan)?)?;
     }
     wildcards::check_replaced(replaced, &plan).map(|()| plan)
 }

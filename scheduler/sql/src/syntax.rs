@@ -1,5 +1,5 @@
 //! Builds nodes of syntax trees.
-use std::ops::ControlFlow;
+use std::{collections::HashSet, ops::ControlFlow};
 
 use ancho_core::{
     dialect::folded,
@@ -9,7 +9,7 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
-    ObjectName, Value,
+    JoinConstraint, JoinOperator, ObjectName, Select, Statement, Value, Visitor,
 };
 
 pub(crate) fn argument(expr: Expr) -> FunctionArg {
@@ -62,6 +62,52 @@ pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
 pub(crate) fn contains(node: &impl Walk, is_wanted: impl Fn(&Expr) -> bool) -> bool {
     walk_expressions(node, |part| if is_wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         .is_break()
+}
+
+/// Those of the names that the statement uses for a column.
+pub(crate) fn used_as_columns(statement: &Statement, names: HashSet<String>) -> HashSet<String> {
+    let mut uses = Uses { unused: names, used: HashSet::new() };
+    if !uses.unused.is_empty() {
+        let _ = statement.walk(&mut uses);
+    }
+    uses.used
+}
+
+struct Uses {
+    unused: HashSet<String>,
+    used: HashSet<String>,
+}
+
+impl Uses {
+    fn add(&mut self, name: Option<&Ident>) {
+        self.used.extend(name.and_then(|name| self.unused.take(&folded(name))));
+    }
+}
+
+impl Visitor for Uses {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        use JoinOperator::{FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+        for join in select.from.iter().flat_map(|from| &from.joins) {
+            if let Join(by) | Inner(by) | Left(by) | LeftOuter(by) | Right(by) | RightOuter(by) | FullOuter(by) =
+                &join.join_operator
+                && let JoinConstraint::Using(keys) = by
+            {
+                keys.iter().flat_map(|key| &key.0).for_each(|part| self.add(part.as_ident()));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        match expr {
+            Expr::Identifier(name) => self.add(Some(name)),
+            Expr::CompoundIdentifier(names) => self.add(names.last()),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// Refuses to repeat a long expression, which nesting would double at each level.

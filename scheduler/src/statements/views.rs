@@ -9,7 +9,11 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name, time_zone, views::ViewQuery};
-use ancho_sql::{ast::file_calls, parse::as_of, redact::redacted};
+use ancho_sql::{
+    ast::{file_calls, version_3},
+    parse::as_of,
+    redact::redacted,
+};
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{
     logical_expr::sqlparser::{
@@ -36,6 +40,8 @@ pub struct CreateView {
     columns: Vec<String>,
     /// The query as written. Printing a syntax tree does not always give the same query back.
     sql: String,
+    /// What it uses that needs cluster version 3.
+    new_form: Option<String>,
 }
 
 impl CreateView {
@@ -71,6 +77,7 @@ impl CreateView {
             if_not_exists: create.if_not_exists,
             columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
             sql,
+            new_form: version_3::first_use(&create.query),
         })
     }
 
@@ -87,6 +94,9 @@ impl CreateView {
         let dialect = SqlDialect::of_stored(&self.sql).0;
         if dialect.is_postgresql() {
             state.require(ClusterVersion::V3, "a view in the dialect postgresql")?;
+        }
+        if let Some(form) = &self.new_form {
+            state.require(ClusterVersion::V3, &format!("a view with {form}"))?;
         }
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
         let plan = attempt.logical(self.query.statement.clone(), None).await?;

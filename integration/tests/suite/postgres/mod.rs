@@ -2,9 +2,12 @@
 mod catalog;
 mod dialect;
 pub(crate) mod harness;
+mod mistakes;
+mod numbers;
 mod port_limits;
 mod protocol;
 mod query_forms;
 mod raw;
 mod transactions;
+mod user_names;
 mod values;

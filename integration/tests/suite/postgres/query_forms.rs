@@ -17,8 +17,21 @@ const CASES: &[(&str, &str)] = &[
     ("CREATE TABLE c (a INT, CONSTRAINT mine CHECK (a IS NOT NULL))", ""),
     ("ALTER TABLE c ALTER a DROP NOT NULL", ""),
     ("INSERT INTO c VALUES (NULL)", "23514"),
+    ("CREATE TABLE few (interval pg_catalog.int4, b INT DEFAULT 7, c CHARACTER)", ""),
+    (
+        "INSERT INTO few VALUES (1); INSERT INTO few SELECT 2, 3; INSERT INTO few SELECT * FROM generate_series(3, 3)",
+        "",
+    ),
+    ("INSERT INTO few (interval, b) VALUES (1)", "42601"),
+    ("SELECT interval + 1, b, c FROM ONLY few ORDER BY interval * 2", "2|7|NULL 3|3|NULL 4|7|NULL"),
+    ("SELECT current_timestamp(0) = date_trunc('second', current_timestamp(0))", "t"),
+    (
+        "SELECT count(*) OVER (ORDER BY DATE '2024-01-01' + b RANGE CAST('4 days' AS INTERVAL) PRECEDING) FROM few ORDER BY 1",
+        "1 3 3",
+    ),
     // The released results.
     ("SET dialect = 'ancho'", ""),
+    ("INSERT INTO few VALUES (1)", "42601"),
     ("SELECT generate_series(1, 3)", "{1,2,3}"),
     ("SELECT g, value, localtime FROM (SELECT 5 AS g, 6 AS localtime) t, generate_series(1, 1) g", "5|1|6"),
     ("SELECT TRY_CAST('1/2/2023' AS DATE), to_json(ARRAY['{}'::json])", "NULL|[\"{}\"]"),
@@ -27,6 +40,8 @@ const CASES: &[(&str, &str)] = &[
     ("SELECT 1 AS current_schema, current_schema + 1", "1|2"),
     ("SELECT '2020-01-05 10:00'::timestamp(0) - '2020-01-05 09:59:59.5'", "00:00:00.5"),
     ("SELECT ARRAY(SELECT 1 AS x UNION ALL SELECT 2 ORDER BY -x)", "0A000"),
+    ("SELECT count(*) FROM generate_series(1, 3) b JOIN few USING (b)", "1"),
+    ("SELECT sum AS s, s + 1 FROM (SELECT sum(g) FROM generate_series(1, 3) g) q", "6|7"),
     ("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT substring('abc' FROM 1 FOR no) FROM (SELECT 2 AS no) t", "ab"),
 ];
 

@@ -31,6 +31,13 @@ const DEFINITIONS: &[&str] = &[
     "CREATE TABLE {s}.large AS SELECT value AS k, md5(CAST(value AS VARCHAR)) AS h FROM range(60000)",
 ];
 
+/// Definitions that the last release could not plan.
+const WITH_NEW_FUNCTIONS: [&str; 3] = [
+    "CREATE VIEW words AS SELECT * FROM regexp_split_to_table('a b', ' ')",
+    "CREATE TABLE labeled (s TEXT DEFAULT format('%s', 1))",
+    "CREATE TABLE even (k INT CHECK (mod(k, 2) = 0))",
+];
+
 /// Adds the objects of a round, and reads those of all rounds so far, each as its user.
 async fn define_and_read(admin: &Client, round: usize) -> anyhow::Result<()> {
     for sql in DEFINITIONS {
@@ -65,7 +72,15 @@ fn no_statement_fails_on_the_way_from_the_last_release_and_back() {
             loaded.roll(binary).await?;
             ensure!(upgrade_status(&loaded.cluster.client(0)?).await?["cluster_version"] == 2);
         }
+        let client = loaded.cluster.client(0)?;
+        for sql in WITH_NEW_FUNCTIONS {
+            let refusal = client.update(sql).await.err().context(sql)?.to_string();
+            ensure!(refusal.contains("needs cluster version 3"), "{sql}: {refusal}");
+        }
         loaded.finalize(&new).await?;
+        for sql in WITH_NEW_FUNCTIONS {
+            client.update(sql).await.context(sql)?;
+        }
         loaded.check_nothing_failed()?;
         define_and_read(&loaded.cluster.client(0)?, 3).await?;
 

@@ -13,7 +13,7 @@ use datafusion::{
         planner::TypePlanner,
         sqlparser::ast::{
             AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr,
-            Ident, ObjectName, ObjectNamePart, Select, SelectItem, SetExpr, Statement, Subscript, TableFactor,
+            Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SetExpr, Statement, Subscript, TableFactor,
             TableFunctionArgs, Value, VisitorMut,
         },
     },
@@ -30,7 +30,8 @@ pub(crate) fn rewrite(sql: &mut Statement) {
         && matches!(query.body.as_ref(), SetExpr::Select(select) if select.from.is_empty()));
     let mut forms = Forms { dialect: SqlDialect::parsing(), has_no_columns, reads_indexes: false };
     let _: ControlFlow<()> = sql.walk_mut(&mut forms);
-    if forms.reads_indexes {
+    // In `ancho`, `pg_index` may be a user's table.
+    if forms.reads_indexes && forms.dialect.is_postgresql() {
         let mut vectors = Vectors { names: VECTORS.map(str::to_owned).into(), shifts: false };
         let _: ControlFlow<()> = sql.walk_mut(&mut vectors);
         let _: ControlFlow<()> = sql.walk_mut(&mut Vectors { shifts: true, ..vectors });
@@ -71,6 +72,11 @@ impl Forms {
 
 impl VisitorMut for Forms {
     type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        self.has_no_columns &= query.pipe_operators.is_empty();
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         let is_shadowed = select.projection.iter().any(|item| match item {

@@ -34,4 +34,7 @@ mod templates;
 pub mod time_forms;
 #[doc(hidden)]
 pub mod typed_operators;
+mod typed_parameters;
+#[doc(hidden)]
+pub mod version_3;
 pub(crate) mod wildcards;

@@ -19,16 +19,16 @@ use crate::syntax::{argument, check_copy, function, function_name, plain_argumen
 
 /// Other names of functions and aggregates.
 const NAMES: &[(&str, &str)] = &[
-    ("array_to_json", "to_jsonb"),
+    ("array_to_json", "ancho_to_json"),
     ("ceiling", "ceil"),
     ("every", "bool_and"),
-    ("json_strip_nulls", "jsonb_strip_nulls"),
+    ("json_strip_nulls", "ancho_json_strip_nulls"),
     ("jsonb_array_length", "json_array_length"),
     ("jsonb_concat", "ancho_json_concat"),
     ("jsonb_extract_path", "json_extract_path"),
     ("jsonb_extract_path_text", "json_extract_path_text"),
     ("jsonb_typeof", "json_typeof"),
-    ("row_to_json", "to_jsonb"),
+    ("row_to_json", "ancho_to_json"),
     ("statement_timestamp", "now"),
     ("variance", "var_samp"),
 ];
@@ -47,7 +47,14 @@ const TEMPLATES: &[(&str, usize, &str)] = &[
 ];
 
 /// The other functions that [`of_call`] looks at.
-const CALLS: [&str; 4] = ["json_object_agg", "jsonb_object_agg", "percentile_cont", "percentile_disc"];
+const CALLS: &[&str] = &[
+    "current_timestamp",
+    "localtimestamp",
+    "json_object_agg",
+    "jsonb_object_agg",
+    "percentile_cont",
+    "percentile_disc",
+];
 
 pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     match expr {
@@ -118,7 +125,8 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
         ("array", FunctionArguments::Subquery(query)) => return array_subqueries::array(query).map(Some),
         ("make_interval", FunctionArguments::List(list)) => return interval_by_names(&list.args),
         ("json_agg" | "jsonb_agg", _) => {
-            return Ok(Some(function("to_jsonb", vec![Expr::Function(renamed(call, "array_agg"))])));
+            let writer = if name == "json_agg" { "ancho_json_agg" } else { "to_jsonb" };
+            return Ok(Some(function(writer, vec![Expr::Function(renamed(call, "array_agg"))])));
         }
         _ if !CALLS.contains(&name) && !TEMPLATES.iter().any(|(known, ..)| *known == name) => return Ok(None),
         _ => {}
@@ -126,12 +134,20 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
     let Some(arguments) = plain_arguments(call) else { return Ok(None) };
     match (name, arguments.as_slice()) {
         ("json_object_agg" | "jsonb_object_agg", [_, _]) => {
-            let pairs = with_argument(call, "array_agg", function("jsonb_build_array", arguments));
-            let object = function("ancho_json_of_pairs", vec![function("to_jsonb", vec![pairs])]);
+            let pairs = with_argument(call, "array_agg", function("ancho_json_array", arguments));
+            let object = function("ancho_json_of_pairs", vec![function("ancho_to_json", vec![pairs])]);
             Ok(Some(if name == "json_object_agg" { object } else { function("ancho_jsonb", vec![object]) }))
         }
         ("percentile_cont" | "percentile_disc", [Expr::Array(fractions)]) => percentiles(call, name, &fractions.elem),
         _ if !has_no_clauses(call) => Ok(None),
+        ("current_timestamp", [digits]) => truncated("now()", digits),
+        ("localtimestamp", [digits]) => truncated("to_local_time(now())", digits),
+        // Here an offset counts east in both dialects.
+        ("make_timestamptz", [_, _, _, _, _, _, zone])
+            if literal(zone).is_none_or(|text| text.starts_with(['+', '-'])) =>
+        {
+            filled("(make_timestamp($1, $2, $3, $4, $5, $6) AT TIME ZONE ancho_cast($7, 'east'))", &arguments).map(Some)
+        }
         ("date_trunc", [unit, time]) => start_of_era(unit, time),
         _ => {
             let found = TEMPLATES.iter().find(|(known, count, _)| *known == name && *count == arguments.len());
@@ -150,6 +166,16 @@ fn percentiles(call: &Function, name: &str, fractions: &[Expr]) -> Result<Option
     }
     let Some(first) = values.first().cloned() else { return Ok(None) };
     filled("CASE WHEN $1 IS NOT NULL THEN $2 END", &[first, function("make_array", values)]).map(Some)
+}
+
+fn truncated(time: &str, digits: &Expr) -> Result<Option<Expr>> {
+    let unit = match digits.to_string().as_str() {
+        "0" => "second",
+        "3" => "millisecond",
+        "6" => "microsecond",
+        _ => return Err(Error::unsupported("the precision of the current time must be 0, 3 or 6")),
+    };
+    filled(&format!("date_trunc('{unit}', {time})"), &[]).map(Some)
 }
 
 fn start_of_era(unit: &Expr, time: &Expr) -> Result<Option<Expr>> {
@@ -189,7 +215,7 @@ fn interval_by_names(arguments: &[FunctionArg]) -> Result<Option<Expr>> {
 fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Result<Option<Expr>> {
     let template = match op {
         BinaryOperator::HashArrow => "ancho_json_at($1, $2)",
-        BinaryOperator::HashLongArrow => "json_extract_string(ancho_json_at($1, $2), '$')",
+        BinaryOperator::HashLongArrow => "ancho_json_text(ancho_json_at($1, $2))",
         BinaryOperator::HashMinus => "jsonb_delete_path($1, $2)",
         BinaryOperator::Question => "jsonb_exists($1, $2)",
         BinaryOperator::QuestionPipe => "jsonb_exists_any($1, $2)",

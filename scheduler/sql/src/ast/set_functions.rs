@@ -6,7 +6,7 @@ use std::{collections::HashSet, ops::ControlFlow};
 use ancho_core::{
     dialect::{SqlDialect, folded, quoted},
     error::{Condition, Error, Result},
-    walk::{Walk, walk_expressions},
+    walk::Walk,
 };
 use ancho_semantics::dialect::spellings::respell_time;
 use datafusion::{
@@ -23,7 +23,7 @@ use super::{
     templates::{filled, filled_query},
     typed_operators,
 };
-use crate::syntax::{argument, contains, function, function_name, plain_arguments, string};
+use crate::syntax::{argument, contains, function, function_name, plain_arguments, string, used_as_columns};
 
 const SERIES: &str = "generate_series";
 const UNNEST: &str = "unnest";
@@ -34,7 +34,8 @@ pub(super) const ORDINALITY: &str = "ordinality";
 const PLAIN: &str = "$1";
 const INTEGER: &str = "CAST($1 AS INT)";
 const JSON: &str = "ancho_json($1)";
-const JSON_TEXT: &str = "json_extract_string($1, '$')";
+const JSONB: &str = "ancho_jsonb($1)";
+const JSON_TEXT: &str = "ancho_json_text($1)";
 
 struct Column {
     /// Without one, it is named after the alias or the function.
@@ -44,7 +45,7 @@ struct Column {
 }
 
 #[rustfmt::skip]
-const SET_FUNCTIONS: [&str; 16] = [
+pub(super) const SET_FUNCTIONS: [&str; 16] = [
     "_pg_expandarray", "generate_subscripts", "json_array_elements", "json_array_elements_text", "json_each",
     "json_each_text", "json_object_keys", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_each",
     "jsonb_each_text", "jsonb_object_keys", "regexp_matches", "regexp_split_to_table", "string_to_table",
@@ -57,7 +58,9 @@ pub(super) fn returns_rows(name: &str) -> bool {
 
 fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
     if let (Some(rest), [_]) = (name.strip_prefix("jsonb"), arguments) {
-        return columns(&format!("json{rest}"), &[function("ancho_jsonb", arguments.to_vec())]);
+        let mut all = columns(&format!("json{rest}"), &[function("ancho_jsonb", arguments.to_vec())])?;
+        all.iter_mut().filter(|column| column.value == JSON).for_each(|column| column.value = JSONB);
+        return Ok(all);
     }
     let column = |name, list, value| Column { name, list, value };
     let call = |name: &str| function(name, arguments.to_vec());
@@ -133,51 +136,71 @@ fn arguments_of(table: &TableFactor) -> Option<Vec<Expr>> {
     }
 }
 
-/// The functions in `FROM` whose alias or name the statement may use for their column.
-pub(crate) fn used_as_columns(statement: &Statement) -> HashSet<String> {
-    struct Names(HashSet<String>);
-    impl Visitor for Names {
-        type Break = ();
-
-        fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
-            self.0.extend(called(table).map(|(name, alias)| alias.map_or(name, |alias| folded(&alias.name))));
-            ControlFlow::Continue(())
-        }
-    }
-    let (mut names, mut used) = (Names(HashSet::new()), HashSet::new());
-    let _ = statement.walk(&mut names);
-    if !names.0.is_empty() {
-        let _: ControlFlow<()> = walk_expressions(statement, |part| {
-            let name = match part {
-                Expr::Identifier(name) => Some(name),
-                Expr::CompoundIdentifier(names) => names.last(),
-                _ => None,
-            };
-            used.extend(name.and_then(|name| names.0.take(&folded(name))));
-            ControlFlow::Continue(())
-        });
-    }
-    used
+/// PostgreSQL's name for the only column of a series or an `unnest` that has no column alias.
+pub(crate) fn missing_name(table: &TableFactor) -> Option<String> {
+    let (name, alias) = called(table)?;
+    let has_one_column = match table {
+        TableFactor::UNNEST { array_exprs, .. } => array_exprs.len() == 1,
+        _ => name == SERIES || name == "range",
+    };
+    (has_one_column && alias.is_none_or(|alias| alias.columns.is_empty()))
+        .then(|| alias.map_or(name, |alias| folded(&alias.name)))
 }
 
-/// Rewrites the calls. In Ancho's dialect, series and `unnest` keep their released column names unless it `renames`.
+/// Gives the column its [`missing_name`].
+pub(crate) fn name_column(table: &mut TableFactor) {
+    if let Some(name) = missing_name(table)
+        && let Some((_, alias)) = clauses_of(table)
+    {
+        alias.get_or_insert_with(|| table_alias(&name)).columns.push(column_alias(quoted(&name)));
+    }
+}
+
+fn table_alias(name: &str) -> TableAlias {
+    TableAlias { explicit: true, name: quoted(name), columns: Vec::new(), at: None }
+}
+
+/// Rewrites the calls. In Ancho's dialect, those that DataFusion runs keep their released column names.
 ///
 /// # Errors
 /// A call has the wrong number of arguments or of column aliases.
-pub(crate) fn rewrite(
-    sql: &mut Statement,
-    session: &SessionState,
-    used: &HashSet<String>,
-    renames: bool,
-) -> Result<()> {
-    let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
-    sql.walk_mut(&mut Rewrite { session, used, renames, is_postgresql }).break_value().map_or(Ok(()), Err)
+pub(crate) fn rewrite(sql: &mut Statement, session: &SessionState) -> Result<()> {
+    let mut calls = Calls::default();
+    let _ = sql.walk(&mut calls);
+    if calls.tables.is_empty() && !calls.in_values {
+        return Ok(());
+    }
+    let (used, is_postgresql) = (used_as_columns(sql, calls.tables), SqlDialect::of(session.config()).is_postgresql());
+    sql.walk_mut(&mut Rewrite { session, used, is_postgresql }).break_value().map_or(Ok(()), Err)
+}
+
+#[derive(Default)]
+struct Calls {
+    /// The alias or name of each function in `FROM`.
+    tables: HashSet<String>,
+    in_values: bool,
+}
+
+impl Visitor for Calls {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        self.tables.extend(called(table).map(|(name, alias)| alias.map_or(name, |alias| folded(&alias.name))));
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        if let Expr::Function(call) = expr {
+            self.in_values |= function_name(call).is_some_and(|name| returns_rows(&name));
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 struct Rewrite<'a> {
     session: &'a SessionState,
-    used: &'a HashSet<String>,
-    renames: bool,
+    /// The functions in `FROM` whose alias or name the statement may use for their column.
+    used: HashSet<String>,
     is_postgresql: bool,
 }
 
@@ -266,10 +289,9 @@ impl Rewrite<'_> {
         };
         self.add_types(&name, &mut arguments)?;
         let Some((&mut is_numbered, written)) = clauses_of(table) else { return Ok(()) };
-        let unnamed = TableAlias { explicit: true, name: quoted(&name), columns: Vec::new(), at: None };
-        let mut alias = written.clone().unwrap_or(unnamed);
+        let mut alias = written.clone().unwrap_or_else(|| table_alias(&name));
         let is_used = self.used.contains(&folded(&alias.name));
-        let names_column = self.is_postgresql || (self.renames && is_used);
+        let names_column = self.is_postgresql || is_used;
         if is_builtin && !is_numbered && is_narrow {
             let bounds = (1..=arguments.len()).map(|n| format!("${n}")).collect::<Vec<_>>().join(", ");
             let subquery =
@@ -281,9 +303,8 @@ impl Rewrite<'_> {
             return Ok(());
         }
         if is_builtin && !is_numbered {
-            if names_column && alias.columns.is_empty() && (is_series || arguments.len() == 1) {
-                alias.columns.push(column_alias(alias.name.clone()));
-                *written = Some(alias);
+            if self.is_postgresql {
+                name_column(table);
             }
             if let TableFactor::Table { args: Some(list), .. } = table {
                 list.args = arguments.into_iter().map(argument).collect();
@@ -345,7 +366,7 @@ fn template(columns: &[Column], is_numbered: bool) -> String {
     let mut values = each(&|n| format!("{} AS c{n}", columns[n - 1].value.replace("$1", &format!("unnest(l{n})"))));
     if is_numbered {
         let lengths = each(&|n| format!("array_upper(l{n}, 1)"));
-        values.push_str(&format!(", unnest(ancho_series(1, greatest({lengths}))) AS n"));
+        values.push_str(&format!(", unnest(ancho_series(CAST(1 AS BIGINT), greatest({lengths}))) AS n"));
     }
     format!("SELECT {values} FROM (SELECT {}) AS __ancho_lists", each(&|n| format!("${n} AS l{n}")))
 }

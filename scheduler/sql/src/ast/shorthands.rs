@@ -97,7 +97,7 @@ pub(super) fn is_try(kind: &CastKind) -> bool {
     matches!(kind, CastKind::TryCast | CastKind::SafeCast)
 }
 
-fn common(expr: &Expr) -> Result<Option<Expr>> {
+pub(super) fn common(expr: &Expr) -> Result<Option<Expr>> {
     Ok(match expr {
         Expr::Cast { kind, expr, data_type, format: None, .. } => {
             let is_uuid_array = is_parameter(expr) && !is_try(kind) && data_type.to_string() == "UUID[]";

@@ -9,9 +9,11 @@ use ancho_semantics::dialect::{
     spellings::{interval_with_time, respell_time},
     time::{distant::is_distant, untyped, written_dates, written_intervals, zones},
 };
+use arrow::{compute::kernels::cast_utils::Parser, datatypes::Date32Type};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,
-    TableFactor, TimezoneInfo, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut,
+    TableFactor, TimezoneInfo, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut, WindowFrameBound,
+    WindowSpec, WindowType,
 };
 
 use crate::syntax::function;
@@ -78,6 +80,10 @@ fn respell_written(expr: &mut Expr) {
         Expr::Interval(interval) => return drop_fields(interval),
         _ => return,
     };
+    // Arrow reads `20240131`, and the text is the column's released name.
+    if matches!(data_type, DataType::Date) && string_of(literal).and_then(Date32Type::parse).is_some() {
+        return;
+    }
     let keeps_zone = matches!(data_type, DataType::Timestamp(_, TimezoneInfo::WithTimeZone | TimezoneInfo::Tz));
     if matches!(data_type, DataType::Date | DataType::Timestamp(..))
         && let Some(text) = string_of(literal).and_then(|text| written_dates::respell(text, keeps_zone))
@@ -144,6 +150,7 @@ fn rewrite_one(expr: &mut Expr) {
         Expr::TypedString(literal) => widen(&mut literal.data_type, string_of(&literal.value)),
         Expr::Cast { expr: operand, data_type, .. } => widen(data_type, string(operand)),
         Expr::Function(call) => {
+            uncast_frame_offsets(call);
             let mut arguments = of_one_type(call);
             if arguments.iter().any(|argument| !matches!(argument, Expr::Value(_))) {
                 for argument in arguments.iter_mut().filter(|a| string(a).is_some_and(untyped::may_be_timestamp)) {
@@ -152,6 +159,25 @@ fn rewrite_one(expr: &mut Expr) {
             }
         }
         _ => {}
+    }
+}
+
+/// The planner takes no cast in a frame's bound.
+fn uncast_frame_offsets(call: &mut Function) {
+    let Some(WindowType::WindowSpec(WindowSpec { window_frame: Some(frame), .. })) = &mut call.over else { return };
+    for bound in std::iter::once(&mut frame.start_bound).chain(&mut frame.end_bound) {
+        if let WindowFrameBound::Preceding(Some(offset)) | WindowFrameBound::Following(Some(offset)) = bound
+            && let Expr::Cast { expr: text, data_type: DataType::Interval { fields: None, .. }, .. } = &**offset
+            && string(text).is_some()
+        {
+            **offset = Expr::Interval(Interval {
+                value: text.clone(),
+                leading_field: None,
+                leading_precision: None,
+                last_field: None,
+                fractional_seconds_precision: None,
+            });
+        }
     }
 }
 

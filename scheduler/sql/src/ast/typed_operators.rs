@@ -5,7 +5,7 @@
 use std::{mem, ops::ControlFlow, sync::Arc};
 
 use ancho_core::{
-    dialect::SqlDialect,
+    dialect::{SqlDialect, folded},
     error::{Error, Result},
     text_types::TextType,
     walk::Walk,
@@ -22,14 +22,14 @@ use datafusion::{
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr},
         sqlparser::ast::{
             BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinOperator,
-            ObjectName, Select, Statement, TableFactor, TableWithJoins, Value, VisitorMut,
+            ObjectName, Select, SelectItem, Statement, TableFactor, TableWithJoins, Value, VisitorMut,
         },
         utils::disjunction,
         when,
     },
 };
 
-use super::{array_strings::adapt, clauses::flow, templates::filled};
+use super::{array_strings::adapt, clauses::flow, templates::filled, typed_parameters};
 use crate::syntax::{argument, binary, contains, function_name, string};
 
 /// A name that is no column, as the row of the table of that name. On the right: whether that row may be missing.
@@ -64,13 +64,49 @@ pub(super) fn date_in_zone(value: &Expr) -> Result<Expr> {
 /// An operand of `OVERLAPS` is too long.
 pub(crate) fn mark(sql: &mut Statement, session: &SessionState) -> Result<()> {
     let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
-    sql.walk_mut(&mut Mark { is_postgresql, outer_joins: Vec::new() }).break_value().map_or(Ok(()), Err)
+    sql.walk_mut(&mut Mark { is_postgresql, outer_joins: Vec::new(), aliases: Vec::new() })
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 struct Mark {
     is_postgresql: bool,
     /// For each enclosing `SELECT`, whether it has one.
     outer_joins: Vec<bool>,
+    /// For each, the aliases that hide the row of a table in the dialect `ancho`.
+    aliases: Vec<Vec<String>>,
+}
+
+/// The aliases of items that a table is named like too. An item cannot refer to its own.
+fn hiding_aliases(select: &Select) -> Vec<String> {
+    let is_table = |wanted: &Ident| {
+        let joined = select.from.iter().flat_map(|from| &from.joins).map(|join| &join.relation);
+        select.from.iter().map(|from| &from.relation).chain(joined).any(|table| {
+            let name = match table {
+                TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
+                    Some(&alias.name)
+                }
+                TableFactor::Table { name, .. } => name.0.last().and_then(|part| part.as_ident()),
+                _ => None,
+            };
+            name.is_none_or(|name| name.value.eq_ignore_ascii_case(&wanted.value))
+        })
+    };
+    let hiding = select.projection.iter().filter_map(|item| {
+        let SelectItem::ExprWithAlias { expr, alias } = item else { return None };
+        let is_own = |part: &Expr| matches!(part, Expr::Identifier(name) if folded(name) == folded(alias));
+        (is_table(alias) && !contains(expr, is_own)).then(|| folded(alias))
+    });
+    hiding.collect()
+}
+
+/// Whether this part of a list can give it a scale.
+fn may_be_decimal(part: &Expr) -> bool {
+    match part {
+        Expr::Value(value) => matches!(&value.value, Value::Number(digits, _) if digits.parse::<i64>().is_err()),
+        Expr::Function(call) => function_name(call).as_deref() != Some("make_array"),
+        other => !matches!(other, Expr::Array(_) | Expr::Nested(_)),
+    }
 }
 
 fn has_outer_join(from: &TableWithJoins) -> bool {
@@ -88,15 +124,18 @@ impl VisitorMut for Mark {
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
         self.outer_joins.push(select.from.iter().any(has_outer_join));
+        self.aliases.push(if self.is_postgresql { Vec::new() } else { hiding_aliases(select) });
         ControlFlow::Continue(())
     }
 
     fn post_visit_select(&mut self, _: &mut Select) -> ControlFlow<Error> {
         self.outer_joins.pop();
+        self.aliases.pop();
         ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        typed_parameters::mark(expr, self.is_postgresql);
         match expr {
             Expr::Function(call) if matches!(call.args, FunctionArguments::None) => {
                 let (name, now) = match function_name(call).as_deref() {
@@ -108,12 +147,15 @@ impl VisitorMut for Mark {
                     filled(now, &[]).map(|now| *expr = custom(Expr::Identifier(Ident::new(name)), OR_ELSE, now)),
                 );
             }
-            Expr::Function(call) => self.of_call(call),
+            Expr::Function(call) if function_name(call).is_some_and(|name| json::is_constructor(&name)) => {
+                self.mark_rows(call)
+            }
             Expr::AnyOp { left, right, compare_op: BinaryOperator::Eq, .. }
             | Expr::AllOp { left, right, compare_op: BinaryOperator::NotEq }
-                if !contains(&**right, |part| {
-                    matches!(part, Expr::Subquery(_) | Expr::AnyOp { .. } | Expr::AllOp { .. })
-                }) =>
+                if contains(&**right, may_be_decimal)
+                    && !contains(&**right, |part| {
+                        matches!(part, Expr::Subquery(_) | Expr::AnyOp { .. } | Expr::AllOp { .. })
+                    }) =>
             {
                 let value = mem::replace(left.as_mut(), Expr::value(Value::Null));
                 **left = custom(value, DECIMAL, right.as_ref().clone());
@@ -129,28 +171,22 @@ impl VisitorMut for Mark {
 }
 
 impl Mark {
-    fn of_call(&self, call: &mut Function) {
-        let Some(name) = function_name(call).filter(|name| json::is_constructor(name)) else { return };
-        let jsonb = name.replace("json", "jsonb");
-        if self.is_postgresql && json::JSONB_CONSTRUCTORS.contains(&jsonb.as_str()) {
-            call.name = ObjectName::from(vec![Ident::new(jsonb)]);
-        }
-        self.mark_rows(call);
-    }
-
     fn mark_rows(&self, call: &mut Function) {
-        let embeds_lists = function_name(call).is_some_and(|name| json::JSONB_CONSTRUCTORS.contains(&name.as_str()));
+        let embeds_lists = self.is_postgresql
+            || function_name(call).is_some_and(|name| json::JSONB_CONSTRUCTORS.contains(&name.as_str()));
         let FunctionArguments::List(list) = &mut call.args else { return };
         for value in &mut list.args {
             let name = match value {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(name))) => Some(name.clone()),
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(name))) => {
+                    self.aliases.last().is_none_or(|aliases| !aliases.contains(&folded(name))).then(|| name.clone())
+                }
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => {
                     table.0.last().and_then(|part| part.as_ident()).cloned()
                 }
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Function(inner))) => {
                     if embeds_lists && function_name(inner).as_deref() == Some("array_agg") {
                         self.mark_rows(inner);
-                    } else if embeds_lists {
+                    } else if embeds_lists && !self.is_postgresql {
                         row_as_object(inner);
                     }
                     None
@@ -194,8 +230,12 @@ pub fn expr_planner() -> Arc<dyn ExprPlanner> {
 struct TypedOperators;
 
 impl ExprPlanner for TypedOperators {
-    fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
+    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
         use BinaryOperator::{ArrowAt, AtArrow, Custom, Minus, PGOverlap};
+        let mut raw = match typed_parameters::plan(raw, schema) {
+            PlannerResult::Original(raw) => raw,
+            planned @ PlannerResult::Planned(_) => return Ok(planned),
+        };
         let is = |operand: &Planned, test: fn(&DataType) -> bool| operand.get_type(schema).is_ok_and(|own| test(&own));
         let are_texts = |raw: &RawBinaryExpr| {
             let operands = [&raw.left, &raw.right];
@@ -296,7 +336,7 @@ fn type_literal(literal: &mut Planned, op: &BinaryOperator, other: &Planned, sch
     let Ok(beside) = other.get_type(schema) else { return };
     let to = match (op, &beside) {
         (Multiply | Divide, _) if is_span(&beside) => DataType::Float64,
-        (_, DataType::Duration(_)) | (Plus | Minus, DataType::Interval(_)) => INTERVAL,
+        (_, DataType::Duration(_) | DataType::Interval(_)) => INTERVAL,
         (Plus, DataType::Timestamp(..) | DataType::Time64(_)) => INTERVAL,
         (Minus, DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone)) => {
             DataType::Timestamp(TimeUnit::Microsecond, zone.clone())

@@ -7,7 +7,7 @@ use std::{
 use ancho_core::{
     dialect::{folded, quoted},
     postgres::PgType,
-    walk::{Walk, walk_expressions},
+    walk::Walk,
 };
 use ancho_semantics::{exact::named_cast, functions::marker::Marker};
 use datafusion::logical_expr::sqlparser::ast::{
@@ -15,7 +15,10 @@ use datafusion::logical_expr::sqlparser::ast::{
     SetExpr, Statement, TableFactor, TrimWhereField, Value, Visitor, VisitorMut,
 };
 
-use crate::{ast::duplicate_columns::MARK, syntax::plain_arguments};
+use crate::{
+    ast::{duplicate_columns::MARK, set_functions},
+    syntax::{contains, plain_arguments, used_as_columns},
+};
 
 const UNNAMED: &str = "?column?";
 
@@ -87,40 +90,87 @@ fn sort_distinct_by_position(query: &mut Query) {
     }
 }
 
-/// The names that a statement refers to, and that a column without an alias has in PostgreSQL.
-pub(crate) fn referred(statement: &Statement) -> HashSet<String> {
-    struct Offered(HashSet<String>);
-    impl Visitor for Offered {
-        type Break = ();
-
-        fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-            self.0.extend(select.projection.iter().filter_map(unnamed).map(of_expr));
-            ControlFlow::Continue(())
-        }
-    }
-    let (mut offered, mut used) = (Offered(HashSet::new()), HashSet::new());
-    let _ = statement.walk(&mut offered);
-    if !offered.0.is_empty() {
-        let _: ControlFlow<()> = walk_expressions(statement, |part| {
-            used.extend(column(part).and_then(|name| offered.0.take(&name)));
-            ControlFlow::Continue(())
-        });
-    }
-    used
+/// Whether a statement refers to a name that a column has only in PostgreSQL.
+pub(crate) fn are_referred(statement: &Statement) -> bool {
+    let Referred { items, functions, .. } = Referred::of(statement);
+    !items.is_empty() || !functions.is_empty()
 }
 
 /// Gives only those names, for a statement in Ancho's dialect that has an unknown column without them.
-pub(crate) fn name_referred(statement: &mut Statement, names: &HashSet<String>) {
-    struct Referred<'a>(&'a HashSet<String>);
-    impl VisitorMut for Referred<'_> {
-        type Break = ();
+pub(crate) fn name_referred(statement: &mut Statement) {
+    let mut referred = Referred::of(statement);
+    let _ = statement.walk_mut(&mut referred);
+}
 
-        fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-            name_wanted(query, self.0);
-            ControlFlow::Continue(())
-        }
+#[derive(Default)]
+struct Referred {
+    /// Of select items without an alias.
+    items: HashSet<String>,
+    /// Of functions in `FROM`.
+    functions: HashSet<String>,
+    /// How many queries enclose the visited node.
+    depth: usize,
+    /// Nothing else can refer to the items of the outermost query.
+    outer_keys: HashSet<String>,
+}
+
+impl Referred {
+    fn of(statement: &Statement) -> Self {
+        let mut offered = Self::default();
+        let _ = statement.walk(&mut offered);
+        let (items, functions) =
+            (used_as_columns(statement, offered.items), used_as_columns(statement, offered.functions));
+        Self { items, functions, ..Self::default() }
     }
-    let _ = statement.walk_mut(&mut Referred(names));
+}
+
+impl Visitor for Referred {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        if self.depth == 0 {
+            self.outer_keys = keys(query);
+        }
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        for expr in select.projection.iter().filter_map(unnamed) {
+            let name = of_expr(expr);
+            let is_input = || contains(expr, |part| column(part).as_ref() == Some(&name));
+            if self.depth > 1 || (self.outer_keys.contains(&name) && !is_input()) {
+                self.items.insert(name);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        self.functions.extend(set_functions::missing_name(table));
+        ControlFlow::Continue(())
+    }
+}
+
+impl VisitorMut for Referred {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        name_wanted(query, &self.items);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<()> {
+        if set_functions::missing_name(table).is_some_and(|name| self.functions.contains(&name)) {
+            set_functions::name_column(table);
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 fn name_wanted(query: &mut Query, wanted: &HashSet<String>) {

@@ -5,13 +5,15 @@ use ancho_core::{
     dialect::{NUMERIC_SCALE, SqlDialect},
     walk::walk_expressions_mut,
 };
+use ancho_semantics::dialect::time::written_intervals::spread_fractions;
 use datafusion::logical_expr::sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, ExactNumberInfo, Expr,
-    Statement, TypedString, UnaryOperator,
+    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
+    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, Statement, TypedString,
+    UnaryOperator, Value,
 };
 
 use super::{jsonb::CANONICAL, marks::take, names};
-use crate::syntax::function;
+use crate::syntax::{function, function_name};
 
 /// The pass over a statement that was just parsed.
 pub(crate) fn rewrite(statement: &mut Statement) {
@@ -35,13 +37,15 @@ pub(crate) fn rewrite(statement: &mut Statement) {
         Statement::CreateTable(create) => create.query.is_some(),
         other => !matches!(other, Statement::AlterTable(_)),
     };
-    let jsonb = |expr: &mut Expr| of_jsonb(expr, with_literals);
-    for rewrite in [&sign_before_power as &dyn Fn(&mut Expr), &of_expr, &jsonb] {
-        let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
-            rewrite(expr);
-            ControlFlow::Continue(())
-        });
-    }
+    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
+        sign_before_power(expr);
+        ControlFlow::Continue(())
+    });
+    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
+        of_expr(expr);
+        of_jsonb(expr, with_literals);
+        ControlFlow::Continue(())
+    });
 }
 
 /// A sign binds more than `^`, so `-2 ^ 2` is 4.
@@ -65,9 +69,24 @@ fn of_expr(expr: &mut Expr) {
         Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, right } => {
             *expr = function("power", vec![take(left), take(right)])
         }
+        Expr::Interval(interval) => of_interval(interval),
         Expr::Cast { data_type, .. } => of_type(data_type),
         Expr::TypedString(literal) => of_type(&mut literal.data_type),
         _ => {}
+    }
+}
+
+fn of_interval(interval: &mut Interval) {
+    let Expr::Value(literal) = interval.value.as_mut() else { return };
+    let Value::SingleQuotedString(text) = &mut literal.value else { return };
+    let spelled = match (&interval.leading_field, &interval.last_field) {
+        (None, _) => spread_fractions(text),
+        (Some(DateTimeField::Second), _) | (_, Some(_)) => None,
+        // The field is also the least one that is kept.
+        _ => text.parse::<f64>().ok().filter(|amount| amount.fract() != 0.0).map(|amount| amount.trunc().to_string()),
+    };
+    if let Some(spelled) = spelled {
+        *text = spelled;
     }
 }
 
@@ -78,6 +97,15 @@ fn of_jsonb(expr: &mut Expr, with_literals: bool) {
         Expr::Cast { data_type: DataType::JSONB, .. }
         | Expr::TypedString(TypedString { data_type: DataType::JSONB, .. }) => {
             *expr = function(CANONICAL, vec![take(expr)]);
+        }
+        // Later they have the names of their kin for `JSON`.
+        Expr::Function(call) if function_name(call).is_some_and(|name| name.starts_with("jsonb_extract_path")) => {
+            if let FunctionArguments::List(list) = &mut call.args
+                && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(document @ Expr::Value(_)))) =
+                    list.args.first_mut()
+            {
+                *document = function(CANONICAL, vec![take(document)]);
+            }
         }
         _ => {}
     }

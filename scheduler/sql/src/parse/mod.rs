@@ -1,7 +1,7 @@
 //! Text to syntax trees.
 pub mod as_of;
 mod asof_join;
-mod catalog_prefix;
+mod builtin_names;
 mod column_names;
 mod ddl_spellings;
 mod definitions;
@@ -68,7 +68,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
 }
 
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
-    let tokens = catalog_prefix::removed(tokens);
+    let tokens = builtin_names::rewritten(tokens);
     let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
     let tokens = quantified_values::wrapped(spellings::rewritten(tokens));
     Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)

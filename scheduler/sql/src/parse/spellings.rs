@@ -1,5 +1,5 @@
 //! PostgreSQL's spellings that the parser does not know, as others that it does.
-use ancho_core::dialect::SqlDialect;
+use ancho_core::{dialect::SqlDialect, postgres::PgType};
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan},
@@ -39,9 +39,10 @@ pub(super) fn rewritten(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 }
 
 fn may_start(token: &Token) -> bool {
-    use Keyword::{DO, FOR, MATCHED, MEMBER, TRIM, USING};
-    matches!(keyword(token), DO | FOR | MATCHED | MEMBER | TRIM | USING)
+    use Keyword::{DO, FOR, INTERVAL, MATCHED, MEMBER, ONLY, TRIM, USING};
+    matches!(keyword(token), DO | FOR | INTERVAL | MATCHED | MEMBER | ONLY | TRIM | USING)
         || matches!(token, Token::Placeholder(text) if text == "?")
+        || keyword(token) == Keyword::ARRAY
         || *token == Token::DoubleColon
         || matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.ends_with(['#', '@']))
 }
@@ -58,7 +59,7 @@ fn split_operator([name, rest, operand, _]: [&Token; 4]) -> Option<(usize, Vec<T
     };
     let is_nested =
         is(operand, &["array"]) || matches!(operand, Token::SingleQuotedString(text) if text.starts_with(['{', '[']));
-    is_nested.then(|| (2, vec![Token::make_keyword(name), operator]))
+    (is_nested || SqlDialect::parsing().is_postgresql()).then(|| (2, vec![Token::make_keyword(name), operator]))
 }
 
 /// How many of the next tokens to replace, and with what.
@@ -68,7 +69,7 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
         UPDATE, USING,
     };
     use Token::{Ampersand, DoubleColon, Eq, Gt, LParen, Lt, Pipe, Placeholder, RParen, SingleQuotedString};
-    let word = Token::make_keyword;
+    let (word, is_postgresql) = (Token::make_keyword, SqlDialect::parsing().is_postgresql());
     Some(match (next.map(keyword), next) {
         ([TRIM, _, BOTH | LEADING | TRAILING, FROM], [_, LParen, side, _]) => {
             (3, vec![word("TRIM"), LParen, side.clone(), SingleQuotedString(" ".to_owned())])
@@ -79,6 +80,20 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
             name.keyword = Keyword::NoKeyword;
             (1, vec![Token::Word(name)])
         }
+        // No table inherits from another. In `ancho`, `only` may be a table.
+        ([Keyword::ONLY, ..], [_, Token::Word(_), ..])
+            if is_postgresql && is(before, &["from", "join", "update", "using"]) =>
+        {
+            (1, Vec::new())
+        }
+        // A column. In `ancho`, a sign begins a literal.
+        ([INTERVAL, ..], [_, operator, ..])
+            if !matches!(before, DoubleColon | Token::Period)
+                && (matches!(operator, Token::Mul | Token::Div | Token::Mod | Token::StringConcat)
+                    || (is_postgresql && matches!(operator, Token::Plus | Token::Minus))) =>
+        {
+            (1, vec![Token::make_word("interval", Some('"'))])
+        }
         // A string in a frame's bound is read as an interval.
         ([_, INTERVAL, PRECEDING | FOLLOWING, _], [DoubleColon, ..]) if matches!(before, SingleQuotedString(_)) => {
             (2, Vec::new())
@@ -88,6 +103,14 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
                 && is(to, &["int", "int2", "int4", "int8", "integer", "bigint", "smallint", "numeric", "float8"]) =>
         {
             (2, Vec::new())
+        }
+        // In `ancho`, this may be an alias.
+        ([Keyword::ARRAY, ..], [_, after, ..])
+            if ends_type(before)
+                && !matches!(after, Token::LBracket | LParen | Lt)
+                && SqlDialect::parsing().is_postgresql() =>
+        {
+            (1, vec![Token::LBracket, Token::RBracket])
         }
         ([FOR, NO, KEY, UPDATE], _) => (3, vec![word("FOR")]),
         ([FOR, KEY, SHARE, _], _) => (2, vec![word("FOR")]),
@@ -104,14 +127,20 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
         (_, [Placeholder(_), after, ..]) => match after {
             Pipe => (2, vec![Token::QuestionPipe]),
             Ampersand => (2, vec![Token::QuestionAnd]),
-            _ if ends_operand(before) || matches!(after, SingleQuotedString(_) | Placeholder(_)) => {
+            _ if is_postgresql || ends_operand(before) || matches!(after, SingleQuotedString(_) | Placeholder(_)) => {
                 (1, vec![Token::Question])
             }
             _ => return None,
         },
         // In `ancho`, a name may end with `#` or `@`.
-        _ => return split_operator(next).filter(|_| SqlDialect::parsing().is_postgresql()),
+        _ => return split_operator(next).filter(|_| is_postgresql),
     })
+}
+
+fn ends_type(token: &Token) -> bool {
+    *token == Token::RParen
+        || is(token, &["precision", "varying", "zone"])
+        || matches!(token, Token::Word(word) if PgType::from_name(&word.value.to_ascii_lowercase()).is_some())
 }
 
 fn ends_operand(token: &Token) -> bool {

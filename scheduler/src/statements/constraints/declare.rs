@@ -3,7 +3,7 @@ use std::{mem, ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
     dialect::{SqlDialect, folded},
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     partition::{PartitionSpec, Partitioner},
     release::ClusterVersion,
     storable::is_key_type,
@@ -236,6 +236,7 @@ pub(super) fn check_name(name: &str) -> Result<()> {
 
 pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
     Error::already_exists(format!("constraint {name} of table {table} already exists"))
+        .in_postgresql(Refinement::DuplicateObject)
 }
 
 /// The stored form of a column's default.
@@ -262,10 +263,12 @@ fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
             expr,
             |part| if names_dialect(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
         );
-    if (dialect.is_postgresql() || found.is_break())
-        && let Some(topology) = session.config().get_extension::<Topology>()
-    {
-        topology.state.require(ClusterVersion::V3, "a stored expression in the dialect postgresql")?;
+    let gated = match dialect.is_postgresql() || found.is_break() {
+        true => Some("in the dialect postgresql".to_owned()),
+        false => ancho_sql::ast::version_3::first_use(expr).map(|form| format!("with {form}")),
+    };
+    if let (Some(gated), Some(topology)) = (gated, session.config().get_extension::<Topology>()) {
+        topology.state.require(ClusterVersion::V3, &format!("a stored expression {gated}"))?;
     }
     Ok(if dialect.is_postgresql() && !names_dialect(expr) { dialect.expression(&sql) } else { sql })
 }

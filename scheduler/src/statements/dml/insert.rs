@@ -20,8 +20,8 @@ use datafusion::{
     logical_expr::{
         LogicalPlanBuilder,
         sqlparser::ast::{
-            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
-            SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
+            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SelectItem,
+            SetExpr, SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
         },
     },
     sql::parser::Statement as DfStatement,
@@ -220,6 +220,9 @@ pub(crate) async fn plan_apart(
     };
     let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
     let (overriding, mut unchecked) = (Overriding::take(&mut insert.columns), Vec::new());
+    if insert.columns.is_empty() && SqlDialect::of(attempt.session().config()).is_postgresql() {
+        insert.columns = Box::pin(leading_columns(attempt, state, insert, parameters)).await.unwrap_or_default();
+    }
     if let TableObject::TableName(name) = &insert.table
         && let Some(table) = object_name(name).ok().and_then(|name| state.table(&name))
         && table.generates()
@@ -249,6 +252,31 @@ pub(crate) async fn plan_apart(
         alias,
         named,
     })
+}
+
+/// The first columns of the table, if the source has too few values for all. Planning the statement reports mistakes.
+async fn leading_columns(
+    attempt: &Attempt,
+    state: &ClusterState,
+    insert: &Insert,
+    parameters: Option<&RecordBatch>,
+) -> Option<Vec<ObjectName>> {
+    let (TableObject::TableName(name), Some(source)) = (&insert.table, &insert.source) else { return None };
+    let is_value = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. });
+    let written = match source.body.as_ref() {
+        SetExpr::Values(values) => values.rows.first().map(|row| row.content.len()),
+        SetExpr::Select(select) => select.projection.iter().all(is_value).then_some(select.projection.len()),
+        _ => None,
+    };
+    let width = match written.filter(|_| source.pipe_operators.is_empty()) {
+        Some(width) => width,
+        None => {
+            let query = DfStatement::Statement(Box::new(Sql::Query(source.clone())));
+            Box::pin(attempt.logical(query, parameters)).await.ok()?.schema().fields().len()
+        }
+    };
+    let columns = given_columns(state.table(&object_name(name).ok()?)?, &[]);
+    (width < columns.len()).then(|| columns[..width].iter().map(|name| ObjectName::from(vec![quoted(name)])).collect())
 }
 
 fn column_name(name: &ObjectName) -> Option<String> {
