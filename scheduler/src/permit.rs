@@ -2,6 +2,7 @@
 use std::collections::BTreeSet;
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Error, Result},
     identity::Role,
     spec::settings::keeps_repeats,
@@ -40,7 +41,7 @@ pub(crate) enum Need {
 impl Need {
     /// # Errors
     /// `PermissionDenied`, naming what the user lacks.
-    pub(crate) fn check(&self, access: &Access, state: &ClusterState) -> Result<()> {
+    pub(crate) fn check(&self, access: &Access, state: &ClusterState, dialect: SqlDialect) -> Result<()> {
         match self {
             Self::Role(role, what) => access.require_role(*role, what),
             Self::Table(Privilege::Select, name) | Self::Definition(name) if !state.has_relation(name) => Ok(()),
@@ -67,6 +68,8 @@ impl Need {
                 }
             }
             Self::Upsert(name) => match state.table(name) {
+                // A duplicate key is an error there, but a source may hold a row that the table lacks.
+                Some(table) if dialect.is_postgresql() && !table.writes().reach_source() => Ok(()),
                 Some(table) if !table.primary_key.is_empty() && !keeps_repeats(&table.params) => {
                     let why = "a new row replaces the stored one of its key, unless INSERT says ON CONFLICT DO NOTHING";
                     access.require(Privilege::Update, name).map_err(|error| error.context(why))
@@ -76,7 +79,7 @@ impl Need {
             Self::Create(name) if name.is_temporary() => {
                 access.unless(access.may_create(), || "CREATE on a schema for temporary tables and views".to_owned())
             }
-            Self::Create(name) => Self::Schema(Privilege::Create, name.schema.clone()).check(access, state),
+            Self::Create(name) => Self::Schema(Privilege::Create, name.schema.clone()).check(access, state, dialect),
         }
     }
 }

@@ -23,6 +23,27 @@ class Jdbc {
         }
     }
 
+    // The driver finds the stored columns by the numbers in RowDescription.
+    static void editRows(Connection db) throws SQLException {
+        Statement editing = db.createStatement(ResultSet.TYPE_SCROLL_INSENSITIVE, ResultSet.CONCUR_UPDATABLE);
+        ResultSet rows = editing.executeQuery("SELECT s, k FROM j ORDER BY k");
+        ResultSetMetaData columns = rows.getMetaData();
+        for (int at = 1; at <= 2; at++) {
+            String base = ((org.postgresql.PGResultSetMetaData) columns).getBaseColumnName(at);
+            System.out.println(columns.getTableName(at) + " " + base + " " + columns.isNullable(at));
+        }
+        rows.next();
+        rows.updateString(1, "edited");
+        rows.updateRow();
+        rows.refreshRow();
+        rows.next();
+        rows.deleteRow();
+        rows.moveToInsertRow();
+        rows.updateLong(2, 30);
+        rows.insertRow();
+        print(editing.executeQuery("SELECT k, s FROM j ORDER BY k"), "k", "s");
+    }
+
     public static void main(String[] arguments) throws Exception {
         recipe();
         URI at = URI.create(arguments[0]);
@@ -68,6 +89,7 @@ class Jdbc {
 
             plain.execute("ALTER TABLE j ADD COLUMN added INT");
             print(lookUp.executeQuery(), "k", "added");
+            editRows(db);
             DatabaseMetaData catalog = db.getMetaData();
             print(catalog.getTables(null, "public", "j", null), "TABLE_NAME", "TABLE_TYPE");
             print(catalog.getColumns(null, "public", "j", "%"), "COLUMN_NAME", "TYPE_NAME", "COLUMN_SIZE", "NULLABLE");

@@ -11,7 +11,7 @@ from . import Observations, recipe
 
 HERE = Path(__file__).parent
 # They differ between any two servers.
-UNCOMPARED = {"Owner", "Size", "Access privileges"}
+UNCOMPARED = {"Size", "Access privileges"}
 
 
 def psql(url: str, *arguments: str) -> str:
@@ -21,24 +21,27 @@ def psql(url: str, *arguments: str) -> str:
     return done.stderr if done.returncode else done.stdout
 
 
-def listing(url: str, command: str) -> list[dict[str, str]]:
+def listing(url: str, command: str, user: str = "") -> list[dict[str, str]]:
     output = psql(url, "--csv", "-c", command)
     assert "ERROR" not in output, f"{command}: {output}"
-    rows = csv.DictReader(io.StringIO(output))
+    rows = list(csv.DictReader(io.StringIO(output)))
+    for row in rows:
+        if row.get("Owner") == user:
+            row["Owner"] = "the user"
     return [{name: value for name, value in row.items() if name not in UNCOMPARED} for row in rows]
 
 
 def observe(url: str) -> Observations:
+    user, database = psql(url, "-Atc", "SELECT current_user, current_database()").strip().split("|")
     yield "schema", psql(url, "-f", str(HERE / "catalog_schema.sql"))
     for command in ["d", "d+", "dt", "dt shop.*", "dv", "di", "ds", "dm", "dn", "dn+ shop", "df", "dT", "dp"]:
-        yield command, listing(url, f"\\{command}")
+        yield command, listing(url, f"\\{command}", user)
     for command in ["d customers", "d+ customers", 'd+ shop."Order Lines"', "d events*", "d recent", "d missing"]:
         yield command, psql(url, "-c", f"\\{command}")
     for table in ["players", "teams"]:
         yield table, psql(url, "-c", f"\\d {table}").replace(" NOT ENFORCED", "")
     # PostgreSQL formats the query anew.
     yield "view", re.sub(r"\s+|events\.", "", psql(url, "-c", r"\d+ recent"))
-    user, database = psql(url, "-Atc", "SELECT current_user, current_database()").strip().split("|")
     yield "du", ["Superuser" in role["Attributes"] for role in listing(url, r"\du") if role["Role name"] == user]
     yield "l", [row["Encoding"] for row in listing(url, r"\l+") if row["Name"] == database]
     for query in (HERE / "catalog_queries.sql").read_text().splitlines():

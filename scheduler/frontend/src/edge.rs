@@ -20,7 +20,10 @@
 //! are all announced as nullable ([`announced_schema`]), because a plan's nullability depends on the values bound.
 use std::sync::Arc;
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    postgres::Origin,
+};
 use arrow::{
     array::{
         Array, ArrayRef, AsArray, FixedSizeListArray, GenericListArray, GenericListViewArray, MapArray,
@@ -77,7 +80,9 @@ fn edge_fields(fields: &Fields) -> Fields {
 /// The schema a client sees for a schema inside the cluster. Applying it twice changes nothing.
 #[must_use]
 pub fn edge_schema(inside: &Schema) -> SchemaRef {
-    Arc::new(Schema::new_with_metadata(edge_fields(inside.fields()), inside.metadata().clone()))
+    let shown = inside.metadata().iter().filter(|(key, _)| *key != Origin::KEY);
+    let metadata = shown.map(|(key, value)| (key.clone(), value.clone())).collect();
+    Arc::new(Schema::new_with_metadata(edge_fields(inside.fields()), metadata))
 }
 
 /// The schema that FlightInfo, a prepared statement and the stream itself all carry for one statement.
@@ -91,6 +96,11 @@ pub fn announced_schema(inside: &Schema, has_parameters: bool) -> SchemaRef {
     }
     let fields: Fields = edge.fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
     Arc::new(Schema::new_with_metadata(fields, edge.metadata().clone()))
+}
+
+/// An announced schema with all metadata of the planned one. Only the PostgreSQL port wants the origins in it.
+pub(crate) fn keeping_origins(announced: SchemaRef, planned: &Schema) -> SchemaRef {
+    Arc::new(Arc::unwrap_or_clone(announced).with_metadata(planned.metadata().clone()))
 }
 
 /// The rows of a query in exactly the types of `schema`, in slices of about `target_bytes` once encoded.

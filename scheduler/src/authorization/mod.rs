@@ -42,8 +42,9 @@ impl StatementContext {
     /// Whether a request's user has all of `needs`. Refusing and auditing are left to the ordinary path.
     pub(crate) fn permits(request: &RequestContext, needs: &[Need], state: &ClusterState) -> bool {
         matches!(request.principal, Principal::Local | Principal::Anonymous)
-            || access_of(&request.principal, state)
-                .is_ok_and(|access| needs.iter().all(|need| need.check(&access, state).is_ok()))
+            || access_of(&request.principal, state).is_ok_and(|access| {
+                needs.iter().all(|need| need.check(&access, state, request.settings.dialect()).is_ok())
+            })
     }
 
     pub(crate) fn is_admin(&self) -> bool {
@@ -157,7 +158,7 @@ impl StatementContext {
 
     fn check(&self, needs: &[Need], state: &ClusterState) -> Result<()> {
         let access = self.access(state)?;
-        needs.iter().try_for_each(|need| need.check(&access, state))
+        needs.iter().try_for_each(|need| need.check(&access, state, self.dialect()))
     }
 
     /// Restricts the catalog of a session to what the user may see and read.

@@ -8,7 +8,7 @@ use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::ClusterState;
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{reads_outside_state, views},
+    catalog::{postgres::with_origins, reads_outside_state, views},
     reuse::{ReusablePlan, basis::Basis},
 };
 use ancho_sql::{
@@ -125,6 +125,7 @@ impl StatementContext {
             (false, Some(closed)) => closed.announced(attempt.session())?,
             (false, None) => attempt.announced(&plan)?,
         };
+        let schema = with_origins(schema, &plan, attempt.session(), None);
         let open = open.map(|open| open.with_parameters(&wanted, attempt.session()));
         let (basis, logical) = match open.or(closed) {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),

@@ -16,9 +16,21 @@ const MAX_NOTICES: usize = 16;
 const MAX_BYTES: usize = 2048;
 const CUT: &str = "...";
 
+/// The SQLSTATE of a warning that has no finer one.
+const WARNING: &str = "01000";
+
+/// One message.
+#[derive(Debug)]
+pub struct Notice {
+    /// What the client reads.
+    pub text: String,
+    /// Its SQLSTATE, if it is a warning. Only the PostgreSQL protocol tells those from other notices.
+    pub warning: Option<&'static str>,
+}
+
 /// The notices of one request. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Notices(Arc<Mutex<Vec<String>>>);
+pub struct Notices(Arc<Mutex<Vec<Notice>>>);
 
 impl PartialEq for Notices {
     fn eq(&self, other: &Self) -> bool {
@@ -31,13 +43,27 @@ impl Eq for Notices {}
 impl Notices {
     /// Adds one, unless it is there. Beyond the limits the oldest go, since the last is that of a rollback.
     pub fn add(&self, text: impl Into<String>) {
-        let text = shortened(text.into());
+        self.push(text.into(), None);
+    }
+
+    /// Adds a warning: the statement has done less than it says.
+    pub fn warn(&self, text: impl Into<String>) {
+        self.warn_as(WARNING, text);
+    }
+
+    /// Adds a warning with its own SQLSTATE.
+    pub fn warn_as(&self, sqlstate: &'static str, text: impl Into<String>) {
+        self.push(text.into(), Some(sqlstate));
+    }
+
+    fn push(&self, text: String, warning: Option<&'static str>) {
+        let text = shortened(text);
         let mut all = self.0.lock();
-        if all.contains(&text) {
+        if all.iter().any(|known| known.text == text) {
             return;
         }
-        all.push(text);
-        while all.len() > MAX_NOTICES || all.iter().map(|text| encoded_len(text)).sum::<usize>() > MAX_BYTES {
+        all.push(Notice { text, warning });
+        while all.len() > MAX_NOTICES || all.iter().map(|known| encoded_len(&known.text)).sum::<usize>() > MAX_BYTES {
             all.remove(0);
         }
     }
@@ -50,12 +76,18 @@ impl Notices {
     /// All, oldest first.
     #[must_use]
     pub fn all(&self) -> Vec<String> {
-        self.0.lock().clone()
+        self.0.lock().iter().map(|notice| notice.text.clone()).collect()
     }
 
     /// Removes and returns all.
     #[must_use]
     pub fn take(&self) -> Vec<String> {
+        self.take_with_severity().into_iter().map(|notice| notice.text).collect()
+    }
+
+    /// The same, telling warnings apart.
+    #[must_use]
+    pub fn take_with_severity(&self) -> Vec<Notice> {
         std::mem::take(&mut *self.0.lock())
     }
 

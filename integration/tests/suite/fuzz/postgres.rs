@@ -59,7 +59,13 @@ fn values() {
     fuzz_bytes("postgres-values", &seeds, |seed, bytes| {
         let (pg_type, format) = kinds[seed];
         let Some(value) = accepted(decode(pg_type, format, bytes)) else { return false };
-        [Format::Text, Format::Binary].into_iter().all(|format| accepted(encode(pg_type, format, &value)).is_some())
+        [Format::Text, Format::Binary].into_iter().all(|format| {
+            let Some(sent) = accepted(encode(pg_type, format, &value)) else { return false };
+            // What a client is sent, it can send back.
+            let again = decode(pg_type, format, &sent).and_then(|value| encode(pg_type, format, &value));
+            assert_eq!(again.as_ref(), Ok(&sent), "{}", sent.escape_ascii());
+            true
+        })
     });
 }
 

@@ -65,6 +65,47 @@ const IN_ANCHO: &[(&str, &str)] = &[
     ("SELECT current_schema FROM pg_am", "7"),
 ];
 
+/// Statements, and the stored column that RowDescription names for each of their columns.
+const ORIGINS: &[(&str, &str)] = &[
+    ("SELECT z, k AS renamed, s, c, j, k + 1, k::text FROM a", "a.z a.k a.s a.c a.j - -"),
+    ("SELECT s, k FROM a WHERE k = $1", "a.s a.k"),
+    ("SELECT s FROM a WHERE k = 1", "a.s"),
+    ("SELECT $1, s FROM a ORDER BY z LIMIT 1", "- a.s"),
+    ("SELECT * FROM (SELECT k FROM a) x LEFT JOIN other.b y ON x.k = y.n", "a.k other.b.n other.b.k"),
+    ("SELECT k, n FROM a JOIN other.b USING (k)", "a.k other.b.n"),
+    ("WITH w (x) AS (SELECT DISTINCT s FROM a) SELECT x, count(*), rank() OVER () FROM w GROUP BY x", "a.s - -"),
+    ("SELECT k FROM (SELECT k + 1 AS k FROM a) a", "-"),
+    ("SELECT k FROM a UNION ALL SELECT k FROM a", "-"),
+    ("SELECT * FROM v, other.w x", "v.s v.one other.w.k"),
+    ("INSERT INTO a (k) VALUES ($1) RETURNING s, k, 1", "a.s a.k -"),
+    ("DELETE FROM other.b RETURNING *", "other.b.n other.b.k"),
+];
+
+async fn check_origins(client: &Client) -> Result<()> {
+    let setup = "CREATE TABLE a (k INT PRIMARY KEY, s VARCHAR(9), z TIMESTAMPTZ, c CHAR(2), j JSONB); CREATE SCHEMA other; \
+                 CREATE TABLE other.b (n INT, k INT); CREATE VIEW v AS SELECT s, 1 AS one FROM a; \
+                 CREATE VIEW other.w AS SELECT k FROM a";
+    client.batch_execute(setup).await?;
+    let names =
+        "SELECT attrelid, attnum, attrelid::regclass::text || '.' || attname FROM pg_attribute WHERE attrelid > 16383";
+    let (names, mut wrong) = (rows(client, names).await?, Vec::new());
+    for zone in ["UTC", "Asia/Tokyo"] {
+        client.batch_execute(&format!("SET timezone = '{zone}'")).await?;
+        for (sql, expected) in ORIGINS {
+            let (statement, mut found) = (client.prepare(sql).await?, Vec::new());
+            for column in statement.columns() {
+                let key = column.table_oid().map(|table| format!("{table}|{}|", column.column_id().unwrap_or(0)));
+                found.push(key.map_or("-", |key| names.iter().find_map(|name| name.strip_prefix(&key)).unwrap_or("?")));
+            }
+            if found.join(" ") != *expected {
+                wrong.push(format!("{sql} in {zone}: {found:?}, not {expected}"));
+            }
+        }
+    }
+    ensure!(wrong.is_empty(), "{wrong:#?}");
+    Ok(())
+}
+
 #[test]
 fn the_catalog_follows_the_state_and_the_dialect() {
     run(async {
@@ -81,12 +122,27 @@ fn the_catalog_follows_the_state_and_the_dialect() {
         assert_eq!(before.len(), 1);
         rows(&client, "ALTER TABLE t RENAME TO u").await?;
         assert_eq!(rows(&other, oids).await?, before);
+        check_origins(&client).await?;
+        let flight = cluster.client()?;
+        flight.update("SET dialect = 'postgresql'").await?;
+        assert!(flight.query("SELECT k FROM a").await?.schema.metadata().is_empty());
         cluster.stop().await
     });
 }
 
 mod full {
-    use super::{super::harness::compare_client, run};
+    use ancho_integration::postgres::Postgres;
+
+    use super::{super::harness::compare_client, check_origins, connect, run};
+
+    #[test]
+    fn postgresql_names_the_same_origins() {
+        run(async {
+            let postgres = Postgres::start().await?;
+            let client = connect(&format!("postgresql://postgres@127.0.0.1:{}", postgres.port())).await?;
+            check_origins(&client).await
+        });
+    }
 
     #[test]
     fn psql() {

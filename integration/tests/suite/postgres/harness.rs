@@ -7,6 +7,7 @@ use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use crate::python::python_in;
 
 const REQUIREMENTS: &str = include_str!("../../../python/postgres-client-requirements.txt");
+const ADBC_REQUIREMENTS: &str = include_str!("../../../python/postgres-adbc-requirements.txt");
 
 pub(crate) async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
@@ -37,7 +38,9 @@ pub(crate) async fn sqlstate(client: &Client, sql: &str) -> String {
 /// Runs a module of `python/postgres_clients/` against a new cluster and a new PostgreSQL, and compares.
 pub(crate) async fn compare_client(module: &str) -> Result<()> {
     let _turn = turns::shared().await?;
-    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure_cached("postgres-clients", REQUIREMENTS)).await??;
+    let (name, packages) =
+        if module == "adbc" { ("postgres-adbc", ADBC_REQUIREMENTS) } else { ("postgres-clients", REQUIREMENTS) };
+    let python = tokio::task::spawn_blocking(move || PythonEnv::ensure_cached(name, packages)).await??;
     let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
     postgres.execute("CREATE DATABASE ancho").await?;
     let reference = format!("postgresql://postgres@127.0.0.1:{}/ancho", postgres.port());

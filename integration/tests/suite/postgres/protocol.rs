@@ -21,7 +21,12 @@ const SIMPLE: &[(&str, &str)] = &[
     ("TRUNCATE u", "C TRUNCATE TABLE, Z I"),
     ("SET application_name = 'a'", "C SET, S application_name a, Z I"),
     ("SHOW application_name", "T, D a, C SHOW, Z I"),
-    ("COMMIT", "N, C COMMIT, Z I"),
+    ("COMMIT", "N WARNING 25P01, C COMMIT, Z I"),
+    ("SET LOCAL timezone = 'UTC'", "N WARNING 25P01, C SET, Z I"),
+    ("SET client_min_messages = warning; BEGIN; BEGIN; END", "C SET, C BEGIN, N WARNING 25001, C BEGIN, C COMMIT, Z I"),
+    ("SET client_min_messages = error", "C SET, Z I"),
+    ("ROLLBACK", "C ROLLBACK, Z I"),
+    ("RESET client_min_messages", "C RESET, Z I"),
     ("DECLARE c CURSOR FOR SELECT 1", "E 25P01, Z I"),
     ("BEGIN; DECLARE c NO SCROLL CURSOR FOR SELECT k FROM t ORDER BY k", "C BEGIN, C DECLARE CURSOR, Z T"),
     ("DELETE FROM t; FETCH c; MOVE 1 IN \"c\"", "C DELETE 4, T, D 1, C FETCH 1, C MOVE 1, Z T"),
@@ -95,7 +100,14 @@ fn queries_portals_and_cursors_get_the_expected_messages() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().start().await?;
-        check_messages(port_of(&cluster.postgres_url())?).await?;
+        let port = port_of(&cluster.postgres_url())?;
+        check_messages(port).await?;
+        let mut client = Raw::log_in(port).await?;
+        for (level, notices) in [("notice", "N NOTICE 00000, N WARNING 01000"), ("warning", "N WARNING 01000")] {
+            client.ask(&[query(&format!("SET client_min_messages = {level}"))]).await?;
+            let create = format!("CREATE UNLOGGED TABLE at_{level} (k INT REFERENCES t (k))");
+            assert_eq!(client.ask(&[query(&create)]).await?, format!("{notices}, C CREATE TABLE, Z I"));
+        }
         cluster.stop().await
     });
 }
@@ -161,6 +173,62 @@ mod full {
             assert_eq!(cluster.metric("ancho_postgres_connections").await?, 1.0);
             cluster.stop().await
         });
+    }
+
+    /// The sum of the processes' memory, without their code.
+    fn memory_mib(pids: &[u32]) -> Result<u64> {
+        let mut kib = 0;
+        for pid in pids {
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+            let size = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap_or_default();
+            kib += size.trim().trim_end_matches(" kB").parse::<u64>()?;
+        }
+        Ok(kib >> 10)
+    }
+
+    #[test]
+    fn a_slow_reader_of_100_million_rows_holds_bounded_memory() {
+        const ROWS: &str = "SELECT a.v, b.s FROM t a, t b";
+        run(async {
+            let (_turn, port) = (turns::shared().await?, free_port()?);
+            let builder = ProcessBuilder::default().schedulers(1).executors(1);
+            let cluster = builder.scheduler_flags(&format!("--postgres-port {port}")).start().await?;
+            let create = "CREATE TABLE t AS SELECT v, repeat('x', 200) || v AS s FROM generate_series(1, 10000) g(v)";
+            cluster.client(0)?.update(create).await?;
+            for (request, row) in [
+                (vec![query(ROWS)], 'D'),
+                (vec![parse("", ROWS), bind("", ""), execute("", 90_000_000), sync()], 'D'),
+                (vec![query(&format!("BEGIN; DECLARE c CURSOR FOR {ROWS}; FETCH ALL c"))], 'D'),
+                (vec![query(&format!("COPY ({ROWS}) TO STDOUT"))], 'd'),
+            ] {
+                let (before, mut client) = (memory_mib(&cluster.pids())?, Raw::log_in(port).await?);
+                client.send(&request).await?;
+                for _ in 0..10 {
+                    client.next().await?;
+                }
+                // The rows have 20 GB, so a server that reads ahead never comes to rest.
+                let mut last = 0;
+                loop {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    let now = memory_mib(&cluster.pids())?;
+                    ensure!(now < before + 128, "{before} MiB became {now}: {}", request.concat().escape_ascii());
+                    if now <= std::mem::replace(&mut last, now) {
+                        break;
+                    }
+                }
+                // More than the sockets hold.
+                for _ in 0..50_000 {
+                    let message = client.next().await?;
+                    ensure!(message.starts_with(row), "{message}");
+                }
+            }
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn adbc_agrees_with_postgresql() {
+        run(compare_client("adbc"));
     }
 
     #[test]

@@ -47,9 +47,12 @@ impl Raw {
             self.key.clone_from(&body);
         }
         let text = String::from_utf8_lossy(&body[if kind == b'D' { 6 } else { 0 }..]);
+        let field =
+            |code: char| text.split('\0').find_map(|field| field.strip_prefix(code)).context("a field is missing");
         let detail = match kind {
             b'C' | b'Z' | b'S' | b'D' => text.replace('\0', " "),
-            b'E' => text.split('\0').find_map(|field| field.strip_prefix('C')).context("no SQLSTATE")?.to_owned(),
+            b'E' => field('C')?.to_owned(),
+            b'N' => format!("{} {}", field('V')?, field('C')?),
             _ => String::new(),
         };
         Ok(format!("{} {detail}", char::from(kind)).trim().to_owned())

@@ -1,7 +1,9 @@
 //! Roles, grants, local files and the audit log.
 mod catalog;
 mod files;
+mod port;
 mod undo;
+mod user;
 
 use std::{
     fs,
@@ -12,16 +14,14 @@ use std::{
 
 use ancho_common::{error::ErrorKind, identity::Secret, rpc};
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
-use ancho_integration::{
-    client::{Client, first_column},
-    ports::free_port,
-    run, wait_until,
-};
+use ancho_integration::{client::Client, ports::free_port, wait_until};
 use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions, authentication::AuthOptions, node::StartOptions};
 use anyhow::{Context, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use serde_json::Value;
 use tempfile::TempDir;
+
+use self::user::{Port, User, on_both_ports};
 
 const ADMIN_PASSWORD: &str = "the admin's password";
 
@@ -29,13 +29,13 @@ const ADMIN_PASSWORD: &str = "the admin's password";
 struct Guarded {
     scheduler: SchedulerHandle,
     executor: ExecutorHandle,
-    admin: Client,
+    admin: User,
     dir: TempDir,
 }
 
 impl Guarded {
     /// With the tables `notes (k, v)` and `private (k, v)`, of one row each.
-    async fn start() -> Result<Self> {
+    async fn start(port: Port) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         fs::create_dir(dir.path().join("files"))?;
         let internal = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
@@ -53,15 +53,16 @@ impl Guarded {
         more.auth = Some(auth);
         more.audit_log = Some(dir.path().join("audit.jsonl"));
         more.restrict_local_files = true;
+        more.postgres.address = (port == Port::Postgres).then_some((Ipv4Addr::LOCALHOST, 0).into());
         let scheduler = Scheduler::start_with(options, more).await?;
         scheduler.node().wait_ready(Duration::from_secs(60)).await?;
         let urls = vec![format!("http://{internal}")];
         let executor = Executor::start(ExecutorOptions::new(dir.path().join("files/executor"), urls)).await?;
         let mut login = FlightSqlServiceClient::new(rpc::channel(&format!("http://{}", scheduler.flight_addr()))?);
         login.handshake("admin", ADMIN_PASSWORD).await?;
-        let admin = client(&scheduler, login.token().context("no token")?)?;
+        let admin = log_in(&scheduler, "admin", ADMIN_PASSWORD, login.token().context("no token")?).await?;
         wait_until("the executor is up", Duration::from_secs(60), || async {
-            Ok((admin.query("SELECT * FROM system.executors WHERE state = 'up'").await?.rows() == 1).then_some(()))
+            Ok((admin.query("SELECT * FROM system.executors WHERE state = 'up'").await?.len() == 1).then_some(()))
         })
         .await?;
         admin.update("CREATE TABLE notes AS SELECT 1 AS k, 'public' AS v").await?;
@@ -70,13 +71,13 @@ impl Guarded {
     }
 
     /// A new user with an API key, which needs no password hash.
-    async fn user(&self, name: &str, grants: &[&str]) -> Result<Client> {
+    async fn user(&self, name: &str, grants: &[&str]) -> Result<User> {
         self.admin.update(&format!("CREATE USER {name}")).await?;
         for grant in grants {
             self.admin.update(&format!("GRANT {grant} TO {name}")).await?;
         }
         let key = column(&self.admin, &format!("CREATE API KEY {name} FOR {name}")).await?;
-        client(&self.scheduler, &key[0])
+        log_in(&self.scheduler, name, &key[0], &key[0]).await
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -98,28 +99,25 @@ impl Guarded {
     }
 }
 
-fn client(scheduler: &SchedulerHandle, bearer: &str) -> Result<Client> {
+/// The user's SQL goes to the PostgreSQL port if that is open.
+async fn log_in(scheduler: &SchedulerHandle, name: &str, password: &str, bearer: &str) -> Result<User> {
     let client = Client::new(&format!("grpc://{}", scheduler.flight_addr()))?;
-    Ok(client.with_header("authorization", &format!("Bearer {bearer}"))?)
+    let url = scheduler.postgres_addr().map(|at| format!("postgresql://{name}:{password}@{at}/ancho"));
+    User::new(client.with_token(bearer), url).await
 }
 
-async fn column(client: &Client, sql: &str) -> Result<Vec<String>> {
-    first_column(&client.query(sql).await.with_context(|| sql.to_owned())?)
+async fn column(client: &User, sql: &str) -> Result<Vec<String>> {
+    client.query(sql).await.with_context(|| sql.to_owned())
 }
 
 /// Runs the statements that must work, then those that must be denied, and reports all that do otherwise.
-async fn expect(client: &Client, allowed: &[&str], denied: &[&str]) -> Result<()> {
+async fn expect(client: &User, allowed: &[&str], denied: &[&str]) -> Result<()> {
     let mut wrong = Vec::new();
     for sql in allowed {
         wrong.extend(client.query(sql).await.err().map(|failure| format!("{sql}: {failure}")));
     }
     for sql in denied {
-        // Through prepare and run, and as an update without prepare.
-        let is_query = ["SELECT", "WITH", "EXPLAIN", "DESCRIBE", "SHOW"].iter().any(|word| sql.starts_with(word));
-        let mut outcomes = vec![client.query(sql).await.map(drop)];
-        if !is_query {
-            outcomes.push(client.update(sql).await.map(drop));
-        }
+        let mut outcomes = client.attempts(sql).await;
         outcomes
             .retain(|outcome| !outcome.as_ref().is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied));
         wrong.extend(outcomes.iter().map(|outcome| format!("{sql} was not denied: {outcome:?}")));
@@ -145,53 +143,49 @@ async fn a_shadowed_table_has_no_say(cluster: &Guarded) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_user_reads_and_sees_only_what_was_granted() {
-    run(async {
-        let cluster = Guarded::start().await?;
-        let ann = cluster.user("ann", &["SELECT ON notes"]).await?;
-        let allowed = ["WITH private AS (SELECT * FROM notes) SELECT * FROM private", "DESCRIBE notes"];
-        let denied = [
-            "SELECT * FROM private",
-            "SELECT * FROM notes WHERE k IN (SELECT k FROM ancho.public.private)",
-            "WITH private AS (SELECT * FROM private) SELECT * FROM private",
-            "SELECT * FROM private FOR VERSION AS OF 1",
-            "SELECT * FROM __ancho_rows.private",
-            "SELECT * FROM system.users",
-            "EXPLAIN SELECT * FROM private",
-            "DESCRIBE private",
-            "SHOW CREATE TABLE private",
-            "INSERT INTO notes VALUES (2, 'x')",
-            "DROP TABLE notes",
-            "GRANT SELECT ON private TO ann",
-        ];
-        expect(&ann, &allowed, &denied).await?;
-        cluster.admin.query("SELECT * FROM private").await?;
-        assert_eq!(column(&ann, "SELECT table_name FROM system.clustering_advice").await?, ["notes"]);
-        for listing in ["information_schema.tables WHERE table_schema = 'public'", "system.tables", "system.grants"] {
-            assert_eq!(column(&ann, &format!("SELECT table_name FROM {listing}")).await?, ["notes"], "{listing}");
-        }
-        assert_eq!(ann.action("ancho.rebalance", "").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+on_both_ports!(a_user_reads_and_sees_only_what_was_granted);
+async fn a_user_reads_and_sees_only_what_was_granted(cluster: &Guarded) -> Result<()> {
+    let ann = cluster.user("ann", &["SELECT ON notes"]).await?;
+    let allowed = ["WITH private AS (SELECT * FROM notes) SELECT * FROM private", "DESCRIBE notes"];
+    let denied = [
+        "SELECT * FROM private",
+        "SELECT * FROM notes WHERE k IN (SELECT k FROM ancho.public.private)",
+        "WITH private AS (SELECT * FROM private) SELECT * FROM private",
+        "SELECT * FROM private FOR VERSION AS OF 1",
+        "SELECT * FROM __ancho_rows.private",
+        "SELECT * FROM system.users",
+        "EXPLAIN SELECT * FROM private",
+        "DESCRIBE private",
+        "SHOW CREATE TABLE private",
+        "INSERT INTO notes VALUES (2, 'x')",
+        "DROP TABLE notes",
+        "GRANT SELECT ON private TO ann",
+    ];
+    expect(&ann, &allowed, &denied).await?;
+    cluster.admin.query("SELECT * FROM private").await?;
+    assert_eq!(column(&ann, "SELECT table_name FROM system.clustering_advice").await?, ["notes"]);
+    for listing in ["information_schema.tables WHERE table_schema = 'public'", "system.tables", "system.grants"] {
+        assert_eq!(column(&ann, &format!("SELECT table_name FROM {listing}")).await?, ["notes"], "{listing}");
+    }
+    assert_eq!(ann.flight.action("ancho.rebalance", "").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
 
-        // The second run has a cached plan.
-        for _ in 0..2 {
-            assert_eq!(column(&ann, "SELECT v FROM notes").await?, ["public"]);
-        }
-        let inside = ann.begin().await?;
-        assert_eq!(column(&inside, "SELECT v FROM notes").await?, ["public"]);
-        cluster.admin.update("REVOKE SELECT ON notes FROM ann").await?;
-        expect(&ann, &[], &["SELECT v FROM notes"]).await?;
-        assert_eq!(inside.query("SELECT v FROM notes").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
-        inside.roll_back().await?;
-        a_shadowed_table_has_no_say(&cluster).await?;
+    // The second run has a cached plan.
+    for _ in 0..2 {
+        assert_eq!(column(&ann, "SELECT v FROM notes").await?, ["public"]);
+    }
+    let inside = ann.begin().await?;
+    assert_eq!(column(&inside, "SELECT v FROM notes").await?, ["public"]);
+    cluster.admin.update("REVOKE SELECT ON notes FROM ann").await?;
+    expect(&ann, &[], &["SELECT v FROM notes"]).await?;
+    assert_eq!(inside.query("SELECT v FROM notes").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+    inside.roll_back().await?;
+    a_shadowed_table_has_no_say(cluster).await?;
 
-        let audited = cluster.audited()?;
-        for record in ["admin ddl ok", "admin user ok", "admin grant ok", "ann statement denied", "ann ddl denied"] {
-            assert!(audited.iter().any(|found| found == record), "{record} is not in {audited:?}");
-        }
-        cluster.stop().await;
-        Ok(())
-    });
+    let audited = cluster.audited()?;
+    for record in ["admin ddl ok", "admin user ok", "admin grant ok", "ann statement denied", "ann ddl denied"] {
+        assert!(audited.iter().any(|found| found == record), "{record} is not in {audited:?}");
+    }
+    Ok(())
 }
 
 mod full {
@@ -203,20 +197,16 @@ mod full {
 
     use super::*;
 
-    #[test]
-    fn each_statement_needs_its_privileges() {
-        run(async {
-            let cluster = Guarded::start().await?;
-            writes(&cluster).await?;
-            roles(&cluster).await?;
-            owners_and_views(&cluster).await?;
-            transactions(&cluster).await?;
-            constraints(&cluster).await?;
-            failed_checks(&cluster).await?;
-            upserts(&cluster).await?;
-            cluster.stop().await;
-            Ok(())
-        });
+    on_both_ports!(each_statement_needs_its_privileges);
+    async fn each_statement_needs_its_privileges(cluster: &Guarded) -> Result<()> {
+        writes(cluster).await?;
+        roles(cluster).await?;
+        owners_and_views(cluster).await?;
+        transactions(cluster).await?;
+        constraints(cluster).await?;
+        failed_checks(cluster).await?;
+        upserts(cluster).await?;
+        Ok(())
     }
 
     async fn writes(cluster: &Guarded) -> Result<()> {
@@ -234,6 +224,10 @@ mod full {
             "INSERT INTO inbox SELECT * FROM inbox",
             "INSERT INTO inbox SELECT * FROM private",
             "INSERT INTO inbox VALUES (2, 'a') RETURNING *",
+            "WITH u AS (UPDATE inbox SET v = 'c' RETURNING *) SELECT * FROM u",
+            "WITH u AS (UPDATE inbox SET v = 'c') INSERT INTO inbox SELECT * FROM inbox",
+            "WITH d AS (DELETE FROM private) INSERT INTO inbox VALUES (2, 'a')",
+            "WITH r AS (SELECT * FROM inbox), i AS (INSERT INTO inbox SELECT * FROM r) INSERT INTO inbox SELECT * FROM r",
             "UPDATE inbox SET k = k + 1",
             "UPDATE inbox SET v = 'c' RETURNING *",
             "UPDATE inbox SET v = (SELECT max(b) FROM inbox AS i (a, b))",
@@ -252,9 +246,9 @@ mod full {
         expect(&blind, &allowed, &denied).await?;
         assert_eq!(column(&cluster.admin, "SELECT v FROM inbox").await?, ["b"]);
         let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![7])) as ArrayRef)])?;
-        assert_eq!(blind.append("notes", row).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert_eq!(blind.flight.append("notes", row).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
 
-        let datasets: Value = serde_json::from_slice(&blind.action("ancho.datasets", "").await?)?;
+        let datasets: Value = serde_json::from_slice(&blind.flight.action("ancho.datasets", "").await?)?;
         let entries = datasets.as_array().context("a list")?;
         let mut names: Vec<&str> = entries.iter().filter_map(|entry| entry["name"].as_str()).collect();
         names.sort_unstable();
@@ -299,7 +293,7 @@ mod full {
             assert!(whole.to_string().contains("hidden"), "{sql}: {whole}");
             let hidden = cleo.update(sql).await.unwrap_err();
             assert!(!hidden.to_string().contains("hidden"), "{sql}: {hidden}");
-            assert_eq!(hidden.error.sqlstate(), whole.error.sqlstate(), "{sql}");
+            assert_eq!(hidden.sqlstate, whole.sqlstate, "{sql}");
         }
         let own = cleo.update("INSERT INTO codes VALUES (2, 'mine', 1)").await.unwrap_err();
         assert!(own.to_string().contains("mine"), "{own}");
@@ -315,6 +309,8 @@ mod full {
         let copy = format!("COPY keyed FROM '{}'", cluster.path("files/keyed.csv").display());
         let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as ArrayRef)])?;
         let ida = cluster.user("ida", &["INSERT ON keyed", "READ FILES"]).await?;
+        // Only there does a plain INSERT replace a row.
+        ida.update("SET dialect = 'ancho'").await?;
         let skipping = [
             "INSERT INTO keyed VALUES (1, 'x'), (2, 'new') ON CONFLICT DO NOTHING",
             "INSERT OR IGNORE INTO keyed VALUES (1, 'x')",
@@ -322,11 +318,11 @@ mod full {
         let replacing =
             ["INSERT INTO keyed VALUES (1, 'x')", "INSERT OR REPLACE INTO keyed VALUES (1, 'x')", copy.as_str()];
         expect(&ida, &skipping, &replacing).await?;
-        assert_eq!(ida.append("keyed", row.clone()).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert_eq!(ida.flight.append("keyed", row.clone()).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
         assert_eq!(column(&cluster.admin, "SELECT v FROM keyed ORDER BY k").await?, ["kept", "new"]);
 
         cluster.admin.update("GRANT UPDATE ON keyed TO ida").await?;
-        assert_eq!(ida.append("keyed", row).await?, 1);
+        assert_eq!(ida.flight.append("keyed", row).await?, 1);
         expect(&ida, &replacing, &[]).await?;
         assert_eq!(column(&cluster.admin, "SELECT v FROM keyed ORDER BY k").await?, ["copied", "new"]);
         Ok(())
@@ -340,7 +336,7 @@ mod full {
         cluster.admin.update("GRANT write TO rita").await?;
         expect(&rita, &changes, &["CREATE USER other", "GRANT admin TO rita", "SELECT * FROM system.api_keys"]).await?;
         for action in ["apply", "refresh", "drain", "restore_cluster", "upgrade_finalize", "no_such_action"] {
-            let refused = rita.action(&format!("ancho.{action}"), "{}").await.unwrap_err();
+            let refused = rita.flight.action(&format!("ancho.{action}"), "{}").await.unwrap_err();
             assert_eq!(refused.kind(), ErrorKind::PermissionDenied, "{action}");
         }
         Ok(())
@@ -381,10 +377,11 @@ mod full {
     async fn transactions(cluster: &Guarded) -> Result<()> {
         let tom = cluster.user("tom", &["SELECT, INSERT ON notes"]).await?;
         let key = column(&cluster.admin, "CREATE API KEY other").await?.remove(0);
-        let own = tom.begin().await?;
+        // Only Flight SQL can name the transaction of another connection.
+        let own = tom.flight.begin().await?;
         own.update("INSERT INTO notes VALUES (2, 'tom')").await?;
         let other = own.clone().with_header("authorization", &format!("Bearer {key}"))?;
-        expect(&other, &[], &["SELECT * FROM notes", "DELETE FROM notes"]).await?;
+        expect(&User::new(other.clone(), None).await?, &[], &["SELECT * FROM notes", "DELETE FROM notes"]).await?;
         assert_eq!(other.roll_back().await.unwrap_err().kind(), ErrorKind::PermissionDenied);
         assert_eq!(other.commit().await.unwrap_err().kind(), ErrorKind::PermissionDenied);
         own.commit().await?;
@@ -396,70 +393,67 @@ mod full {
         Ok(own.roll_back().await?)
     }
 
-    #[test]
-    fn paths_are_confined_and_secrets_are_not_shown() {
-        run(async {
-            let cluster = Guarded::start().await?;
-            let root = cluster.dir.path().display().to_string();
-            fs::write(cluster.path("note.csv"), "a\n1\n")?;
-            fs::write(cluster.path("files/in.csv"), "a\n2\n")?;
-            symlink(cluster.path("note.csv"), cluster.path("files/link.csv"))?;
-            let read = |name: &str| format!("SELECT * FROM read_csv('{root}/{name}')");
-            let export = |name: &str| format!("COPY notes TO '{root}/{name}'");
-            let located = |name: &str| format!("ALTER TABLE notes SET (snapshots_location = 'file://{root}/{name}')");
-            let outside = [read("note.csv"), read("files/../note.csv"), read("files/link.csv"), export("out.csv")];
-            let outside: Vec<&str> = outside.iter().map(String::as_str).collect();
+    on_both_ports!(paths_are_confined_and_secrets_are_not_shown);
+    async fn paths_are_confined_and_secrets_are_not_shown(cluster: &Guarded) -> Result<()> {
+        let root = cluster.dir.path().display().to_string();
+        fs::write(cluster.path("note.csv"), "a\n1\n")?;
+        fs::write(cluster.path("files/in.csv"), "a\n2\n")?;
+        symlink(cluster.path("note.csv"), cluster.path("files/link.csv"))?;
+        let read = |name: &str| format!("SELECT * FROM read_csv('{root}/{name}')");
+        let export = |name: &str| format!("COPY notes TO '{root}/{name}'");
+        let located = |name: &str| format!("ALTER TABLE notes SET (snapshots_location = 'file://{root}/{name}')");
+        let outside = [read("note.csv"), read("files/../note.csv"), read("files/link.csv"), export("out.csv")];
+        let outside: Vec<&str> = outside.iter().map(String::as_str).collect();
 
-            let will = cluster.user("will", &["write", "READ FILES"]).await?;
-            let http = cluster.scheduler.http_addr().context("no HTTP")?;
-            // Even if it were allowed, it would reach only this cluster, and only with variables that are not set.
-            let bucket = format!(
-                "COPY notes TO 's3://lake/a.csv' (s3_endpoint 'http://{http}', s3_key '${{env:ANCHO_UNSET}}', \
+        let will = cluster.user("will", &["write", "READ FILES"]).await?;
+        let http = cluster.scheduler.http_addr().context("no HTTP")?;
+        // Even if it were allowed, it would reach only this cluster, and only with variables that are not set.
+        let bucket = format!(
+            "COPY notes TO 's3://lake/a.csv' (s3_endpoint 'http://{http}', s3_key '${{env:ANCHO_UNSET}}', \
                  s3_secret '${{env:ANCHO_UNSET}}')"
-            );
-            let created = format!("CREATE TABLE placed (a INT) WITH (snapshots_location = 'file://{root}/files/s')");
-            expect(&will, &[&read("files/in.csv"), &export("files/out.csv")], &outside).await?;
-            expect(&will, &[], &[&bucket, &created, &located("files/s")]).await?;
-            let cold = format!(
-                "ALTER TABLE notes SET (cayenne_datalake_location = 's3://lake', cayenne_datalake_s3_key = 'id', \
+        );
+        let created = format!("CREATE TABLE placed (a INT) WITH (snapshots_location = 'file://{root}/files/s')");
+        expect(&will, &[&read("files/in.csv"), &export("files/out.csv")], &outside).await?;
+        expect(&will, &[], &[&bucket, &created, &located("files/s")]).await?;
+        let cold = format!(
+            "ALTER TABLE notes SET (cayenne_datalake_location = 's3://lake', cayenne_datalake_s3_key = 'id', \
                  cayenne_datalake_s3_secret = '${{env:ANCHO_UNSET}}', cayenne_datalake_s3_endpoint = 'http://{http}')"
-            );
-            expect(&will, &[], &[&cold]).await?;
-            expect(&cluster.admin, &[&located("files/s")], &[&located("s")]).await?;
-            expect(&cluster.admin, &[], &outside).await?;
-            assert!(!cluster.path("out.csv").exists());
+        );
+        expect(&will, &[], &[&cold]).await?;
+        expect(&cluster.admin, &[&located("files/s")], &[&located("s")]).await?;
+        expect(&cluster.admin, &[], &outside).await?;
+        assert!(!cluster.path("out.csv").exists());
 
-            let spec = |from: String| {
-                format!(
-                    "version: v1\nkind: Cluster\ndatasets:\n- from: {from}\n  name: d\n  acceleration: {{enabled: true}}\n"
-                )
-            };
-            let refused = cluster.admin.apply(&spec(format!("file://{root}/note.csv"))).await.unwrap_err();
-            assert_eq!(refused.kind(), ErrorKind::PermissionDenied, "{refused}");
-            cluster.admin.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
-            let dora = cluster.user("dora", &["SELECT ON d"]).await?;
-            fs::write(cluster.path("files/in.csv"), "a,b\n3,4\n")?;
-            // With new columns the table is replaced, and keeps its grants.
-            cluster.admin.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
-            assert_eq!(column(&dora, "SELECT a FROM d").await?, ["3"]);
-            expect(&will, &[], &["DROP TABLE d"]).await?;
+        let spec = |from: String| {
+            format!(
+                "version: v1\nkind: Cluster\ndatasets:\n- from: {from}\n  name: d\n  acceleration: {{enabled: true}}\n"
+            )
+        };
+        let refused = cluster.admin.flight.apply(&spec(format!("file://{root}/note.csv"))).await.unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::PermissionDenied, "{refused}");
+        cluster.admin.flight.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
+        let dora = cluster.user("dora", &["SELECT ON d"]).await?;
+        fs::write(cluster.path("files/in.csv"), "a,b\n3,4\n")?;
+        // With new columns the table is replaced, and keeps its grants.
+        cluster.admin.flight.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
+        assert_eq!(column(&dora, "SELECT a FROM d").await?, ["3"]);
+        expect(&will, &[], &["DROP TABLE d"]).await?;
 
-            let applied = cluster.admin.action("ancho.apply", spec(format!("http://{http}/a.csv?token=hunter2"))).await;
-            let mut shown = vec![format!("{applied:?}")];
-            shown.push(format!("{:?}", cluster.admin.action("ancho.datasets", "").await?));
-            for sql in [
-                "CREATE USR x PASSWORD 'hunter2'",
-                "EXPLAIN CREATE USER x PASSWORD 'hunter2'",
-                "COPY notes TO 's3://key:hunter2@lake/a.csv'",
-                "ALTER USER will PASSWORD 'a' 'hunter2'",
-            ] {
-                shown.push(will.update(sql).await.unwrap_err().to_string());
-            }
-            expect(&will, &[], &["CREATE USER x PASSWORD 'hunter2'"]).await?;
-            shown.push(fs::read_to_string(cluster.path("audit.jsonl"))?);
-            assert!(shown.iter().all(|text| !text.contains("hunter2")), "{shown:#?}");
-            cluster.stop().await;
-            Ok(())
-        });
+        let applied =
+            cluster.admin.flight.action("ancho.apply", spec(format!("http://{http}/a.csv?token=hunter2"))).await;
+        let mut shown = vec![format!("{applied:?}")];
+        shown.push(format!("{:?}", cluster.admin.flight.action("ancho.datasets", "").await?));
+        for sql in [
+            "CREATE USR x PASSWORD 'hunter2'",
+            "EXPLAIN CREATE USER x PASSWORD 'hunter2'",
+            "COPY notes TO 's3://key:hunter2@lake/a.csv'",
+            "ALTER USER will PASSWORD 'a' 'hunter2'",
+        ] {
+            shown.push(will.update(sql).await.unwrap_err().to_string());
+        }
+        expect(&will, &[], &["CREATE USER x PASSWORD 'hunter2'"]).await?;
+        shown.push(fs::read_to_string(cluster.path("audit.jsonl"))?);
+        assert!(shown.iter().all(|text| !text.contains("hunter2")), "{shown:#?}");
+        Ok(())
     }
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::Error,
-    postgres::{Format, PgType},
+    postgres::{Format, Origin, PgType},
 };
 use arrow::{
     array::RecordBatch,
@@ -139,10 +139,18 @@ impl Rows {
 /// Sends the description of a result. Without `formats`, it is in text.
 pub(super) fn describe(wire: &mut Wire, columns: Option<&Schema>, formats: &[Format]) -> Result<()> {
     let Some(columns) = columns else { return wire.send(NoData::new()) };
-    let fields = columns.fields().iter().enumerate().map(|(at, field)| {
+    let fields = columns.fields().iter().zip(Origin::of_columns(columns)).enumerate().map(|(at, (field, origin))| {
         let (name, of) = (field.name().replace('\0', " "), PgType::of(field));
         let format = formats.get(at).map_or(0, |format| format.code());
-        FieldDescription::new(name, 0, 0, of.oid(), of.length(), PgType::modifier(field), format)
+        FieldDescription::new(
+            name,
+            origin.table.cast_signed(),
+            origin.column,
+            of.oid(),
+            of.length(),
+            PgType::modifier(field),
+            format,
+        )
     });
     wire.send(RowDescription::new(fields.collect()))
 }

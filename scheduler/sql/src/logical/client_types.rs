@@ -21,10 +21,10 @@ use datafusion::{
     },
 };
 
-use super::text_types::of_columns;
+use super::text_types::{declared, of_columns};
 
 /// What an argument is tried as, in this order.
-const ARGUMENT_TYPES: [Base; 4] = [Base::Text, Base::Float8, Base::Int4, Base::TimestampTz];
+const ARGUMENT_TYPES: [Base; 5] = [Base::Text, Base::Float8, Base::Int4, Base::TimestampTz, Base::Bool];
 
 /// The columns of `plan`, with computed `JSON` and `UUID` values marked in the dialect `postgresql`.
 #[must_use]
@@ -33,9 +33,17 @@ pub fn of_result(columns: SchemaRef, plan: &LogicalPlan, session: &SessionState)
         return columns;
     }
     let has_oids = columns.fields().iter().any(|field| PgType::of(field).base == Base::Oid);
-    let traced = of_columns(plan);
+    let (traced, declared) = (of_columns(plan), declared::of_columns(plan));
     let fields = columns.fields().iter().enumerate().map(|(index, field)| {
         let field = field.as_ref().clone();
+        if let Some(Some(own)) = declared.get(index) {
+            return own.mark(field);
+        }
+        if PgType::of(&field) == (PgType { base: Base::Text, array: true })
+            && let Some(base) = declared::of_elements(plan, index)
+        {
+            return PgType { base, array: true }.mark(field);
+        }
         match (traced.get(index).copied().flatten(), TextType::of(&field)) {
             (Some(text_type), None) => text_type.mark(field),
             // A cast to text has kept the metadata.
@@ -64,6 +72,7 @@ pub fn of_parameters(plan: &LogicalPlan) -> Result<HashMap<String, PgType>> {
         match node {
             LogicalPlan::Filter(filter) => uses.suggest(&filter.predicate, Some(Base::Bool.into())),
             LogicalPlan::Projection(projection) => uses.inserted(projection),
+            LogicalPlan::Union(union) => uses.united(&union.inputs),
             _ => {}
         }
         node.apply_expressions(|expr| {
@@ -122,6 +131,17 @@ impl Uses<'_> {
         }
     }
 
+    /// A column of one branch of a `UNION` has the type that it has in another.
+    fn united(&mut self, branches: &[Arc<LogicalPlan>]) {
+        for branch in branches {
+            let LogicalPlan::Projection(projection) = branch.as_ref() else { continue };
+            for (at, expr) in projection.expr.iter().map(unaliased).enumerate().filter(|(_, expr)| is_untyped(expr)) {
+                let mut fields = branches.iter().filter_map(|other| other.schema().fields().get(at));
+                self.suggest(expr, fields.find(|field| !field.data_type().is_null()).map(|field| PgType::of(field)));
+            }
+        }
+    }
+
     fn visit(&mut self, expr: &Expr) {
         let boolean = Some(PgType::from(Base::Bool));
         match expr {
@@ -132,6 +152,15 @@ impl Uses<'_> {
             // `MERGE` and `ON CONFLICT` assign by it.
             Expr::ScalarFunction(call) if call.name() == "arrow_cast" && call.args.first().is_some_and(is_untyped) => {
                 self.suggest(&call.args[0], self.type_of(expr));
+            }
+            Expr::WindowFunction(call) => match (call.fun.name(), call.params.args.as_slice()) {
+                ("ntile", [count]) | ("lag" | "lead" | "nth_value", [_, count, ..]) => {
+                    self.suggest(count, Some(Base::Int4.into()));
+                }
+                _ => {}
+            },
+            Expr::AggregateFunction(call) if call.func.name().contains("percentile") => {
+                call.params.args.iter().for_each(|argument| self.suggest(argument, Some(Base::Float8.into())));
             }
             Expr::Between(range) => self.alike(vec![range.expr.as_ref(), range.low.as_ref(), range.high.as_ref()]),
             Expr::InList(list) => self.alike(list.list.iter().chain([list.expr.as_ref()]).collect()),
@@ -164,6 +193,10 @@ impl Uses<'_> {
                 self.suggest(element, self.type_of(array).and_then(PgType::element));
             }
             ("cardinality", _) => {}
+            ("to_timestamp", [seconds]) => self.suggest(seconds, Some(Base::Float8.into())),
+            ("ancho_jsonb" | "jsonb_contains", all) => {
+                all.iter().for_each(|side| self.suggest(side, Some(Base::Jsonb.into())))
+            }
             (
                 "coalesce" | "nullif" | "greatest" | "least" | "make_array" | "array_has_all" | "array_has_any"
                 | "array_concat",

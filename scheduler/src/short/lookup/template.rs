@@ -8,6 +8,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
+    catalog::postgres::with_origins,
     catalog::table_name,
     lookup::{LookupPlan, has_aggregates, has_keys},
     options::PlanOptions,
@@ -160,5 +161,6 @@ async fn plan(
         Kind::Aggregate => Box::pin(LookupPlan::of_aggregate(attempt.session(), unbound.clone(), table?)).await?,
     };
     let wanted = Arc::new(Schema::new(parameters.fields()[..counts.placeholders].to_vec()));
-    Some(Template { plan, schema: attempt.announced(&unbound).ok()?, wanted, needs, parameters })
+    let schema = with_origins(attempt.announced(&unbound).ok()?, &unbound, attempt.session(), None);
+    Some(Template { plan, schema, wanted, needs, parameters })
 }

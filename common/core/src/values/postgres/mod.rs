@@ -3,6 +3,7 @@ mod arrays;
 pub mod binary;
 mod decode;
 mod encode;
+mod origin;
 mod print;
 mod times;
 mod types;
@@ -10,10 +11,11 @@ mod types;
 pub use self::{
     decode::{Decoder, Value},
     encode::{Encoder, with_length},
+    origin::Origin,
     times::interval_with_units,
     types::{Base, PgType},
 };
-use crate::runtime::error::{Condition, Error, Result};
+use crate::runtime::error::{Condition, Error, Refinement, Result};
 
 /// The form in which a value travels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +37,7 @@ impl Format {
             [code] => Ok(vec![of(code)?; count]),
             _ if codes.len() == count => codes.iter().map(of).collect(),
             _ => Err(Error::invalid(format!("{} format codes were sent for {count} values", codes.len()))
-                .with(Condition::ProtocolViolation)),
+                .refined(Refinement::ProtocolViolation)),
         }
     }
 

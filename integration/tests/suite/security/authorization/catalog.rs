@@ -1,8 +1,8 @@
 //! PostgreSQL's catalog shows a user nothing of what is not granted.
 use ancho_common::error::ErrorKind;
-use ancho_integration::run;
+use anyhow::Result;
 
-use super::{Guarded, column};
+use super::{Guarded, column, on_both_ports};
 
 const SETUP: [&str; 10] = [
     "CREATE SCHEMA secrets",
@@ -55,38 +55,34 @@ const CALLS: [(&str, &str); 11] = [
     ("(SELECT oid FROM pg_constraint WHERE contype = 'f')", "pg_get_constraintdef(#)"),
 ];
 
-#[test]
-fn tables_and_functions_hide_what_is_not_granted() {
-    run(async {
-        let cluster = Guarded::start().await?;
-        for sql in SETUP {
-            cluster.admin.update(sql).await?;
+on_both_ports!(tables_and_functions_hide_what_is_not_granted);
+async fn tables_and_functions_hide_what_is_not_granted(cluster: &Guarded) -> Result<()> {
+    for sql in SETUP {
+        cluster.admin.update(sql).await?;
+    }
+    let (admin, ann) = (&cluster.admin, &cluster.user("ann", &["SELECT ON child", "SELECT ON listing"]).await?);
+    for (client, sees) in [(admin, true), (ann, false)] {
+        client.update("SET dialect = 'postgresql'").await?;
+        for listing in LISTINGS {
+            let found = column(client, &format!("SELECT {listing}")).await?;
+            assert_eq!(found.concat().contains("secret"), sees, "{listing}: {found:?}");
         }
-        let (admin, ann) = (&cluster.admin, &cluster.user("ann", &["SELECT ON child", "SELECT ON listing"]).await?);
-        for (client, sees) in [(admin, true), (ann, false)] {
-            client.update("SET dialect = 'postgresql'").await?;
-            for listing in LISTINGS {
-                let found = column(client, &format!("SELECT {listing}")).await?;
-                assert_eq!(found.concat().contains("secret"), sees, "{listing}: {found:?}");
-            }
-            for (object, call) in CALLS {
-                let call = call.replace('#', &column(admin, &format!("SELECT {object}::oid::text")).await?[0]);
-                let known = column(client, &format!("SELECT ({call} IS NOT NULL)::text")).await?;
-                assert_eq!(known, [sees.to_string()], "{call}");
-            }
-            for (privilege, holds) in [("SELECT", "true"), ("INSERT", "false")] {
-                let sql = format!("SELECT has_table_privilege('ann', 'child', '{privilege}')::text");
-                assert_eq!(column(client, &sql).await?, [holds]);
-            }
+        for (object, call) in CALLS {
+            let call = call.replace('#', &column(admin, &format!("SELECT {object}::oid::text")).await?[0]);
+            let known = column(client, &format!("SELECT ({call} IS NOT NULL)::text")).await?;
+            assert_eq!(known, [sees.to_string()], "{call}");
         }
-        for call in ["'secret'::regclass", "pg_get_viewdef('secret_view')", "pg_get_serial_sequence('secret', 'v')"] {
-            assert_eq!(ann.query(&format!("SELECT {call}")).await.unwrap_err().kind(), ErrorKind::NotFound, "{call}");
+        for (privilege, holds) in [("SELECT", "true"), ("INSERT", "false")] {
+            let sql = format!("SELECT has_table_privilege('ann', 'child', '{privilege}')::text");
+            assert_eq!(column(client, &sql).await?, [holds]);
         }
-        let beside = ann.query("SELECT v FROM secret, pg_class").await;
-        assert_eq!(beside.unwrap_err().kind(), ErrorKind::PermissionDenied);
-        admin.update("REVOKE SELECT ON child FROM ann").await?;
-        assert!(!column(ann, "SELECT relname FROM pg_class").await?.contains(&"child".to_owned()));
-        cluster.stop().await;
-        Ok(())
-    });
+    }
+    for call in ["'secret'::regclass", "pg_get_viewdef('secret_view')", "pg_get_serial_sequence('secret', 'v')"] {
+        assert_eq!(ann.query(&format!("SELECT {call}")).await.unwrap_err().kind(), ErrorKind::NotFound, "{call}");
+    }
+    let beside = ann.query("SELECT v FROM secret, pg_class").await;
+    assert_eq!(beside.unwrap_err().kind(), ErrorKind::PermissionDenied);
+    admin.update("REVOKE SELECT ON child FROM ann").await?;
+    assert!(!column(ann, "SELECT relname FROM pg_class").await?.contains(&"child".to_owned()));
+    Ok(())
 }

@@ -2,22 +2,17 @@
 use std::{fs, os::unix::fs::symlink};
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::run;
 use anyhow::{Context, Result};
 
-use super::{Guarded, column, expect};
+use super::{Guarded, column, expect, on_both_ports};
 
-#[test]
-fn reading_files_needs_a_privilege_which_does_not_open_what_ancho_stores() {
-    run(async {
-        let cluster = Guarded::start().await?;
-        let root = cluster.path("files").display().to_string();
-        fs::write(cluster.path("files/in.csv"), "k,v\n2,read\n")?;
-        the_privilege_is_granted_and_revoked(&cluster, &root).await?;
-        stored_files_are_for_admins(&cluster, &root).await?;
-        cluster.stop().await;
-        Ok(())
-    });
+on_both_ports!(reading_files_needs_a_privilege_which_does_not_open_what_ancho_stores);
+async fn reading_files_needs_a_privilege_which_does_not_open_what_ancho_stores(cluster: &Guarded) -> Result<()> {
+    let root = cluster.path("files").display().to_string();
+    fs::write(cluster.path("files/in.csv"), "k,v\n2,read\n")?;
+    the_privilege_is_granted_and_revoked(cluster, &root).await?;
+    stored_files_are_for_admins(cluster, &root).await?;
+    Ok(())
 }
 
 async fn the_privilege_is_granted_and_revoked(cluster: &Guarded, root: &str) -> Result<()> {
@@ -51,7 +46,7 @@ async fn the_privilege_is_granted_and_revoked(cluster: &Guarded, root: &str) -> 
 
 async fn stored_files_are_for_admins(cluster: &Guarded, root: &str) -> Result<()> {
     let admin = &cluster.admin;
-    admin.apply(&format!("runtime:\n  state:\n    location: file://{root}/backup\ndatasets: []\n")).await?;
+    admin.flight.apply(&format!("runtime:\n  state:\n    location: file://{root}/backup\ndatasets: []\n")).await?;
     for (table, place) in [("pay", String::new()), ("former", format!(", snapshots_location = 'file://{root}/own'"))] {
         admin.update(&format!("CREATE TABLE {table} (k BIGINT) WITH (cayenne_tail_max_bytes = 0{place})")).await?;
         admin.update(&format!("INSERT INTO {table} VALUES (7)")).await?;

@@ -1,41 +1,37 @@
 //! Who may bring back and read what was dropped, in a cluster without a store.
 use ancho_common::error::ErrorKind;
-use ancho_integration::run;
+use anyhow::Result;
 
-use super::{Guarded, column, expect};
+use super::{Guarded, column, expect, on_both_ports};
 
-#[test]
-fn grants_on_a_name_do_not_reach_the_table_that_had_it() {
-    run(async {
-        let cluster = Guarded::start().await?;
-        let admin = &cluster.admin;
-        admin.update("DROP TABLE notes").await?;
-        assert_eq!(admin.update("UNDROP TABLE notes").await.unwrap_err().kind(), ErrorKind::NotFound);
-        admin.update("ALTER SYSTEM SET undo_retention = '1h'").await?;
+on_both_ports!(grants_on_a_name_do_not_reach_the_table_that_had_it);
+async fn grants_on_a_name_do_not_reach_the_table_that_had_it(cluster: &Guarded) -> Result<()> {
+    let admin = &cluster.admin;
+    admin.update("DROP TABLE notes").await?;
+    assert_eq!(admin.update("UNDROP TABLE notes").await.unwrap_err().kind(), ErrorKind::NotFound);
+    admin.update("ALTER SYSTEM SET undo_retention = '1h'").await?;
 
-        let at = column(admin, "SELECT CAST(now() AS VARCHAR)").await?.remove(0);
-        let ann = cluster.user("ann", &["CREATE ON SCHEMA public", "SELECT, DROP ON private"]).await?;
-        let bob = cluster.user("bob", &["CREATE ON SCHEMA public"]).await?;
-        expect(&ann, &["RESTORE TABLE private TO VERSION 1 AS mine"], &["RESTORE TABLE private TO VERSION 1"]).await?;
-        ann.update("DROP TABLE private").await?;
-        let former = format!("SELECT v FROM private FOR TIMESTAMP AS OF '{at}'");
-        let denied = [
-            former.as_str(),
-            "UNDROP TABLE private AS taken",
-            "PURGE DROPPED TABLE private",
-            &format!("CREATE VIEW taken AS {former}"),
-            &format!("RESTORE TABLE private TO TIMESTAMP '{at}'"),
-            &format!("RESTORE TABLE private TO TIMESTAMP '{at}' AS taken"),
-        ];
-        expect(&bob, &["CREATE TABLE private (k BIGINT, v TEXT)"], &denied).await?;
-        assert_eq!(column(admin, &former).await?, ["hidden"]);
+    let at = column(admin, "SELECT CAST(now() AS VARCHAR)").await?.remove(0);
+    let ann = cluster.user("ann", &["CREATE ON SCHEMA public", "SELECT, DROP ON private"]).await?;
+    let bob = cluster.user("bob", &["CREATE ON SCHEMA public"]).await?;
+    expect(&ann, &["RESTORE TABLE private TO VERSION 1 AS mine"], &["RESTORE TABLE private TO VERSION 1"]).await?;
+    ann.update("DROP TABLE private").await?;
+    let former = format!("SELECT v FROM private FOR TIMESTAMP AS OF '{at}'");
+    let denied = [
+        former.as_str(),
+        "UNDROP TABLE private AS taken",
+        "PURGE DROPPED TABLE private",
+        &format!("CREATE VIEW taken AS {former}"),
+        &format!("RESTORE TABLE private TO TIMESTAMP '{at}'"),
+        &format!("RESTORE TABLE private TO TIMESTAMP '{at}' AS taken"),
+    ];
+    expect(&bob, &["CREATE TABLE private (k BIGINT, v TEXT)"], &denied).await?;
+    assert_eq!(column(admin, &former).await?, ["hidden"]);
 
-        let listing = "SELECT kept_in FROM system.dropped_tables";
-        assert!(column(&bob, listing).await?.is_empty());
-        assert_eq!(column(&ann, listing).await?, ["executors"]);
-        expect(&ann, &["UNDROP TABLE private AS back"], &["DELETE FROM back"]).await?;
-        assert_eq!(column(&ann, "SELECT v FROM back").await?, ["hidden"]);
-        cluster.stop().await;
-        Ok(())
-    });
+    let listing = "SELECT kept_in FROM system.dropped_tables";
+    assert!(column(&bob, listing).await?.is_empty());
+    assert_eq!(column(&ann, listing).await?, ["executors"]);
+    expect(&ann, &["UNDROP TABLE private AS back"], &["DELETE FROM back"]).await?;
+    assert_eq!(column(&ann, "SELECT v FROM back").await?, ["hidden"]);
+    Ok(())
 }

@@ -72,10 +72,14 @@ pub(super) fn with_casts<'a>(sql: &'a str, declared: &[Option<PgType>]) -> Cow<'
             && place.before != ","
             && (place.before != "(" || place.call.is_some_and(|call| is_among(call, &["all"])));
         let is_text = pg_type.data_type().is_some_and(|of| of.is_string()) && pg_type.category() != 'U';
-        if !is_text
-            && cast_type(sql, &place)
-                .map_or(is_operand || is_array_operand || is_argument || is_result, |cast| cast != pg_type)
-        {
+        let needs_cast = match cast_type(sql, &place) {
+            Some(cast) => !is_text && cast != pg_type,
+            // Beside an array, a bare one would be taken for an array.
+            None if place.before == "|" || after == "|" => true,
+            None => !is_text && (is_operand || is_array_operand || is_argument || is_result),
+        };
+        if needs_cast {
+            let pg_type = if is_text { PgType::from(Base::Text) } else { pg_type };
             typed.push_str(&sql[copied..place.start]);
             typed.push_str(&format!("${}::{}", place.index + 1, pg_type.sql_name(-1)));
             copied = place.end;

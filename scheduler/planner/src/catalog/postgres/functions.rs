@@ -96,6 +96,8 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         | "pg_get_function_arguments"
         | "pg_get_function_identity_arguments"
         | "shobj_description" => scalar(1..=2, Text, |_, _| Ok(Value::Null)),
+        // Scans are not counted by index.
+        "pg_stat_get_numscans" => scalar(1..=1, Int8, |_, _| Ok(Value::Null)),
         "pg_tablespace_location" => scalar(1..=1, Text, |_, _| Ok("".into())),
         "pg_relation_is_publishable" | "row_security_active" | "pg_is_other_temp_schema" => {
             scalar(1..=1, Bool, |_, _| Ok(false.into()))
@@ -110,6 +112,8 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         | "pg_operator_is_visible"
         | "pg_statistics_obj_is_visible" => scalar(1..=1, Bool, |_, _| Ok(true.into())),
         "has_table_privilege" | "has_any_column_privilege" => scalar(2..=3, Bool, privileges::on_table),
+        // Everyone may call every function.
+        "has_function_privilege" => scalar(2..=3, Bool, |_, _| Ok(true.into())),
         "has_column_privilege" => scalar(3..=4, Bool, privileges::on_column),
         "has_schema_privilege" => scalar(2..=3, Bool, privileges::on_schema),
         "has_database_privilege" => scalar(2..=3, Bool, privileges::on_database),

@@ -6,6 +6,7 @@ mod functions;
 mod layouts;
 mod lookups;
 mod model;
+mod origins;
 mod pg_tables;
 mod privileges;
 mod provider;
@@ -36,6 +37,7 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
+pub use self::origins::with_origins;
 use self::{
     functions::{CatalogFunction, KEYWORDS, Keywords},
     model::Catalog,

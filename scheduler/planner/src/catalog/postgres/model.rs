@@ -22,6 +22,7 @@ pub(super) const FIRST_USER_OID: u32 = 16384;
 /// Objects without an ID have hashes from here on, and below 2^31, since clients read OIDs as signed.
 pub(super) const FIRST_HASHED_OID: u32 = 1 << 29;
 pub(super) const PG_CATALOG_OID: u32 = 11;
+const PUBLIC_OID: u32 = 2200;
 pub(super) const DATABASE_OID: u32 = 5;
 /// Stands for an owner that is missing, or that the user may not see.
 pub(super) const DATABASE_OWNER: u32 = 6171;
@@ -33,6 +34,8 @@ pub(super) struct Catalog {
     pub connection: Option<Arc<Connection>>,
     pub schemas: BTreeMap<String, u32>,
     pub roles: BTreeMap<String, u32>,
+    /// The owner of what has none: the user, in a cluster without users.
+    pub default_owner: u32,
     pub relations: BTreeMap<u32, Relation>,
     pub by_name: BTreeMap<TableName, u32>,
     pub constraints: BTreeMap<u32, Constraint>,
@@ -91,7 +94,7 @@ impl Catalog {
         scope: Arc<Scope>,
         connection: Option<Arc<Connection>>,
     ) -> Result<Self> {
-        let built_in = [(PG_CATALOG, PG_CATALOG_OID), (DEFAULT_SCHEMA, 2200), (INFORMATION_SCHEMA, 13000)];
+        let built_in = [(PG_CATALOG, PG_CATALOG_OID), (DEFAULT_SCHEMA, PUBLIC_OID), (INFORMATION_SCHEMA, 13000)];
         let mut catalog = Self {
             state: Arc::clone(&state),
             access,
@@ -99,6 +102,7 @@ impl Catalog {
             connection,
             schemas: built_in.into_iter().map(|(name, oid)| (name.to_owned(), oid)).collect(),
             roles: BTreeMap::from([("pg_database_owner".to_owned(), DATABASE_OWNER)]),
+            default_owner: DATABASE_OWNER,
             relations: BTreeMap::new(),
             by_name: BTreeMap::new(),
             constraints: BTreeMap::new(),
@@ -117,6 +121,9 @@ impl Catalog {
                 catalog.roles.insert(name.clone(), oid);
             }
         }
+        if is_admin && state.users().next().is_none() {
+            catalog.default_owner = catalog.roles[&scope.user];
+        }
         catalog.add_relations(&state)?;
         Ok(catalog)
     }
@@ -132,6 +139,10 @@ impl Catalog {
 
     pub fn namespace(&self, relation: &Relation) -> u32 {
         self.schemas.get(&relation.name.schema).copied().unwrap_or_default()
+    }
+
+    pub fn schema_owner(&self, schema: u32) -> u32 {
+        if schema == PUBLIC_OID { DATABASE_OWNER } else { self.default_owner }
     }
 
     pub fn role_name(&self, oid: u32) -> Option<&String> {
@@ -248,6 +259,12 @@ impl Column {
 
 pub(super) fn hashed_oid(kind: &str, parent: u32, name: &str) -> u32 {
     FIRST_HASHED_OID + (xxh64(format!("{kind} {name}").as_bytes(), u64::from(parent)) >> 34) as u32
+}
+
+/// The OID of a view, unless its hash is that of another object too.
+pub(super) fn view_oid(name: &TableName) -> u32 {
+    let schema = if name.schema == DEFAULT_SCHEMA { PUBLIC_OID } else { hashed_oid("schema", 0, &name.schema) };
+    hashed_oid("view", schema, &name.table)
 }
 
 /// What a foreign key declares for `UPDATE` or `DELETE`, and its letter in `pg_constraint`.

@@ -39,13 +39,13 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
             }
         }
         "pg_constraint" => constraints(catalog, rows),
-        "pg_database" => row!(rows, oid: DATABASE_OID, datname: CATALOG, datdba: DATABASE_OWNER, encoding: UTF8,
+        "pg_database" => row!(rows, oid: DATABASE_OID, datname: CATALOG, datdba: catalog.default_owner, encoding: UTF8,
             datlocprovider: 'c', datallowconn: true, datconnlimit: -1_i32, dattablespace: TABLESPACE, datcollate: "C",
             datctype: "C.UTF-8"),
         "pg_description" => descriptions(catalog, rows),
         "pg_namespace" => {
             for (name, oid) in &catalog.schemas {
-                row!(rows, oid: *oid, nspname: name, nspowner: DATABASE_OWNER);
+                row!(rows, oid: *oid, nspname: name, nspowner: catalog.schema_owner(*oid));
             }
         }
         "pg_proc" => {

@@ -23,7 +23,8 @@ impl Catalog {
                 owners.insert(name.clone(), *role);
             }
         }
-        let owner = |name: &TableName| owners.get(name).copied().unwrap_or(DATABASE_OWNER);
+        let unknown = self.default_owner;
+        let owner = |name: &TableName| owners.get(name).copied().unwrap_or(unknown);
         let tables: Vec<_> = state.listed().filter(|table| self.sees(&table.name)).collect();
         for table in &tables {
             self.add_table(table, owner(&table.name), state.comments(table))?;
@@ -153,7 +154,7 @@ fn written(stored: &str) -> String {
     SqlDialect::of_stored(stored).1.to_owned()
 }
 
-fn table_oid(id: u64) -> u32 {
+pub(super) fn table_oid(id: u64) -> u32 {
     FIRST_USER_OID + (id % u64::from(FIRST_HASHED_OID - FIRST_USER_OID)) as u32
 }
 

@@ -4,7 +4,7 @@ use ancho_control::state::IdentityKind;
 
 use super::{
     PG_CATALOG,
-    model::{Catalog, Column, DATABASE_OWNER, Kind, Relation, Rule, action},
+    model::{Catalog, Column, Kind, Relation, Rule, action},
     privileges,
     provider::{Rows, row},
 };
@@ -13,13 +13,14 @@ use crate::catalog::CATALOG;
 pub(super) fn fill(view: &str, catalog: &Catalog, rows: &mut Rows) {
     match view {
         "schemata" => {
-            for name in catalog.schemas.keys() {
-                row!(rows, catalog_name: CATALOG, schema_name: name, schema_owner: catalog.role_name(DATABASE_OWNER));
+            for (name, oid) in &catalog.schemas {
+                let owner = catalog.role_name(catalog.schema_owner(*oid));
+                row!(rows, catalog_name: CATALOG, schema_name: name, schema_owner: owner);
             }
         }
         "character_sets" => row!(rows, character_set_name: "UTF8", character_repertoire: "UCS", form_of_use: "UTF8",
             default_collate_catalog: CATALOG),
-        "table_privileges" => table_privileges(catalog, rows),
+        "table_privileges" | "role_table_grants" => table_privileges(catalog, rows),
         "tables" | "views" | "columns" => {
             catalog.relations.values().for_each(|relation| of_relation(view, relation, rows));
         }
