@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     partition::limit::check_new_partitions,
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
@@ -77,6 +77,7 @@ pub async fn create_request(
     let input = bind(rules::rewrite(create.input.as_ref().clone(), session)?, parameters)?;
     let text_types =
         if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
+    let traced = ancho_sql::logical::text_types::declared::of_columns(&input);
     let input = result_types::resolve(input, session)?;
     let declared = arrow_types::put_back(&time_zone::stored(input.schema().as_arrow(), session), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
@@ -86,7 +87,7 @@ pub async fn create_request(
     }
     let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
     let schema = super::text_columns::all_marked(session, &declarations.with_not_null(&schema), &text_types)?;
-    let schema = super::text_columns::all_declared(session, &schema, &written)?;
+    let schema = super::text_columns::all_declared(session, &schema, &written, &traced)?;
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
@@ -214,7 +215,8 @@ fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef
             if !key.is_empty() && key != columns {
                 return Err(Error::invalid(
                     "a table has one primary key; for several columns write PRIMARY KEY (a, b)",
-                ));
+                )
+                .in_postgresql(Refinement::BadDefinition));
             }
             key = columns;
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     dialect::SqlDialect,
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
 };
 use ancho_frontend::{
     service::StatementKind,
@@ -131,6 +131,17 @@ impl StatementContext {
         }
         let mut wanted = Settings::default();
         wanted.set(name, value.as_deref())?;
+        let is_offset = |zone: &str| zone.contains(':') && !zone.contains(char::is_alphabetic);
+        if name == "timezone"
+            && self.dialect().is_postgresql()
+            && value.as_deref().is_some_and(is_offset)
+            && wanted.get(name)? != "UTC"
+        {
+            return Err(Error::unsupported(
+                "a time zone such as '+09:00' is not supported, since PostgreSQL counts it west; \
+                 use a name, or INTERVAL '+09:00' for east",
+            ));
+        }
         if wanted.isolation == Some(Isolation::Serializable) {
             self.require_serializable().await?;
         }
@@ -141,7 +152,9 @@ impl StatementContext {
                 transaction.choose_read_only(self.settings().is_read_only(), wanted.is_read_only())
             }
             (None, _) if is_local || (is_mode && self.dialect().is_postgresql()) => {
-                self.request.notices.add(format!("this change of {name} has no effect outside a transaction"));
+                self.request
+                    .notices
+                    .warn_as("25P01", format!("this change of {name} has no effect outside a transaction"));
                 Ok(())
             }
             _ => self.store_setting(name, value.as_deref(), is_local),
@@ -175,7 +188,7 @@ impl StatementContext {
         } else if may_be_catalog && name == CATALOG {
             self.store_setting("schema", None, false)
         } else {
-            Err(Error::not_found(format!("schema {name} does not exist")))
+            Err(Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema))
         }
     }
 }

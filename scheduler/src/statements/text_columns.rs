@@ -35,10 +35,14 @@ pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<Tex
 
 /// A planned column with the length or the form that its type has in PostgreSQL's dialect.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
+    with_type(session, field, || Declared::from_sql(written))
+}
+
+fn with_type(session: &SessionState, field: Field, own: impl FnOnce() -> Result<Option<Declared>>) -> Result<Field> {
     if !SqlDialect::of(session.config()).is_postgresql() || *field.data_type() != DataType::Utf8View {
         return Ok(field);
     }
-    let Some(declared) = Declared::from_sql(written)? else { return Ok(field) };
+    let Some(declared) = own()? else { return Ok(field) };
     if let Some(topology) = session.config().get_extension::<Topology>() {
         topology
             .state
@@ -47,11 +51,17 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
     Ok(declared.mark(field))
 }
 
-/// [`declared`] for each column of a schema, by position.
-pub(super) fn all_declared(session: &SessionState, schema: &Schema, written: &[SqlType]) -> Result<SchemaRef> {
+/// [`declared`] for each column of a schema, by position. One without a written type has that of its query.
+pub(super) fn all_declared(
+    session: &SessionState,
+    schema: &Schema,
+    written: &[SqlType],
+    traced: &[Option<Declared>],
+) -> Result<SchemaRef> {
     let mut fields = schema.fields().to_vec();
-    for (field, written) in fields.iter_mut().zip(written) {
-        *field = Arc::new(declared(session, Field::clone(field), written)?);
+    for (at, field) in fields.iter_mut().enumerate() {
+        let own = || written.get(at).map_or(Ok(traced.get(at).copied().flatten()), Declared::from_sql);
+        *field = Arc::new(with_type(session, Field::clone(field), own)?);
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
 }

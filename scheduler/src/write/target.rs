@@ -2,8 +2,9 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    dialect::Declared,
     error::{Error, Result},
-    functions::uuids::cast_to_uuid,
+    functions::{json, uuids::cast_to_uuid},
     ids::{TableId, WriteId},
     plan::{changes::WriteForm, router::Route, row_checks::RowChecks, write::WriteTarget},
     spec::Writes,
@@ -83,7 +84,7 @@ pub(super) fn target_with(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>
     WriteTarget {
         write_id: WriteId::new(),
         table_id: table.id,
-        table: table.name.to_string(),
+        table: table.name.shown(),
         schema: Arc::clone(&table.schema.0),
         schema_version: table.schema_version,
         form: kind.form(),
@@ -174,11 +175,16 @@ pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>, checks: Arc
 
 /// The input with exactly the column types of the write's form, in its order.
 pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<LogicalPlan> {
-    in_columns(input, &target.table, &target.form.input(&target.schema))
+    cast_columns(input, &target.table, &target.form.input(&target.schema), false)
 }
 
 /// The input with exactly the types of `wanted`, for a write to `table`.
 pub(crate) fn in_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef]) -> Result<LogicalPlan> {
+    cast_columns(input, table, wanted, true)
+}
+
+/// Rows that go straight to the router leave it to normalize their `JSONB`; others `are_read` before.
+fn cast_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef], are_read: bool) -> Result<LogicalPlan> {
     let input = with_nullable_values(input)?;
     let schema = Arc::clone(input.schema());
     if schema.fields().len() != wanted.len() {
@@ -198,6 +204,10 @@ pub(crate) fn in_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef]) -
             let cast = expr.clone().cast_to(field.data_type(), schema.as_ref())?;
             // Constraints and upserts compare the values before the router has normalized them.
             let cast = if TextType::of(field) == Some(TextType::Uuid) { cast_to_uuid(cast) } else { cast };
+            let cast = match Declared::of(field) {
+                Some(Declared::Jsonb) if are_read => json::call(json::CANONICAL, vec![cast])?,
+                _ => cast,
+            };
             changed |= cast != expr;
             Ok(cast.alias(field.name().clone()))
         })

@@ -4,13 +4,15 @@
 //! recursion limit inside of thirty such levels would cost a billion attempts.
 mod choice;
 mod declared;
+mod fractions;
+mod jsonb;
 
 use std::{any::TypeId, cell::Cell, ops::ControlFlow};
 
 use datafusion::{
     error::DataFusionError,
     logical_expr::sqlparser::{
-        ast::{Expr, Ident, Statement},
+        ast::{CastKind, Expr, Ident, Statement},
         dialect::{Dialect, GenericDialect, Precedence},
         keywords::Keyword,
         parser::{Parser, ParserError},
@@ -21,7 +23,9 @@ use datafusion::{
 #[doc(hidden)]
 pub use self::{
     choice::SqlDialect,
-    declared::{Declared, NUMERIC, NUMERIC_SCALE, jsonb},
+    declared::{Declared, NUMERIC, NUMERIC_SCALE, QUOTIENT, quotient_scale},
+    fractions::round_fraction,
+    jsonb::jsonb,
 };
 use crate::{runtime::error::Result, values::limits::too_complex};
 
@@ -86,11 +90,21 @@ fn drop_hint(after_as: &mut [TokenWithSpan]) {
 
 /// Whether `INTERVAL (3) DAY` or the like is next. The parser would take the number for a precision.
 fn is_at_number_of_units(parser: &Parser) -> bool {
-    matches!(&parser.peek_token_ref().token, Token::Word(word) if word.keyword == Keyword::INTERVAL)
-        && matches!(
-            [1, 2, 3, 4].map(|ahead| &parser.peek_nth_token_ref(ahead).token),
-            [Token::LParen, Token::Number(..), Token::RParen, Token::Word(_)]
-        )
+    matches!(after_interval_size(parser), Some(Token::Word(_)))
+}
+
+/// The token after `INTERVAL (2)`, if that is next.
+fn after_interval_size<'a>(parser: &'a Parser) -> Option<&'a Token> {
+    let token = |ahead: usize| &parser.peek_nth_token_ref(ahead).token;
+    let is_next = is(token(0), &[Keyword::INTERVAL])
+        && matches!([1, 2, 3].map(token), [Token::LParen, Token::Number(..), Token::RParen]);
+    is_next.then(|| token(4))
+}
+
+/// The parser would drop the precision of `INTERVAL(2) '…'`.
+fn literal_as_cast(parser: &mut Parser) -> Result<Expr, ParserError> {
+    let (data_type, expr) = (parser.parse_data_type()?, Box::new(Expr::Value(parser.parse_value()?)));
+    Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })
 }
 
 /// Whether `(SELECT …) UNION` or the like is next, inside of parentheses. The parser would stop after the first operand.
@@ -176,6 +190,11 @@ impl Dialect for Bounded {
         }
         if is_at_set_operation(parser) {
             return Some(parser.parse_query().map(Expr::Subquery));
+        }
+        if SqlDialect::parsing().is_postgresql()
+            && matches!(after_interval_size(parser), Some(Token::SingleQuotedString(_)))
+        {
+            return Some(literal_as_cast(parser));
         }
         if !is_at_number_of_units(parser) {
             return None;

@@ -13,7 +13,7 @@ pub use ancho_types::{is_text, value_type};
 use arrow::datatypes::{DataType, Field, Fields, Schema};
 
 use crate::{
-    runtime::error::{Condition, Error, Result},
+    runtime::error::{Condition, Error, Refinement, Result},
     values::row_ids,
 };
 
@@ -51,7 +51,9 @@ fn check_names(fields: &Fields, parent: &str) -> Result<()> {
 
 fn check_field(field: &Field, path: &str) -> Result<()> {
     if let Some(instead) = unstorable(field).map(advice) {
-        return Err(Error::invalid(format!("column {path}: type {} cannot be stored: {instead}", field.data_type())));
+        let error = Error::invalid(format!("column {path}: type {} cannot be stored: {instead}", field.data_type()));
+        let is_interval = matches!(field.data_type(), DataType::Interval(_));
+        return Err(if is_interval { error.in_postgresql(Refinement::NotSupported) } else { error });
     }
     match field.data_type() {
         DataType::Struct(fields) => check_names(fields, &format!("{path}.")),

@@ -31,6 +31,8 @@ pub mod ordered;
 pub mod parse_time;
 #[doc(hidden)]
 pub mod postgresql;
+mod postgresql_forms;
+mod postgresql_patterns;
 #[doc(hidden)]
 pub mod quoting;
 mod regexp_extract;
@@ -95,7 +97,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([unnest::function(), like::function(false), like::function(true)]);
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
-    all.extend(postgresql::functions());
+    all.extend([postgresql::functions(), postgresql_forms::functions()].concat());
     all.extend(
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );

@@ -13,7 +13,10 @@ use arrow::datatypes::{DataType, Field};
 use futures::future::join_all;
 use tokio_postgres::Client;
 
-use super::harness::{connect, rows, sqlstate};
+use super::{
+    harness::{connect, rows, sqlstate},
+    mistakes,
+};
 
 /// The names and types of the columns with the rows, or the SQLSTATE with the message.
 async fn answer(client: &Client, sql: &str) -> (String, String) {
@@ -37,11 +40,25 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
         let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
         oracle.batch_execute("SET timezone = 'UTC'").await?;
         let mut differences = Vec::new();
-        for sql in include_str!("dialect.sql").lines().filter(|line| !line.starts_with("--")) {
+        let statements = concat!(include_str!("dialect.sql"), include_str!("dialect_forms.sql"));
+        for sql in statements.lines().filter(|line| !line.starts_with("--")) {
             let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
             if found != expected {
                 differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
             }
+        }
+        for sql in [
+            r"SELECT 'aa' ~ '(a)\1'",
+            "SELECT 'a' ~ '(?=a)'",
+            "SELECT json_object('{a}', '{1}')",
+            "SET timezone = '+09:00'",
+            "SELECT ROW(1, 2)",
+            "SELECT json_each('{}')",
+            "SELECT INTERVAL(0) '1.5 s'",
+            "CREATE TABLE spans (i INTERVAL)",
+            "SELECT k AS a, k AS b FROM docs GROUP BY a, ROLLUP (b)",
+        ] {
+            assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");
         }
         assert!(differences.is_empty(), "{}", differences.join("\n"));
         cluster.stop().await
@@ -133,6 +150,19 @@ fn one_of_concurrent_inserts_of_a_key_succeeds() {
 mod full {
     use super::*;
     use crate::python::python;
+
+    #[test]
+    fn everyday_mistakes_get_the_errors_of_postgresql() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
+            let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
+            let differences = mistakes::differences(&ancho, &oracle).await;
+            assert!(differences.is_empty(), "{}", differences.join("\n"));
+            mistakes::check_flight(&Flight::new(&cluster.flight_url())?).await?;
+            cluster.stop().await
+        });
+    }
 
     #[test]
     fn generated_statements_get_the_answers_of_postgresql() {

@@ -49,7 +49,7 @@ pub(super) fn duration_text(duration: Duration) -> String {
 
 /// The name that Arrow knows for an IANA zone in any case, or for an offset east of UTC such as `+05:30` or `-7`.
 pub(super) fn time_zone(text: &str) -> Option<String> {
-    let text = text.trim();
+    let text = text.strip_prefix("interval ").unwrap_or(text).trim();
     if text.eq_ignore_ascii_case("z") {
         return Some("UTC".to_owned());
     }

@@ -1,9 +1,6 @@
 //! Scalar functions.
-use ancho_core::dialect::NUMERIC;
-use ancho_semantics::functions::{
-    json,
-    postgresql::{Function, call},
-};
+use ancho_core::limits::chain_sql;
+use ancho_semantics::functions::postgresql::{Function, call};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
     common::{DFSchema, ScalarValue},
@@ -13,8 +10,9 @@ use datafusion::{
 
 use super::{
     casts::{as_text, converted},
-    jsonb::{canonical, is_jsonb},
-    numbers::{WHOLE, approximated, cast_in_place, is_int, narrow, replace, text_of, type_of, unify, with_scale},
+    chains,
+    math::{rounded, transcendental},
+    numbers::{WHOLE, cast_in_place, is_int, narrow, replace, text_of, type_of, unify},
 };
 
 pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str) -> Result<Expr> {
@@ -47,30 +45,23 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
             narrow(value);
             narrow(other);
             let (own, other) = (type_of(value, schema), type_of(other, schema));
-            if own != other && ((own.is_integer() && other.is_integer()) || own.is_floating()) {
+            let keeps_type = (own.is_integer() && other.is_integer()) || own.is_floating() || own == DataType::Date32;
+            if own.is_integer() && other.is_floating() {
+                cast_in_place(value, DataType::Float64);
+            } else if own != other && keeps_type {
                 return Ok(cast(Expr::ScalarFunction(function), own));
             }
         }
         ("gcd" | "lcm", values) if values.iter().all(|value| is_int(value, schema)) => {
             return Ok(cast(Expr::ScalarFunction(function), DataType::Int32));
         }
-        ("generate_series", values) if values.iter().all(|value| is_int(value, schema)) => {
+        ("ancho_series" | "generate_series", values) if values.iter().all(|value| is_int(value, schema)) => {
             return Ok(cast(Expr::ScalarFunction(function), DataType::new_list(DataType::Int32, true)));
         }
-        (
-            "acos" | "asin" | "atan" | "atan2" | "cbrt" | "cos" | "cot" | "degrees" | "radians" | "sin" | "tan",
-            values,
-        ) => {
-            values.iter_mut().for_each(|value| cast_in_place(value, DataType::Float64));
+        ("acos" | "asin" | "atan" | "atan2" | "cbrt" | "cos" | "cot" | "degrees" | "radians" | "sin" | "tan", _) => {
+            return Ok(transcendental(function, schema));
         }
-        ("json_extract" | "json_extract_path" | "ancho_json_at", [document, ..]) if is_jsonb(document, schema) => {
-            return canonical(Expr::ScalarFunction(function));
-        }
-        (constructor, values) if json::is_constructor(constructor) => {
-            for value in values.iter_mut().filter(|value| type_of(value, schema) == NUMERIC) {
-                *value = json::call(json::CAST, vec![Function::Text.call(vec![std::mem::take(value)])])?;
-            }
-        }
+        (chain_sql::NAME, [letters, operands @ ..]) => chains::adapt(letters, operands, schema)?,
         ("to_hex", [value]) => {
             narrow(value);
             if type_of(value, schema) == DataType::Int32 {
@@ -87,7 +78,10 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
         "array_ndims" | "array_position" | "cardinality" | "regexp_count" | "regexp_instr" => {
             cast(result, DataType::Int32)
         }
-        "date_part" => cast(extract(result, schema), DataType::Float64),
+        "date_part" => match extract(result, schema) {
+            Expr::Cast(whole) if *whole.field.data_type() == WHOLE => cast(*whole.expr, DataType::Float64),
+            other => cast(other, DataType::Float64),
+        },
         "factorial" => cast(result, WHOLE),
         "now" => cast(result, instant()),
         _ => result,
@@ -108,51 +102,4 @@ pub(super) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
     };
     function.args[0] = lit("microsecond");
     cast(Expr::ScalarFunction(function), DataType::Decimal128(10, 0)) * lit(ScalarValue::Decimal128(Some(1), 6, scale))
-}
-
-fn rounded(mut function: ScalarFunction, schema: &DFSchema) -> Expr {
-    let mut own = type_of(&function.args[0], schema);
-    if function.args.len() == 1 && (own.is_integer() || own.is_floating()) {
-        cast_in_place(&mut function.args[0], DataType::Float64);
-        return if function.name() == "round" {
-            Function::RoundEven.call(function.args)
-        } else {
-            Expr::ScalarFunction(function)
-        };
-    }
-    if own.is_integer() {
-        cast_in_place(&mut function.args[0], WHOLE);
-        own = WHOLE;
-    }
-    let scale = match function.args.get(1) {
-        None => Some(0),
-        Some(Expr::Literal(ScalarValue::Int64(Some(places @ ..=18)), _)) => Some((*places).max(0) as i8),
-        Some(_) => None,
-    };
-    match scale.filter(|_| own.is_decimal()) {
-        Some(scale) => cast(Expr::ScalarFunction(function), with_scale(&WHOLE, scale)),
-        None => Expr::ScalarFunction(function),
-    }
-}
-
-fn transcendental(mut function: ScalarFunction, schema: &DFSchema) -> Expr {
-    let types: Vec<DataType> = function.args.iter().map(|argument| type_of(argument, schema)).collect();
-    let check = match function.name() {
-        "sqrt" => Some(Function::NotNegative),
-        "ln" | "log" | "log10" => Some(Function::Positive),
-        _ => None,
-    };
-    for argument in &mut function.args {
-        cast_in_place(argument, DataType::Float64);
-        if let Some(check) = check {
-            replace(argument, |value| check.call(vec![value]));
-        }
-    }
-    let is_numeric = (types.iter().any(DataType::is_decimal) || (function.name(), types.len()) == ("log", 2))
-        && !types.iter().any(DataType::is_floating);
-    let result = match function.name() {
-        "power" => Function::Power.call(function.args),
-        _ => Expr::ScalarFunction(function),
-    };
-    if is_numeric { approximated(result) } else { result }
 }

@@ -13,15 +13,24 @@ use datafusion::{
     logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Projection, cast, lit},
 };
 
-use super::numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent};
+use super::{
+    arrays,
+    numbers::{WHOLE, replace, text_of, type_of, with_scale, without_exponent},
+    times,
+};
+use crate::logical::text_types::declared::of_cast;
 
 /// The value in a form that the engine casts to `to` as PostgreSQL would cast the value itself.
 pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
     let from = type_of(&value, schema);
+    let prepared = if from.is_string() { times::respelled(&value, to) } else { arrays::converted(&value, &from, to) };
+    let value = prepared.unwrap_or(value);
     if to.is_string() {
         as_text(value, &from)
     } else if from.is_floating() && to.is_integer() {
         Function::RoundEven.call(vec![value])
+    } else if from == DataType::Float64 && *to == DataType::Float32 {
+        Function::FitsReal.call(vec![value])
     } else if from.is_decimal() && to.is_integer() {
         cast(value, with_scale(&from, 0))
     } else if from.is_floating() && to.is_decimal() {
@@ -84,6 +93,9 @@ pub(super) fn as_text(value: Expr, own: &DataType) -> Expr {
 }
 
 pub(super) fn declared(value: &Expr, schema: &DFSchema) -> Option<Declared> {
+    if let Expr::ScalarFunction(call) = value {
+        return of_cast(call);
+    }
     let is_column = matches!(value, Expr::Column(_) | Expr::OuterReferenceColumn(..));
     is_column.then(|| Declared::of(&value.to_field(schema).ok()?.1)).flatten()
 }

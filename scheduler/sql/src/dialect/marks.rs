@@ -7,8 +7,10 @@ use std::{ops::ControlFlow, sync::Arc};
 use ancho_core::{
     dialect::{Declared, SqlDialect, folded},
     error::{Error, Result},
+    limits::chain_sql::Link,
     walk::{Walk, walk_expressions, walk_relations},
 };
+use ancho_semantics::exact::named_cast;
 use datafusion::{
     common::{DFSchema, ScalarValue},
     error::Result as DfResult,
@@ -18,13 +20,18 @@ use datafusion::{
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
         sqlparser::ast::{
             BinaryOperator, CastKind, Cte, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, Query,
-            Select, SelectItem, SetExpr, Statement, TableFactor, Value, VisitorMut,
+            Select, SelectItem, SetExpr, Statement, TableFactor, UnaryOperator, Value, VisitorMut,
         },
     },
 };
 
-use super::{aggregates, calls, casts, numbers, operators, relations};
-use crate::syntax::{function, function_name, plain_arguments, string};
+use super::{
+    aggregates, arrays, calls, casts, comparisons, jsonb, numbers, operators, refusals, relations, texts, times,
+};
+use crate::{
+    logical::text_types::declared::cast_label,
+    syntax::{contains, function, function_name, plain_arguments, string},
+};
 
 const ADAPT: &str = "__ancho_postgresql";
 /// `extract` is planned as `date_part`, whose result has another type.
@@ -33,11 +40,20 @@ const EXTRACT: &str = "__ancho_postgresql_extract";
 const WIDEN: &str = "__ancho_postgresql_widen";
 /// A column of the first term of a recursion.
 const START: &str = "__ancho_postgresql_start";
+/// The engine cannot negate a difference of timestamps.
+const NEGATE: &str = "__ancho_postgresql_negate";
+/// The condition of a `WHERE`.
+const FILTER: &str = "__ancho_postgresql_filter";
 
 /// The pass. It runs in both dialects, since a stored expression may have the other one.
 pub(crate) fn mark(statement: &mut Statement, session: &SessionState) -> Result<()> {
     let zone = session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
     let mut marker = Marker { dialects: vec![SqlDialect::of(session.config())], zone };
+    if let Statement::Query(query) = &*statement
+        && marker.is_active()
+    {
+        refusals::check_result(&query.body)?;
+    }
     statement.walk_mut(&mut marker).break_value().map_or(Ok(()), Err)
 }
 
@@ -112,12 +128,17 @@ impl Marker<'_> {
     }
 
     fn wrap_cast(&self, expr: &mut Expr, declared: Option<Declared>) {
+        // Drivers cast every parameter, also that of a look-up by key.
+        let is_parameter = matches!(&*expr, Expr::Cast { expr, .. } if matches!(&**expr, Expr::Value(own) if matches!(own.value, Value::Placeholder(_))));
         self.wrap(expr, ADAPT);
         if let Some(length) = declared.and_then(Declared::length) {
             *expr = function("left", vec![take(expr), Expr::value(Value::Number(length.to_string(), false))]);
         }
         if let Some(Declared::Char(_)) = declared {
             *expr = function("rtrim", vec![take(expr)]);
+        }
+        if let Some(to) = declared.filter(|to| !is_parameter || to.length().is_some()) {
+            *expr = function(named_cast::NAME, vec![take(expr), string(&cast_label(to))]);
         }
     }
 
@@ -126,7 +147,30 @@ impl Marker<'_> {
         if let Expr::GroupingSets(sets) | Expr::Rollup(sets) | Expr::Cube(sets) = expr {
             sets.iter_mut().flatten().for_each(|key| self.wrap_output(key));
         }
+        // A string is read as a value of the other operand's type.
+        if let Expr::BinaryOp { left, op, right } = expr
+            && Link::of(op).is_some()
+            && (is_string(left) || is_string(right))
+        {
+            self.wrap_output(left);
+            self.wrap_output(right);
+        }
+        // These are rows, and no value.
+        if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr
+            && let Expr::BinaryOp { left, op: BinaryOperator::Custom(name), .. } = right.as_mut()
+            && name.as_str() == ADAPT
+            && matches!(**left, Expr::Subquery(_))
+        {
+            **right = take(left);
+        }
+        if let Expr::UnaryOp { op: UnaryOperator::Minus, expr: operand } = expr
+            && is_difference(operand)
+        {
+            *expr = take(operand);
+            self.wrap(expr, NEGATE);
+        }
         match &*expr {
+            Expr::Subquery(query) if matches!(*query.body, SetExpr::SetOperation { .. }) => self.wrap(expr, ADAPT),
             Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, data_type, .. } => {
                 let declared = Declared::from_sql(data_type)?;
                 self.wrap_cast(expr, declared);
@@ -136,7 +180,11 @@ impl Marker<'_> {
             Expr::Function(call) if function_name(call).is_none_or(|name| name == "unnest") => {}
             Expr::BinaryOp { .. }
             | Expr::Function(_)
+            | Expr::Between { .. }
             | Expr::Case { .. }
+            | Expr::Like { .. }
+            | Expr::ILike { .. }
+            | Expr::SimilarTo { .. }
             | Expr::InList { .. }
             | Expr::Ceil { .. }
             | Expr::Floor { .. }
@@ -153,8 +201,15 @@ impl VisitorMut for Marker<'_> {
     type Break = Error;
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        if self.is_active() {
-            restore_numeric(expr);
+        if self.is_active()
+            && let Err(error) = refusals::check_cast(expr)
+        {
+            return ControlFlow::Break(error);
+        }
+        if self.is_active()
+            && let Err(error) = restore_numeric(expr)
+        {
+            return ControlFlow::Break(error);
         }
         self.dialects.extend(in_dialect(expr).map(|(dialect, _)| dialect));
         ControlFlow::Continue(())
@@ -173,6 +228,16 @@ impl VisitorMut for Marker<'_> {
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        if self.is_active()
+            && let Err(error) = refusals::check_grouping_sets(select)
+        {
+            return ControlFlow::Break(error);
+        }
+        if let Some(condition) = select.selection.as_mut().filter(|_| self.is_active())
+            && contains(&*condition, |part| matches!(part, Expr::Cast { data_type: DataType::Text, .. }))
+        {
+            self.wrap(condition, FILTER);
+        }
         for item in &mut select.projection {
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
                 self.wrap_output(expr);
@@ -223,9 +288,22 @@ fn is_number(expr: &Expr) -> bool {
     }
 }
 
+fn is_difference(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) | Expr::BinaryOp { left: inner, op: BinaryOperator::Custom(_), .. } => is_difference(inner),
+        other => matches!(other, Expr::BinaryOp { op: BinaryOperator::Minus, .. }),
+    }
+}
+
+fn is_string(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(literal) if matches!(literal.value, Value::SingleQuotedString(_)))
+}
+
 /// Undoes the pass `double_literals`, which runs before the dialect of an expression is known.
-fn restore_numeric(expr: &mut Expr) {
-    let Expr::Cast { expr: operand, data_type: DataType::Double(ExactNumberInfo::None), .. } = expr else { return };
+fn restore_numeric(expr: &mut Expr) -> Result<()> {
+    let Expr::Cast { expr: operand, data_type: DataType::Double(ExactNumberInfo::None), .. } = expr else {
+        return Ok(());
+    };
     let find_fraction = |part: &Expr| match part {
         Expr::Value(literal) if matches!(&literal.value, Value::Number(digits, _) if digits.contains('.')) => {
             ControlFlow::Break(())
@@ -233,14 +311,17 @@ fn restore_numeric(expr: &mut Expr) {
         _ => ControlFlow::Continue(()),
     };
     if let Expr::Value(literal) = operand.as_ref() {
-        if let Value::SingleQuotedString(text) = &literal.value
-            && let Some(digits) = numbers::without_exponent(text)
-        {
+        let Value::SingleQuotedString(text) = &literal.value else { return Ok(()) };
+        if numbers::exceeds_double(text) {
+            return Err(Error::unsupported("a number beyond the range of a double is not supported"));
+        }
+        if let Some(digits) = numbers::without_exponent(text) {
             *expr = Expr::value(Value::Number(digits, false));
         }
     } else if walk_expressions(&**operand, find_fraction).is_break() {
         *expr = Expr::Nested(Box::new(take(operand)));
     }
+    Ok(())
 }
 
 /// Plans the marked expressions.
@@ -259,6 +340,8 @@ impl ExprPlanner for Marked {
         Ok(PlannerResult::Planned(match operator.as_str() {
             ADAPT => adapt(raw.left, schema, zone)?,
             EXTRACT => calls::extract(raw.left, schema),
+            FILTER => comparisons::without_text_casts(raw.left, schema)?,
+            NEGATE => numbers::negated(raw.left, schema),
             START => numbers::unconstrained(raw.left, schema),
             WIDEN => numbers::widened(raw.left, schema),
             _ => return Ok(PlannerResult::Original(raw)),
@@ -266,7 +349,10 @@ impl ExprPlanner for Marked {
     }
 }
 
-fn adapt(expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
+fn adapt(mut expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
+    for rewrite in [jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
+        rewrite(&mut expr, schema)?;
+    }
     Ok(match expr {
         // A function that was called by another of its names.
         Planned::Alias(mut alias) => {
@@ -274,7 +360,16 @@ fn adapt(expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
             Planned::Alias(alias)
         }
         Planned::BinaryExpr(binary) => operators::binary(binary, schema)?,
+        Planned::Between(mut range) => {
+            comparisons::prepare(&mut range.expr, vec![range.low.as_mut(), range.high.as_mut()], schema);
+            Planned::Between(range)
+        }
+        Planned::ScalarSubquery(mut rows) => {
+            rows.subquery = Arc::new(relations::type_set_operations(Arc::unwrap_or_clone(rows.subquery))?.data);
+            Planned::ScalarSubquery(rows)
+        }
         Planned::InList(mut list) => {
+            comparisons::prepare_list(&mut list.expr, &mut list.list, schema);
             operators::compare(&mut list.expr, &mut list.list, schema)?;
             Planned::InList(list)
         }

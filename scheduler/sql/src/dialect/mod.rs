@@ -2,18 +2,28 @@
 //!
 //! * `spellings` and `names` rewrite a statement that was just parsed.
 //! * `marks` hands the expressions whose meaning depends on types to `operators`, `calls`, `aggregates` and `casts`.
+//!   Those on JSON, strings, times and arrays first pass `jsonb`, `texts`, `times` and `arrays`.
+//! * `input_order` hands the order of a subquery to the aggregates above it.
 //! * `relations` makes those types right.
 mod aggregates;
+mod arrays;
 mod calls;
 mod casts;
+mod chains;
+mod comparisons;
 mod guards;
+pub(crate) mod input_order;
 mod jsonb;
 pub(crate) mod marks;
+mod math;
 pub(crate) mod names;
 mod numbers;
 mod operators;
+mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;
+mod texts;
+mod times;
 
 pub use self::{
     casts::{assign_columns, assign_inserted, assigned},

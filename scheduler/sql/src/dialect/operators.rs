@@ -18,6 +18,7 @@ use datafusion::{
 
 use super::{
     casts::{as_text, declared, is_local_time},
+    comparisons,
     guards::guarded,
     jsonb::{canonical, is_json, is_jsonb},
     numbers::{cast_in_place, is_exact, narrow, replace, text_of, type_of},
@@ -25,6 +26,12 @@ use super::{
 
 pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> {
     let (left, right) = (binary.left.as_mut(), binary.right.as_mut());
+    if compares(binary.op) {
+        match left {
+            Expr::Literal(..) => comparisons::prepare(right, vec![&mut *left], schema),
+            _ => comparisons::prepare(left, vec![&mut *right], schema),
+        }
+    }
     match binary.op {
         op @ (Operator::And | Operator::Or) => *right = guarded(left, op, std::mem::take(right), schema)?,
         op if compares(op) => match left {
@@ -51,6 +58,10 @@ pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> 
             if op.is_numerical_operators() {
                 return Ok(arithmetic(binary, schema));
             }
+            let shifts = matches!(op, Operator::BitwiseShiftLeft | Operator::BitwiseShiftRight);
+            if shifts && type_of(left, schema) == DataType::Int16 {
+                return Ok(cast(Expr::BinaryExpr(binary), DataType::Int16));
+            }
         }
     }
     Ok(Expr::BinaryExpr(binary))
@@ -63,7 +74,7 @@ fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
     for (operand, own, other) in [(binary.left.as_mut(), &a, &b), (binary.right.as_mut(), &b, &a)] {
         match (own, other) {
             (Date32, Interval(_)) => cast_in_place(operand, DataType::Timestamp(TimeUnit::Microsecond, None)),
-            (Float32, Float32) => has_reals = true,
+            (Float32, Float32 | DataType::Null) => has_reals = true,
             (Float32, _) if is_exact(other) => cast_in_place(operand, Float64),
             (_, Float32 | Float64) if is_exact(own) => cast_in_place(operand, Float64),
             (DataType::Null, _) if other.is_decimal() => type_parameter(operand, NUMERIC),
@@ -74,14 +85,14 @@ fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
     let divides = binary.op == Operator::Divide && [&a, &b].iter().all(|own| own.is_numeric() || own.is_null());
     if divides && (a.is_floating() || b.is_floating()) {
         let quotient = Function::DivideFloat.call(vec![*binary.left, *binary.right]);
-        return if has_reals { cast(quotient, Float32) } else { quotient };
+        return if has_reals { cast(Function::FitsReal.call(vec![quotient]), Float32) } else { quotient };
     }
     if divides && (a.is_decimal() || b.is_decimal()) {
         return Function::DivideNumeric.call(vec![*binary.left, *binary.right]);
     }
     let result = Expr::BinaryExpr(binary);
     match type_of(&result, schema) {
-        DataType::Int64 if a == Date32 && b == Date32 => cast(result, DataType::Int32),
+        DataType::Int64 if a == Date32 || b == Date32 => cast(result, DataType::Int32),
         own @ DataType::Decimal256(_, NUMERIC_SCALE..) if own != NUMERIC => cast(result, NUMERIC),
         _ => result,
     }
@@ -108,7 +119,7 @@ pub(super) fn compare(value: &mut Expr, others: &mut [Expr], schema: &DFSchema) 
     } else if is_json(value, schema) {
         for operand in others.iter_mut().chain([value]) {
             type_parameter(operand, DataType::Utf8View);
-            *operand = canonical(std::mem::take(operand))?;
+            *operand = json::call(json::ORDER, vec![std::mem::take(operand)])?;
         }
     } else {
         for other in others {

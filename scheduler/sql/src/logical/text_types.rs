@@ -4,6 +4,8 @@
 //! * `JSON` in an argument of `json_object` and its kin is embedded, not quoted.
 //! * `||` of `JSON` merges objects and appends arrays.
 //! * `DESCRIBE` names both types.
+#[doc(hidden)]
+pub mod declared;
 mod json_lists;
 
 use std::sync::Arc;
@@ -21,7 +23,10 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Subquery, col, lit},
+    logical_expr::{
+        Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Subquery, col, expr::ScalarFunction,
+        lit,
+    },
 };
 
 /// Aggregate and window functions that return a value of their first argument.
@@ -41,7 +46,7 @@ pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
         return Ok(plan);
     }
     plan.transform_up_with_subqueries(|node| {
-        let scope = Scope::of(&node);
+        let scope = Scope::<TextType>::of(&node);
         let original = node.clone();
         try_changed(node, |mut expr| {
             let has_new_members = scope.adapt_members(&mut expr)?;
@@ -55,23 +60,62 @@ pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// For each column of a plan, which of the two types it has.
 #[must_use]
 pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
+    traced_columns(plan)
+}
+
+/// Types that DataFusion takes for plain strings.
+trait Traced: Copy + PartialEq {
+    /// Whether a branch of a union that gives NULL leaves the type to the others.
+    const SKIPS_NULL: bool = false;
+
+    fn of_field(field: &Field) -> Option<Self>;
+
+    fn of_call(call: &ScalarFunction, scope: &Scope<Self>) -> Option<Self>;
+
+    /// Whether a choice between a value of this type and the literal has this type.
+    fn admits(self, literal: &str) -> bool;
+
+    fn is_kept_by(self, _function: &str) -> bool {
+        true
+    }
+}
+
+impl Traced for TextType {
+    fn of_field(field: &Field) -> Option<Self> {
+        Self::of(field)
+    }
+
+    fn of_call(call: &ScalarFunction, _: &Scope<Self>) -> Option<Self> {
+        of_function(call.name())
+    }
+
+    fn admits(self, literal: &str) -> bool {
+        self.parse(literal).is_ok_and(|stored| stored == literal)
+    }
+}
+
+fn traced_columns<T: Traced>(plan: &LogicalPlan) -> Vec<Option<T>> {
     let count = plan.schema().fields().len();
     match plan {
         LogicalPlan::TableScan(scan) => {
-            return scan.projected_schema.fields().iter().map(|f| TextType::of(f)).collect();
+            return scan.projected_schema.fields().iter().map(|f| T::of_field(f)).collect();
         }
-        LogicalPlan::SubqueryAlias(alias) => return of_columns(&alias.input),
-        LogicalPlan::Subquery(subquery) => return of_columns(&subquery.subquery),
+        LogicalPlan::SubqueryAlias(alias) => return traced_columns(&alias.input),
+        LogicalPlan::Subquery(subquery) => return traced_columns(&subquery.subquery),
         LogicalPlan::RecursiveQuery(_) => return vec![None; count],
         LogicalPlan::Union(union) => {
-            let common = |a: Vec<Option<TextType>>, b: Vec<Option<TextType>>| {
-                a.into_iter().zip(b).map(|(a, b)| a.filter(|_| a == b)).collect()
+            let branches =
+                Vec::from_iter(union.inputs.iter().map(|input| (input.schema(), traced_columns::<T>(input))));
+            let common = |at: usize| {
+                let is_null = |schema: &DFSchema| T::SKIPS_NULL && schema.field(at).data_type().is_null();
+                let typed = branches.iter().filter(|(schema, _)| !is_null(schema));
+                typed.map(|(_, own)| own.get(at).copied().flatten()).reduce(|a, b| a.filter(|_| a == b)).flatten()
             };
-            return union.inputs.iter().map(|input| of_columns(input)).reduce(common).unwrap_or_default();
+            return (0..count).map(common).collect();
         }
         _ => {}
     }
-    let scope = Scope::of(plan);
+    let scope = Scope::<T>::of(plan);
     let computed: Vec<&Expr> = match plan {
         LogicalPlan::Projection(projection) => return projection.expr.iter().map(|e| scope.type_of(e)).collect(),
         LogicalPlan::Distinct(Distinct::On(on)) => return on.select_expr.iter().map(|e| scope.type_of(e)).collect(),
@@ -83,7 +127,7 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
         _ => Vec::new(),
     };
     let typed = |expr: &Expr| Some((scope.type_of(expr)?, expr.schema_name().to_string()));
-    let computed: Vec<(TextType, String)> = computed.into_iter().filter_map(typed).collect();
+    let computed: Vec<(T, String)> = computed.into_iter().filter_map(typed).collect();
     let of_column = |column: &Column| {
         let own = computed.iter().find(|(_, name)| column.relation.is_none() && *name == column.name);
         own.map(|(text_type, _)| *text_type).or_else(|| scope.of_column(column))
@@ -119,44 +163,45 @@ fn description(schema: &Schema) -> Result<LogicalPlan> {
 }
 
 /// The columns that the expressions of a node refer to.
-struct Scope {
+struct Scope<T> {
     schema: DFSchema,
-    typed: Vec<(Column, TextType)>,
+    typed: Vec<(Column, T)>,
 }
 
-impl Scope {
+impl<T: Traced> Scope<T> {
     fn of(node: &LogicalPlan) -> Self {
         let mut scope = Self { schema: DFSchema::empty(), typed: Vec::new() };
         for input in node.inputs() {
             scope.schema.merge(input.schema());
-            let columns = input.schema().columns().into_iter().zip(of_columns(input));
+            let columns = input.schema().columns().into_iter().zip(traced_columns::<T>(input));
             scope.typed.extend(columns.filter_map(|(column, text_type)| Some((column, text_type?))));
         }
         scope
     }
 
-    fn of_column(&self, column: &Column) -> Option<TextType> {
+    fn of_column(&self, column: &Column) -> Option<T> {
         let (relation, field) = self.schema.qualified_field(self.schema.maybe_index_of_column(column)?);
         let found = self.typed.iter().find(|(c, _)| c.relation.as_ref() == relation && c.name == *field.name());
         found.map(|(_, text_type)| *text_type)
     }
 
-    fn type_of(&self, expr: &Expr) -> Option<TextType> {
+    fn type_of(&self, expr: &Expr) -> Option<T> {
         let chosen = |name: &str, arguments: &[Expr]| {
             self.type_of(arguments.first().filter(|_| CHOOSERS.contains(&name) || is_ordered(name))?)
+                .filter(|own| own.is_kept_by(name))
         };
         match expr {
             Expr::Column(column) => self.of_column(column),
-            Expr::OuterReferenceColumn(field, _) => TextType::of(field),
+            Expr::OuterReferenceColumn(field, _) => T::of_field(field),
             Expr::Alias(alias) => self.type_of(&alias.expr),
-            Expr::ScalarSubquery(subquery) => *of_columns(&subquery.subquery).first()?,
+            Expr::ScalarSubquery(subquery) => *traced_columns::<T>(&subquery.subquery).first()?,
             Expr::Case(case) => {
                 let results = case.when_then_expr.iter().map(|(_, then)| then.as_ref());
                 self.common(results.chain(case.else_expr.as_deref()).collect())
             }
             Expr::ScalarFunction(call) => match call.name() {
                 "coalesce" | "greatest" | "least" | "nullif" | "nvl" => self.common(call.args.iter().collect()),
-                name => of_function(name),
+                _ => T::of_call(call, self),
             },
             Expr::AggregateFunction(call) => chosen(call.func.name(), &call.params.args),
             // The third argument of `lag` and `lead` is another result.
@@ -166,16 +211,18 @@ impl Scope {
     }
 
     /// The type of a choice among values: all have it, or are literals in its stored form.
-    fn common(&self, values: Vec<&Expr>) -> Option<TextType> {
-        let types: Vec<Option<TextType>> = values.iter().map(|value| self.type_of(value)).collect();
+    fn common(&self, values: Vec<&Expr>) -> Option<T> {
+        let types: Vec<Option<T>> = values.iter().map(|value| self.type_of(value)).collect();
         let common = types.iter().find_map(|own| *own)?;
-        let is_stored = |text: &str| common.parse(text).is_ok_and(|stored| stored == text);
+        let is_stored = |text: &str| common.admits(text);
         let fits = |value: &Expr| {
             value.as_literal().is_some_and(|v| v.is_null() || v.try_as_str().flatten().is_some_and(is_stored))
         };
         values.into_iter().zip(types).all(|(value, own)| own == Some(common) || fits(value)).then_some(common)
     }
+}
 
+impl Scope<TextType> {
     /// Whether one operand is `JSON`, and the other is too, or is a parameter or a literal object or array.
     fn are_json(&self, left: &Expr, right: &Expr) -> bool {
         let is_json = |operand: &Expr| self.type_of(operand) == Some(TextType::Json);
@@ -209,7 +256,7 @@ impl Scope {
                 let embeds_lists = json::JSONB_CONSTRUCTORS.contains(&call.name());
                 let is_list = |value: &Expr| {
                     matches!(value.get_type(&self.schema), Ok(arrow::datatypes::DataType::List(_)))
-                        && json_lists::is_list(value, node)
+                        && json_lists::is_list(value, node, TextType::Json)
                 };
                 let mut is_changed = false;
                 for argument in call

@@ -1,6 +1,6 @@
 //! Parses statements about settings. sqlparser reads their values as expressions, and lacks several forms.
 use ancho_common::{
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     sql_text::{Kind, Scanner, Text, Token, Verb},
 };
 use ancho_frontend::session::{Isolation, Settings, quoted};
@@ -128,7 +128,7 @@ fn value(name: &str, tokens: &[Token<'_>]) -> Option<String> {
         && let Some([amount, unit @ ..]) = after(tokens, &["interval"])
     {
         let is_offset = unit.is_empty() || is(unit, &["hour"]) || is(unit, &["hour", "to", "minute"]);
-        return text(amount).filter(|_| is_offset);
+        return text(amount).filter(|_| is_offset).map(|offset| format!("interval {offset}"));
     }
     let items: Vec<String> =
         tokens.split(|token| token.text == ",").map(|item| item_text(name, item)).collect::<Option<_>>()?;
@@ -157,8 +157,10 @@ fn transaction_modes([isolation, read_only]: [&'static str; 2], mut modes: &[Tok
     loop {
         let rest = if let Some(named) = after(modes, &["isolation", "level"]) {
             let level = LEVELS.into_iter().find_map(|level| Some((level.join(" "), after(named, level)?)));
-            let (level, rest) = level
-                .ok_or_else(|| Error::invalid(format!("unknown isolation level; expected {}", Isolation::EXPECTED)))?;
+            let (level, rest) = level.ok_or_else(|| {
+                Error::invalid(format!("unknown isolation level; expected {}", Isolation::EXPECTED))
+                    .in_postgresql(Condition::Syntax)
+            })?;
             settings.push((isolation, level));
             rest
         } else if let Some([mode, rest @ ..]) = after(modes, &["read"])
@@ -216,7 +218,7 @@ mod tests {
         for (sql, expected) in [
             ("/* a */ SET TIME ZONE 'Europe/Madrid'; -- b", set("timezone", "Europe/Madrid")),
             ("set time zone -5.5", set("timezone", "-5.5")),
-            ("SET TIME ZONE INTERVAL '+02:00' HOUR TO MINUTE", set("timezone", "+02:00")),
+            ("SET TIME ZONE INTERVAL '+02:00' HOUR TO MINUTE", set("timezone", "interval +02:00")),
             ("SET TIME ZONE LOCAL", reset("timezone")),
             ("SET SESSION \"TimeZone\" TO UTC", set("timezone", "utc")),
             ("SET search_path = A, \"B,c\", 'D'", set("search_path", "a, \"B,c\", D")),

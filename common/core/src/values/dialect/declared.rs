@@ -1,26 +1,37 @@
 //! The column types that only PostgreSQL's dialect declares.
-use std::{borrow::Cow, collections::BTreeMap, fmt};
+use std::{borrow::Cow, fmt};
 
 use arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::sqlparser::ast::{CharacterLength, DataType as SqlType};
-use serde_json::value::RawValue;
 
+use super::jsonb::jsonb;
 use crate::{
-    runtime::error::{Condition, Error, Result},
-    values::{
-        postgres::{Base, PgType},
-        text_types::invalid_json,
-    },
+    runtime::error::{Condition, Error, Refinement, Result},
+    values::postgres::{Base, PgType},
 };
 
 /// The scale of [`NUMERIC`]. A product of two such numbers still has room for 28 digits before the point.
 pub const NUMERIC_SCALE: i8 = 24;
 /// `NUMERIC` without a precision. Its text has no trailing zeros.
 pub const NUMERIC: DataType = DataType::Decimal256(76, NUMERIC_SCALE);
+/// A [`NUMERIC`] that comes from a division. Its text has the places of [`quotient_scale`].
+pub const QUOTIENT: DataType = DataType::Decimal256(75, NUMERIC_SCALE);
+
+/// The places that PostgreSQL gives a quotient, as far as the stored digits of a [`QUOTIENT`] tell: groups of four, for
+/// at least 16 significant digits.
+#[must_use]
+pub fn quotient_scale(unscaled: &str) -> i8 {
+    let (digits, most) = (unscaled.trim_start_matches('-'), i32::from(NUMERIC_SCALE));
+    let significant = digits.trim_end_matches('0');
+    if significant.is_empty() {
+        return 20;
+    }
+    let exponent = digits.len() as i32 - 1 - most - i32::from(significant == "1");
+    let needed = most - (digits.len() - significant.len()) as i32 / 4 * 4;
+    (16 - 4 * exponent.div_euclid(4)).max(needed).clamp(0, most) as i8
+}
 
 const LENGTH_KEY: &str = "ancho.max_length";
-const MAX_LENGTH: u32 = 10 << 20;
-const MAX_JSONB_DEPTH: usize = 100;
 
 /// A type that is stored as `Utf8View`, and named in the field's metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,12 +45,15 @@ pub enum Declared {
 }
 
 impl Declared {
+    /// The greatest length of a type.
+    pub const MAX_LENGTH: u32 = 10 << 20;
+
     /// The type that SQL names so. Fails for a length that is out of range.
     pub fn from_sql(data_type: &SqlType) -> Result<Option<Self>> {
         let checked = |length: &Option<CharacterLength>| match length {
             Some(CharacterLength::IntegerLength { length, .. }) => match u32::try_from(*length) {
-                Ok(length @ 1..=MAX_LENGTH) => Ok(Some(length)),
-                _ => Err(Error::invalid(format!("the length of {data_type} must be from 1 to {MAX_LENGTH}"))
+                Ok(length @ 1..=Self::MAX_LENGTH) => Ok(Some(length)),
+                _ => Err(Error::invalid(format!("the length of {data_type} must be from 1 to {}", Self::MAX_LENGTH))
                     .with(Condition::BadArgument)),
             },
             _ => Ok(None),
@@ -102,7 +116,9 @@ impl Declared {
         let Some((end, _)) = length.and_then(|length| text.char_indices().nth(length)) else { return Ok(text.into()) };
         match text[end..].bytes().all(|byte| byte == b' ') {
             true => Ok(Cow::Borrowed(&text[..end])),
-            false => Err(Error::invalid(format!("a value is too long for type {self}")).with(Condition::StringTooLong)),
+            false => {
+                Err(Error::invalid(format!("a value is too long for type {self}")).refined(Refinement::StringTooLong))
+            }
         }
     }
 }
@@ -116,35 +132,4 @@ impl fmt::Display for Declared {
             Self::Jsonb => f.write_str("JSONB"),
         }
     }
-}
-
-/// JSON as PostgreSQL prints a `jsonb`: evenly spaced, with the last value of each key, and shorter keys first.
-pub fn jsonb(text: &str) -> Result<String> {
-    canonical(text, 0)
-}
-
-fn canonical(text: &str, depth: usize) -> Result<String> {
-    if depth > MAX_JSONB_DEPTH {
-        let message = format!("JSONB may be nested at most {MAX_JSONB_DEPTH} levels deep");
-        return Err(Error::invalid(message).with(Condition::LimitExceeded));
-    }
-    let invalid = |cause: serde_json::Error| invalid_json(text, &cause);
-    let inner = |value: &RawValue| canonical(value.get(), depth + 1);
-    Ok(match text.trim_start().bytes().next() {
-        Some(b'{') => {
-            let mut members =
-                Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(text).map_err(invalid)?);
-            members.sort_by_key(|(key, _)| key.len());
-            let members = members
-                .into_iter()
-                .map(|(key, value)| Ok(format!("{}: {}", serde_json::Value::String(key), inner(value)?)));
-            format!("{{{}}}", members.collect::<Result<Vec<_>>>()?.join(", "))
-        }
-        Some(b'[') => {
-            let items = serde_json::from_str::<Vec<&RawValue>>(text).map_err(invalid)?;
-            format!("[{}]", items.into_iter().map(inner).collect::<Result<Vec<_>>>()?.join(", "))
-        }
-        Some(b'"') => serde_json::Value::String(serde_json::from_str(text).map_err(invalid)?).to_string(),
-        _ => serde_json::from_str::<&RawValue>(text).map_err(invalid)?.get().to_owned(),
-    })
 }

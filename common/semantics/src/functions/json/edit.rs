@@ -40,12 +40,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             edit(a, n, |row, tree| delete(tree, &row.texts(1).into_iter().flatten().collect()))
         }),
         Scalar::new("ancho_jsonb_delete_index", &[Text, Integer], Utf8View, |a, n| edit(a, n, delete_index)),
-        Scalar::new("jsonb_strip_nulls", &[Text], Utf8View, |a, n| {
-            edit(a, n, |_, tree| {
-                strip_nulls(tree);
-                Ok(())
-            })
-        }),
+        Scalar::new("jsonb_strip_nulls", &[Text], Utf8View, without_nulls),
+        Scalar::new("ancho_json_strip_nulls", &[Text], Utf8View, without_nulls),
     ];
     all.into_iter().map(Scalar::function).collect()
 }
@@ -135,6 +131,13 @@ fn delete_index(row: Row<'_>, tree: &mut Tree<'_>) -> Result<()> {
         elements.remove(at);
     }
     Ok(())
+}
+
+fn without_nulls(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    edit(arguments, rows, |_, tree| {
+        strip_nulls(tree);
+        Ok(())
+    })
 }
 
 fn strip_nulls(tree: &mut Tree<'_>) {

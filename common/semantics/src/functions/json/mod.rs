@@ -1,11 +1,14 @@
 //! JSON functions, with DuckDB's meanings. They work on the text, so numbers and the order of keys stay as written.
 mod concat;
 mod edit;
+mod order;
 mod path;
 mod read;
 mod search;
 mod sets;
+mod spaced;
 mod tree;
+mod verbatim;
 mod write;
 
 use std::sync::{Arc, LazyLock};
@@ -24,10 +27,25 @@ pub const TRY_CAST: &str = "ancho_try_json";
 pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array", "json_object", "json_build_object"];
 /// Those that also embed the elements of a list of `JSON`, which the others quote.
 #[doc(hidden)]
-pub const JSONB_CONSTRUCTORS: [&str; 3] = ["to_jsonb", "jsonb_build_array", "jsonb_build_object"];
+#[rustfmt::skip]
+pub const JSONB_CONSTRUCTORS: [&str; 12] = [
+    "to_jsonb", "jsonb_build_array", "jsonb_build_object", "ancho_to_json", "ancho_json_agg", "ancho_json_array",
+    "ancho_pg_to_json", "ancho_pg_json_agg", "ancho_pg_json_lines", "ancho_pg_json_array", "ancho_pg_json_object",
+    "ancho_pg_json_row",
+];
+/// The function that gives a document the text of a `JSONB`.
+#[doc(hidden)]
+pub const CANONICAL: &str = "ancho_pg_jsonb";
+/// The function by whose results `JSONB` values compare.
+#[doc(hidden)]
+pub const ORDER: &str = "ancho_pg_jsonb_order";
+/// The functions that return a part of their first argument as it is written.
+#[doc(hidden)]
+pub const PARTS: [&str; 2] = ["ancho_pg_json_at", "ancho_pg_json_child"];
 
 #[rustfmt::skip]
-const EDITORS: [&str; 10] = [
+const EDITORS: [&str; 14] = [
+    CANONICAL, "ancho_json_strip_nulls", "ancho_pg_json_of_pairs", "ancho_pg_json_strip_nulls",
     "ancho_json_at", "ancho_json_of_pairs", "ancho_jsonb", "ancho_jsonb_delete_index", "ancho_jsonb_delete_keys",
     "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_strip_nulls",
 ];
@@ -40,7 +58,14 @@ const EMBEDDED: &str = "__ancho_json";
 pub fn returns_json(function: &str) -> bool {
     [CAST, TRY_CAST, concat::NAME, "json", "json_extract", "json_extract_path"].contains(&function)
         || EDITORS.contains(&function)
+        || PARTS.contains(&function)
         || is_constructor(function)
+}
+
+#[doc(hidden)]
+#[must_use]
+pub fn returns_jsonb(function: &str) -> bool {
+    EDITORS.contains(&function) && function.contains("jsonb")
 }
 
 #[doc(hidden)]
@@ -77,7 +102,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         edit::functions(),
         search::functions(),
         sets::functions(),
-        vec![concat::function()],
+        spaced::functions(),
+        verbatim::functions(),
+        vec![concat::function(), order::function()],
     ]
     .concat()
 }

@@ -20,6 +20,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     use DataType::{Boolean, Int64, Utf8View};
     let all = [
         Scalar::new("json", JSON, Utf8View, |a, _| map(at_path(a)?, as_json)),
+        Scalar::new("ancho_json_text", JSON, Utf8View, |a, _| as_texts(at_path(a)?)),
         Scalar::new("json_extract", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_json)),
         Scalar::new("json_extract_string", AT_PATH, Utf8View, |a, _| as_texts(at_path(a)?)),
         Scalar::new("json_extract_path", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_json)).variadic(),

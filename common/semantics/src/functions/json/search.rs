@@ -8,6 +8,7 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
+    order,
     path::{self, Step},
     tree::Tree,
 };
@@ -85,17 +86,5 @@ fn contains<'a>(outer: &Tree<'a>, inner: &Tree<'a>) -> bool {
 
 /// One spelling for equal scalars, such as `1.0` and `1`.
 fn canonical(tree: &Tree<'_>) -> Option<String> {
-    let Tree::Scalar(text) = *tree else { return None };
-    let string = tree.as_string().map(|string| format!("\"{string}"));
-    Some(string.or_else(|| canonical_number(text)).unwrap_or_else(|| text.to_owned()))
-}
-
-fn canonical_number(text: &str) -> Option<String> {
-    let (sign, unsigned) = text.split_at(usize::from(text.starts_with('-')));
-    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = [whole, fraction].concat();
-    let digits = digits.trim_start_matches('0');
-    let magnitude = i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
-    Some(if digits.is_empty() { "0".to_owned() } else { format!("{sign}{}e{magnitude}", digits.trim_end_matches('0')) })
+    matches!(tree, Tree::Scalar(_)).then(|| order::key(tree))
 }

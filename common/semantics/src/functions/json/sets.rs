@@ -22,7 +22,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_json_values", &[Text], list_of_texts(), |a, n| {
             map_to_lists(a, n, |row, push| members(object(row)?)?.iter().try_for_each(|(_, v)| push(Some(v.get()))))
         }),
-        Scalar::new("ancho_json_of_pairs", &[Text], Utf8View, |a, n| map_to_texts(a, n, of_pairs)),
+        Scalar::new("ancho_json_of_pairs", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| of_pairs(row, ""))),
+        Scalar::new("ancho_pg_json_of_pairs", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| of_pairs(row, " "))),
     ];
     all.into_iter().map(Scalar::function).collect()
 }
@@ -37,14 +38,16 @@ fn object(row: Row<'_>) -> Result<&str> {
     json.ok_or_else(|| bad_argument("only a JSON object has keys".to_owned()))
 }
 
-fn of_pairs(row: Row<'_>) -> Result<Option<String>> {
+fn of_pairs(row: Row<'_>, space: &str) -> Result<Option<String>> {
     let mut written = Vec::new();
     for pair in elements(array(row)?)? {
         written.push(match elements(pair.get())?.as_slice() {
-            [key, value] if key.get().starts_with('"') => format!("{key}:{value}"),
-            [key, value] if !key.get().starts_with(['n', '[', '{']) => format!("{}:{value}", Value::from(key.get())),
+            [key, value] if key.get().starts_with('"') => format!("{space}{key}{space}:{space}{value}"),
+            [key, value] if !key.get().starts_with(['n', '[', '{']) => {
+                format!("{space}{}{space}:{space}{value}", Value::from(key.get()))
+            }
             _ => return Err(bad_argument("the key of a JSON object must be a scalar, and not NULL".to_owned())),
         });
     }
-    Ok(Some(format!("{{{}}}", written.join(","))))
+    Ok(Some(format!("{{{}{space}}}", written.join(","))))
 }

@@ -17,11 +17,15 @@ use crate::functions::scalar::{Scalar, Takes, bad_argument, text_at, text_column
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const ANY: &[Takes] = &[Takes::Any];
     let [to, array, build_array, object, build_object] = CONSTRUCTORS;
-    let [to_jsonb, jsonb_array, jsonb_object] = JSONB_CONSTRUCTORS;
+    let [to_jsonb, jsonb_array, jsonb_object, of_row, of_aggregate, of_pair, ..] = JSONB_CONSTRUCTORS;
     let all = [
         Scalar::new(to_jsonb, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
         Scalar::new(jsonb_array, ANY, DataType::Utf8View, json_array).optional(1).variadic(),
         Scalar::new(jsonb_object, ANY, DataType::Utf8View, json_object).optional(1).variadic(),
+        // In PostgreSQL's dialect these three differ from those above.
+        Scalar::new(of_row, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
+        Scalar::new(of_aggregate, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
+        Scalar::new(of_pair, ANY, DataType::Utf8View, json_array).variadic(),
         Scalar::new(CAST, ANY, DataType::Utf8View, |arguments, _| convert(&arguments[0], true)),
         Scalar::new(TRY_CAST, ANY, DataType::Utf8View, |arguments, _| convert(&arguments[0], false)),
         Scalar::new(to, ANY, DataType::Utf8View, |arguments, _| to_json(&arguments[0])),
@@ -42,7 +46,7 @@ fn convert(values: &ArrayRef, strict: bool) -> Result<ArrayRef> {
     })
 }
 
-fn to_json(values: &ArrayRef) -> Result<ArrayRef> {
+pub(super) fn to_json(values: &ArrayRef) -> Result<ArrayRef> {
     let nulls = embedded(values).unwrap_or(values).logical_nulls();
     text_column(values.len(), &mut |row| {
         if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
@@ -76,7 +80,7 @@ fn json_object(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 }
 
 /// The texts of what [`super::embedded`] has wrapped.
-fn embedded(values: &ArrayRef) -> Option<&ArrayRef> {
+pub(super) fn embedded(values: &ArrayRef) -> Option<&ArrayRef> {
     values.as_struct_opt()?.column_by_name(EMBEDDED)
 }
 

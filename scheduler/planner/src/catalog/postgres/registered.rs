@@ -1,8 +1,8 @@
 //! PostgreSQL's types in a plan. `regclass` and its kin are OIDs, and names where they become text or leave the query.
 use std::sync::Arc;
 
-use ancho_common::{postgres::PgType, text_types::TextType};
-use ancho_sql::logical::text_types::of_columns;
+use ancho_common::{dialect::Declared, postgres::PgType, text_types::TextType};
+use ancho_sql::logical::text_types::{declared, of_columns};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -61,21 +61,29 @@ fn text_type_of(expr: &Expr, input: Option<&LogicalPlan>, catalog: &Arc<Catalog>
     let Expr::ScalarFunction(call) = expr else { return None };
     let input = input.filter(|_| call.name() == "pg_typeof")?;
     let operand = Projection::try_new(call.args.clone(), Arc::new(input.clone())).ok()?;
-    let text_type = of_columns(&LogicalPlan::Projection(operand)).pop()??;
-    Some(function("regtype", catalog)?.call(vec![lit(text_type.name())]))
+    let operand = LogicalPlan::Projection(operand);
+    let name = match declared::of_columns(&operand).pop()? {
+        Some(Declared::Jsonb) => "jsonb",
+        Some(Declared::Char(_)) => "bpchar",
+        Some(Declared::VarChar(_)) => "varchar",
+        None => of_columns(&operand).pop()??.name(),
+    };
+    Some(function("regtype", catalog)?.call(vec![lit(name)]))
 }
 
 /// The plan with the types that clients expect of its columns.
 pub(super) fn results(plan: LogicalPlan, catalog: &Arc<Catalog>, session: &SessionState) -> Result<LogicalPlan> {
     let mut columns = Vec::new();
-    for ((relation, field), text_type) in plan.schema().iter().zip(of_columns(&plan)) {
+    let types = of_columns(&plan).into_iter().zip(declared::of_columns(&plan));
+    for ((relation, field), (text_type, own)) in plan.schema().iter().zip(types) {
         let column = Expr::Column(Column::new(relation.cloned(), field.name()));
         let Transformed { data, transformed, .. } = named(column, plan.schema(), catalog);
         columns.push(if transformed {
             data.alias_qualified(relation.cloned(), field.name())
         } else if text_type == Some(TextType::Json) {
             // Decorrelation would hide that it is JSON.
-            session.udf("ancho_json")?.call(vec![data]).alias_qualified(relation.cloned(), field.name())
+            let cast = if own == Some(Declared::Jsonb) { "ancho_jsonb" } else { "ancho_json" };
+            session.udf(cast)?.call(vec![data]).alias_qualified(relation.cloned(), field.name())
         } else {
             data
         });

@@ -1,33 +1,36 @@
 //! Traces lists whose elements are `JSON`, such as `array_agg` of a `JSON` column.
-use ancho_core::text_types::TextType;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
-use super::Scope;
+use super::{Scope, Traced};
 
 /// Whether an expression of `node` is such a list.
-pub(super) fn is_list(expr: &Expr, node: &LogicalPlan) -> bool {
-    let are_json = |values: &[Expr]| Scope::of(node).common(values.iter().collect()) == Some(TextType::Json);
+pub(super) fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T) -> bool {
+    let are_json = |values: &[Expr]| Scope::<T>::of(node).common(values.iter().collect()) == Some(of);
     match expr {
-        Expr::Alias(alias) => is_list(&alias.expr, node),
-        Expr::ScalarSubquery(subquery) => is_column(&subquery.subquery, 0),
+        Expr::Alias(alias) => is_list(&alias.expr, node, of),
+        Expr::ScalarSubquery(subquery) => is_column(&subquery.subquery, 0, of),
         Expr::AggregateFunction(call) => call.func.name() == "array_agg" && are_json(&call.params.args),
         Expr::WindowFunction(call) => call.fun.name().ends_with("array_agg") && are_json(&call.params.args),
         Expr::ScalarFunction(call) if call.name() == "make_array" => are_json(&call.args),
         // Such as `coalesce` and `array_slice`.
-        Expr::ScalarFunction(call) => call.args.first().is_some_and(|first| is_list(first, node)),
+        Expr::ScalarFunction(call)
+            if !["json", "string", "text"].into_iter().any(|other| call.name().contains(other)) =>
+        {
+            call.args.first().is_some_and(|first| is_list(first, node, of))
+        }
         Expr::Column(column) => node
             .inputs()
             .into_iter()
-            .any(|input| input.schema().maybe_index_of_column(column).is_some_and(|at| is_column(input, at))),
+            .any(|input| input.schema().maybe_index_of_column(column).is_some_and(|at| is_column(input, at, of))),
         _ => false,
     }
 }
 
-fn is_column(plan: &LogicalPlan, at: usize) -> bool {
+pub(super) fn is_column<T: Traced>(plan: &LogicalPlan, at: usize, of: T) -> bool {
     let computed: &[Expr] = match plan {
-        LogicalPlan::SubqueryAlias(alias) => return is_column(&alias.input, at),
-        LogicalPlan::Subquery(subquery) => return is_column(&subquery.subquery, at),
-        LogicalPlan::Union(union) => return union.inputs.iter().all(|input| is_column(input, at)),
+        LogicalPlan::SubqueryAlias(alias) => return is_column(&alias.input, at, of),
+        LogicalPlan::Subquery(subquery) => return is_column(&subquery.subquery, at, of),
+        LogicalPlan::Union(union) => return union.inputs.iter().all(|input| is_column(input, at, of)),
         LogicalPlan::Projection(projection) => &projection.expr,
         LogicalPlan::Aggregate(aggregate) => &aggregate.aggr_expr,
         LogicalPlan::Window(window) => &window.window_expr,
@@ -36,7 +39,7 @@ fn is_column(plan: &LogicalPlan, at: usize) -> bool {
     // The computed columns are the last ones.
     let columns = plan.schema().columns();
     match (at + computed.len()).checked_sub(columns.len()) {
-        Some(at) => computed.get(at).is_some_and(|value| is_list(value, plan)),
-        None => is_list(&Expr::Column(columns[at].clone()), plan),
+        Some(at) => computed.get(at).is_some_and(|value| is_list(value, plan, of)),
+        None => is_list(&Expr::Column(columns[at].clone()), plan, of),
     }
 }

@@ -1,0 +1,107 @@
+//! The functions by which the binder gives patterns, times and arrays PostgreSQL's meaning.
+use std::{borrow::Cow, slice, sync::Arc};
+
+use ancho_core::{
+    convert::{quoted, type_name},
+    dialect::round_fraction,
+    error::Error,
+};
+use arrow::{
+    array::{Array, ArrayRef, AsArray, Int32Array, ListArray, make_comparator},
+    compute::{SortOptions, cast},
+    datatypes::{
+        DataType::{self, Float64, Int32, Utf8View},
+        Field, Float64Type,
+    },
+};
+use datafusion::{common::Result, logical_expr::ScalarUDF};
+
+use super::{
+    postgresql::text_form,
+    postgresql_patterns::translated,
+    row::{Row, map_rows, map_to_texts},
+    scalar::{
+        Scalar,
+        Takes::{Any, Text},
+        bad_argument, text_column,
+    },
+};
+use crate::dialect::time::written_intervals::spread_fractions;
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let all = [
+        Scalar::new("ancho_pg_pattern", &[Text, Text], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| Ok(Some(translated(row.text(0), row.text(1))?)))
+        })
+        .optional(1),
+        Scalar::new("ancho_pg_zone", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| zone(row.text(0)).map(Some))),
+        Scalar::new("ancho_pg_time", &[Text], Utf8View, |a, n| respelled(a, n, round_fraction)),
+        Scalar::new("ancho_pg_interval", &[Text], Utf8View, |a, n| respelled(a, n, spread_fractions)),
+        Scalar::new("ancho_pg_unsigned_year", &[Text], Utf8View, unsigned_years),
+        Scalar::new("ancho_pg_compare", &[Any, Any], Int32, compare),
+        Scalar::new("ancho_pg_text_elements", &[Any], Utf8View, |a, _| {
+            map_elements(&a[0], |values| text_form(slice::from_ref(values), values.len()))
+        })
+        .returning(|given| Ok(with_elements(&given[0], Utf8View))),
+        Scalar::new("ancho_pg_round_elements", &[Any], Float64, |a, _| map_elements(&a[0], rounded))
+            .returning(|given| Ok(with_elements(&given[0], Float64))),
+    ];
+    all.into_iter().map(Scalar::function).collect()
+}
+
+fn respelled(arguments: &[ArrayRef], rows: usize, respell: fn(&str) -> Option<String>) -> Result<ArrayRef> {
+    text_column(rows, &mut |index| {
+        Ok(Row::new(arguments, index).map(|row| respell(row.text(0)).map_or(Cow::Borrowed(row.text(0)), Cow::Owned)))
+    })
+}
+
+/// As in POSIX, `+09:00` and `UTC+9` are west of Greenwich. An abbreviation has no summer time.
+fn zone(name: &str) -> Result<String> {
+    let offset = name.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
+    let digits = offset.strip_prefix(['+', '-']).unwrap_or(offset);
+    let (hours, minutes) = digits.split_once(':').unwrap_or((digits, "0"));
+    let sign = if offset.starts_with('-') { '+' } else { '-' };
+    Ok(match (hours.parse::<u16>(), minutes.parse::<u16>(), name.to_ascii_uppercase().as_str()) {
+        (Ok(hours @ ..24), Ok(minutes @ ..60), _) => format!("{sign}{hours:02}:{minutes:02}"),
+        (Ok(_), ..) => return Err(bad_argument(format!("the offset of time zone {} is out of range", quoted(name)))),
+        (.., "WET" | "Z") => "UTC".to_owned(),
+        (.., "CET" | "MET") => "+01:00".to_owned(),
+        (.., "EET") => "+02:00".to_owned(),
+        _ => name.to_owned(),
+    })
+}
+
+/// Its argument. A template would read a negative year as the one before PostgreSQL's.
+fn unsigned_years(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
+    if arguments[0].as_string_view().iter().flatten().any(|text| text.trim_start().starts_with('-')) {
+        return Err(Error::unsupported("reading a negative year is not supported; use make_date").into());
+    }
+    Ok(Arc::clone(&arguments[0]))
+}
+
+/// -1, 0 or 1. A NULL element is the greatest.
+fn compare(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let options = SortOptions { descending: false, nulls_first: false };
+    let order = make_comparator(arguments[0].as_ref(), arguments[1].as_ref(), options).map_err(|_| {
+        bad_argument(format!("{} cannot be compared with this type", type_name(arguments[0].data_type())))
+    })?;
+    map_rows::<Int32Array, i32>(arguments, rows, |row| Ok(Some(order(row.index, row.index) as i32)))
+}
+
+fn rounded(values: &ArrayRef) -> Result<ArrayRef> {
+    Ok(Arc::new(cast(values, &Float64)?.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::round_ties_even)))
+}
+
+fn with_elements(list: &DataType, element: DataType) -> DataType {
+    match list {
+        DataType::List(item) => DataType::new_list(with_elements(item.data_type(), element), true),
+        _ => element,
+    }
+}
+
+fn map_elements(values: &ArrayRef, change: fn(&ArrayRef) -> Result<ArrayRef>) -> Result<ArrayRef> {
+    let Some(lists) = values.as_list_opt::<i32>() else { return change(values) };
+    let items = map_elements(lists.values(), change)?;
+    let item = Arc::new(Field::new_list_field(items.data_type().clone(), true));
+    Ok(Arc::new(ListArray::try_new(item, lists.offsets().clone(), items, lists.nulls().cloned())?))
+}

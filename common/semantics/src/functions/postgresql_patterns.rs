@@ -1,0 +1,101 @@
+//! PostgreSQL's regular expressions in the syntax of the `regex` crate.
+use std::str::Chars;
+
+use ancho_core::error::{Error, Result};
+
+/// The others have only ASCII characters.
+const CLASSES: [(&str, &str); 6] = [
+    ("alnum", r"\p{Alphabetic}0-9"),
+    ("alpha", r"\p{Alphabetic}"),
+    ("lower", r"\p{Lowercase}"),
+    ("print", r"\P{Cc}"),
+    ("upper", r"\p{Uppercase}"),
+    ("word", r"\w"),
+];
+
+/// A malformed pattern stays malformed.
+pub(super) fn translated(pattern: &str, flags: &str) -> Result<String> {
+    if let Some(literal) = pattern.strip_prefix("***=") {
+        return Ok(regex::escape(literal));
+    }
+    let embedded = pattern.strip_prefix("(?").and_then(|rest| rest.split_once(')'));
+    let (options, pattern) =
+        embedded.filter(|(options, _)| options.chars().all(char::is_alphabetic)).unwrap_or(("", pattern));
+    if let Some(option) = options.chars().find(|option| !"imnsx".contains(*option)) {
+        return Err(refusal(&format!("the option {option}")));
+    }
+    let by_lines = flags.contains(['m', 'n']) || options.contains(['m', 'n']);
+    let mut out = if options.is_empty() { String::new() } else { format!("(?{})", options.replace('n', "m")) };
+    let mut letters = pattern.chars();
+    while let Some(letter) = letters.next() {
+        let rest = letters.as_str();
+        match letter {
+            '\\' => escape(&mut letters, &mut out)?,
+            '[' => bracket(&mut letters, by_lines, &mut out)?,
+            '.' if !by_lines => out.push_str("(?s:.)"),
+            '{' if !rest.starts_with(|next: char| next.is_ascii_digit()) => out.push_str(r"\{"),
+            '(' if ["?=", "?!", "?<=", "?<!"].into_iter().any(|start| rest.starts_with(start)) => {
+                return Err(refusal("lookahead or lookbehind"));
+            }
+            other => out.push(other),
+        }
+    }
+    Ok(out)
+}
+
+fn refusal(what: &str) -> Error {
+    Error::unsupported(format!("{what} in a regular expression is not supported"))
+}
+
+fn escape(letters: &mut Chars<'_>, out: &mut String) -> Result<()> {
+    match letters.next() {
+        Some('y') => out.push_str(r"\b"),
+        Some('Y') => out.push_str(r"\B"),
+        Some('m') => out.push_str(r"\<"),
+        Some('M') => out.push_str(r"\>"),
+        Some('Z') => out.push_str(r"\z"),
+        Some('b') => out.push_str(r"\x08"),
+        Some('B') => out.push_str(r"\\"),
+        Some('e') => out.push_str(r"\x1b"),
+        Some('d') => out.push_str("[0-9]"),
+        Some('D') => out.push_str("[^0-9]"),
+        Some('0'..='9') => return Err(refusal("a back reference or octal escape")),
+        Some(plain @ ('<' | '>' | '\u{80}'..)) => out.push(plain),
+        Some(other) => out.extend(['\\', other]),
+        None => out.push('\\'),
+    }
+    Ok(())
+}
+
+fn bracket(letters: &mut Chars<'_>, by_lines: bool, out: &mut String) -> Result<()> {
+    out.push('[');
+    if let Some(rest) = letters.as_str().strip_prefix('^') {
+        // As a range, so that a hyphen after it starts none.
+        out.push_str(if by_lines { r"^\n-\n" } else { "^" });
+        *letters = rest.chars();
+    }
+    let start = out.len();
+    while let Some(letter) = letters.next() {
+        let rest = letters.as_str();
+        match letter {
+            ']' if out.len() > start => {
+                out.push(']');
+                break;
+            }
+            '\\' => escape(letters, out)?,
+            '[' if rest.starts_with([':', '.', '=']) => {
+                let class = rest.strip_prefix(':').and_then(|rest| rest.split_once(":]"));
+                let (name, rest) =
+                    class.filter(|(name, _)| name.len() > 1).ok_or_else(|| refusal("this bracket expression"))?;
+                match CLASSES.iter().find(|(known, _)| *known == name) {
+                    Some((_, members)) => out.push_str(members),
+                    None => out.extend(["[:", name, ":]"]),
+                }
+                *letters = rest.chars();
+            }
+            '[' | ']' | '&' | '~' | '#' | ' ' => out.extend(['\\', letter]),
+            other => out.push(other),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,36 @@
+-- JSON, strings, times, arrays and the order of subqueries. As in dialect.sql, PostgreSQL decides.
+CREATE TABLE docs (k INT PRIMARY KEY, j JSONB, w JSON, c CHAR(3), v VARCHAR(9), ts TIMESTAMP)
+INSERT INTO docs VALUES (1, '{"n":10,"aa":[1e2,-0,1.50e-2]}', '{"a": [1,  2], "a":{"b" : null}}', 'a', '1.5 w', '2020-01-01 10:00:00.1234567')
+INSERT INTO docs VALUES (2, '{"n":9.0}', '[1, "x"]', 'abc', '0.3 years', '2020-12-31 23:59:59.9999999'), (3, '{"n":-2}', NULL, NULL, NULL, NULL)
+SELECT *, j -> 'aa', j ->> 'aa', j #> '{aa,0}', j['aa'][0], w -> 'a', w ->> 1, w -> '1', w #>> ARRAY['a'], j::json, w::jsonb, j::text FROM docs ORDER BY k
+SELECT row_to_json(docs), to_jsonb(docs), json_build_object('k', k, 2, ARRAY[j], 'w', w), jsonb_build_object('kk', c, 'w', w), json_build_array(true, NULL, ts::timestamptz) FROM docs ORDER BY k
+SELECT to_json('Infinity'::float8), to_json(5::float8), to_json('a'::bytea), to_json(INTERVAL '1 day'), row_to_json(ROW(1, 'a')), json_build_object(), '{"$":1}'::json ->> '$', json_strip_nulls('{"bb": 1, "a": null, "c": [null]}'), json_array_length('[]'), jsonb_extract_path('{"a":[1,2]}', 'a')
+SELECT json_array_length('{}')
+SELECT json_agg(k), json_agg(q), jsonb_agg(q), json_agg(w), json_agg(ARRAY[k]), json_object_agg(k, w), jsonb_object_agg(k, w) FROM (SELECT k, w FROM docs ORDER BY j -> 'n') q
+SELECT *, value || '[1]', value -> 0, value = '[1.0,2]' FROM jsonb_each('{"bb":[1,2],"c":{"d":1}}') ORDER BY value
+SELECT * FROM jsonb_array_elements_text('[[1,2],"a",null]') WITH ORDINALITY ORDER BY 2
+SELECT coalesce(j -> 'x', '{"a":1}') || j, j - 'n', jsonb_set(j, '{n}', '1e1'), j -> 'n' = '9', j -> 'n' > '9', j -> 'n' IN ('9', '-2.0'), rank() OVER (ORDER BY j) FROM docs ORDER BY k
+CREATE TABLE derived AS SELECT k, j -> 'n' AS n, c, v, k::char(2) AS padded FROM docs
+SELECT * FROM derived ORDER BY n
+SELECT array_agg(j ORDER BY k), ARRAY['[1]'::json], pg_typeof('1'::jsonb)::text, CASE WHEN count(*) = 0 THEN '1'::jsonb ELSE '{"b":1}' END FROM docs
+SELECT j FROM docs UNION ALL SELECT NULL ORDER BY 1
+UPDATE derived SET n = '{"b":1}' WHERE k = 1 RETURNING n, n#>>('{b}')
+-- Order
+SELECT array_agg(k), string_agg(v, ','), count(*) FROM (SELECT k, v FROM docs ORDER BY ts DESC) q
+WITH q AS (SELECT * FROM docs ORDER BY -k LIMIT 2) SELECT k > 0, array_agg(k) FROM q WHERE k > 1 GROUP BY 1
+SELECT array_agg(k) FROM (SELECT DISTINCT ON (k % 2) k FROM docs ORDER BY k % 2 DESC, k DESC) q
+SELECT k, (SELECT json_agg(q) FROM (SELECT b.k FROM docs b WHERE b.k >= a.k ORDER BY b.k DESC LIMIT 2) q) FROM docs a ORDER BY k
+SELECT k, l.* FROM docs a LEFT JOIN LATERAL (SELECT coalesce(jsonb_agg(q.k), '[]') FROM (SELECT * FROM docs b WHERE b.k > a.k ORDER BY b.k DESC) q) l ON true ORDER BY k
+SELECT *, row_number() OVER (), lag(k) OVER () FROM (SELECT k FROM docs ORDER BY k DESC) q ORDER BY k
+-- Strings
+SELECT c LIKE 'a', c LIKE 'a_%', c LIKE 'a%', c ~ 'a$', concat(c, '|'), octet_length(c), c::char(5), c::char(5)::text, v::varchar(2), k::varchar, 'a'::char(2) = 'a  ' FROM docs ORDER BY k
+SELECT max(c), max(v) FROM docs
+SELECT 'a b' ~ 'a\b', 'a b' ~ '\ma\M \yb\Z', E'a\nb' ~ 'a.b', E'a\nb' ~ '(?n)a.b', '[&' ~ '^[[&&]+$', '{<' ~ '{\<', 'a1' ~* '^[[:upper:]][\d]', 'ab' ~ '***=a.'
+SELECT regexp_replace('abc', '(b)', '$1\&\1x'), regexp_replace(E'a\nb', '^[^x]+', 'y', 'gn'), substring(E'a\nb' FROM 'a.'), regexp_split_to_array('a b', '\y \y'), regexp_count('a.b', '[.]'), regexp_matches('ab cd', '\m(.)', 'g')
+SELECT encode(repeat('a', 57)::bytea, 'base64'), encode(repeat('a', 113)::bytea, 'base64'), decode(E'YW\nJj', 'base64')
+-- Times
+SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
+SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', 'epoch'::timestamp, 'tomorrow'::date - 'today'::date, 'now'::timestamptz = now()
+SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years ago', INTERVAL '0.0000017 s', INTERVAL '1.5' DAY, INTERVAL '1 day -01:02:03.5', INTERVAL 'P0.5W', INTERVAL '1 day' = '24 hours'
+-- Arrays
+SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')

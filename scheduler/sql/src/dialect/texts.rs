@@ -1,0 +1,85 @@
+//! Regular expressions, base64, and the places where the padding of a `CHAR(n)` shows.
+use std::mem::take;
+
+use ancho_core::dialect::Declared;
+use ancho_semantics::functions::postgresql::call;
+use datafusion::{
+    common::DFSchema,
+    error::Result,
+    logical_expr::{BinaryExpr, Expr, Operator, lit},
+};
+
+use super::{casts::declared, numbers::text_of};
+
+const PATTERN: &str = "ancho_pg_pattern";
+
+pub(super) fn pad(value: &mut Expr, schema: &DFSchema) -> Result<()> {
+    if let Some(Declared::Char(length)) = declared(value, schema) {
+        *value = call("rpad", vec![take(value), lit(i64::from(length))])?;
+    }
+    Ok(())
+}
+
+pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
+    use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
+    match expr {
+        Expr::Like(like) if text_of(&like.pattern).is_some_and(ignores_padding) => {}
+        Expr::Like(like) | Expr::SimilarTo(like) => pad(&mut like.expr, schema)?,
+        Expr::BinaryExpr(BinaryExpr { left, op: RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch, right }) => {
+            pad(left, schema)?;
+            **right = call(PATTERN, vec![take(right.as_mut())])?;
+        }
+        Expr::ScalarFunction(function) => {
+            let name = function.name().to_owned();
+            match (name.as_str(), function.args.as_mut_slice()) {
+                ("concat" | "octet_length", values) | ("concat_ws" | "format", [_, values @ ..]) => {
+                    values.iter_mut().try_for_each(|value| pad(value, schema))?;
+                }
+                (
+                    "ancho_regexp_matches" | "regexp_like" | "regexp_match" | "regexp_split_to_array",
+                    [_, pattern, rest @ ..],
+                ) => translate(pattern, rest.first_mut())?,
+                ("regexp_count", [_, pattern, rest @ ..]) => translate(pattern, rest.get_mut(1))?,
+                ("regexp_instr" | "regexp_substr", [_, pattern, rest @ ..]) => translate(pattern, rest.get_mut(2))?,
+                ("regexp_replace", [_, pattern, replacement, rest @ ..]) => {
+                    translate(pattern, rest.first_mut())?;
+                    *replacement = replaced(take(replacement), "$", "$$")?;
+                }
+                ("decode", [text, format]) if text_of(format) == Some("base64") => {
+                    *text = call("translate", vec![take(text), lit(" \t\r\n"), lit("")])?;
+                }
+                ("encode", [_, format]) if text_of(format) == Some("base64") => {
+                    *expr = call("regexp_replace", vec![take(expr), lit("([^=]{76})"), lit("\\1\n"), lit("g")])?;
+                }
+                _ => {}
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Such a filter can still be pushed into a scan.
+fn ignores_padding(pattern: &str) -> bool {
+    pattern.ends_with('%') && !pattern.trim_end_matches('%').ends_with([' ', '_', '\\'])
+}
+
+fn replaced(text: Expr, from: &str, to: &str) -> Result<Expr> {
+    match text_of(&text) {
+        Some(constant) => Ok(lit(constant.replace(from, to))),
+        None => call("replace", vec![text, lit(from), lit(to)]),
+    }
+}
+
+fn translate(pattern: &mut Expr, flags: Option<&mut Expr>) -> Result<()> {
+    let mut arguments = vec![take(pattern)];
+    // A copy of anything more could double at each level of nesting.
+    if let Some(flags) =
+        flags.filter(|flags| matches!(flags, Expr::Literal(..) | Expr::Placeholder(_) | Expr::Column(_)))
+    {
+        arguments.push(flags.clone());
+        *flags = replaced(take(flags), "n", "m")?;
+    }
+    *pattern = call(PATTERN, arguments)?;
+    Ok(())
+}
