@@ -3,7 +3,12 @@ use std::sync::Arc;
 
 use ancho_integration::{
     Client,
-    cluster::{in_process::ClusterBuilder, network::Network, processes::ProcessBuilder, relays::Relays},
+    cluster::{
+        in_process::{Cluster, ClusterBuilder},
+        network::Network,
+        processes::ProcessBuilder,
+        relays::Relays,
+    },
     object_store::S3Server,
     run, turns,
 };
@@ -189,13 +194,19 @@ fn not_in_minds_nulls_and_empty_subqueries_on_all_executors() {
     });
 }
 
+/// Two executors with a table `s` of so many rows.
+async fn with_source(rows: usize) -> Result<(Cluster, Client)> {
+    let cluster = ClusterBuilder::default().executors(2).start().await?;
+    let client = cluster.client()?;
+    client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range({rows})")).await?;
+    Ok((cluster, client))
+}
+
 #[test]
 fn tasks_evaluate_a_check_as_the_scheduler_does() {
     run(async {
         let _turn = turns::shared().await?;
-        let cluster = ClusterBuilder::default().executors(2).start().await?;
-        let client = cluster.client()?;
-        client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range(8)")).await?;
+        let (cluster, client) = with_source(8).await?;
         let cases = [
             ("TEXT", "lower(x) LIKE 'a%' AND x NOT IN ('ab', 'ac')", "'A'", "'ab'"),
             ("DECIMAL(9, 2)", "CASE WHEN x > 0 THEN x / 3 ELSE -x END < 1", "2.99", "3"),
@@ -220,9 +231,7 @@ fn tasks_evaluate_a_check_as_the_scheduler_does() {
 fn tasks_compute_generated_columns_as_the_scheduler_does() {
     run(async {
         let _turn = turns::shared().await?;
-        let cluster = ClusterBuilder::default().executors(2).start().await?;
-        let client = cluster.client()?;
-        client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range(8)")).await?;
+        let (cluster, client) = with_source(8).await?;
         let cases = [
             ("TEXT", "'Ab'", "TEXT AS (lower(x) || '!')", "ab!"),
             ("DECIMAL(9, 2)", "2.5", "DECIMAL(9, 1) AS (CASE WHEN x > 0 THEN x * 3 END)", "7.5"),
@@ -257,9 +266,7 @@ fn tasks_compute_generated_columns_as_the_scheduler_does() {
 fn the_last_row_of_a_key_wins_wherever_a_write_is_sorted() {
     run(async {
         let _turn = turns::shared().await?;
-        let cluster = ClusterBuilder::default().executors(2).start().await?;
-        let client = cluster.client()?;
-        client.update(&format!("CREATE TABLE s {BUCKETS} AS SELECT value AS k FROM range(40000)")).await?;
+        let (cluster, client) = with_source(40_000).await?;
         // Each with the number of buckets, and what stays in the scheduler's part of the plan.
         let tables = [
             ("(k BIGINT PRIMARY KEY, v BIGINT)", 8, Some("CoalescePartitionsExec")),

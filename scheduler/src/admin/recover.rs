@@ -49,6 +49,23 @@ struct Recover {
     whole_table: bool,
 }
 
+/// What is read or replaced.
+#[derive(Debug, Clone, Copy)]
+enum Scope<'a> {
+    Table,
+    Partition(&'a Partition),
+}
+
+impl Scope<'_> {
+    fn is_table(self) -> bool {
+        matches!(self, Self::Table)
+    }
+
+    fn covers(self, key: &PartitionKey) -> bool {
+        !matches!(self, Self::Partition(partition) if partition.key != *key)
+    }
+}
+
 /// The ID and version of each partition in a source.
 type Versions = BTreeMap<PartitionKey, (PartitionId, u64)>;
 
@@ -103,8 +120,8 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
             table.name, partition.rows
         )));
     }
-    let is_whole = wanted.whole_table;
-    if is_whole && (wanted.empty || !table.partition_spec.is_numbered()) {
+    let scope = if wanted.whole_table { Scope::Table } else { Scope::Partition(partition) };
+    if scope.is_table() && (wanted.empty || !table.partition_spec.is_numbered()) {
         return Err(Error::invalid(
             "--whole-table needs an automatically partitioned table without a primary key, and excludes --empty",
         ));
@@ -116,11 +133,11 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
     let older = if wanted.empty || partition.version == 0 {
         Ok(None)
     } else {
-        Box::pin(substitute(engine, &state, table, partition, is_whole)).await
+        Box::pin(substitute(engine, &state, table, partition, scope)).await
     };
     let older =
-        older.map_err(|e| e.context("nothing was given up, as its snapshot cannot be used (--empty does without)"))?;
-    let rows = if is_whole { table.rows() } else { partition.rows };
+        older.map_err(|e| e.context("nothing was discarded, as its snapshot cannot be used (--empty does without)"))?;
+    let rows = if scope.is_table() { table.rows() } else { partition.rows };
     let why = unserved(&state, table, partition).message;
     let command = Command::AcceptLoss {
         partition: id,
@@ -137,7 +154,7 @@ pub(super) async fn recover(engine: &StatementContext, body: &[u8]) -> Result<Va
     let Outcome::Partitions { partitions } = accepted? else {
         return Err(Error::internal("the answer to a loss that was accepted is of another kind"));
     };
-    tracing::warn!(table = %table.name, partition = %id, rows, why, "rows were given up");
+    tracing::warn!(table = %table.name, partition = %id, rows, why, "rows were discarded");
 
     Ok(json!({
         "table": table.name.to_string(), "key": partition.key.display(), "partition": id, "rows": rows,
@@ -152,21 +169,22 @@ async fn substitute(
     state: &ClusterState,
     table: &Table,
     lost: &Partition,
-    is_whole: bool,
+    scope: Scope<'_>,
 ) -> Result<Option<Substitute>> {
-    let replaces_served = is_whole && table.partitions.values().any(|p| p.rows > 0 && state.serving_owner(p).is_some());
+    let replaces_served =
+        scope.is_table() && table.partitions.values().any(|p| p.rows > 0 && state.serving_owner(p).is_some());
     let mut damage = None;
     for candidate in candidates(state, table, lost).into_iter().rev() {
         let Candidate { source, version, copied } = candidate;
         // Its keys then mean other rows, so all are loaded, and the new partition is found among them.
         let has_former_layout = version < state.layout_since(table.id);
-        let only = (!has_former_layout && !is_whole).then_some(lost);
+        let read = if has_former_layout { Scope::Table } else { scope };
         let is_newest = damage.is_none();
         let loaded = async {
-            let (rows, stored, snapshot) = open(engine, state, table, source, only).await?;
+            let (rows, stored, snapshot) = open(engine, state, table, source, read).await?;
             let Some(rows) = rows else { return Ok(None) };
             if table.partition_spec.is_numbered()
-                && !is_whole
+                && !scope.is_table()
                 && (has_former_layout || may_duplicate_rows(state, table, lost, &stored, is_newest))
             {
                 return Err(Error::unsupported(format!(
@@ -175,7 +193,7 @@ async fn substitute(
                     table.name, table.version
                 )));
             }
-            Box::pin(load(engine, table, (!is_whole).then_some(lost), rows, version, snapshot)).await.map(Some)
+            Box::pin(load(engine, table, scope, rows, version, snapshot)).await.map(Some)
         };
         match loaded.await {
             Ok(None) => break,
@@ -192,7 +210,7 @@ async fn substitute(
         }
     }
     let nothing =
-        is_whole.then(|| Error::not_found(format!("no snapshot or journal has rows of table {}", table.name)));
+        scope.is_table().then(|| Error::not_found(format!("no snapshot or journal has rows of table {}", table.name)));
     damage.or(nothing).map_or(Ok(None), Err)
 }
 
@@ -202,15 +220,15 @@ async fn open(
     state: &ClusterState,
     table: &Table,
     source: Source<'_>,
-    only: Option<&Partition>,
+    scope: Scope<'_>,
 ) -> Result<(Option<Arc<PublishedTable>>, Versions, Option<Uuid>)> {
     match source {
         Source::Backup(backup) => {
             let stored = backup.partitions.values().map(|p| (p.key.clone(), (p.id, p.version))).collect();
-            Ok((backed_up(state, table, backup, only).map(Arc::new), stored, None))
+            Ok((backed_up(state, table, backup, scope).map(Arc::new), stored, None))
         }
         Source::Upload(beside) => {
-            let rows = uploaded(table, only, beside, state.layout_since(table.id)).await?;
+            let rows = uploaded(table, scope, beside, state.layout_since(table.id)).await?;
             let stored = |p: &Partition| Some((p.key.clone(), (p.id, beside.partitions.get(&p.id)?.version)));
             Ok((Some(Arc::new(rows)), table.partitions.values().filter_map(stored).collect(), None))
         }
@@ -218,9 +236,11 @@ async fn open(
             let all = engine.publisher().contents(state, table, id).await?;
             let stored: Versions =
                 all.set.partitions.iter().map(|p| (p.key.clone(), (p.partition, p.version))).collect();
-            let rows = match only {
-                Some(only) => stored.get(&only.key).map(|(partition, _)| Arc::new(all.rows.only(*partition))),
-                None => Some(all.rows),
+            let rows = match scope {
+                Scope::Partition(lost) => {
+                    stored.get(&lost.key).map(|(partition, _)| Arc::new(all.rows.only(*partition)))
+                }
+                Scope::Table => Some(all.rows),
             };
             Ok((rows, stored, Some(id)))
         }
@@ -249,7 +269,7 @@ fn candidates<'a>(state: &'a ClusterState, table: &Table, lost: &Partition) -> V
     all
 }
 
-/// Asks for all lost partitions, so that the refusal comes before any of them is given up.
+/// Asks for all lost partitions, so that the refusal comes before any of them is discarded.
 fn may_duplicate_rows(
     state: &ClusterState,
     table: &Table,
@@ -267,22 +287,17 @@ fn may_duplicate_rows(
 }
 
 /// The rows that were uploaded for a swap, or those of only one partition. No set describes them.
-async fn uploaded(
-    table: &Table,
-    only: Option<&Partition>,
-    beside: &PublishedSnapshot,
-    swap: u64,
-) -> Result<PublishedTable> {
+async fn uploaded(table: &Table, scope: Scope<'_>, beside: &PublishedSnapshot, swap: u64) -> Result<PublishedTable> {
     #[derive(Deserialize)]
     struct Manifest {
         rows: u64,
     }
-    if only.is_none() && beside.damaged && beside.partitions.len() < table.partitions.len() {
+    if scope.is_table() && beside.damaged && beside.partitions.len() < table.partitions.len() {
         return Err(Error::not_found("some partitions that were uploaded for the repartitioning are no longer known"));
     }
     let (store, mut parts) = (beside.location.open()?, Vec::new());
     for (id, part) in &beside.partitions {
-        if only.is_some_and(|only| only.id != *id) {
+        if matches!(scope, Scope::Partition(lost) if lost.id != *id) {
             continue;
         }
         let manifest = part.manifest.clone();
@@ -302,9 +317,9 @@ async fn uploaded(
 }
 
 /// The rows that the asynchronous journals have of a table, or of only one partition.
-fn backed_up(state: &ClusterState, table: &Table, backup: &Table, only: Option<&Partition>) -> Option<PublishedTable> {
+fn backed_up(state: &ClusterState, table: &Table, backup: &Table, scope: Scope<'_>) -> Option<PublishedTable> {
     let (mut parts, mut replays) = (Vec::new(), BTreeMap::new());
-    for stored in backup.partitions.values().filter(|stored| only.is_none_or(|only| only.key == stored.key)) {
+    for stored in backup.partitions.values().filter(|stored| scope.covers(&stored.key)) {
         let Some(journal) = &stored.journal else { continue };
         replays.insert(stored.id, replayed(journal, &names::journal(&state.cluster_id, stored.id)));
         let manifest = journal.checkpoint.manifest.clone();
@@ -325,7 +340,7 @@ fn backed_up(state: &ClusterState, table: &Table, backup: &Table, only: Option<&
 async fn load(
     engine: &StatementContext,
     table: &Table,
-    only: Option<&Partition>,
+    scope: Scope<'_>,
     rows: Arc<PublishedTable>,
     version: u64,
     snapshot: Option<Uuid>,
@@ -343,10 +358,13 @@ async fn load(
     }
     let alike =
         new_table(table.name.recovered(), Arc::clone(&table.schema.0), Vec::new(), table.primary_key.clone(), params)?;
-    let is_wanted = |partition: &&Partition| only.is_none_or(|only| only.key == partition.key);
+    let is_wanted = |partition: &&Partition| scope.covers(&partition.key);
     let new = |old: &Partition| NewPartition { key: old.key.clone(), owners: Vec::new() };
     let partitions = table.partitions.values().filter(is_wanted).map(new).collect();
-    let partition_spec = only.map_or_else(|| table.partition_spec.clone(), |lost| substitute_spec(table, lost));
+    let partition_spec = match scope {
+        Scope::Table => table.partition_spec.clone(),
+        Scope::Partition(lost) => substitute_spec(table, lost),
+    };
     let load = engine.begin_load(NewTable { partition_spec, partitions, or_replace: true, ..alike }).await?;
     let id = load.id();
     let written = engine.attempts(|state, attempt| async move {

@@ -17,6 +17,7 @@ mod suite;
 mod tpcds;
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -25,6 +26,7 @@ use std::{
 use ancho_benchmarks::{
     dataset::Benchmark,
     findings::Findings,
+    namespaces::Namespaces,
     runner::Workload,
     tpch::{AnswerKey, DEFAULT_BUCKETS, QUERIES},
 };
@@ -38,7 +40,7 @@ use self::{
 };
 use super::{server::stop_signal, up::report};
 use crate::{
-    local::{self, ClusterFile, UpOptions},
+    local::{self, ClusterFile, Host, UpOptions},
     tpch,
 };
 
@@ -240,12 +242,31 @@ async fn with_processes<T>(
     let started = local::up_with(options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();
-    let result = tokio::select! {
-        result = measure(url, executor_dirs) => result,
-        signal = stop_signal() => signal.and_then(|signal| Err(anyhow::anyhow!("stopped by {signal} before the end"))),
-    };
+    let result = until_signal(measure(url, executor_dirs)).await;
     let stopped = stop_cluster(&cluster_dir, keep || result.is_err()).await;
     result.and_then(|measured| stopped.map(|()| measured))
+}
+
+/// Ends a measurement with an error when the process is told to stop.
+async fn until_signal<T>(measure: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::select! {
+        result = Box::pin(measure) => result,
+        signal = stop_signal() => signal.and_then(|signal| Err(anyhow::anyhow!("stopped by {signal} before the end"))),
+    }
+}
+
+/// One host of the network for each node, the schedulers first. Without a network, the nodes are on loopback.
+fn hosts(network: Option<&Namespaces>, options: &UpOptions, program: &Path) -> BTreeMap<String, Host> {
+    let Some(network) = network else { return BTreeMap::new() };
+    let schedulers = (1..=options.schedulers).map(|number| format!("scheduler-{number}"));
+    let names = schedulers.chain((1..=options.executors).map(|number| format!("executor-{number}")));
+    let host = |host| Host { address: network.address(host).into(), command: command_on(network, host, program) };
+    names.enumerate().map(|(index, name)| (name, host(index))).collect()
+}
+
+/// The words that run a program on a host.
+fn command_on(network: &Namespaces, host: usize, program: &Path) -> Vec<String> {
+    [vec!["ip".to_owned()], network.launching(host, program)].concat()
 }
 
 /// Stops a cluster, and removes its directory unless it is to be kept.

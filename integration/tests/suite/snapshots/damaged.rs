@@ -269,7 +269,7 @@ fn lost_partitions_go_back_to_a_sound_snapshot_at_once_or_not_at_all() {
         let lost = partitions(&client, "state <> 'served'").await?;
         let recover = async |id: &str| ancho(&cluster, &format!("partition recover {id} --accept-loss")).await;
         damage(store.path(), ".vortex", Damage::Rotten)?;
-        fails(recover(&lost[0]).await, "nothing was given up")?;
+        fails(recover(&lost[0]).await, "nothing was discarded")?;
         damage(store.path(), ".vortex", Damage::Rotten)?;
 
         let old = "SELECT count(c) - count(b) FROM t WHERE k < 100";

@@ -107,7 +107,7 @@ fn surviving_partitions_do_not_go_back_past_a_corrupt_snapshot() {
                 std::fs::write(store.path().join(name), vec![0; size as usize])?;
             }
         }
-        refused(&client, request(partitions[0], true), ErrorKind::Corrupt, "nothing was given up").await?;
+        refused(&client, request(partitions[0], true), ErrorKind::Corrupt, "nothing was discarded").await?;
         ensure!(lost(&client, 8).await? == partitions);
         cluster.stop().await
     });

@@ -69,7 +69,7 @@ async fn propose_down(inner: &Inner, term: u64, executor: ExecutorId, incarnatio
 pub(super) async fn place(inner: Arc<Inner>, term: u64) {
     let mut states = inner.raft.watch();
     let mut absence = Absence::new(inner.options.failover_after, inner.options.restart_grace);
-    // The last state in which nothing was to be placed, and who was given up and barred then.
+    // The last state in which nothing was to be placed, and who counted as lost or barred then.
     let mut settled: Option<(Arc<ClusterState>, BTreeSet<ExecutorId>, BTreeSet<ExecutorId>)> = None;
     tokio::time::sleep(inner.options.placement_debounce).await;
     loop {

@@ -427,7 +427,7 @@ impl ClusterState {
     pub fn check_lost(&self, table: &Table, partition: &Partition) -> Result<(), Error> {
         let Some(owner) = self.serving_owner(partition) else { return Ok(()) };
         Err(Error::conflict(format!(
-            "partition {} of table {} is served by executor {}; nothing was given up",
+            "partition {} of table {} is served by executor {}; nothing was discarded",
             partition.key, table.name, owner.url
         )))
     }
@@ -446,7 +446,7 @@ impl ClusterState {
         };
         let place = format!("partition {} of table {}", partition.key, table.name);
         if partition.epoch != epoch {
-            return Err(Error::conflict(format!("{place} changed hands meanwhile; nothing was given up")));
+            return Err(Error::conflict(format!("{place} changed hands meanwhile; nothing was discarded")));
         }
         if partition.version == 0 {
             return Err(Error::conflict(format!("{place} never held rows; there is nothing to give up")));
@@ -464,15 +464,15 @@ impl ClusterState {
                     Some(vec![other.partition(&partition.key)?.clone()])
                 }
             });
-            found.ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was given up")))
+            found.ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was discarded")))
         });
         let prepared = prepared.transpose()?;
         let replaced = prepared.iter().flatten().filter_map(|new| table.partition(&new.key));
-        let given_up: BTreeSet<PartitionId> = replaced.map(|old| old.id).chain([id]).collect();
+        let discarded: BTreeSet<PartitionId> = replaced.map(|old| old.id).chain([id]).collect();
         let key = partition.key.clone();
         let mut table = Arc::clone(table);
         let changed = Arc::make_mut(&mut table);
-        for id in &given_up {
+        for id in &discarded {
             changed.partitions.remove(id);
         }
         if let Some((prepared, other)) = prepared.zip(substitute) {
@@ -484,7 +484,7 @@ impl ClusterState {
                     commit.table_version = changed.version + 1;
                 }
                 // It has only its own stored rows, which count as no change.
-                if changed.partition_spec.is_numbered() && given_up.len() == 1 {
+                if changed.partition_spec.is_numbered() && discarded.len() == 1 {
                     self.last_changes.put(new.id, LastChanges::default());
                 }
                 changed.partitions.insert(new.id, new);
@@ -514,7 +514,7 @@ impl ClusterState {
         // Without its outbox, a dataset would keep rows that its source never gets.
         self.forget_source_position(table.name.outbox_owner().unwrap_or(table.id));
         self.tables.insert(table.id, table);
-        for id in given_up {
+        for id in discarded {
             // What a snapshot has of it is of another past than the new one's.
             self.snapshots.distrust(id);
             self.moves.remove(&id);

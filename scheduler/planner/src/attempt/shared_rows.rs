@@ -3,10 +3,11 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, ErrorKind},
+    functions::vectorized::views::compact_batch,
     plan::pace::EndOfTask,
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch},
+    array::{Array, AsArray, RecordBatch},
     datatypes::SchemaRef,
 };
 use datafusion::{
@@ -31,8 +32,10 @@ pub(super) async fn rows(
     let memory = MemoryConsumer::new("shared subplan").register(&session.runtime_env().memory_pool);
     let mut batches = Vec::new();
     while let Some(batch) = stream.try_next().await? {
-        let (batch, bytes) = compacted(&batch, &schema)?;
-        memory.try_grow(bytes)?;
+        // The strings of other rows would be sent along with its views.
+        let batch =
+            compact_batch(&RecordBatch::try_new(Arc::clone(&schema), batch.columns().to_vec()).map_err(Error::from)?)?;
+        memory.try_grow(used_bytes(&batch)?)?;
         if memory.size() > max_bytes {
             return Err(Error::new(ErrorKind::Exhausted, format!("its result is larger than {max_bytes} bytes")).into());
         }
@@ -45,26 +48,21 @@ pub(super) async fn rows(
     Ok(batches)
 }
 
-/// The batch without the strings of other rows, which would be sent along with its views, and its size.
-fn compacted(batch: &RecordBatch, schema: &SchemaRef) -> Result<(RecordBatch, usize)> {
-    let (mut columns, mut bytes) = (Vec::<ArrayRef>::new(), 0);
+fn used_bytes(batch: &RecordBatch) -> Result<usize> {
+    let mut bytes = 0;
     for column in batch.columns() {
-        if let Some(strings) = column.as_string_view_opt() {
-            let strings = strings.gc();
+        bytes += match column.as_string_view_opt() {
             // Views of short strings stay in their message, whose whole size Arrow would count for each column.
-            bytes += strings.len() * size_of::<u128>() + strings.total_buffer_bytes_used();
-            columns.push(Arc::new(strings));
-        } else {
-            bytes += column.to_data().get_slice_memory_size()?;
-            columns.push(Arc::clone(column));
-        }
+            Some(strings) => strings.len() * size_of::<u128>() + strings.total_buffer_bytes_used(),
+            None => column.to_data().get_slice_memory_size()?,
+        };
     }
-    Ok((RecordBatch::try_new(Arc::clone(schema), columns)?, bytes))
+    Ok(bytes)
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::StringViewArray;
+    use arrow::array::{ArrayRef, StringViewArray};
 
     use super::*;
 
@@ -72,6 +70,6 @@ mod tests {
     fn short_strings_count_without_the_rest_of_their_buffer() {
         let strings: ArrayRef = Arc::new(StringViewArray::from(vec!["short"; 1000]));
         let batch = RecordBatch::try_from_iter([("s", strings)]).unwrap().slice(0, 10);
-        assert_eq!(compacted(&batch, &batch.schema()).unwrap().1, 160);
+        assert_eq!(used_bytes(&batch).unwrap(), 160);
     }
 }

@@ -1,5 +1,6 @@
 //! Released items that the product no longer uses.
 pub mod cost;
+pub mod gather;
 pub mod handlers;
 pub mod reduce;
 mod reuse;

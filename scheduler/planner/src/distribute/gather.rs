@@ -25,17 +25,11 @@ use datafusion::{
 };
 
 use super::topology::Topology;
+pub use crate::compat::gather::check;
 use crate::refusal::{PlanError, PlanResult, Replan};
 
 /// Refuses to distribute a finished logical plan that would come out wrong, so that it is planned again in one piece.
-///
-/// # Errors
-/// The plan has such a part and the session does not gather.
-pub fn check(plan: &LogicalPlan, session: &SessionState) -> PlanResult<()> {
-    check_with(plan, session, |_| false)
-}
-
-/// The same, also for a plan with an expression that only a scheduler can evaluate.
+/// `is_local` finds the expressions that only a scheduler can evaluate.
 pub(crate) fn check_with(plan: &LogicalPlan, session: &SessionState, is_local: fn(&Expr) -> bool) -> PlanResult<()> {
     if session.config().get_extension::<Topology>().is_some_and(|t| t.gather) || !needs_one_piece(plan, is_local)? {
         return Ok(());

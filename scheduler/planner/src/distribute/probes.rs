@@ -2,7 +2,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     pin::pin,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Instant,
 };
 
@@ -49,7 +49,7 @@ impl Suspects {
             self.detector.lock().tick(&live, is_on_time);
             if is_round {
                 has_replicas = state.tables.values().any(|table| !table.params.is_empty() && table.replicas() > 1);
-                self.has_replicas.store(has_replicas, Ordering::Relaxed);
+                self.has_replicas.send_if_modified(|known| std::mem::replace(known, has_replicas) != has_replicas);
                 latest.retain(|id, probe| live.get(id) == Some(&probe.incarnation.as_str()));
                 self.health.lock().probed(&Vec::from_iter(latest.values().cloned()));
                 logged = self.log_problems(&logged);

@@ -3,7 +3,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -27,8 +27,8 @@ use super::{
     health::{Health, Problem},
 };
 
-/// How often a waiting statement looks at the suspects.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The least time between two looks of a waiting statement, since every commit changes the state.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
 
 /// See the module. One for all sessions of a scheduler.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub struct Suspects {
     pub(super) detector: Mutex<Detector>,
     pub(super) states: OnceLock<watch::Receiver<Arc<ClusterState>>>,
     /// Without a replicated table nobody is suspected.
-    pub(super) has_replicas: AtomicBool,
+    pub(super) has_replicas: watch::Sender<bool>,
     /// A statement waits or has failed, perhaps for a network partition between executors.
     pub(super) waiting: Notify,
     suspicions: watch::Sender<Vec<Suspicion>>,
@@ -55,7 +55,7 @@ impl Suspects {
         if let Some((caller, callee)) = error.failed_call() {
             self.health.lock().call_failed(caller, callee, Instant::now());
         }
-        if error.kind == ErrorKind::Unavailable && self.has_replicas.load(Ordering::Relaxed) {
+        if error.kind == ErrorKind::Unavailable && *self.has_replicas.borrow() {
             self.waiting.notify_one();
         }
     }
@@ -83,26 +83,38 @@ impl Suspects {
     /// Completes when `look` finds, in the newest state and the suspects, a reason for a statement to stop waiting.
     #[doc(hidden)]
     pub async fn until<T>(&self, mut look: impl FnMut(&ClusterState, &[&Executor]) -> Option<T>) -> T {
-        if self.states.get().is_none() {
-            return std::future::pending().await;
-        }
+        let Some(states) = self.states.get() else { return std::future::pending().await };
         let started = Instant::now();
+        let mut has_replicas = self.has_replicas.subscribe();
+        let _ = has_replicas.wait_for(|has| *has).await;
+        tokio::time::sleep(MIN_PAUSE).await;
+        let (mut states, mut suspicions) = (states.clone(), self.suspicions.subscribe());
         loop {
-            let has_replicas = self.has_replicas.load(Ordering::Relaxed);
-            tokio::time::sleep(if has_replicas { LOOK_EVERY } else { TICK }).await;
-            if let Some(state) = self.state().filter(|_| has_replicas) {
-                if let Some(found) = look(&state, &self.among(&state)) {
-                    return found;
-                }
-                if started.elapsed() >= TICK {
-                    self.waiting.notify_one();
-                }
+            let _ = has_replicas.wait_for(|has| *has).await;
+            let state = Arc::clone(&states.borrow_and_update());
+            if let Some(found) = look(&state, &self.among(&state)) {
+                return found;
+            }
+            drop(state);
+            // Links are probed for as long as a statement has waited a tick or more.
+            let until_probe = TICK.checked_sub(started.elapsed()).unwrap_or_else(|| {
+                self.waiting.notify_one();
+                TICK
+            });
+            let new_state = async {
+                tokio::time::sleep(MIN_PAUSE).await;
+                states.changed().await
+            };
+            tokio::select! {
+                Ok(()) = new_state => {}
+                Ok(()) = suspicions.changed() => {}
+                () = tokio::time::sleep(until_probe) => {}
             }
         }
     }
 
     pub(super) fn publish(&self) {
-        let has_replicas = self.has_replicas.load(Ordering::Relaxed);
+        let has_replicas = *self.has_replicas.borrow();
         let found = if has_replicas { self.detector.lock().suspicions() } else { Vec::new() };
         self.suspicions.send_if_modified(|known| std::mem::replace(known, found) != *known);
     }

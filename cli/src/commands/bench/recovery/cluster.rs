@@ -1,6 +1,5 @@
 //! Three schedulers and three executors with default settings, which can be killed, frozen and cut off.
 use std::{
-    collections::BTreeMap,
     path::Path,
     time::{Duration, Instant},
 };
@@ -14,13 +13,13 @@ use nix::{
 
 use super::{PATIENCE, numbers};
 use crate::{
-    commands::bench::{Cluster, nodes, report, stop_cluster, stop_signal},
+    commands::bench::{Cluster, hosts, nodes, report, stop_cluster, until_signal},
     connection::Connection,
-    local::{self, ClusterFile, Host, UpOptions},
+    local::{self, ClusterFile, UpOptions},
 };
 
-/// A node is known by its index here.
-const NODES: [&str; 6] = ["scheduler-1", "scheduler-2", "scheduler-3", "executor-1", "executor-2", "executor-3"];
+/// A node is known by its index, the schedulers first.
+const NODES: usize = 6;
 pub(super) const EXECUTORS: [usize; 3] = [3, 4, 5];
 pub(super) const FAILOVERS: &str = "ancho_failovers_total";
 
@@ -47,12 +46,9 @@ impl Replicated {
     ) -> anyhow::Result<()> {
         let options = Cluster { dir, executors: EXECUTORS.len(), streams: None, keep: false }.options();
         let options = UpOptions { schedulers: 3, streams: None, ..options };
-        let cluster = Self { options, replicas, network: Namespaces::new(NODES.len()) };
+        let cluster = Self { options, replicas, network: Namespaces::new(NODES) };
         cluster.start().await?;
-        let measured = tokio::select! {
-            measured = Box::pin(measure(&cluster)) => measured,
-            signal = stop_signal() => signal.and_then(|signal| Err(anyhow!("stopped by {signal} before the end"))),
-        };
+        let measured = until_signal(measure(&cluster)).await;
         // A frozen node would not answer SIGTERM.
         local::down(cluster.dir(), true).await?;
         let removed = stop_cluster(cluster.dir(), measured.is_err()).await;
@@ -65,13 +61,7 @@ impl Replicated {
 
     /// Starts the nodes that do not run.
     async fn start(&self) -> anyhow::Result<()> {
-        let mut hosts = BTreeMap::new();
-        if let Ok(network) = &self.network {
-            for (node, name) in NODES.into_iter().enumerate() {
-                let command = [vec!["ip".to_owned()], network.launching(node, &std::env::current_exe()?)].concat();
-                hosts.insert(name.to_owned(), Host { address: network.address(node).into(), command });
-            }
-        }
+        let hosts = hosts(self.network.as_ref().ok(), &self.options, &std::env::current_exe()?);
         local::up_on(&hosts, &self.options, false, &[], &[], &|_| {}).await.map(drop).map_err(report)
     }
 
@@ -106,7 +96,7 @@ impl Replicated {
             Fault::Freeze => self.signal(node, Signal::SIGSTOP),
             Fault::CutOff => {
                 let network = self.network.as_ref().map_err(|error| anyhow!("{error:#}"))?;
-                let mut others = (0..NODES.len()).filter(|other| *other != node);
+                let mut others = (0..NODES).filter(|other| *other != node);
                 others.try_for_each(|other| network.cut(node, other).and_then(|()| network.cut(other, node)))
             }
         }

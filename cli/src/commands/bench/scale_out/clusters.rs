@@ -1,6 +1,5 @@
 //! The clusters of a run, one at a time, with their CPU limits and their network.
 use std::{
-    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -18,11 +17,11 @@ use anyhow::{Context, ensure};
 use super::Args;
 use crate::{
     commands::{
-        bench::{Cluster, conditions::program, engine::NAME, nodes, stop_cluster},
+        bench::{Cluster, command_on, conditions::program, engine::NAME, hosts, nodes, stop_cluster},
         up::report,
     },
     connection::Connection,
-    local::{self, ClusterFile, Host, UpOptions},
+    local::{self, ClusterFile, UpOptions},
 };
 
 /// Executors of the cluster with plain imports.
@@ -94,14 +93,7 @@ impl Clusters {
         let up =
             UpOptions { data_dir: self.dir()?.to_owned(), program: Some(self.program.clone()), ..cluster.options() };
         let memory = ["--memory".to_owned(), (self.total_memory / executors as u64).to_string()];
-        let mut hosts = BTreeMap::new();
-        if let Some((network, _)) = &self.network {
-            for host in 0..=executors {
-                let name = if host == 0 { "scheduler-1".to_owned() } else { format!("executor-{host}") };
-                let command = self.command(host, &self.program);
-                hosts.insert(name, Host { address: network.address(host).into(), command });
-            }
-        }
+        let hosts = hosts(self.network.as_ref().map(|(network, _)| network), &up, &self.program);
         let started = local::up_on(&hosts, &up, false, scheduler_flags, &memory, &|_| {}).await.map_err(report)?;
         self.url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
         self.pids = nodes(&up.data_dir)?.into_iter().map(|(_, pid)| pid).collect();
@@ -203,7 +195,7 @@ impl Clusters {
     /// The words that run a program on a host.
     fn command(&self, host: usize, program: &Path) -> Vec<String> {
         match &self.network {
-            Some((network, _)) => [vec!["ip".to_owned()], network.launching(host, program)].concat(),
+            Some((network, _)) => command_on(network, host, program),
             None => vec![program.display().to_string()],
         }
     }

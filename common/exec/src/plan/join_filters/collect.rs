@@ -104,7 +104,7 @@ impl JoinKeysExec {
         let keys = (!columns.is_empty()).then(|| Keys {
             columns,
             rows: 0,
-            // Limited to a fair share, since it can be given up: the join must not run short for a filter's sake.
+            // Limited to a fair share, since it can be skipped: the join must not run short for a filter's sake.
             collected: MemoryConsumer::new(format!("JoinKeys[{stream}]")).with_can_spill(true).register(pool),
             published: Arc::clone(
                 self.memory.get_or_init(|| Arc::new(MemoryConsumer::new("JoinFilters").register(pool))),

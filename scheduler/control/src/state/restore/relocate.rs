@@ -88,7 +88,7 @@ impl Relocation {
     /// Rewrites a catalog, and the definitions of tables that executors bring along.
     ///
     /// # Errors
-    /// `Invalid` if a new location is not valid, or an executor needs a cold tier that is given up.
+    /// `Invalid` if a new location is not valid, or an executor needs a cold tier that is abandoned.
     pub fn apply(&mut self, catalog: &mut Catalog, inventories: &mut [Inventory]) -> Result<()> {
         self.snapshots(&mut catalog.cluster.snapshots);
         for table in catalog.tables.values_mut().chain(catalog.backups.tables.values_mut()) {
