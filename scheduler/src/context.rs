@@ -3,7 +3,7 @@ use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
     dialect::SqlDialect,
-    error::{Condition, Error, ErrorKind, Result, is_join_out_of_memory},
+    error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
     plan::channels::Channels,
     release::ClusterVersion,
 };
@@ -49,7 +49,9 @@ use crate::{
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
+        held::Held,
         load::{Begun, TableLoad},
+        replaced::replaced,
         serializable::Reads,
         transaction::{Transaction, Transactions},
     },
@@ -102,6 +104,8 @@ pub struct StatementContext {
     kept_files: Option<Arc<FileTables>>,
     /// The calls of `set_config`, if the statement at hand may make some.
     pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
+    /// Set while the parts of a statement with DML in `WITH` run.
+    pub(crate) held: Option<Arc<Held>>,
 }
 
 impl Deref for StatementContext {
@@ -178,6 +182,7 @@ impl Engine {
             disabled_rules: DisabledRules::default(),
             kept_files: None,
             assignments: None,
+            held: None,
         }
     }
 
@@ -331,6 +336,11 @@ impl StatementContext {
         Self { assignments: Some(Arc::default()), ..self.clone() }
     }
 
+    /// The same, for the parts of a statement with DML in `WITH`.
+    pub(crate) fn holding(&self, held: &Arc<Held>) -> Self {
+        Self { held: Some(Arc::clone(held)), ..self.clone() }
+    }
+
     fn file_tables(&self) -> Arc<FileTables> {
         self.kept_files.clone().unwrap_or_else(|| self.new_file_tables(Purpose::Run))
     }
@@ -407,6 +417,9 @@ impl StatementContext {
         session.config_mut().set_extension(Arc::new(self.connection(Arc::clone(&settings))));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
         self.register_set_config(&mut session)?;
+        if let Some(held) = &self.held {
+            held.register(&mut session)?;
+        }
         scope.apply(&mut session, state)?;
         self.guard(&mut session, state)?;
         if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
@@ -425,7 +438,7 @@ impl StatementContext {
         let Some(transaction) = &self.within else { return work(self.clone()).await };
         if self.dialect().is_postgresql() {
             let text = format!("{what} cannot be rolled back; run it outside a transaction");
-            return Err(Error::unsupported(text).with(Condition::ActiveTransaction));
+            return Err(Error::unsupported(text).refined(Refinement::ActiveTransaction));
         }
         transaction.check_unchanged(what)?;
         let before = self.node.state();
@@ -463,6 +476,7 @@ impl StatementContext {
             writer.write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
+            failure.error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;
             self.hide_values(&mut failure.error, &table.name, matches!(kind, WriteKind::Change(_)));
         }
         written
@@ -494,6 +508,14 @@ impl StatementContext {
     /// A statement that was killed or has timed out is not tried again.
     fn after_failure(&self, failure: PlanError) -> PlanError {
         self.suspects().observe(&failure.error);
+        // No executor will serve the snapshot's table again.
+        if let Some(transaction) = self.within.as_ref().filter(|_| self.dialect().is_postgresql())
+            && matches!(failure.error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute)
+            && let (state, reads) = (self.node.state(), transaction.reads().tables())
+            && let Some(gone) = reads.iter().find(|reads| !state.tables.contains_key(&reads.table().id))
+        {
+            return replaced(gone.table()).into();
+        }
         let is_retried =
             matches!(failure.error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute | ErrorKind::Conflict);
         self.registry.stop_reason(&self.request).filter(|_| is_retried).map_or(failure, PlanError::from)

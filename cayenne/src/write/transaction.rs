@@ -139,7 +139,13 @@ impl Partition {
         };
         let effects = resolve(keyed, &pin, &mut write, &guard).await?;
         if let Some(key) = effects.refused {
-            return if late { conflict(key_is_there(&key)) } else { Err(duplicate(&self.inner, key, false)) };
+            // Running it again helps only if the snapshot had other rows for its keys.
+            let is_race = late
+                && match self.pin(Some(part.snapshot)) {
+                    Ok(before) => keys_changed(keyed, &before, &pin, staged, &none()).await?,
+                    Err(_) => true,
+                };
+            return if is_race { conflict(key_is_there(&key)) } else { Err(duplicate(&self.inner, key, false)) };
         }
         staged.hide(&effects.deletes());
         let keys = write.keys.filter(|_| rule == KeyRule::Unique);

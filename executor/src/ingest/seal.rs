@@ -172,3 +172,16 @@ fn check_rows(place: &str, write: &OpenWrite, held: Received, expected: Received
         write.id, held.rows, held.deletes, expected.rows, expected.deletes
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_of_savepoints_is_read() {
+        let over = include_str!("../../../integration/fixtures/savepoints/over.txt").trim_end().to_owned();
+        let within = Some(proto::TransactionPart { snapshot: 0, over });
+        let writes = earlier_writes(&proto::SealPartition { within, ..Default::default() }).unwrap();
+        assert_eq!(writes.iter().map(|id| id.0.as_bytes()[15]).collect::<Vec<_>>(), [3, 1, 2]);
+    }
+}

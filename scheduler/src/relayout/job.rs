@@ -98,7 +98,7 @@ pub(super) async fn attempt(engine: Arc<StatementContext>, id: TableId, job: Rel
         job.catch_up().boxed().await
     };
     tokio::select! {
-        outcome = work => outcome.map_err(|error| job.naming_the_table(error)),
+        outcome = work => outcome,
         never = job.keep_frozen() => never,
     }
 }
@@ -106,14 +106,6 @@ pub(super) async fn attempt(engine: Arc<StatementContext>, id: TableId, job: Rel
 impl Job<'_> {
     fn copied(&self) -> Arc<Table> {
         Arc::clone(&self.copied.lock())
-    }
-
-    /// Users do not know the name of the copy.
-    fn naming_the_table(&self, mut error: Error) -> Error {
-        if let Some(copy) = self.engine.node().state().tables.get(&self.copy) {
-            error.message = error.message.replace(&copy.name.to_string(), &self.copied().name.to_string());
-        }
-        error
     }
 
     /// The table and its copy.

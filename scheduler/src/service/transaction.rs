@@ -55,9 +55,7 @@ impl StatementContext {
             // This time is lost if the transaction has a conflict.
             self.transactions.note_outcome(transaction, started.elapsed(), outcome.as_ref().err());
         }
-        let outcome = outcome
-            .map_err(|error| transaction.hide_pending_schema(error))
-            .inspect_err(|error| transaction.fail(error))?;
+        let outcome = outcome.inspect_err(|error| transaction.fail(error))?;
         let Outcome::Rows(QueryStream { schema, stream }) = outcome else { return Ok(outcome) };
         let transaction = Arc::clone(transaction);
         let rows = stream.map_err(move |error| {
@@ -97,7 +95,7 @@ impl StatementContext {
         self.check_ending(transaction)?;
         let tell = || {
             if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
-                self.request.notices.add(notice);
+                self.request.notices.warn(notice);
             }
         };
         // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.

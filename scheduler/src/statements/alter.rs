@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ancho_common::{
     alter::ColumnChange,
     dialect::folded,
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     partition::Partitioner,
     sql_text::Text,
     table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
@@ -201,7 +201,8 @@ impl AlterTable {
         match target.as_ref().and_then(|name| state.table(name)) {
             None if !self.if_exists => {
                 let kind = if target.is_some() { "table" } else { "index" };
-                Err(Error::not_found(format!("{kind} {} does not exist", object_name(&self.name)?)))
+                let error = Error::not_found(format!("{kind} {} does not exist", object_name(&self.name)?));
+                Err(if target.is_some() { error } else { error.in_postgresql(Refinement::UnknownObject) })
             }
             table => Ok(table),
         }
@@ -258,7 +259,14 @@ impl AlterTable {
         engine
             .write_attempts(|state, attempt| async move {
                 let command = match self.table(&state)? {
-                    Some(table) => self.command(attempt.session(), &state, table).await?,
+                    Some(table) => match &self.operation {
+                        // Only an index with a name can be deferred to the commit.
+                        Operation::AddIndex(columns) if engine.transaction().is_some() => {
+                            let edit = Edit::named_index(&state, table, columns);
+                            Box::pin(edit.command(attempt.session(), &state, table)).await?
+                        }
+                        _ => self.command(attempt.session(), &state, table).await?,
+                    },
                     None => None,
                 };
                 match command {

@@ -3,14 +3,16 @@ use std::collections::BTreeSet;
 
 use ancho_common::{
     dialect::folded,
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     identity::Role,
     release::ClusterVersion,
     sql_text::{Text, Verb},
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, EVERYONE, GrantChange, Privilege, Securable, Update, UserChange},
+    state::{
+        ClusterState, Command, EVERYONE, GrantChange, Privilege, Securable, Update, UserChange, definitions::Step,
+    },
 };
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::after_keywords;
@@ -99,16 +101,25 @@ impl GrantStatement {
     }
 
     pub(super) async fn run(&self, engine: &StatementContext) -> Result<u64> {
-        let state = engine.node().linearizable().await?;
+        let state = engine.state().await?;
         state.require(ClusterVersion::V2, self.name())?;
         for command in self.commands(&state)? {
-            propose(engine.node(), command).await?;
+            if engine.transaction().is_some() {
+                engine.defer(Step::Apply(Box::new(command))).await?;
+            } else {
+                propose(engine.node(), command).await?;
+            }
         }
         let is_for_users = self.what == Granted::ReadFiles && !self.users.contains(EVERYONE);
         if self.revoke && is_for_users && state.file_readers().any(|reader| reader == EVERYONE) {
-            engine.request.notices.add("every user can still read files; run REVOKE READ FILES FROM PUBLIC");
+            engine.request.notices.warn("every user can still read files; run REVOKE READ FILES FROM PUBLIC");
         }
         Ok(0)
+    }
+
+    /// Whether it concerns tables or schemas, which a transaction can defer.
+    pub(super) fn is_on_objects(&self) -> bool {
+        matches!(self.what, Granted::Privileges(..))
     }
 
     fn commands(&self, state: &ClusterState) -> Result<Vec<Command>> {
@@ -116,6 +127,7 @@ impl GrantStatement {
         for name in self.users.iter().filter(|name| self.what != Granted::ReadFiles || *name != EVERYONE) {
             let user = state.user(name).ok_or_else(|| {
                 Error::not_found(format!("user {name} does not exist; grants go to users made with CREATE USER"))
+                    .in_postgresql(Refinement::UnknownObject)
             })?;
             roles.push((name, user.role));
         }
@@ -170,7 +182,8 @@ impl GrantStatement {
             }
             Objects::TablesIn(schemas) => {
                 if let Some(schema) = schemas.iter().find(|schema| !state.has_schema(schema)) {
-                    return Err(Error::not_found(format!("schema {schema} does not exist")));
+                    return Err(Error::not_found(format!("schema {schema} does not exist"))
+                        .in_postgresql(Refinement::UnknownSchema));
                 }
                 let names = state.listed().map(|table| &table.name).chain(state.views().map(|view| &view.name));
                 objects.extend(names.filter(|name| schemas.contains(&name.schema)).cloned().map(Securable::Table));

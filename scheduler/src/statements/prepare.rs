@@ -56,6 +56,10 @@ impl StatementContext {
             let (schema, parameters) = (Arc::clone(&query.plan.schema), Arc::clone(&query.plan.wanted));
             return Ok(PreparedStatement { schema, parameters, kind: StatementKind::Query });
         }
+        let parts = dml::with::split(sql)?;
+        if !parts.is_empty() {
+            return self.announce_parts(sql, &parts).await;
+        }
         let statement = self.parse(sql, &state)?;
         self.admit_in_state(&statement, &state)?;
         let kind = statement.kind();

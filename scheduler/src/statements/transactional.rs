@@ -1,6 +1,7 @@
 //! DDL as a part of a transaction: it is deferred to the commit, or concerns a table that nobody else sees yet.
 use ancho_common::{
-    error::{Condition, Error, Result},
+    alter::ColumnChange,
+    error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
 };
@@ -24,8 +25,8 @@ const WHAT: &str = "DDL that a rollback undoes";
 
 pub(super) fn not_undoable() -> Error {
     let text = "this change of a table cannot be rolled back, so a transaction can make it only to a table that it has just \
-                created, before a write or savepoint; run it outside the transaction";
-    Error::unsupported(text).with(Condition::ActiveTransaction)
+                created, before a write, a savepoint or DDL that depends on it; run it outside the transaction";
+    Error::unsupported(text).refined(Refinement::ActiveTransaction)
 }
 
 impl StatementContext {
@@ -82,7 +83,7 @@ impl StatementContext {
                     return Ok(None);
                 }
                 Command::DropTable { .. } | Command::RenameTable { .. } | Command::ChangeObjects(_) => {}
-                _ if altered(&command).is_some_and(|table| transaction.may_alter(table)) => return Ok(Some(command)),
+                _ if may_run_at_once(transaction, &command) => return Ok(Some(command)),
                 // Defaults and indexes concern no stored row.
                 Command::AlterConstraints(change) if change.column.is_none() => {
                     let before = self.state().await?.tables.get(&change.table).map(|table| table.constraints());
@@ -142,11 +143,15 @@ impl StatementContext {
     }
 }
 
-fn altered(command: &Command) -> Option<TableId> {
-    match command {
-        Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => Some(*table),
-        Command::AlterConstraints(change) => Some(change.table),
-        Command::AlterGeneration(change) => Some(change.base.table),
-        _ => None,
-    }
+/// Whether a command alters a new table in a way that the transaction's writes and steps do not depend on.
+fn may_run_at_once(transaction: &Transaction, command: &Command) -> bool {
+    let (table, column) = match command {
+        Command::SetParams { table, .. } => (*table, None),
+        Command::AlterColumns { table, change, .. } => (*table, Some(change)),
+        Command::AlterConstraints(change) => (change.table, change.column.as_ref().map(|(column, _)| column)),
+        Command::AlterGeneration(change) => (change.base.table, change.base.column.as_ref().map(|(column, _)| column)),
+        _ => return false,
+    };
+    let removed = column.filter(|change| matches!(change, ColumnChange::Drop { .. } | ColumnChange::Rename { .. }));
+    transaction.may_alter(table) && removed.is_none_or(|change| !transaction.may_name_column(table, change.name()))
 }

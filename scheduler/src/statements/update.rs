@@ -48,7 +48,8 @@ impl StatementContext {
     }
 
     async fn changed(&self, sql: &Text, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        let statement = self.parsed(sql).await?;
+        let parts = dml::with::split(sql)?;
+        let statement = self.parsed(parts.first().map_or(sql, |part| &part.sql)).await?;
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());
         let caller = unnamed.as_ref().unwrap_or(caller);
@@ -67,6 +68,7 @@ impl StatementContext {
             return if caller.returned().is_some() { Err(not_kept(written.rows)) } else { Ok(written.rows) };
         }
         match statement {
+            _ if !parts.is_empty() => self.run_parts(&parts, parameters, caller).await,
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
             Statement::CreateTable(create) => {
                 let create =
@@ -120,6 +122,9 @@ impl StatementContext {
             }
             Statement::Grant(statement) => {
                 let run = async |engine: Self| statement.run(&engine).await;
+                if statement.is_on_objects() {
+                    return self.undoable(statement.name(), run).await;
+                }
                 Box::pin(self.at_once(statement.name(), run)).await
             }
             Statement::Catalog(statement) => {

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Condition, Error, Result},
     plan::row_checks::{KeyList, RowChecks},
     release::ClusterVersion,
@@ -42,11 +43,18 @@ async fn conditions(
     session: &SessionState,
     table: &Table,
     constraints: &[(String, Constraint)],
+    dialect: SqlDialect,
 ) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
     let (mut violations, mut conditions) = (Vec::new(), Vec::new());
     for (name, constraint) in constraints {
         if let Some(condition) = &constraint.check {
-            violations.push(check_violation(table, name, condition).message);
+            let error = dialect.reported(check_violation(table, name, condition, constraint));
+            // Another SQLSTATE than that of a `CHECK` reaches the tasks in the error's mark.
+            violations.push(if error.condition == Some(Condition::CheckViolation) {
+                error.message
+            } else {
+                error.to_string()
+            });
             conditions.push(condition.as_str());
         }
     }
@@ -74,10 +82,10 @@ pub(super) struct Guard {
 
 impl Writer {
     /// The guard of a write; `None` if the table has nothing to enforce.
-    pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>) -> Result<Option<Guard>> {
+    pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>, dialect: SqlDialect) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
         let entries = Entries::of(table, kind)?;
-        let (name, columns) = (table.name.to_string(), &table.schema.0);
+        let (name, columns) = (table.name.shown(), &table.schema.0);
         let generator = match Box::pin(self.generator(table, kind)).await? {
             Some(generator) => Some((generator, Fitting::new(&name, columns, columns)?)),
             None => None,
@@ -91,7 +99,7 @@ impl Writer {
         }
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        guard.checks.conditions = Box::pin(conditions(&session, table, &constraints)).await?;
+        guard.checks.conditions = Box::pin(conditions(&session, table, &constraints, dialect)).await?;
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
             for (name, columns) in unique {
@@ -154,8 +162,8 @@ async fn find_violation(
     let found = attempt.collect(violations.limit(0, Some(1))?.build()?).await?;
     match (found.iter().find(|rows| rows.num_rows() > 0), check) {
         (None, _) => Ok(()),
-        (Some(_), Some(condition)) => Err(check_violation(table, name, condition).into()),
-        (Some(rows), None) => Err(unique_violation(&table.name.to_string(), name, columns, rows).into()),
+        (Some(_), Some(condition)) => Err(check_violation(table, name, condition, constraint).into()),
+        (Some(rows), None) => Err(unique_violation(&table.name.shown(), name, columns, rows).into()),
     }
 }
 
@@ -195,10 +203,19 @@ impl Guard {
     }
 }
 
-fn check_violation(table: &Table, name: &str, condition: &str) -> Error {
-    let condition = ancho_common::dialect::SqlDialect::of_stored(condition).1;
-    Error::invalid(format!("a row of table {} violates constraint {name}: CHECK ({condition})", table.name))
-        .with(Condition::CheckViolation)
+fn check_violation(table: &Table, name: &str, condition: &str, constraint: &Constraint) -> Error {
+    let condition = SqlDialect::of_stored(condition).1;
+    let error = Error::invalid(format!(
+        "a row of table {} violates constraint {name}: CHECK ({condition})",
+        table.name.shown()
+    ))
+    .with(Condition::CheckViolation);
+    // `SET NOT NULL` is stored as such a `CHECK`.
+    if name.ends_with("_not_null") && constraint.rejects_null() {
+        error.in_postgresql(Condition::NotNull)
+    } else {
+        error
+    }
 }
 
 /// The first of `rows` has the value that is repeated.

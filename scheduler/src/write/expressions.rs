@@ -35,7 +35,7 @@ pub(crate) const INPUT: &str = "__ancho_input()";
 pub(crate) const CLOCKS: [&str; 3] = ["now", "current_date", "current_time"];
 
 #[derive(Debug)]
-struct Input(Arc<dyn TableProvider>);
+pub(super) struct Input(pub(super) Arc<dyn TableProvider>);
 
 impl TableFunctionImpl for Input {
     fn call_with_args(&self, _: TableFunctionArgs<'_, '_>) -> DfResult<Arc<dyn TableProvider>> {

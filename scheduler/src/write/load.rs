@@ -52,7 +52,7 @@ impl TableLoad {
         let name = table.name.clone();
         // What has too many from before can still be refreshed and restored.
         if !node.state().tables.values().any(|known| known.partition_spec == table.partition_spec) {
-            check_new_partitions(&name.to_string(), 0, table.partitions.len())?;
+            check_new_partitions(&name.shown(), 0, table.partitions.len())?;
         }
         let mut command = Command::CreateTable(Box::new(NewTable { loading: true, ..table }));
         ancho_control::state::locations::check_place(&node.state(), &command)?;

@@ -46,7 +46,7 @@ impl MissingKeys {
                 self.in_order.push(key);
             }
         }
-        check_new_partitions(&table.name.to_string(), table.partitions.len(), self.in_order.len())
+        check_new_partitions(&table.name.shown(), table.partitions.len(), self.in_order.len())
     }
 }
 
@@ -128,6 +128,6 @@ fn key_columns(table: &Table, partitioner: &Partitioner, rows: LogicalPlan) -> R
         .filter(|(_, field)| names.contains(field.name()))
         .map(|(column, field)| (Expr::Column(column), field.clone()))
         .unzip();
-    let fitting = Fitting::new(&table.name.to_string(), &Schema::new(read), &Arc::new(Schema::new(fields)))?;
+    let fitting = Fitting::new(&table.name.shown(), &Schema::new(read), &Arc::new(Schema::new(fields)))?;
     Ok((LogicalPlanBuilder::from(rows).project(columns)?.build()?, fitting))
 }

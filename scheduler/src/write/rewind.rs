@@ -75,7 +75,7 @@ impl Writer {
         if let Some(log) = self.log.as_ref().filter(|_| self.node.state().cluster_version() >= ClusterVersion::V3) {
             kept.extend(log.savepoints.lock().iter().filter_map(|staged| staged.get(&partition)));
         }
-        [earlier].into_iter().chain(&kept).map(ToString::to_string).collect::<Vec<_>>().join(" ")
+        encode_over(earlier, &kept)
     }
 
     /// Discards the writes from a position of the log on, newest first.
@@ -136,5 +136,21 @@ impl Writer {
             own.push(OwnWrite { target, sent, parts, keys: None, entries: None });
         }
         Ok(own)
+    }
+}
+
+fn encode_over(earlier: &WriteId, savepoints: &BTreeSet<WriteId>) -> String {
+    [earlier].into_iter().chain(savepoints).map(ToString::to_string).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn savepoints_are_sent_in_the_stored_form() {
+        let id = |last: u128| WriteId(uuid::Uuid::from_u128(0x0190_0000_0000_7000_8000_0000_0000_0000 + last));
+        let stored = include_str!("../../../integration/fixtures/savepoints/over.txt");
+        assert_eq!(encode_over(&id(3), &BTreeSet::from([id(1), id(2)])), stored.trim_end());
     }
 }

@@ -83,7 +83,7 @@ const REFUSED: &[(&str, ErrorKind)] = &[
     ("DROP TEMPORARY TABLE public.t", ErrorKind::Unsupported),
     ("CREATE TABLE IF NOT EXISTS x (a TEXT COLLATE NOCASE)", ErrorKind::Unsupported),
     ("DELETE FROM t (2)", ErrorKind::Unsupported),
-    ("WITH gone AS (DELETE FROM m RETURNING *) DELETE FROM t", ErrorKind::Unsupported),
+    ("WITH gone AS (DELETE FROM t RETURNING *) DELETE FROM t", ErrorKind::Unsupported),
     ("UPDATE t SET m.n = 0 FROM m", ErrorKind::Unsupported),
     ("MERGE INTO t USING m ON m.id = t.id WHEN MATCHED THEN UPDATE SET m.n = 0", ErrorKind::Unsupported),
     ("CREATE TABLE x (a INT PRIMARY KEY, b INT PRIMARY KEY)", ErrorKind::Invalid),

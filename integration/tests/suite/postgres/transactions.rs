@@ -66,6 +66,8 @@ fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
         for (first, second) in [
             (SWAP, "INSERT INTO t VALUES (2)"),
             ("BEGIN; ALTER TABLE t ADD PRIMARY KEY (k)", "INSERT INTO t VALUES (3)"),
+            ("BEGIN; ALTER TABLE t ADD PRIMARY KEY (k)", "ALTER TABLE t SET (replicas = 1)"),
+            ("BEGIN; INSERT INTO t VALUES (9)", "ALTER TABLE t ADD PRIMARY KEY (k)"),
             ("BEGIN; DROP TABLE t", "CREATE OR REPLACE TABLE t AS SELECT * FROM t"),
             ("BEGIN; DELETE FROM t; CREATE TABLE v (k INT)", "CREATE VIEW v AS SELECT 1 AS k"),
         ] {
@@ -74,10 +76,18 @@ fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
             rows(&other, second).await?;
             expect(&one, "COMMIT", "40001").await?;
         }
-        for ddl in ["ALTER TABLE t ADD COLUMN c INT", "ALTER TABLE t ADD CHECK (k > 0)", "DROP TABLE t PURGE"] {
+        for ddl in [
+            "ALTER TABLE t ADD COLUMN c INT",
+            "ALTER TABLE t ADD CHECK (k > 0)",
+            "DROP TABLE t PURGE",
+            "CREATE TABLE n (a INT); COMMENT ON COLUMN n.a IS 'x'; ALTER TABLE n RENAME a TO b",
+            "CREATE TABLE n (a INT); SAVEPOINT s; ALTER TABLE n ALTER a SET DEFAULT 1; RELEASE s; ALTER TABLE n ADD b INT",
+        ] {
             expect(&one, &format!("BEGIN; {ddl}"), "25001").await?;
             rows(&one, "ROLLBACK").await?;
         }
+        errors_say_whether_a_retry_helps(&one, &other).await?;
+        grants_commit_with_their_table(&one, &other).await?;
         rows(&one, &format!("{SWAP}; INSERT INTO u VALUES (4)")).await?;
         drop(one);
         wait_for_partitions(&cluster, 1).await?;
@@ -87,6 +97,37 @@ fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
         ensure!(first_column(&cluster.client()?.query("SELECT k FROM t ORDER BY k").await?)? == ["1", "2", "3"]);
         cluster.stop().await
     });
+}
+
+async fn errors_say_whether_a_retry_helps(one: &Client, other: &Client) -> Result<()> {
+    rows(one, "CREATE TABLE p (k INT PRIMARY KEY); INSERT INTO p VALUES (1)").await?;
+    for (concurrent, sql, state) in [
+        ("INSERT INTO p VALUES (2)", "INSERT INTO p VALUES (1)", "23505"),
+        ("INSERT INTO p VALUES (3)", "INSERT INTO p VALUES (3)", "40001"),
+        ("DROP TABLE p", "SELECT * FROM p", "40001"),
+    ] {
+        rows(one, "BEGIN; SELECT * FROM t").await?;
+        rows(other, concurrent).await?;
+        expect(one, sql, state).await?;
+        rows(one, "ROLLBACK").await?;
+    }
+    let error = rows(one, "BEGIN; CREATE TABLE p (k INT CHECK (k > 0)) AS SELECT 0").await;
+    ensure!(format!("{error:?}").contains("table p "), "{error:?}");
+    expect(one, "ROLLBACK", "00000").await
+}
+
+async fn grants_commit_with_their_table(one: &Client, other: &Client) -> Result<()> {
+    rows(one, "CREATE USER ann").await?;
+    let before = rows(other, "SHOW GRANTS").await?;
+    for (end, added) in [("ROLLBACK", 0), ("COMMIT", 2)] {
+        rows(one, "BEGIN; CREATE TABLE g AS SELECT 1 AS k; GRANT SELECT ON g, t TO ann; ALTER TABLE g RENAME TO h")
+            .await?;
+        ensure!(rows(other, "SHOW GRANTS").await? == before);
+        rows(one, end).await?;
+        let grants = rows(other, "SHOW GRANTS").await?;
+        ensure!(grants.len() == before.len() + added, "{grants:?}");
+    }
+    expect(one, "DROP TABLE h", "00000").await
 }
 
 fn unpacked<T: ProstMessageExt>(body: &[u8]) -> Result<T> {
@@ -112,6 +153,8 @@ fn flight_sql_has_savepoints_and_the_new_ddl() {
         ensure!(first_column(&client.query("SELECT parent FROM t").await?)? == ["8"]);
         client.update("ALTER TABLE t ALTER parent DROP NOT NULL").await?;
         client.update("INSERT INTO t VALUES (2, NULL)").await?;
+        let deleted = client.query("WITH d AS (DELETE FROM t WHERE k = 2 RETURNING k) SELECT k + 1 FROM d").await?;
+        ensure!(first_column(&deleted)? == ["3"] && first_column(&client.query("SELECT k FROM t").await?)? == ["1"]);
         let shown = first_column(&client.query("SHOW CREATE TABLE t").await?)?.concat();
         ensure!(shown.contains("FOREIGN KEY (parent) REFERENCES t (k) ON DELETE CASCADE NOT ENFORCED"), "{shown}");
 

@@ -225,7 +225,8 @@ mod full {
             "INSERT INTO inbox SELECT * FROM private",
             "INSERT INTO inbox VALUES (2, 'a') RETURNING *",
             "WITH u AS (UPDATE inbox SET v = 'c' RETURNING *) SELECT * FROM u",
-            "WITH u AS (UPDATE inbox SET v = 'c') INSERT INTO inbox SELECT * FROM inbox",
+            // Denied only when it runs. The leading comment keeps `attempts` from also trying it as a query.
+            "/**/ WITH u AS (UPDATE inbox SET v = 'c') INSERT INTO inbox SELECT * FROM inbox",
             "WITH d AS (DELETE FROM private) INSERT INTO inbox VALUES (2, 'a')",
             "WITH r AS (SELECT * FROM inbox), i AS (INSERT INTO inbox SELECT * FROM r) INSERT INTO inbox SELECT * FROM r",
             "UPDATE inbox SET k = k + 1",

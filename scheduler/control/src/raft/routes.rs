@@ -46,7 +46,7 @@ impl RaftNode {
             // Again for each entry: other writes create partitions meanwhile, and maybe the same.
             let known = table_of(&state, table, schema_version)?;
             let left = missing[entry * PER_ENTRY..].iter().filter(|key| known.partition(key).is_none()).count();
-            check_new_partitions(&known.name.to_string(), known.partitions.len(), left)?;
+            check_new_partitions(&known.name.shown(), known.partitions.len(), left)?;
             let partitions = keys.iter().map(|key| NewPartition { key: key.clone(), owners: Vec::new() }).collect();
             let command = match schema_version.filter(|_| state.cluster_version() >= ClusterVersion::V3) {
                 Some(schema_version) => {
@@ -84,7 +84,7 @@ impl RaftNode {
             let state = self.linearizable().await?;
             let known = table_of(&state, table, schema_version)?;
             let new = missing_keys(known, &keys).len();
-            check_new_partitions(&known.name.to_string(), known.partitions.len(), new)?;
+            check_new_partitions(&known.name.shown(), known.partitions.len(), new)?;
             // Schedulers of version 1 would pass the condition on to their clients.
             if new > PER_STREAM && state.cluster_version() >= ClusterVersion::V2 {
                 let text = format!("table {}: one task needs {new} new partitions", known.name);

@@ -83,11 +83,7 @@ pub(super) fn assigned_table(state: &ClusterState, table: &Table) -> v1::Assigne
     let name = owner.map_or(&table.name, |owner| &owner.name);
     v1::AssignedTable {
         table_id: table.id.0,
-        table: if crate::state::definitions::is_pending_schema(&name.schema) {
-            name.table.clone()
-        } else {
-            name.to_string()
-        },
+        table: name.shown(),
         schema: Bytes::from(to_ipc(&table.schema.0)),
         params: params_json(table),
         primary_key: table.primary_key.clone(),

@@ -85,7 +85,7 @@ fn first_unserved<'a>(
 pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> Error {
     let described = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)
         .map_or_else(|_| partition.key.display(), |partitioner| partitioner.describe(&partition.key));
-    let place = format!("table {}: partition {} ({described})", table.name, partition.id);
+    let place = format!("table {}: partition {} ({described})", table.name.shown(), partition.id);
     if let Some(waiting) = partition.owners.iter().find_map(|owner| state.waiting().get(owner)) {
         return super::recovery::ahead(&waiting.url).context(&place);
     }

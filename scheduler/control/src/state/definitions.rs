@@ -11,8 +11,8 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterState, Command, ForeignKey, GrantChange, NewTable, Outcome, Privilege, Securable, Table, TableName,
-    TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
+    ClusterState, Command, CommentTarget, ForeignKey, GrantChange, NewTable, ObjectChange, Outcome, Privilege,
+    Securable, Table, TableName, TransactionPart, ViewRead, WriteRequest, WrittenRecord, apply::Applied,
 };
 
 /// How the schemas of uncommitted tables begin: of permanent and of temporary ones.
@@ -24,8 +24,9 @@ const PENDING: [&str; 2] = ["__ancho_pending_", "pg_temp_pending_"];
 pub enum Step {
     /// Gives a pending table its name.
     Create { table: TableId, name: TableName, or_replace: bool, owner: Option<String> },
-    /// Puts a pending copy in the place of a table, with its comments, sequences and foreign keys.
-    Rebuild { table: TableId, former: TableId },
+    /// Puts a pending copy in the place of a table, with its comments, sequences and foreign keys. The copy has the
+    /// options of `params_version`.
+    Rebuild { table: TableId, former: TableId, params_version: u64 },
     /// Adds or drops a foreign key.
     ForeignKey { table: TableId, name: String, key: Option<ForeignKey> },
     /// A command that concerns no stored row.
@@ -63,6 +64,29 @@ impl Step {
     #[must_use]
     pub fn created(&self) -> Option<TableId> {
         if let Self::Create { table, .. } | Self::Rebuild { table, .. } = self { Some(*table) } else { None }
+    }
+
+    /// The table whose defaults or indexes it changes.
+    #[must_use]
+    pub fn altered(&self) -> Option<TableId> {
+        let Self::Apply(command) = self else { return None };
+        if let Command::AlterConstraints(change) = command.as_ref() { Some(change.table) } else { None }
+    }
+
+    /// Whether it may attach a comment or a foreign key to a column of this name.
+    #[must_use]
+    pub fn may_name_column(&self, column: &str) -> bool {
+        match self {
+            Self::Create { .. } => false,
+            Self::Rebuild { .. } => true,
+            Self::ForeignKey { key, .. } => {
+                key.as_ref().is_some_and(|key| key.columns.iter().chain(&key.referenced).any(|name| name == column))
+            }
+            Self::Apply(command) => {
+                let Command::ChangeObjects(change) = command.as_ref() else { return false };
+                matches!(change.as_ref(), ObjectChange::Comment { target: CommentTarget::Column(_, name), .. } if name == column)
+            }
+        }
     }
 }
 
@@ -129,9 +153,7 @@ impl ClusterState {
     }
 
     fn altered_by(&mut self, step: &Step) -> Option<&mut Table> {
-        let Step::Apply(command) = step else { return None };
-        let Command::AlterConstraints(change) = command.as_ref() else { return None };
-        self.tables.get_mut(&change.table).map(Arc::make_mut)
+        self.tables.get_mut(&step.altered()?).map(Arc::make_mut)
     }
 
     fn take_step(&mut self, step: &Step, now_ms: u64) -> Result<()> {
@@ -143,8 +165,12 @@ impl ClusterState {
                 let (privileges, objects) = ([Privilege::Owner].into(), [Securable::Table(name)].into());
                 self.change_grants(&GrantChange { revoke: false, privileges, objects, users: [owner].into() }).map(drop)
             }
-            Step::Rebuild { table, former } => {
-                let name = self.existing_table(former)?.name.clone();
+            Step::Rebuild { table, former, params_version } => {
+                let replaced = self.existing_table(former)?;
+                let name = replaced.name.clone();
+                if replaced.params_version != params_version {
+                    return Err(Error::conflict(format!("the options of table {name} were changed")));
+                }
                 let comments = self.objects.comments.get(&former).cloned();
                 self.objects_mut().comments.extend(comments.map(|comments| (table, comments)));
                 self.move_foreign_keys(former, table);

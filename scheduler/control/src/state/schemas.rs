@@ -6,7 +6,7 @@ use std::{
 
 use ancho_core::{
     durability::{DURABILITY, Durability},
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
     table_options::{cold::is_location, is_of_snapshots},
@@ -123,6 +123,14 @@ impl TableName {
         is_temporary_schema(&self.schema)
     }
 
+    /// The name for errors, without the hidden schema of an uncommitted table or of a relayout's copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shown(&self) -> String {
+        let is_hidden = is_pending_schema(&self.schema) || self.schema.starts_with(super::relayout::COPY_SCHEMA);
+        if is_hidden { self.table.clone() } else { self.to_string() }
+    }
+
     /// The oldest cluster version that has its schema.
     pub(super) fn since(&self) -> ClusterVersion {
         if is_pending_schema(&self.schema) {
@@ -223,7 +231,8 @@ impl ClusterState {
             return Err(Error::invalid(format!("schema {name} is reserved; choose another name")));
         }
         if self.has_schema(&name) {
-            let exists = Error::already_exists(format!("schema {name} already exists"));
+            let exists = Error::already_exists(format!("schema {name} already exists"))
+                .in_postgresql(Refinement::DuplicateSchema);
             return if if_not_exists { Ok(()) } else { Err(exists) };
         }
         if self.objects.schemas.len() >= MAX_SCHEMAS {
@@ -251,7 +260,8 @@ impl ClusterState {
             return Err(Error::invalid(format!(
                 "schema {} is not empty: it contains {}; drop its tables and views, or add CASCADE",
                 first.schema, first.table
-            )));
+            ))
+            .in_postgresql(Refinement::HasDependents));
         }
         for view in self.dependent_views(&members).iter().chain(&members) {
             self.remove_view(view);
@@ -287,7 +297,7 @@ impl ClusterState {
 }
 
 pub(super) fn no_schema(name: &str) -> Error {
-    Error::not_found(format!("schema {name} does not exist"))
+    Error::not_found(format!("schema {name} does not exist")).in_postgresql(Refinement::UnknownSchema)
 }
 
 /// A temporary table or view stays in its schema, and no other enters it.

@@ -1,5 +1,6 @@
 //! Commands one by one, then random sequences of them against the invariants.
 pub(crate) mod alter;
+mod definitions;
 mod grants;
 mod history;
 mod loads;

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     alter::ColumnChange,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     ids::WriteId,
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
@@ -45,6 +45,18 @@ pub(crate) enum Edit {
 }
 
 impl Edit {
+    /// Adds an index under the name that PostgreSQL would choose.
+    pub(crate) fn named_index(state: &ClusterState, table: &Table, columns: &[String]) -> Self {
+        let stem = format!("{}_{}", table.name.table, columns.join("_"));
+        let stem = &stem[..stem.floor_char_boundary(59)];
+        let (mut name, mut number) = (format!("{stem}_idx"), 0);
+        while state.table_of_index(&table.name.schema, &name).is_some() {
+            number += 1;
+            name = format!("{stem}_idx{number}");
+        }
+        Self::AddIndex { name, columns: columns.to_vec(), if_not_exists: false }
+    }
+
     /// What to propose; nothing if the table is as it is wanted.
     pub(crate) async fn command(
         &self,
@@ -78,7 +90,8 @@ impl Edit {
             }
             Self::DropConstraint { name, if_exists } => {
                 if change.constraints.named.remove(name).is_none() && !if_exists {
-                    return Err(Error::not_found(format!("constraint {name} of table {} does not exist", table.name)));
+                    return Err(Error::not_found(format!("constraint {name} of table {} does not exist", table.name))
+                        .in_postgresql(Refinement::UnknownObject));
                 }
             }
             Self::AddIndex { name, columns, if_not_exists } => {

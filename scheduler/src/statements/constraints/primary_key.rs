@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     alter::visible,
-    error::{Condition, Error, Result},
+    error::{Error, Refinement, Result},
     release::ClusterVersion,
     sql_text::quoted_identifier,
 };
@@ -42,7 +42,9 @@ impl StatementContext {
             self.writer().write(&attempt, &state, copy, rows, WriteKind::Fill, caller).await
         });
         load.run(copied.boxed()).await?;
-        self.defer(Step::Rebuild { table: id, former: former.id }).await.map(|()| 0)
+        self.defer(Step::Rebuild { table: id, former: former.id, params_version: former.params_version })
+            .await
+            .map(|()| 0)
     }
 }
 
@@ -51,7 +53,9 @@ fn keyed(state: &ClusterState, table: &Table, columns: &[String]) -> Result<NewT
     state.require(ClusterVersion::V3, "ADD PRIMARY KEY")?;
     let name = &table.name;
     if !table.primary_key.is_empty() {
-        return Err(Error::invalid(format!("table {name} has a primary key already")).with(Condition::BadDefinition));
+        return Err(
+            Error::invalid(format!("table {name} has a primary key already")).refined(Refinement::BadDefinition)
+        );
     }
     let refused = [
         (table.dataset.is_some(), "is a dataset"),

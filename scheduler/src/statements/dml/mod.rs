@@ -13,6 +13,7 @@ pub(crate) mod run;
 mod target;
 pub(crate) mod template;
 mod upsert;
+pub(crate) mod with;
 mod written;
 
 use std::sync::Arc;
@@ -366,7 +367,7 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
         None => Ok(()),
         Some(_) => {
             let text = format!("column {} is set twice", table.schema.0.field(index).name());
-            Err(Error::invalid(text).with(Condition::DuplicateColumn))
+            Err(Error::invalid(text).with(Condition::DuplicateColumn).in_postgresql(Condition::Syntax))
         }
     }
 }

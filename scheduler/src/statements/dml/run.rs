@@ -12,7 +12,7 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::{caller::Caller, split::encoded_bytes};
-use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, refusal::PlanResult};
 use ancho_sql::logical::parameters::without_aliased;
 use arrow::{
     array::{RecordBatch, UInt64Array},
@@ -34,6 +34,7 @@ use crate::{
     write::{
         WriteKind,
         expressions::{nullable, table_of},
+        held::HeldWrite,
         in_columns, in_key_order,
         keys::SeenKeys,
     },
@@ -69,7 +70,9 @@ impl Write {
         let fields: BTreeMap<_, _> =
             fields.map(|field| ((field.name().len(), field.name()), Arc::clone(field))).collect();
         let parameters = Schema::new(fields.into_values().collect::<Vec<_>>());
-        Ok((attempt.announced(&without_aliased(plan)?)?, Arc::new(parameters)))
+        let plan = without_aliased(plan)?;
+        let columns = with_origins(attempt.announced(&plan)?, &plan, attempt.session(), Some(self.table.as_ref()));
+        Ok((columns, Arc::new(parameters)))
     }
 }
 
@@ -105,13 +108,13 @@ impl StatementContext {
             // Nobody reads the rows, but a wrong clause is still an error.
             returning::plan(attempt, query, RecordBatch::new_empty(nullable(own)), parameters).await?;
         }
-        if wanted.is_none() && first_of.is_empty() && !writes_through {
+        if wanted.is_none() && first_of.is_empty() && !writes_through && self.held.is_none() {
             return Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await;
         }
         let form = kind.form();
         let fields = form.input(&table.schema.0);
         let rows = in_columns(in_key_order(&table, rows)?, &table.name.to_string(), &fields)?;
-        let (mut held, _memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
+        let (mut held, memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
         if let Some(generator) = Box::pin(self.writer().generator(&table, kind)).await? {
             let completed = caller.unless_gone(generator.complete(&held)).await;
             held = completed.map_err(|mut error| {
@@ -141,7 +144,12 @@ impl StatementContext {
             Box::pin(self.write_through(&table, (&held, named.as_slice()), kind, caller)).await?
         } else {
             let rows = LogicalPlanBuilder::scan("held", provider_as_source(table_of(held)?), None)?.build()?;
-            Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await?
+            if let Some(later) = &self.held {
+                later.writes.lock().push(HeldWrite { table: table.id, kind, rows, _memory: memory });
+                0
+            } else {
+                Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await?
+            }
         };
         if let Some((sink, rows)) = returned {
             sink.add(rows);
@@ -164,7 +172,7 @@ pub(crate) async fn hold(
         if memory.size() > MAX_HELD_BYTES {
             let text = format!(
                 "a statement with RETURNING, or with ON CONFLICT DO NOTHING over several keys, may change {} MiB of \
-                 rows, as may a write through to a source; nothing was changed: change fewer rows at a time",
+                 rows, as may DML in WITH or a write through to a source; nothing was changed: change fewer rows at a time",
                 MAX_HELD_BYTES >> 20
             );
             return Err(Error::invalid(text).with(Condition::LimitExceeded).into());

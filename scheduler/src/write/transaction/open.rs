@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Condition, Error, ErrorKind, Result},
+    error::{Error, ErrorKind, Refinement, Result},
     release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, definitions::Definitions};
@@ -197,7 +197,7 @@ impl Transaction {
         let mut inner = self.inner.lock();
         if was && !wanted && !(self.reads.is_empty() && inner.savepoints.is_empty()) {
             let text = "READ WRITE must be set before the transaction reads or has a savepoint";
-            return Err(Error::invalid(text).with(Condition::ActiveTransaction));
+            return Err(Error::invalid(text).refined(Refinement::ActiveTransaction));
         }
         inner.read_only = Some(wanted);
         Ok(())
@@ -562,7 +562,17 @@ impl Transactions {
         let is_reserved = transaction.inner.lock().reserved.is_some();
         let reads = Some(Arc::new(Reads::new(validated, is_reserved)));
         let writer = Writer { definitions, ..self.writer.with_reads(reads) };
-        writer.commit_transaction(&mut own, Some(asked_by(caller, rows))).await
+        let written: Vec<_> = own.iter().map(|write| write.target.table_id).collect();
+        let Err(mut error) = writer.commit_transaction(&mut own, Some(asked_by(caller, rows))).await else {
+            return Ok(());
+        };
+        let Some((snapshot, _)) = transaction.inner.lock().snapshot.clone() else { return Err(error) };
+        for id in written {
+            if let Some(table) = snapshot.tables.get(&id) {
+                error = Box::pin(writer.unless_replaced(error, table, caller)).await;
+            }
+        }
+        Err(error)
     }
 
     /// Claims the layouts of all tables for a transaction that is about to take its snapshot.

@@ -34,7 +34,7 @@ use super::{
 pub const MAX_HOLD: Duration = Duration::from_millis(HOLD_MS);
 const HOLD_MS: u64 = 1200;
 /// Begin the schemas of the hidden tables. The ID of their table follows.
-const COPY_SCHEMA: &str = "__ancho_relayout_";
+pub(super) const COPY_SCHEMA: &str = "__ancho_relayout_";
 const FORMER_SCHEMA: &str = "__ancho_former_";
 
 /// The latest relayout of a table.

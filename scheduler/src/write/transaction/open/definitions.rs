@@ -45,14 +45,6 @@ impl Transaction {
         (pending_schema(&self.id, is_temporary), self.inner.lock().defining.get_or_insert_default().clone())
     }
 
-    /// Clients do not know that schema.
-    pub(crate) fn hide_pending_schema(&self, mut error: Error) -> Error {
-        for is_temporary in [false, true] {
-            error.message = error.message.replace(&format!("{}.", pending_schema(&self.id, is_temporary)), "");
-        }
-        error
-    }
-
     /// Adds a step, unless it is refused on what the transaction sees.
     pub(crate) fn defer(&self, newest: &ClusterState, step: Step) -> Result<()> {
         let mut inner = self.inner.lock();
@@ -69,12 +61,20 @@ impl Transaction {
         Ok(())
     }
 
-    /// Whether a table can be altered at once: every rollback drops it, and no staged row has its old definition.
+    /// Whether a table can be altered at once: every rollback drops it, and no staged row or step has its old definition.
     pub(crate) fn may_alter(&self, table: TableId) -> bool {
         let inner = self.inner.lock();
         let saved = inner.savepoints.last().map_or(0, |savepoint| savepoint.steps);
         inner.definitions.steps.iter().skip(saved).any(|step| step.created() == Some(table))
             && inner.own.iter().all(|write| write.target.table_id != table)
+            && inner.definitions.steps.iter().all(|step| step.altered() != Some(table))
+    }
+
+    /// Whether a step may name a column of a new table. Steps are applied after the changes that are made at once.
+    pub(crate) fn may_name_column(&self, table: TableId, column: &str) -> bool {
+        let inner = self.inner.lock();
+        let mut steps = inner.definitions.steps.iter().skip_while(|step| step.created() != Some(table));
+        steps.any(|step| step.may_name_column(column))
     }
 
     /// The reads that its commit depends on. Those of a table that it drops or renames always count, or a copy of that
@@ -104,7 +104,7 @@ impl Transactions {
             Ok(rows) => Box::pin(self.apply(&transaction, caller)).await.map(|()| rows),
             Err(error) => {
                 self.writer.discard_transaction(&mut transaction.take_writes()).await;
-                Err(transaction.hide_pending_schema(error))
+                Err(error)
             }
         }
     }
