@@ -1,6 +1,6 @@
 //! The ordinary path: a statement is parsed, authorized and run, and its outcome is audited.
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Error, Refinement, Result},
     sql_text::{Group, Text, Verb},
 };
 use ancho_frontend::{
@@ -82,7 +82,7 @@ impl StatementContext {
         if is_harmless || !chosen.unwrap_or_else(|| self.request.settings.is_read_only()) {
             return Ok(());
         }
-        Err(Error::invalid("the transaction is read-only").with(Condition::ReadOnlyTransaction))
+        Err(Error::invalid("the transaction is read-only").refined(Refinement::ReadOnlyTransaction))
     }
 
     /// Runs an update with at most one row of parameters. Each row is authorized and audited by itself.

@@ -96,7 +96,7 @@ impl Writer {
         let (mut are_keys_counted, mut from_here) = (false, false);
         let failure = loop {
             let target = in_dialect(new_target()?, caller);
-            let mut guard = Box::pin(self.guard(table, kind)).await?;
+            let mut guard = Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?;
             let staged = Staged::new(self, &target);
             let version = self.node.state().cluster_version();
             let is_guarded = match guard.as_ref().filter(|_| target.form != WriteForm::Deletes) {
@@ -164,7 +164,7 @@ impl Writer {
     ) -> Result<Sent> {
         let target = in_dialect(target, caller);
         let fitting = Fitting::new(&target.table, &rows.schema(), &input_schema(table)?)?;
-        let mut guard = Box::pin(self.guard(table, kind)).await?;
+        let mut guard = Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?;
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
         let routing = async {

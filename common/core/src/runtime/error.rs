@@ -9,6 +9,7 @@ mod calls;
 mod condition;
 mod engine;
 mod panics;
+mod refinement;
 mod stores;
 mod texts;
 mod variant;
@@ -23,7 +24,11 @@ use variant::Variant;
 
 pub use condition::Condition;
 pub use panics::panic_text;
+#[doc(hidden)]
+pub use refinement::Refinement;
 pub use stores::store_kind;
+#[doc(hidden)]
+pub use texts::culprit::Culprit;
 pub use texts::{
     library_phrases,
     questions::{is_corrupt_parquet, is_file_changed, is_join_out_of_memory, is_not_grpc, unknown_explain_format},
@@ -226,7 +231,8 @@ impl Error {
     fn from_marked(text: &str) -> Option<Self> {
         let (mark, message) = text.strip_prefix("ancho[")?.split_once("]: ")?;
         let (code, state) = mark.split_once('/').unwrap_or((mark, ""));
-        Some(Self { condition: Condition::from_sqlstate(state), ..Self::new(ErrorKind::from_code(code)?, message) })
+        let kind = ErrorKind::from_code(code)?;
+        Some(Self { condition: refinement::of_sqlstate(state, kind), ..Self::new(kind, message) })
     }
 
     /// The same error with its condition.
@@ -238,7 +244,7 @@ impl Error {
     /// The SQLSTATE that clients see.
     #[must_use]
     pub fn sqlstate(&self) -> &'static str {
-        self.condition.map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
+        self.shown_condition().map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
     }
 
     /// The value of the header `retry-after`, in seconds, for an error that has one.
@@ -258,7 +264,7 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.condition {
+        match self.shown_condition() {
             None => write!(f, "ancho[{}]: {}", self.kind.code(), self.message),
             Some(condition) => write!(f, "ancho[{}/{}]: {}", self.kind.code(), condition.sqlstate(), self.message),
         }
@@ -330,9 +336,11 @@ impl From<tonic::Status> for Error {
         let error = Self::from_marked(status.message()).unwrap_or_else(unmarked);
         let header = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
         match header("x-ancho-code").and_then(ErrorKind::from_code) {
-            Some(kind) => {
-                Self { kind, condition: header("x-ancho-sqlstate").and_then(Condition::from_sqlstate), ..error }
-            }
+            Some(kind) => Self {
+                kind,
+                condition: header("x-ancho-sqlstate").and_then(|state| refinement::of_sqlstate(state, kind)),
+                ..error
+            },
             None => error,
         }
     }

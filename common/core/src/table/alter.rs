@@ -11,7 +11,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    runtime::error::{Error, Result},
+    runtime::error::{Condition, Error, Result},
     values::{
         schema::{from_hex, from_ipc, to_hex, to_ipc},
         storable,
@@ -139,11 +139,14 @@ impl ColumnChange {
 }
 
 fn find(schema: &Schema, name: &str) -> Result<usize> {
-    schema.index_of(name).map_err(|_| Error::not_found(format!("column {name} does not exist")))
+    schema
+        .index_of(name)
+        .map_err(|_| Error::not_found(format!("column {name} does not exist")).in_postgresql(Condition::UnknownColumn))
 }
 
 fn exists(name: &str) -> Error {
     Error::already_exists(format!("column {name} exists; choose another name"))
+        .in_postgresql(Condition::DuplicateColumn)
 }
 
 /// Whether every value of type `from` keeps its meaning, its order and its equality as type `to`. Finer units of a timestamp

@@ -5,7 +5,7 @@ mod generated;
 use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, ErrorKind, Result},
     ipc::read_batch,
 };
 use ancho_semantics::sealed::{decode_expr, encode_expr};
@@ -61,7 +61,8 @@ impl RowChecks {
             let holds = condition.evaluate(rows)?.into_array(rows.num_rows())?;
             let holds = holds.as_boolean_opt().ok_or_else(|| Error::internal("a CHECK condition is not Boolean"))?;
             if holds.false_count() > 0 {
-                return Err(Error::invalid(violation.clone()).with(Condition::CheckViolation));
+                let error = Error::from_text(violation, ErrorKind::Invalid);
+                return Err(Error { condition: error.condition.or(Some(Condition::CheckViolation)), ..error });
             }
         }
         Ok(())

@@ -6,21 +6,23 @@ use ancho_core::{
         instants::{DAY, SECOND, datetime, nanoseconds, ticks, zone_of},
         offsets::{offset_at, parse_zone},
     },
-    error::Error,
+    error::{Error, Refinement},
 };
 use arrow::{
     array::{Array, ArrayRef, IntervalMonthDayNanoArray, TimestampMicrosecondArray},
     datatypes::{DataType, IntervalMonthDayNano, IntervalUnit, TimeUnit},
 };
 use chrono::{Datelike, NaiveDate, NaiveDateTime};
-use datafusion::{common::Result, logical_expr::ScalarUDF};
+use datafusion::{
+    common::{DataFusionError, Result},
+    logical_expr::ScalarUDF,
+};
 
 use super::{
     row::{Row, map_rows},
     scalar::{
         Scalar,
         Takes::{Any, Double, Integer, Time},
-        bad_argument,
     },
 };
 use crate::dialect::time::intervals::to_intervals;
@@ -43,7 +45,11 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         )
         .optional(6),
         Scalar::new("make_timestamp", &[Integer, Integer, Integer, Integer, Integer, Double], TIMESTAMP, |a, n| {
-            let invalid = || bad_argument("a field of make_timestamp is out of range".to_owned());
+            let invalid = || {
+                DataFusionError::from(
+                    Error::invalid("a field of make_timestamp is out of range").refined(Refinement::DateTimeOverflow),
+                )
+            };
             map_rows::<TimestampMicrosecondArray, i64>(a, n, |row| timestamp(row).map(Some).ok_or_else(invalid))
         }),
         Scalar::new("justify_days", &[Any], INTERVAL, |a, n| {

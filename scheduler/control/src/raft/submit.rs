@@ -46,6 +46,23 @@ fn fenced(command: Command) -> Command {
     }
 }
 
+fn is_ddl(command: &Command) -> bool {
+    match command {
+        Command::Named { command, .. } | Command::Owned { command, .. } => is_ddl(command),
+        Command::CreateTable(_)
+        | Command::ChangeObjects(_)
+        | Command::DropTable { .. }
+        | Command::RenameTable { .. }
+        | Command::AlterColumns { .. }
+        | Command::AlterConstraints(_)
+        | Command::SetParams { .. }
+        | Command::Users(_)
+        | Command::Grants(_)
+        | Command::GrantReadFiles { .. } => true,
+        _ => false,
+    }
+}
+
 /// Applies a command once and returns what it did.
 ///
 /// # Errors
@@ -55,10 +72,14 @@ pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
     super::reserve::check(node.node_id(), node.inner.db.disk(), &command)?;
     let need = Need::of(&node.state(), &command);
     Box::pin(node.before_proposal(need)).await?;
+    let ddl = is_ddl(&command).then(|| Box::new(command.clone()));
     let request = Request { id: RequestId::new(), now_ms: 0, command: fenced(command) };
     let id = request.id;
     let response = node.propose(request).await.map_err(|e| e.context(&format!("request {id}")))?;
-    let outcome = response.outcome.map_err(Error::from)?;
+    let outcome = response.outcome.map_err(|refusal| match ddl {
+        Some(command) => node.state().explain_refusal(*command, refusal),
+        None => Error::from(refusal),
+    })?;
     if !matches!(outcome, Outcome::Outdated { .. } | Outcome::Closing { .. } | Outcome::Overlaps { .. }) {
         Box::pin(node.after_proposal(need, response.revision)).await?;
     }

@@ -30,6 +30,15 @@ impl ClusterState {
         response
     }
 
+    /// The error for the refusal of `command`. An answer is stored without its condition, so the command is tried on a
+    /// copy of the state to learn PostgreSQL's SQLSTATE.
+    pub(crate) fn explain_refusal(&self, command: Command, refusal: Refusal) -> Error {
+        match self.clone().execute(command, 0) {
+            Err(original) => Error::from(refusal).restored_from(&original),
+            Ok(_) => refusal.into(),
+        }
+    }
+
     /// Every command is checked as a whole before the first change: nothing may fail after it.
     pub(super) fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
         match command {

@@ -1,7 +1,7 @@
 //! Who has the privilege `READ FILES`. Admins always do.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_core::error::Error;
+use ancho_core::error::{Error, Refinement};
 use serde::{Deserialize, Serialize};
 
 use super::{apply::Applied, cluster::ClusterState, command::Outcome};
@@ -53,7 +53,9 @@ impl ClusterState {
 
     pub(super) fn grant_read_files(&mut self, revoke: bool, users: Vec<String>) -> Applied {
         if let Some(user) = users.iter().find(|user| *user != EVERYONE && self.user(user).is_none()) {
-            return Err(Error::not_found(format!("user {user} does not exist")));
+            return Err(
+                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
+            );
         }
         let readers = &mut self.accounts.file_readers;
         match revoke {

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::error::Error;
+use ancho_core::error::{Error, Refinement};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -166,7 +166,9 @@ impl ClusterState {
     pub(super) fn change_grants(&mut self, change: &GrantChange) -> Applied {
         let GrantChange { revoke, privileges, objects, users } = change;
         if let Some(user) = users.iter().find(|user| self.user(user).is_none()) {
-            return Err(Error::not_found(format!("user {user} does not exist")));
+            return Err(
+                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
+            );
         }
         if let Some(object) = objects.iter().find(|object| !self.has_securable(object)) {
             return Err(Error::not_found(format!("{object} does not exist")));
@@ -197,7 +199,9 @@ impl ClusterState {
     /// its owner too, since a view reads with its owner's privileges.
     pub(super) fn create_owned(&mut self, user: &str, name: TableName, command: Command, now_ms: u64) -> Applied {
         if self.user(user).is_none() {
-            return Err(Error::not_found(format!("user {user} does not exist")));
+            return Err(
+                Error::not_found(format!("user {user} does not exist")).in_postgresql(Refinement::UnknownObject)
+            );
         }
         self.check_room_for(1)?;
         let former_view = self.view(&name).cloned();

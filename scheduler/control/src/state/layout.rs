@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use ancho_core::{
-    error::Error,
+    error::{Condition, Error},
     storable::{MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_sort_type},
     table_options::{
         CLUSTER_BY, INDEXES, SORT_COLUMNS, TableOptions,
@@ -72,7 +72,7 @@ pub(super) fn check_option_column(
 ) -> Result<(), Error> {
     let place = || format!("table {table}: {option} names column {column:?}, which");
     match schema.field_with_name(column) {
-        Err(_) => Err(Error::invalid(format!("{} does not exist", place()))),
+        Err(_) => Err(Error::invalid(format!("{} does not exist", place())).in_postgresql(Condition::UnknownColumn)),
         Ok(field) if !fits(field.data_type()) => {
             Err(Error::invalid(format!("{} has type {}; {instead}", place(), field.data_type())))
         }

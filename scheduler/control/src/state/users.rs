@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, ErrorKind, Refinement, Result},
     identity::{ADMIN, Credential, Identity, Role, Secret},
     redact,
 };
@@ -276,7 +276,8 @@ impl ClusterState {
         if name == ADMIN || self.user(&name).is_some() {
             return match if_not_exists {
                 true => Ok(Outcome::Done),
-                false => Err(Error::already_exists(format!("user {name} already exists"))),
+                false => Err(Error::already_exists(format!("user {name} already exists"))
+                    .in_postgresql(Refinement::DuplicateObject)),
             };
         }
         if self.accounts.users.len() >= MAX_USERS {
@@ -381,7 +382,7 @@ fn check_not_built_in(name: &str) -> Result<()> {
 }
 
 fn no_user(name: &str) -> Error {
-    Error::not_found(format!("user {name} does not exist"))
+    Error::not_found(format!("user {name} does not exist")).in_postgresql(Refinement::UnknownObject)
 }
 
 #[cfg(test)]

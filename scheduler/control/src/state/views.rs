@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     limits::{too_complex, too_large},
 };
 use serde::{Deserialize, Serialize};
@@ -74,7 +74,7 @@ impl ClusterState {
     /// `NotFound`; `Invalid` if it is a table.
     pub fn existing_view(&self, name: &TableName) -> Result<&Arc<View>> {
         self.view(name).ok_or_else(|| match self.has_relation(name) {
-            true => Error::invalid(format!("{name} is a table, not a view")),
+            true => Error::invalid(format!("{name} is a table, not a view")).in_postgresql(Refinement::WrongObjectType),
             false => Error::not_found(format!("view {name} does not exist")),
         })
     }
@@ -138,7 +138,7 @@ impl ClusterState {
             None => Ok(()),
             Some(_) => Err(Error::invalid(format!(
                 "{name} is a view, not a table; views are read-only, and changed by CREATE OR REPLACE, ALTER and DROP VIEW"
-            ))),
+            )).in_postgresql(Refinement::WrongObjectType)),
         }
     }
 
@@ -213,7 +213,8 @@ impl ClusterState {
         }
         // Hidden tables count: each takes its name when it is loaded.
         if self.awaited(name).is_some() || self.tables.values().any(|table| table.name == *name) {
-            return Err(Error::already_exists(format!("table {name} exists; drop it first, or choose another name")));
+            let error = Error::already_exists(format!("table {name} exists; drop it first, or choose another name"));
+            return Err(if may_replace { error.in_postgresql(Refinement::WrongObjectType) } else { error });
         }
         if !may_replace && self.view(name).is_some() {
             return Err(Error::already_exists(format!("view {name} exists; drop it first, or replace it")));

@@ -163,10 +163,8 @@ impl Connection {
         }
         for (at, sql) in all.iter().enumerate() {
             self.confirm_user()?;
-            if all.len() > 1 && !Block::controls(sql) {
-                self.begin_implicit().await?;
-            }
-            let statement = self.prepare(sql.trim(), &[]).await?;
+            let located = |failure: Failure| failure.located(text, sql.trim());
+            let statement = self.prepare(sql.trim(), &[], all.len() > 1).await.map_err(located)?;
             let formats: Vec<i16> = match &statement {
                 Statement::Fetch(fetch) => self.portals.get(&fetch.name)?.formats.iter().map(|f| f.code()).collect(),
                 _ => Vec::new(),
@@ -175,7 +173,7 @@ impl Connection {
             if self.portals.get("")?.columns.is_some() {
                 self.describe(b'P', "")?;
             }
-            let end = self.run("", u64::MAX).await?;
+            let end = self.run("", u64::MAX).await.map_err(located)?;
             if at + 1 == all.len() {
                 // A failed commit takes the place of the last tag.
                 self.end_implicit(true).await?;
@@ -194,7 +192,10 @@ impl Connection {
         let all = sql_text::statements(&parse.query);
         let statement = match all[..] {
             [] => Statement::Empty,
-            [sql] => self.prepare(sql.trim(), &parse.type_oids).await?,
+            [sql] => self
+                .prepare(sql.trim(), &parse.type_oids, false)
+                .await
+                .map_err(|failure| failure.located(&parse.query, sql.trim()))?,
             _ => return Err(Failure::new(SYNTAX, "a prepared statement cannot have several statements")),
         };
         let bytes = parse.query.len() + size_of_val(parse.type_oids.as_slice());
@@ -284,7 +285,7 @@ impl Connection {
         Ok(())
     }
 
-    async fn begin_implicit(&mut self) -> Result<()> {
+    pub async fn begin_implicit(&mut self) -> Result<()> {
         let statements = self.statements();
         Ok(Box::pin(self.block.begin_implicit(&statements)).await?)
     }
@@ -333,9 +334,10 @@ impl Connection {
     }
 
     fn send_notices(&mut self) -> Result<()> {
-        for notice in self.context.notices.take() {
-            if self.settings().wants_notices() {
-                self.wire.send(NoticeResponse::new(fields("NOTICE", "00000", &notice)))?;
+        for notice in self.context.notices.take_with_severity() {
+            if self.settings().wants_notice(notice.warning.is_some()) {
+                let (severity, sqlstate) = notice.warning.map_or(("NOTICE", "00000"), |state| ("WARNING", state));
+                self.wire.send(NoticeResponse::new(fields(severity, sqlstate, &notice.text)))?;
             }
         }
         Ok(())

@@ -4,6 +4,8 @@ use std::{fmt::Display, io};
 use ancho_core::error::{Error, ErrorKind};
 use pgwire::{error::PgWireError, messages::response::ErrorResponse};
 
+use super::position;
+
 pub(super) const CONNECTION_FAILURE: &str = "08006";
 pub(super) const PROTOCOL_VIOLATION: &str = "08P01";
 pub(super) const BAD_ENCODING: &str = "22021";
@@ -32,13 +34,20 @@ pub(super) struct Failure {
     pub kind: ErrorKind,
     /// It ends the connection.
     pub is_fatal: bool,
-    message: String,
-    routine: Option<&'static str>,
+    cause: Error,
+    /// The optional fields, each with its type.
+    details: Vec<(u8, String)>,
 }
 
 impl Failure {
     pub fn new(sqlstate: &'static str, message: impl Into<String>) -> Self {
-        Self { sqlstate, kind: ErrorKind::Invalid, is_fatal: false, message: message.into(), routine: None }
+        Self {
+            sqlstate,
+            kind: ErrorKind::Invalid,
+            is_fatal: false,
+            cause: Error::invalid(message),
+            details: Vec::new(),
+        }
     }
 
     pub fn fatal(self) -> Self {
@@ -64,12 +73,26 @@ impl Failure {
 
     /// If rows do not fit their description, this routine's name makes drivers prepare the statement again.
     pub fn of_encoding(error: Error) -> Self {
-        Self { routine: (error.kind == ErrorKind::Unsupported).then_some("RevalidateCachedQuery"), ..Self::from(error) }
+        let mut failure = Self::from(error);
+        if failure.kind == ErrorKind::Unsupported {
+            failure.details.push((b'R', "RevalidateCachedQuery".to_owned()));
+        }
+        failure
+    }
+
+    /// Adds the position in `text`, in characters from 1. `sql` is the slice of it that has failed.
+    pub fn located(mut self, text: &str, sql: &str) -> Self {
+        let found = self.cause.culprit().and_then(|culprit| position::find(sql, culprit));
+        let start = sql.as_ptr().addr().checked_sub(text.as_ptr().addr());
+        if let Some(before) = start.zip(found).and_then(|(start, at)| text.get(..start + at)) {
+            self.details.push((b'P', (before.chars().count() + 1).to_string()));
+        }
+        self
     }
 
     pub fn response(&self) -> ErrorResponse {
-        let mut fields = fields(if self.is_fatal { "FATAL" } else { "ERROR" }, self.sqlstate, &self.message);
-        fields.extend(self.routine.map(|routine| (b'R', routine.to_owned())));
+        let mut fields = fields(if self.is_fatal { "FATAL" } else { "ERROR" }, self.sqlstate, &self.cause.message);
+        fields.extend(self.details.iter().cloned());
         ErrorResponse::new(fields)
     }
 }
@@ -82,7 +105,7 @@ pub(super) fn fields(severity: &str, sqlstate: &str, message: &str) -> Vec<(u8, 
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self { kind: error.kind, ..Self::new(error.sqlstate(), error.message) }
+        Self { sqlstate: error.sqlstate(), kind: error.kind, is_fatal: false, cause: error, details: Vec::new() }
     }
 }
 

@@ -2,7 +2,7 @@
 use std::borrow::Cow;
 
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     limits::too_large,
     sql_text::{Kind, Scanner, Token, Verb},
 };
@@ -50,7 +50,7 @@ impl Session {
         let mut state = self.state();
         if state.prepared.contains_key(&name) {
             let text = format!("prepared statement {name} already exists");
-            return Err(Error::invalid(text).with(Condition::DuplicateStatement));
+            return Err(Error::invalid(text).refined(Refinement::DuplicateStatement));
         }
         let bytes: usize = state.prepared.values().chain([&statement]).map(|known| known.sql.len()).sum();
         if state.prepared.len() >= MAX_STATEMENTS || bytes > MAX_BYTES {
@@ -100,7 +100,7 @@ pub(crate) fn expanded<'a>(sql: &'a str, session: Option<&Session>) -> Result<Co
 }
 
 fn unknown(name: &str) -> Error {
-    Error::invalid(format!("prepared statement {name} does not exist")).with(Condition::UnknownStatement)
+    Error::invalid(format!("prepared statement {name} does not exist")).refined(Refinement::UnknownStatement)
 }
 
 fn is_constant(tokens: &[Token<'_>]) -> bool {

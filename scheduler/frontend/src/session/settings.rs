@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use ancho_core::{
     dialect::SqlDialect,
-    error::{Error, Result},
+    error::{Condition, Error, Refinement, Result},
 };
 
 use super::{isolation::Isolation, values};
@@ -31,7 +31,7 @@ const VARIABLE: [&str; 11] = [
 ];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
-const FIXED: [(&str, &str, &[&str]); 21] = [
+const FIXED: [(&str, &str, &[&str]); 22] = [
     ("catalog", "ancho", &[]),
     ("bytea_output", "hex", &[]),
     // There are no stored functions, row policies or locks.
@@ -49,6 +49,7 @@ const FIXED: [(&str, &str, &[&str]); 21] = [
     ("jit", "off", &["false", "0"]),
     ("max_identifier_length", "63", &[]),
     ("max_index_keys", "32", &[]),
+    ("role", "none", &[]),
     ("server_encoding", "UTF8", &[]),
     ("server_version", env!("CARGO_PKG_VERSION"), &[]),
     ("server_version_num", "150000", &[]),
@@ -57,9 +58,9 @@ const FIXED: [(&str, &str, &[&str]); 21] = [
     ("xmloption", "content", &[]),
 ];
 
-/// The values of `client_min_messages`. The last two turn notices off.
-const MESSAGE_LEVELS: [&str; 9] =
-    ["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error"];
+/// The values of `client_min_messages`. The last two turn notices off, and the last warnings too.
+const MESSAGE_LEVELS: [&str; 11] =
+    ["debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "info", "notice", "warning", "error"];
 
 /// What a request wants to differ from the scheduler's flags.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -127,8 +128,8 @@ impl Settings {
         self.transaction_read_only.unwrap_or(self.default_read_only)
     }
 
-    pub(crate) fn wants_notices(&self) -> bool {
-        !matches!(self.message_level, Some("warning" | "error"))
+    pub(crate) fn wants_notice(&self, is_warning: bool) -> bool {
+        !matches!((self.message_level, is_warning), (Some("error"), _) | (Some("warning"), false))
     }
 
     /// The most endpoints that a Flight result may have.
@@ -155,6 +156,7 @@ impl Settings {
                 "unknown setting {name:?}; the settings that can be changed are {}",
                 VARIABLE.join(", ")
             ))
+            .in_postgresql(Refinement::UnknownObject)
         })
     }
 
@@ -201,6 +203,7 @@ impl Settings {
         }
         let bad = |expected: &str| {
             Error::invalid(format!("invalid value {:?} for {name}; expected {expected}", value.unwrap_or_default()))
+                .in_postgresql(Condition::BadArgument)
         };
         let timeout = || {
             let expected = "milliseconds or a duration such as '30s' or '5min', of at most 24 days";

@@ -39,7 +39,7 @@ mod write_back;
 
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result as CommonResult};
+use ancho_common::error::{Error, Refinement, Result as CommonResult};
 use ancho_control::state::{ClusterState, Table, TableName, is_internal_schema, lookup::awaited};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -113,7 +113,9 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
             "{schema}.{} is a system table: system tables cannot be created, changed, renamed or dropped",
             reference.table()
         ))),
-        Some(schema) if is_internal_schema(schema) => Err(Error::not_found(format!("schema {schema} does not exist"))),
+        Some(schema) if is_internal_schema(schema) => {
+            Err(Error::not_found(format!("schema {schema} does not exist")).in_postgresql(Refinement::UnknownSchema))
+        }
         Some(schema) => Ok(TableName { schema: schema.to_owned(), table: reference.table().to_owned() }),
     }
 }

@@ -9,7 +9,7 @@ use std::{collections::HashSet, mem, ops::ControlFlow, sync::LazyLock};
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     ignored::note,
     partition,
     walk::{Walk, walk_expressions, walk_relations},
@@ -374,7 +374,8 @@ fn of_call(call: &mut Function) -> Result<()> {
         _ => return Ok(()),
     };
     Err(Error::invalid(format!("{name} is not an aggregate function, and takes no {misplaced}"))
-        .with(Condition::Syntax))
+        .with(Condition::Syntax)
+        .in_postgresql(Refinement::WrongObjectType))
 }
 
 #[cfg(test)]

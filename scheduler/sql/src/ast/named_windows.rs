@@ -6,7 +6,7 @@ use std::{collections::HashMap, ops::ControlFlow};
 
 use ancho_core::{
     dialect::folded,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     walk::{Walk, walk_expressions_mut},
 };
 use datafusion::logical_expr::sqlparser::ast::{
@@ -72,9 +72,11 @@ fn write_out(part: &mut impl Walk, windows: &Windows) -> Result<()> {
 }
 
 fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a WindowSpec> {
-    windows
-        .get(&folded(name))
-        .ok_or_else(|| Error::invalid(format!("window {name} is not defined")).with(Condition::Syntax))
+    windows.get(&folded(name)).ok_or_else(|| {
+        Error::invalid(format!("window {name} is not defined"))
+            .with(Condition::Syntax)
+            .in_postgresql(Refinement::UnknownObject)
+    })
 }
 
 /// A window with the `PARTITION BY` and `ORDER BY` of the one that it names.

@@ -1,5 +1,5 @@
 //! Aggregates and window functions in places where DataFusion does not notice that they do not belong.
-use ancho_core::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Refinement, Result};
 use ancho_semantics::workarounds::correlated::{outer_references, subquery_of};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -46,7 +46,7 @@ fn check_part(expr: &Expr, node: &LogicalPlan) -> Result<()> {
         Expr::WindowFunction(_) => Err(Error::invalid(
             "window functions are not allowed in WHERE, ON, GROUP BY, HAVING or an aggregate; use QUALIFY or a subquery",
         )
-        .with(Condition::Grouping)),
+        .with(Condition::Grouping).in_postgresql(Refinement::Windowing)),
         // It belongs to the outer query, but would be computed over the subquery's rows.
         Expr::AggregateFunction(_) if reads_only_outer(expr, node)? => Err(Error::unsupported(
             "an aggregate in a subquery that reads only the outer query's columns is not supported; compute it in the \

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     functions::identity_value,
 };
 use ancho_control::state::{Generation, IdentityKind, Table};
@@ -65,13 +65,15 @@ pub(super) fn check_value(
         return Ok(());
     }
     if generation.expressions.contains_key(column) {
-        return Err(Error::invalid(format!("column {column} is a generated column; leave it out or write DEFAULT")));
+        return Err(Error::invalid(format!("column {column} is a generated column; leave it out or write DEFAULT"))
+            .in_postgresql(Refinement::GeneratedAlways));
     }
     match (generation.identities.get(column).map(|identity| identity.kind), insert) {
         (Some(IdentityKind::Always), None | Some(Overriding::Nothing)) => Err(Error::invalid(format!(
             "column {column} is GENERATED ALWAYS AS IDENTITY; leave it out or write DEFAULT{}",
             if insert.is_some() { ", or add OVERRIDING SYSTEM VALUE" } else { "" }
-        ))),
+        ))
+        .in_postgresql(Refinement::GeneratedAlways)),
         _ => Ok(()),
     }
 }

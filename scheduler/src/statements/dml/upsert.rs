@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
     dialect::folded,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     plan::{
         changes::{NEW_COLUMN, WriteForm},
         row_ids,
@@ -210,7 +210,17 @@ impl Upsert {
             2.. if !skips_any => "several keys; name one with ON CONFLICT (columns)",
             _ => return Ok(keys.into_iter().map(|(_, key)| key).collect()),
         };
-        Err(Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name)).with(Condition::BadPosition))
+        let error =
+            Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name)).with(Condition::BadPosition);
+        Err(match &self.target {
+            Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Refinement::UnknownObject),
+            Some(ConflictTarget::Columns(columns))
+                if columns.iter().any(|name| index_of(table, &folded(name)).is_err()) =>
+            {
+                error.in_postgresql(Condition::UnknownColumn)
+            }
+            _ => error,
+        })
     }
 }
 

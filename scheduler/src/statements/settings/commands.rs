@@ -1,6 +1,6 @@
 //! Runs the statements about savepoints, prepared statements and the reset of a session.
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Error, Refinement, Result},
     sql_text::Text,
 };
 use ancho_control::state::{Command, ObjectChange, TableName};
@@ -19,7 +19,7 @@ impl StatementContext {
             (SessionCommand::Release(name), Some(transaction)) => transaction.release(&name),
             // Inside a transaction, `in_turn` runs `ROLLBACK TO`.
             (SessionCommand::Savepoint(_) | SessionCommand::Release(_) | SessionCommand::RollBackTo(_), _) => {
-                Err(Error::invalid("savepoints exist only inside a transaction").with(Condition::NoTransaction))
+                Err(Error::invalid("savepoints exist only inside a transaction").refined(Refinement::NoTransaction))
             }
             (SessionCommand::Prepare(name, statement), _) => {
                 self.for_request(&self.request).plan_statement(&Text::new(&statement.sql), None).boxed().await?;
@@ -27,7 +27,8 @@ impl StatementContext {
             }
             (SessionCommand::Deallocate(which), _) => self.session()?.deallocate(&which),
             (SessionCommand::DiscardAll, Some(_)) => {
-                Err(Error::invalid("DISCARD ALL cannot run inside a transaction").with(Condition::ActiveTransaction))
+                Err(Error::invalid("DISCARD ALL cannot run inside a transaction")
+                    .refined(Refinement::ActiveTransaction))
             }
             (SessionCommand::DiscardAll, None) => {
                 self.drop_temporary().await?;

@@ -68,7 +68,7 @@ impl SqlDialect {
     /// An error with the SQLSTATE that it has in this dialect.
     #[must_use]
     pub fn reported(self, error: Error) -> Error {
-        if self.is_postgresql() { error.as_in_postgresql().unwrap_or(error) } else { error }
+        if self.is_postgresql() { error.into_postgresql() } else { error.into_released() }
     }
 
     /// The dialect in which a session binds statements.

@@ -13,7 +13,7 @@ use super::{
     decode::utf8,
 };
 use crate::{
-    runtime::error::{Condition, Error, Result},
+    runtime::error::{Condition, Error, Refinement, Result},
     values::literals::{Element, elements},
 };
 
@@ -48,7 +48,7 @@ pub(super) fn decode(decoder: Decoder<'_>, element: PgType, values: &[Value<'_>]
 
 /// The error of a cast, with the SQLSTATE that PostgreSQL has for it.
 pub(super) fn as_bad_text(error: Error) -> Error {
-    if error.condition == Some(Condition::BadCast) { error.with(Condition::BadText) } else { error }
+    if error.condition == Some(Condition::BadCast) { error.refined(Refinement::BadText) } else { error }
 }
 
 fn item_type(list: &DataType) -> Option<&DataType> {
@@ -59,7 +59,7 @@ fn item_type(list: &DataType) -> Option<&DataType> {
 }
 
 fn lists(decoder: Decoder<'_>, nodes: Vec<Node<'_>>) -> Result<ArrayRef> {
-    let mismatch = || Error::invalid("the array has the wrong number of dimensions").with(Condition::BadText);
+    let mismatch = || Error::invalid("the array has the wrong number of dimensions").refined(Refinement::BadText);
     let valid: NullBuffer = nodes.iter().map(|node| matches!(node, Node::Array(_))).collect();
     let (mut lengths, mut items) = (Vec::new(), Vec::new());
     for node in nodes {

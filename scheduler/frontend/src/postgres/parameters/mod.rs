@@ -6,7 +6,7 @@ mod text;
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     postgres::{Base, Decoder, Format, PgType},
 };
 use arrow::{
@@ -17,6 +17,7 @@ use bytes::Bytes;
 
 use crate::{
     binding::suggested_type,
+    edge::keeping_origins,
     handle::StatementHandle,
     service::StatementKind,
     statements::{Prepared, Statements},
@@ -57,7 +58,7 @@ pub(crate) async fn prepare(
         let mut typed =
             parameters.bind(statements, prepared.handle.clone(), &[], &vec![None; parameters.types.len()])?;
         typed.parameters = typed.parameters.map(|nulls| nulls.slice(0, 0));
-        prepared.schema = statements.announced(&typed).await?;
+        prepared.schema = keeping_origins(statements.announced(&typed).await?, &prepared.schema);
     }
     Ok((prepared, parameters))
 }
@@ -102,7 +103,7 @@ impl Parameters {
     ) -> Result<StatementHandle> {
         if values.len() != self.types.len() {
             let message = format!("the statement has {} parameters, {} were bound", self.types.len(), values.len());
-            return Err(Error::invalid(message).with(Condition::ProtocolViolation));
+            return Err(Error::invalid(message).refined(Refinement::ProtocolViolation));
         }
         let formats = Format::of_codes(codes, values.len())?;
         let zone = statements.context().settings.time_zone.as_deref();

@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, Refinement, Result},
     postgres::{Base, PgType},
 };
 use ancho_control::state::TEMPORARY_SCHEMA;
@@ -77,7 +77,7 @@ pub(super) fn resolve(catalog: &Catalog, class: Class, value: &Value) -> Result<
         let missing = |what: &str| format!("{what} {} does not exist", name.chars().take(200).collect::<String>());
         match class {
             Class::Relation => Error::not_found(missing("relation")),
-            Class::Schema => Error::not_found(missing("schema")),
+            Class::Schema => Error::not_found(missing("schema")).in_postgresql(Refinement::UnknownSchema),
             Class::Type => Error::invalid(missing("type")).with(Condition::UnknownType),
             Class::Role => Error::invalid(missing("role")).with(Condition::UnknownType),
             Class::Function => Error::invalid(missing("function")).with(Condition::UnknownFunction),

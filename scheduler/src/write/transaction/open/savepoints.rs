@@ -2,7 +2,7 @@
 use std::{sync::Arc, time::Instant};
 
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Error, Refinement, Result},
     limits::too_large,
 };
 use ancho_control::state::definitions::Displaced;
@@ -29,8 +29,9 @@ impl Inner {
     /// A name means its newest savepoint.
     fn savepoint(&self, name: &str) -> Result<usize> {
         let found = self.savepoints.iter().rposition(|savepoint| savepoint.name == name);
-        found
-            .ok_or_else(|| Error::invalid(format!("savepoint {name} does not exist")).with(Condition::UnknownSavepoint))
+        found.ok_or_else(|| {
+            Error::invalid(format!("savepoint {name} does not exist")).refined(Refinement::UnknownSavepoint)
+        })
     }
 
     fn keep_savepoints(&mut self, count: usize) {

@@ -1,68 +1,84 @@
-//! PostgreSQL's SQLSTATE for the errors that released programs know by another one.
-use crate::runtime::error::{Condition, Error};
+//! PostgreSQL's SQLSTATEs for the libraries' errors. Ancho's own get theirs where they are raised.
+//!
+//! The suite's comparisons with PostgreSQL provoke them.
+use datafusion::functions_window::all_default_window_functions;
 
-/// The released SQLSTATE, the start of the message, a later part of it, and PostgreSQL's condition.
-const CONDITIONS: &[(&str, &str, &str, Condition)] = &[
-    ("42804", "cannot coerce arithmetic expression ", "", Condition::UnknownFunction),
-    ("42804", "cannot infer common argument type for comparison ", "", Condition::UnknownFunction),
-    ("42000", "there isn't a common type to coerce ", "", Condition::UnknownFunction),
-    ("42000", "can not find compatible types to compare ", "", Condition::UnknownFunction),
-    ("42000", "unary operator '-' ", "", Condition::UnknownFunction),
-    ("42000", "table function '", "", Condition::UnknownFunction),
-    ("42000", "cannot create filter with non-boolean ", "", Condition::TypeMismatch),
-    ("42000", "incompatible inputs for Union", "", Condition::TypeMismatch),
-    ("42000", "unary operator 'NOT' ", "", Condition::TypeMismatch),
-    ("42000", "types don't match ", "", Condition::TypeMismatch),
-    ("42883", "there is no function coalesce(", "", Condition::TypeMismatch),
-    ("42000", "negative count not allowed", "", Condition::BadSubstring),
-    ("42000", "month value '", "", Condition::DateTimeOverflow),
-    ("42000", "invalid Unicode scalar value", "", Condition::BadArgument),
-    ("42000", "invalid value \"", "", Condition::BadArgument),
-    ("2201W", "OFFSET ", "", Condition::BadOffset),
-    ("42803", "window functions are not allowed ", "", Condition::Windowing),
-    ("42000", "aggregate function calls cannot be nested", "", Condition::Grouping),
-    ("42000", "for SELECT DISTINCT, ", "", Condition::BadPosition),
-    ("42000", "source table contains ", "", Condition::BadPosition),
-    ("42000", "SELECT * with no tables ", "", Condition::Syntax),
-    ("42701", "column ", " is set twice", Condition::Syntax),
-    ("42P07", "schema ", "", Condition::DuplicateSchema),
-    ("42P01", "schema ", "", Condition::UnknownSchema),
-    ("42000", "schema ", " is not empty: ", Condition::HasDependents),
-    ("42000", "a table has one primary key", "", Condition::BadDefinition),
-    ("42000", "", " is a table, not a view", Condition::WrongObjectType),
-    ("42000", "", " is a view, not a table", Condition::WrongObjectType),
-    ("42000", "column ", " is GENERATED ALWAYS ", Condition::GeneratedAlways),
-    ("42P07", "table ", ": column ", Condition::DuplicateColumn),
-    ("42P01", "table ", ": column ", Condition::UnknownColumn),
-    ("42P07", "constraint ", "", Condition::DuplicateObject),
-    ("42P07", "user ", "", Condition::DuplicateObject),
-    ("42601", "window ", " is not defined", Condition::UnknownType),
-    ("42P01", "index ", "", Condition::UnknownType),
-    ("42P01", "constraint ", "", Condition::UnknownType),
-    ("42P01", "user ", "", Condition::UnknownType),
-    ("42000", "unknown setting ", "", Condition::UnknownType),
-    ("42000", "'", "' is not a variable ", Condition::UnknownType),
-    ("22018", "", "", Condition::BadText),
+use super::culprit::Culprit;
+use crate::runtime::error::{
+    Condition::{
+        BadArgument, BadCast, BadDateTime, BadPosition, Grouping, Syntax, TypeMismatch, UnknownColumn, UnknownFunction,
+    },
+    Error,
+    Refinement::{self, Of},
+};
+
+/// The start of a message after its [rewording](super::wording), and its SQLSTATE.
+const STARTS: &[(&str, Refinement)] = &[
+    ("cannot coerce arithmetic expression ", Of(UnknownFunction)),
+    ("cannot infer common argument type for comparison ", Of(UnknownFunction)),
+    ("there isn't a common type to coerce ", Of(UnknownFunction)),
+    ("can not find compatible types to compare ", Of(UnknownFunction)),
+    ("unary operator '-' ", Of(UnknownFunction)),
+    ("table function '", Of(UnknownFunction)),
+    ("cannot create filter with non-boolean ", Of(TypeMismatch)),
+    ("incompatible inputs for Union", Of(TypeMismatch)),
+    ("unary operator 'NOT' ", Of(TypeMismatch)),
+    ("types don't match ", Of(TypeMismatch)),
+    ("there is no function coalesce(", Of(TypeMismatch)),
+    ("there is no function array_element(", Of(TypeMismatch)),
+    ("failed to coerce then ", Of(TypeMismatch)),
+    ("cannot automatically convert ", Of(TypeMismatch)),
+    ("invalid Unicode scalar value", Of(BadArgument)),
+    ("step cannot be zero", Of(BadArgument)),
+    ("aggregate function calls cannot be nested", Of(Grouping)),
+    ("for SELECT DISTINCT, ", Of(BadPosition)),
+    ("SELECT DISTINCT ON expressions ", Of(BadPosition)),
+    ("source table contains ", Of(BadPosition)),
+    ("SELECT * with no tables ", Of(Syntax)),
+    ("not supported: `VALUE` keyword ", Of(Syntax)),
+    ("negative count not allowed", Refinement::BadSubstring),
+    ("month value '", Refinement::DateTimeOverflow),
+    ("OFFSET must be", Refinement::BadOffset),
+    ("invalid qualifier ", Refinement::UnknownTable),
+    ("invalid window frame: ", Refinement::Windowing),
+    ("NTILE requires a positive ", Refinement::BadNtile),
 ];
 
-impl Error {
-    /// The same error as PostgreSQL classifies it, if that differs.
-    pub(crate) fn as_in_postgresql(&self) -> Option<Self> {
-        let unreadable = self.message.strip_prefix('\'').and_then(|rest| rest.rsplit_once("' cannot be read as "));
-        match (self.condition, unreadable) {
-            (Some(Condition::BadCast), Some((text, to))) if to.starts_with("Int") && text.parse::<i128>().is_ok() => {
-                return Some(Self::out_of_range(self.message.as_str()));
-            }
-            (Some(Condition::BadDateTime), Some((text, _))) if has_only_fields(text) => {
-                return Some(self.clone().with(Condition::DateTimeOverflow));
-            }
-            _ => {}
+/// The SQLSTATE of a library's error, where PostgreSQL has another one.
+pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
+    let message = &error.message;
+    let unreadable = message.strip_prefix('\'').and_then(|rest| rest.rsplit_once("' cannot be read as "));
+    match (error.condition, unreadable) {
+        (Some(BadCast), Some((text, to))) if to.starts_with("Int") && text.parse::<i128>().is_ok() => {
+            Some(Refinement::NumberOutOfRange)
         }
-        let (.., condition) = CONDITIONS.iter().find(|(state, start, part, _)| {
-            *state == self.sqlstate() && self.message.starts_with(start) && self.message.contains(part)
-        })?;
-        Some(self.clone().with(*condition))
+        (Some(BadDateTime), Some((text, _))) if has_only_fields(text) => Some(Refinement::DateTimeOverflow),
+        (Some(UnknownFunction), _) if lacks_over(error) => Some(Refinement::WrongObjectType),
+        (Some(UnknownColumn), _) if lacks_table(error) => Some(Refinement::UnknownTable),
+        (None, _) if message.starts_with('\'') && message.ends_with("can be viewed with 'SHOW'") => {
+            Some(Refinement::UnknownObject)
+        }
+        _ => STARTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, state)| *state),
     }
+}
+
+/// Without `OVER`, DataFusion does not know a window function.
+fn lacks_over(error: &Error) -> bool {
+    let Some(Culprit::Name(name)) = error.culprit() else { return false };
+    all_default_window_functions().iter().any(|function| function.name() == name)
+}
+
+/// Whether the column is there under another qualifier, and its own is not. The tables of outer queries are not listed.
+fn lacks_table(error: &Error) -> bool {
+    let Some(Culprit::Name(name)) = error.culprit() else { return false };
+    let Some(((table, column), (_, listed))) = name.rsplit_once('.').zip(error.message.split_once("; there are "))
+    else {
+        return false;
+    };
+    let known: Vec<(&str, &str)> = listed.split(", ").filter_map(|known| known.rsplit_once('.')).collect();
+    !listed.ends_with(" more")
+        && known.iter().any(|(_, known)| *known == column)
+        && known.iter().all(|(known, _)| known.rsplit('.').next() != table.rsplit('.').next())
 }
 
 /// Whether a text has the form of a date or time, so that only the value of a field can be wrong.

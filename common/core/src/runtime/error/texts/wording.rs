@@ -167,8 +167,11 @@ pub(super) fn substring_without_position(_: &str) -> Error {
     Error::invalid("substring needs a position: write substring(text FROM 2 FOR 3)").with(Condition::Syntax)
 }
 
-pub(super) fn subquery(_: &str) -> Error {
-    Error::unsupported("a subquery in this place is not supported; write it as a join")
+pub(super) fn subquery(message: &str) -> Error {
+    let error = Error::unsupported("a subquery in this place is not supported; write it as a join");
+    let is_aggregate =
+        message.split_once(" expression ").is_some_and(|(_, tree)| tree.starts_with("AggregateFunction("));
+    if is_aggregate { error.in_postgresql(Condition::Grouping) } else { error }
 }
 
 pub(super) fn frame_interval(_: &str) -> Error {
