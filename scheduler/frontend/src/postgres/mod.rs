@@ -15,6 +15,7 @@ mod login;
 mod named;
 mod parameters;
 mod portal;
+mod position;
 mod rows;
 mod startup;
 mod statement;
