@@ -69,8 +69,8 @@ impl Block {
     }
 
     /// Whether [`Self::control`] runs the statement.
-    pub(crate) fn controls(sql: &str) -> bool {
-        match Verb::of(sql) {
+    pub(crate) fn controls(verb: Verb, sql: &str) -> bool {
+        match verb {
             Verb::Discard => significant(sql).nth(1).is_some_and(|token| token.is("all")),
             Verb::Begin | Verb::StartTransaction | Verb::Commit | Verb::End => true,
             verb => matches!(verb, Verb::Rollback | Verb::Abort | Verb::Savepoint | Verb::Release),
@@ -84,7 +84,7 @@ impl Block {
             Some((TransactionWord::Begin, modes)) => {
                 self.check()?;
                 if self.is_explicit() {
-                    notices.add("a transaction is open already");
+                    notices.warn_as("25001", "a transaction is open already");
                 }
                 self.begin_implicit(statements).await?;
                 if let Some(modes) = modes {
@@ -97,7 +97,7 @@ impl Block {
             }
             Some((word, _)) => {
                 if !self.is_explicit() {
-                    notices.add("no transaction is open");
+                    notices.warn_as("25P01", "no transaction is open");
                 }
                 self.end(statements, word == TransactionWord::Commit).await
             }

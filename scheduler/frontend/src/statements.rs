@@ -21,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     binding::{announced_parameters, fit_in_zone, parameters_in_zone, parameters_without_zone},
     caller::{Caller, RequestId},
-    edge::{announced_schema, edge_stream},
+    edge::{announced_schema, edge_stream, keeping_origins},
     handle::StatementHandle,
     parts::LocatedPart,
     request::RequestContext,
@@ -59,14 +59,14 @@ pub struct Statements {
     context: RequestContext,
     /// Stops a write before its commit.
     cancel: Option<CancellationToken>,
-    /// `?` is a placeholder, not an operator.
-    numbers_placeholders: bool,
+    /// Then `?` is an operator, not a placeholder, and prepared statements have the origins of their columns.
+    is_for_postgres: bool,
 }
 
 impl Statements {
     /// Runs statements on `service`, rows in slices of about `slice_bytes`.
     pub(crate) fn over(service: Arc<dyn Service>, slice_bytes: usize, context: RequestContext) -> Self {
-        Self { service, slice_bytes, context, cancel: None, numbers_placeholders: true }
+        Self { service, slice_bytes, context, cancel: None, is_for_postgres: false }
     }
 
     /// The same for one request: every call of the service carries its context.
@@ -77,7 +77,7 @@ impl Statements {
 
     /// The same for a statement on the PostgreSQL port.
     pub(crate) fn for_postgres(&self, context: RequestContext, cancel: CancellationToken) -> Self {
-        Self { cancel: Some(cancel), numbers_placeholders: false, ..self.for_request(context) }
+        Self { cancel: Some(cancel), is_for_postgres: true, ..self.for_request(context) }
     }
 
     /// The context of the request.
@@ -124,7 +124,7 @@ impl Statements {
     /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
         let sql = &*expanded(sql, self.context.session.as_ref())?;
-        let sql = if self.numbers_placeholders { Text::new(sql).numbered()? } else { Text::new(sql) };
+        let sql = if self.is_for_postgres { Text::new(sql) } else { Text::new(sql).numbered()? };
         if transaction.is_none()
             && let Some(script) = Script::of_several(&sql)?
         {
@@ -140,6 +140,7 @@ impl Statements {
             // Drivers tell updates from queries by the absence of result columns.
             StatementKind::Update => Arc::new(Schema::empty()),
         };
+        let schema = if self.is_for_postgres { keeping_origins(schema, &prepared.schema) } else { schema };
         let plain = StatementHandle::plain(sql.as_str().to_owned(), prepared.kind);
         let wanted = parameters_without_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
         let handle = StatementHandle { wanted, transaction, ..plain };
@@ -246,26 +247,25 @@ impl Statements {
         if handle.kind == StatementKind::Update {
             return self.run_update(handle).await;
         }
-        let has_parameters = !handle.wanted.fields().is_empty();
-        let (sql, transaction) = (Text::new(&handle.sql), handle.transaction.as_deref());
-        let Some(parameters) = handle.parameters.clone() else {
-            let query = self.query(&sql, transaction, None).await?;
+        self.run_query(Text::new(&handle.sql), handle).await
+    }
+
+    /// The same for a query, whose text is `sql`.
+    pub(crate) async fn run_query(&self, sql: Text, handle: StatementHandle) -> Result<EdgeRows> {
+        let (has_parameters, transaction) = (!handle.wanted.fields().is_empty(), handle.transaction.as_deref());
+        let Some(parameters) = handle.parameters.as_ref().filter(|rows| rows.num_rows() != 1).cloned() else {
+            let query = self.query(&sql, transaction, handle.parameters.as_ref()).await?;
             return Ok(self.edge_rows(query, has_parameters));
         };
         if parameters.num_rows() == 0 {
             return Ok(EdgeRows { schema: self.announced(&handle).await?, rows: stream::empty().boxed() });
         }
-        if parameters.num_rows() > 1
-            && let Outcome::Rows(all) = self.execute(Operation::QueryMany, &sql, transaction, Some(&parameters)).await?
-        {
+        if let Outcome::Rows(all) = self.execute(Operation::QueryMany, &sql, transaction, Some(&parameters)).await? {
             return Ok(self.edge_rows(all, has_parameters));
         }
         let first = self.query(&sql, transaction, Some(&parameters.slice(0, 1))).await?;
         let first = self.edge_rows(first, has_parameters);
         let schema = Arc::clone(&first.schema);
-        if parameters.num_rows() == 1 {
-            return Ok(first);
-        }
         let (this, announced) = (self.clone(), Arc::clone(&schema));
         let rest = stream::iter(1..parameters.num_rows()).then(move |row| {
             let (this, sql, schema) = (this.clone(), sql.clone(), Arc::clone(&announced));
@@ -303,7 +303,17 @@ impl Statements {
             let done = StatementHandle::plain(String::new(), StatementKind::Update);
             return Ok(StatementHandle { changed: Some(changed), parameters, ..done });
         }
-        let sql = Text::new(&handle.sql);
+        self.apply_one(Text::new(&handle.sql), handle, request, limit).await
+    }
+
+    /// The same for a single statement, whose text is `sql`.
+    pub(crate) async fn apply_one(
+        &self,
+        sql: Text,
+        handle: StatementHandle,
+        request: RequestId,
+        limit: usize,
+    ) -> Result<StatementHandle> {
         let schema = self.returned_schema(&handle, &sql).await?;
         let returned = schema.is_some().then(|| Arc::new(ReturnedRows::new(limit)));
         let changed = Some(self.update_returning(sql, handle, request, returned.clone()).await?);

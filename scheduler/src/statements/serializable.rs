@@ -158,7 +158,7 @@ impl StatementContext {
 
     fn warn_of_dropped(&self, reads: &Reads) {
         for table in reads.dropped() {
-            self.request.notices.add(format!(
+            self.request.notices.warn(format!(
                 "table {table} was dropped while the statement ran; its rows were used as they were at the start"
             ));
         }

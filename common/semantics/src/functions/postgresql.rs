@@ -1,24 +1,31 @@
 //! The functions that the binder calls where PostgreSQL's dialect has other results than the engine's operators.
+mod numeric;
+mod powers;
+
 use std::{
     borrow::Cow,
     sync::{Arc, LazyLock},
 };
 
 use ancho_core::{
-    dialect::{NUMERIC, NUMERIC_SCALE},
-    error::{Condition, Error},
+    dialect::{NUMERIC, QUOTIENT},
+    error::Error,
     postgres::{Encoder, Format, PgType},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Decimal256Array, Float64Array},
+    array::{Array, ArrayRef, AsArray, Float64Array},
     compute::cast,
-    datatypes::{DataType, Decimal256Type, Float64Type, Int64Type, i256},
+    datatypes::{DataType, Float64Type, Int64Type},
 };
 use datafusion::{
     error::{DataFusionError, Result},
     logical_expr::{AggregateUDF, Expr, ScalarUDF},
 };
 
+use self::{
+    numeric::each,
+    powers::{not_negative, positive},
+};
 use super::scalar::{Scalar, Takes, text_at, text_column, texts, written_column};
 
 /// One of them.
@@ -26,6 +33,24 @@ use super::scalar::{Scalar, Takes, text_at, text_column, texts, written_column};
 pub enum Function {
     /// Of integers and decimals, to at least 16 significant digits.
     DivideNumeric,
+    /// From a count, the degrees of freedom, a sum, and a sum of squares.
+    Variance,
+    /// The standard deviation, from the same.
+    Deviation,
+    SqrtNumeric,
+    ExpNumeric,
+    LnNumeric,
+    /// Takes the base first.
+    LogNumeric,
+    PowerNumeric,
+    /// Fails where the result is out of range.
+    Exp,
+    /// Its argument, unless that is infinite.
+    Finite,
+    /// Its argument, if that is a sine.
+    WithinOne,
+    /// Its argument, if that is in the range of `REAL`.
+    FitsReal,
     /// Fails for a divisor of zero.
     DivideFloat,
     /// Fails where the result is undefined.
@@ -45,10 +70,27 @@ pub enum Function {
 }
 
 /// In the order of [`Function`].
-static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 9]> = LazyLock::new(|| {
+static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 20]> = LazyLock::new(|| {
     use DataType::{Float64, Utf8View};
     [
-        Scalar::new("ancho_numeric_divide", &[Takes::Any, Takes::Any], NUMERIC, divide_numeric),
+        Scalar::new("ancho_numeric_divide", &[Takes::Any, Takes::Any], QUOTIENT, |all, _| {
+            each(all, QUOTIENT, numeric::divide)
+        }),
+        Scalar::new("ancho_numeric_variance", &[Takes::Any; 4], QUOTIENT, |all, _| {
+            each(all, QUOTIENT, numeric::variance)
+        }),
+        Scalar::new("ancho_numeric_stddev", &[Takes::Any; 4], NUMERIC, |all, _| each(all, NUMERIC, powers::deviation)),
+        Scalar::new("ancho_numeric_sqrt", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::sqrt)),
+        Scalar::new("ancho_numeric_exp", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::exp)),
+        Scalar::new("ancho_numeric_ln", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::ln)),
+        Scalar::new("ancho_numeric_log", &[Takes::Any; 2], NUMERIC, |all, _| each(all, NUMERIC, powers::log)),
+        Scalar::new("ancho_numeric_power", &[Takes::Any; 2], NUMERIC, |all, _| each(all, NUMERIC, powers::power)),
+        Scalar::new("ancho_exp", &[Takes::Any], Float64, |all, _| of_float(all, |x| in_range(x.exp(), &[x]))),
+        Scalar::new("ancho_finite", &[Takes::Any], Float64, |all, _| of_float(all, |x| within(x, f64::MAX))),
+        Scalar::new("ancho_within_one", &[Takes::Any], Float64, |all, _| of_float(all, |x| within(x, 1.0))),
+        Scalar::new("ancho_fits_real", &[Takes::Any], Float64, |all, _| {
+            of_float(all, |x| in_range(f64::from(x as f32), &[x]))
+        }),
         Scalar::new("ancho_float_divide", &[Takes::Any, Takes::Any], Float64, |all, _| of_floats(all, divide_float)),
         Scalar::new("ancho_power", &[Takes::Any, Takes::Any], Float64, |all, _| of_floats(all, power)),
         Scalar::new("ancho_positive", &[Takes::Any], Float64, |all, _| of_float(all, positive)),
@@ -104,10 +146,6 @@ pub fn without_offset(text: &str) -> &str {
     if is_offset { text[..start].trim_end() } else { text }
 }
 
-fn refused<T>(message: &str, condition: Condition) -> Result<T> {
-    Err(Error::invalid(message).with(condition).into())
-}
-
 fn floats(values: &ArrayRef) -> Result<Float64Array> {
     Ok(cast(values, &DataType::Float64)?.as_primitive::<Float64Type>().clone())
 }
@@ -118,13 +156,7 @@ fn of_float(arguments: &[ArrayRef], each: fn(f64) -> Result<f64>) -> Result<Arra
 
 fn of_floats(arguments: &[ArrayRef], each: fn(f64, f64) -> Result<f64>) -> Result<ArrayRef> {
     let (left, right) = (floats(&arguments[0])?, floats(&arguments[1])?);
-    let checked = |(a, b): (f64, f64)| -> Result<f64> {
-        let value = each(a, b)?;
-        match value.is_infinite() && a.is_finite() && b.is_finite() {
-            true => Err(Error::out_of_range("the result does not fit type DOUBLE").into()),
-            false => Ok(value),
-        }
-    };
+    let checked = |(a, b): (f64, f64)| in_range(each(a, b)?, &[a, b]);
     let values = left.iter().zip(right.iter()).map(|(a, b)| a.zip(b).map(checked).transpose());
     Ok(Arc::new(values.collect::<Result<Float64Array>>()?))
 }
@@ -135,22 +167,24 @@ fn of_text(arguments: &[ArrayRef], each: fn(&str) -> Result<Cow<'_, str>>) -> Re
 }
 
 fn divide_float(a: f64, b: f64) -> Result<f64> {
-    if b == 0.0 && !a.is_nan() { refused("division by zero", Condition::DivisionByZero) } else { Ok(a / b) }
+    if b == 0.0 && !a.is_nan() { numeric::division_by_zero() } else { Ok(a / b) }
 }
 
 fn power(base: f64, exponent: f64) -> Result<f64> {
-    if (base == 0.0 && exponent < 0.0) || (base < 0.0 && exponent.is_finite() && exponent.fract() != 0.0) {
-        return refused("zero has no negative power, and a negative number no fractional one", Condition::BadPower);
-    }
+    powers::check_power(base, exponent, !exponent.is_finite() || exponent.fract() == 0.0)?;
     Ok(base.powf(exponent))
 }
 
-fn positive(x: f64) -> Result<f64> {
-    if x <= 0.0 { refused("only a positive number has a logarithm", Condition::BadLogarithm) } else { Ok(x) }
+/// Fails for an infinity or a zero that no operand accounts for.
+fn in_range(result: f64, operands: &[f64]) -> Result<f64> {
+    if (result.is_infinite() || result == 0.0) && operands.iter().all(|x| x.is_finite() && *x != 0.0) {
+        return Err(Error::out_of_range("a result is too large or too small for its floating-point type").into());
+    }
+    Ok(result)
 }
 
-fn not_negative(x: f64) -> Result<f64> {
-    if x < 0.0 { refused("a negative number has no square root", Condition::BadPower) } else { Ok(x) }
+fn within(x: f64, limit: f64) -> Result<f64> {
+    if x.abs() > limit { Err(Error::out_of_range(format!("the argument {x} is out of range")).into()) } else { Ok(x) }
 }
 
 fn digits(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
@@ -167,7 +201,7 @@ fn digits(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
-fn text_form(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+pub(super) fn text_form(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let values = &arguments[0];
     let zone = match values.data_type() {
         DataType::Utf8View => return Ok(Arc::clone(values)),
@@ -185,77 +219,4 @@ fn text_form(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         text.push_str(&String::from_utf8_lossy(&bytes));
         Ok(true)
     })
-}
-
-static POWERS: LazyLock<Vec<i256>> = LazyLock::new(|| (0..=76).map(|n| i256::from_i128(10).wrapping_pow(n)).collect());
-
-/// `value * 10^shift`, truncated.
-fn shifted(value: i256, shift: i32) -> Option<i256> {
-    let power = *POWERS.get(shift.unsigned_abs() as usize)?;
-    if shift < 0 { value.checked_div(power) } else { value.checked_mul(power) }
-}
-
-/// `digits / 10^scale`.
-#[derive(Clone, Copy)]
-struct Number {
-    digits: i256,
-    scale: i32,
-}
-
-impl Number {
-    fn trimmed(mut self) -> Self {
-        for step in [16, 8, 4, 2, 1] {
-            let power = POWERS[step as usize];
-            if self.scale >= step && self.digits.wrapping_rem(power) == i256::ZERO {
-                self = Self { digits: self.digits.wrapping_div(power), scale: self.scale - step };
-            }
-        }
-        self
-    }
-
-    /// The position and the value of its first digit in base 10,000, by which PostgreSQL sizes a quotient.
-    fn first_digit(self) -> Option<(i32, i256)> {
-        let magnitude = self.digits.wrapping_abs();
-        let length = POWERS.partition_point(|power| *power <= magnitude) as i32;
-        let position = (length - 1 - self.scale).div_euclid(4);
-        Some((position, shifted(magnitude, -self.scale - 4 * position)?))
-    }
-
-    /// The digits of the quotient as a [`NUMERIC`], unless it overflows.
-    fn divided(self, by: Self) -> Option<i256> {
-        let (own, other) = (self.first_digit()?, by.first_digit()?);
-        let position = own.0 - other.0 - i32::from(own.1 <= other.1);
-        let scale = (16 - 4 * position).max(self.scale).max(by.scale).clamp(0, NUMERIC_SCALE.into());
-        let tenfold = shifted(self.digits, scale + 1 - self.scale + by.scale)?.checked_div(by.digits)?;
-        let half = i256::from_i128(if tenfold < i256::ZERO { -5 } else { 5 });
-        let rounded = shifted(tenfold.checked_add(half)?, -1)?;
-        shifted(rounded, i32::from(NUMERIC_SCALE) - scale).filter(|digits| digits.wrapping_abs() < POWERS[76])
-    }
-}
-
-fn numbers(values: &ArrayRef) -> Result<Vec<Option<Number>>> {
-    use DataType::{Decimal32, Decimal64, Decimal128, Decimal256};
-    let scale = match values.data_type() {
-        Decimal32(_, scale) | Decimal64(_, scale) | Decimal128(_, scale) | Decimal256(_, scale) => *scale,
-        integer if integer.is_integer() => 0,
-        _ => NUMERIC_SCALE,
-    };
-    let wide = cast(values, &Decimal256(76, scale))?;
-    let number = |digits| {
-        let number = Number { digits, scale: scale.into() };
-        if scale == NUMERIC_SCALE { number.trimmed() } else { number }
-    };
-    Ok(wide.as_primitive::<Decimal256Type>().iter().map(|digits| digits.map(number)).collect())
-}
-
-fn divide_numeric(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-    let divide = |(a, b): (Number, Number)| -> Result<i256> {
-        if b.digits == i256::ZERO {
-            return refused("division by zero", Condition::DivisionByZero);
-        }
-        a.divided(b).ok_or_else(|| Error::out_of_range("a quotient does not fit type NUMERIC").into())
-    };
-    let pairs = numbers(&arguments[0])?.into_iter().zip(numbers(&arguments[1])?);
-    let quotients = pairs.map(|(a, b)| a.zip(b).map(divide).transpose()).collect::<Result<Decimal256Array>>()?;
-    Ok(Arc::new(quotients.with_data_type(NUMERIC)))
 }

@@ -49,6 +49,34 @@ SELECT k FROM t INTERSECT SELECT b FROM t ORDER BY 1
 SELECT k / 3 FROM (SELECT k FROM t EXCEPT ALL SELECT sum(b) FROM t) q ORDER BY 1
 SELECT r FROM t UNION SELECT d FROM t ORDER BY 1
 SELECT nullif(k, b), gcd(4, 6), generate_series(1, 1) FROM t ORDER BY k
+SELECT 1 / 2.0, 3 / 2.0, 7.0 / 7, 0 / 3.0, 50000 / 2.0, 1 / 20000.0, -(5 / 2.0), (9 / 2.0)::text, 100000 / 8.0 / 3, avg(v), avg(d) FROM t
+SELECT avg(d::numeric(14,1)), sum(d), count(d), avg(k::bigint), sum(k), avg(DISTINCT b), bit_and(1), percentile_cont(0.5) WITHIN GROUP (ORDER BY r) FROM t
+SELECT sum(x), avg(x) FROM (VALUES (9223372036854775807), (9223372036854775805)) q (x)
+SELECT var_pop(k), variance(d), stddev(b), stddev_pop(d), var_samp(k) FILTER (WHERE k = 1), var_pop(k + 100000000), round(stddev(k / 3.0), 9) FROM t
+SELECT sqrt(d + 1), ln(d), exp(d), log(d), log(3, d), d ^ 1.5, sqrt(2e9), ln(1.00001), exp(-7.5), (-1.01) ^ 101, 1.000000000123 ^ (-2147483648), 0.3 ^ (-2) FROM t WHERE k = 1
+SELECT k FROM t WHERE d > 0 AND ln(d) > 1
+SELECT ln(d) FROM t
+SELECT -(day - ts), -(k - 3), -(d - 1) FROM t WHERE k = ANY (SELECT 1 EXCEPT SELECT v FROM t) AND k < ALL (SELECT 2 UNION SELECT b FROM t)
+SELECT NULL EXCEPT SELECT k FROM t
+SELECT f::int, round(f), day - NULL FROM t GROUP BY 1, 2, 3 ORDER BY 1
+SELECT sum(d) OVER (), avg(d::numeric(10,2)) OVER (), avg(d) OVER (), count(d) OVER (), variance(k) OVER () FROM t
+SELECT sqrt(d) FROM t
+SELECT d ^ 0.5 FROM t
+SELECT log(1, 2)
+SELECT exp(1000)
+SELECT acos(2)
+SELECT sin('inf'::float)
+SELECT 1e300::float::real
+SELECT '1' + 1, r / NULL, k::smallint << 2, nullif(k, r), nullif(day, ts), lag(k::smallint, 1, 0) OVER (), CASE WHEN k = 1 THEN day ELSE ts END - day FROM t WHERE k = 1
+SELECT 16777216::real = 16777217, 1.2::real IN (1.2, 3), 1.2::real IN (1.2), 16777216::real BETWEEN 16777217 AND 16777218
+SELECT k FROM t WHERE day BETWEEN DATE '2024-01-30' + INTERVAL '25 hours' AND DATE '2024-04-01' + INTERVAL '1 month' AND date_part('year', ts) > 2024
+SELECT day FROM t EXCEPT SELECT day - INTERVAL '1 year' FROM t ORDER BY 1
+SELECT * FROM (VALUES (1::real, 1.5), (1.2, 2::float)) q (a, b) ORDER BY a
+SELECT x / 3, (SELECT 9 UNION SELECT 2.5 ORDER BY 1 LIMIT 1) / 3 FROM t, LATERAL (SELECT k AS x UNION ALL SELECT d) q WHERE k = 1 ORDER BY 1
+SELECT * FROM (SELECT k FROM t) a JOIN (SELECT b AS k FROM t) b USING (k)
+SELECT k / 3, a.k FROM (SELECT k FROM t) a LEFT JOIN (SELECT sum(b) AS k FROM t) b USING (k) ORDER BY 1
+SELECT * FROM (SELECT b AS k FROM t) a NATURAL RIGHT JOIN (SELECT k FROM t) b ORDER BY 1
+SELECT g, q.* FROM t, generate_series(1, k) g, generate_series(1, 1) WITH ORDINALITY q WHERE k = 1
 -- Times, text and arrays
 SELECT ceil(extract(month FROM day) / 3), extract(second FROM ts), extract(epoch FROM ts), date_part('second', ts), day + INTERVAL '1 month', (day + INTERVAL '1 month') - day, day - day, day + 1, date_trunc('month', day) FROM t WHERE k = 1
 SELECT '2024-01-05T23:00:00-05:00'::timestamp, '2024-01-05 23:00:00-05'::date, ts = '2024-01-31 10:20:30.5+02' FROM t WHERE k = 1

@@ -9,13 +9,6 @@ use super::failure::{Failure, Result, SYNTAX, WRONG_STATE};
 /// No cursor statement has more tokens before its query or its end.
 const MAX_TOKENS: usize = 12;
 
-pub(super) enum CursorStatement<'a> {
-    Declare(Declare, &'a str),
-    Fetch(Fetch),
-    /// `None` for all.
-    Close(Option<String>),
-}
-
 pub(super) struct Declare {
     pub name: String,
     pub is_binary: bool,
@@ -49,27 +42,28 @@ impl Direction {
     }
 }
 
-/// `None` for any other statement.
-pub(super) fn parse(sql: &str) -> Result<Option<CursorStatement<'_>>> {
-    let mut tokens = significant(sql);
-    let verb = tokens.next().filter(|first| ["declare", "fetch", "move", "close"].iter().any(|verb| first.is(verb)));
-    let Some(verb) = verb else { return Ok(None) };
-    let tokens: Vec<Token<'_>> = tokens.take(MAX_TOKENS).collect();
-    Ok(Some(if verb.is("declare") {
-        declare(sql, &tokens)?
-    } else if verb.is("close") {
-        match tokens.as_slice() {
-            [all] if all.is("all") => CursorStatement::Close(None),
-            [cursor] => CursorStatement::Close(Some(name(cursor)?)),
-            _ => return Err(expected("CLOSE name | ALL")),
-        }
-    } else {
-        let (cursor, before) = tokens.split_last().ok_or_else(|| expected("the name of a cursor"))?;
-        CursorStatement::Fetch(Fetch { name: name(cursor)?, direction: direction(before)?, discards: verb.is("move") })
-    }))
+fn after_verb(sql: &str) -> Vec<Token<'_>> {
+    significant(sql).skip(1).take(MAX_TOKENS).collect()
 }
 
-fn declare<'a>(sql: &'a str, tokens: &[Token<'_>]) -> Result<CursorStatement<'a>> {
+/// The cursor that `CLOSE` names; `None` for all.
+pub(super) fn close(sql: &str) -> Result<Option<String>> {
+    match after_verb(sql).as_slice() {
+        [all] if all.is("all") => Ok(None),
+        [cursor] => name(cursor).map(Some),
+        _ => Err(expected("CLOSE name | ALL")),
+    }
+}
+
+pub(super) fn fetch(sql: &str, discards: bool) -> Result<Fetch> {
+    let tokens = after_verb(sql);
+    let (cursor, before) = tokens.split_last().ok_or_else(|| expected("the name of a cursor"))?;
+    Ok(Fetch { name: name(cursor)?, direction: direction(before)?, discards })
+}
+
+/// The cursor and its query.
+pub(super) fn declare(sql: &str) -> Result<(Declare, &str)> {
+    let tokens = after_verb(sql);
     let wrong = || expected("DECLARE name [BINARY] [NO SCROLL] CURSOR [WITH HOLD] FOR query");
     let end = tokens.iter().position(|token| token.is("for")).filter(|end| *end > 1).ok_or_else(wrong)?;
     let text = lower_case(&tokens[1..end]);
@@ -87,7 +81,7 @@ fn declare<'a>(sql: &'a str, tokens: &[Token<'_>]) -> Result<CursorStatement<'a>
         };
     };
     let declare = Declare { name: name(&tokens[0])?, is_binary: words.contains(&"binary"), holds };
-    Ok(CursorStatement::Declare(declare, sql[tokens[end].start + "for".len()..].trim_start()))
+    Ok((declare, sql[tokens[end].start + "for".len()..].trim_start()))
 }
 
 fn direction(tokens: &[Token<'_>]) -> Result<Direction> {

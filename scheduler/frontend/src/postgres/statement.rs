@@ -1,11 +1,14 @@
 //! A prepared statement: what its text asks for, decided once.
-use ancho_core::error::Error;
+use ancho_core::{
+    error::Error,
+    sql_text::{Text, Verb},
+};
 use arrow::datatypes::SchemaRef;
 
 use super::{
     connection::Connection,
     copy::CopyStatement,
-    cursor::{self, CursorStatement, Declare, Fetch},
+    cursor::{self, Declare, Fetch},
     failure::Result,
     parameters::{self, Parameters},
     portal::FRONTEND,
@@ -33,6 +36,8 @@ pub(super) enum Statement {
 /// A statement that the scheduler runs.
 pub(super) struct Planned {
     pub handle: StatementHandle,
+    /// That of the handle, scanned once for all runs.
+    pub text: Text,
     pub parameters: Parameters,
     /// `None` if it returns no rows.
     pub columns: Option<SchemaRef>,
@@ -54,30 +59,35 @@ impl Statement {
 }
 
 impl Connection {
-    /// `sql` is one statement, and `declared` has the OIDs of its first parameters.
-    pub(super) async fn prepare(&mut self, sql: &str, declared: &[u32]) -> Result<Statement> {
-        if Block::controls(sql) {
+    /// `sql` is one statement, and `declared` has the OIDs of its first parameters. One of several begins a transaction.
+    pub(super) async fn prepare(&mut self, sql: &str, declared: &[u32], is_one_of_several: bool) -> Result<Statement> {
+        let verb = Verb::of(sql);
+        if Block::controls(verb, sql) {
             return Ok(Statement::Control(sql.to_owned()));
         }
         self.block.check()?;
-        if let Some(which) = deallocates(sql) {
-            return Ok(Statement::Deallocate(which, sql.to_owned()));
+        if is_one_of_several {
+            self.begin_implicit().await?;
         }
-        if let Some(copy) = CopyStatement::parse(sql)? {
-            return Ok(Statement::Copy(Box::new(copy)));
-        }
-        Ok(match cursor::parse(sql)? {
-            None => Statement::Sql(self.plan(sql, declared).await?),
-            Some(CursorStatement::Declare(declare, query)) => {
+        let own = match verb {
+            Verb::Deallocate => deallocates(sql).map(|which| Statement::Deallocate(which, sql.to_owned())),
+            Verb::Copy => CopyStatement::parse(sql)?.map(Box::new).map(Statement::Copy),
+            Verb::Fetch | Verb::Move => Some(Statement::Fetch(cursor::fetch(sql, verb == Verb::Move)?)),
+            Verb::Close => Some(Statement::Close(cursor::close(sql)?)),
+            Verb::Declare => {
+                let (declare, query) = cursor::declare(sql)?;
                 let planned = self.plan(query, declared).await?;
                 if planned.handle.kind != StatementKind::Query {
                     return Err(Error::unsupported("a cursor needs a query that changes nothing").into());
                 }
-                Statement::Declare(declare, planned)
+                Some(Statement::Declare(declare, planned))
             }
-            Some(CursorStatement::Fetch(fetch)) => Statement::Fetch(fetch),
-            Some(CursorStatement::Close(name)) => Statement::Close(name),
-        })
+            _ => None,
+        };
+        match own {
+            Some(statement) => Ok(statement),
+            None => self.plan(sql, declared).await.map(Statement::Sql),
+        }
     }
 
     async fn plan(&mut self, sql: &str, declared: &[u32]) -> Result<Planned> {
@@ -87,7 +97,13 @@ impl Connection {
         let (prepared, parameters) = self.wire.unless_cancelled(&self.cancel.token, work).await?;
         let (handle, schema) = (prepared.handle, prepared.schema);
         let columns = (handle.kind == StatementKind::Query || !schema.fields().is_empty()).then_some(schema);
-        Ok(Planned { tag: Tag::of(&handle.sql, handle.kind), handle, parameters, columns })
+        Ok(Planned {
+            tag: Tag::of(&handle.sql, handle.kind),
+            text: Text::new(&handle.sql),
+            handle,
+            parameters,
+            columns,
+        })
     }
 
     /// The columns that a statement returns.

@@ -146,7 +146,7 @@ fn keeps_values(from: &DataType, to: &DataType) -> bool {
         (Decimal32(digits, scale) | Decimal64(digits, scale), Decimal128(more, same)) => {
             more >= digits && same == scale
         }
-        (Float32, Float64) => true,
+        (Float32, Float64) | (Int64 | UInt64, Decimal128(20.., 0)) => true,
         (_, Int64 | Float64) => is_narrow_integer,
         (_, UInt64) => from.is_unsigned_integer(),
         _ => false,
@@ -228,8 +228,11 @@ fn positions(candidate: &Candidate, call: (Function, Option<usize>), schema: &Sc
         function == Function::Count && column.is_none_or(|column| !schema.field(column).is_nullable())
     };
     let view = &candidate.view;
-    let (function, column) =
-        *view.calls.iter().find(|own| **own == call || (counts_rows(**own) && counts_rows(call)))?;
+    // In PostgreSQL's dialect, an average is a sum divided by a count.
+    let is_averaged =
+        matches!(call.0, Function::Sum | Function::Count) && view.calls.contains(&(Function::Avg, call.1));
+    let declared = view.calls.iter().find(|own| **own == call || (counts_rows(**own) && counts_rows(call)));
+    let (function, column) = declared.copied().or(is_averaged.then_some(call))?;
     let position = |wanted: Measure| view.measures.iter().position(|measure| *measure == wanted);
     function.measures(column).into_iter().map(position).collect()
 }

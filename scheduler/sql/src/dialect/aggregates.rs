@@ -1,20 +1,37 @@
 //! Aggregate and window functions.
+use ancho_core::error::Error;
 use ancho_semantics::{
     exact::named_cast::named_cast,
-    functions::postgresql::{Function, aggregate},
+    functions::postgresql::{self, Function, aggregate},
 };
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::DFSchema,
+    common::{
+        DFSchema, ScalarValue,
+        tree_node::{TreeNode, TreeNodeRecursion},
+    },
     error::Result,
     logical_expr::{Expr, WindowFunctionDefinition, cast, lit},
 };
 
-use super::numbers::{WHOLE, approximated, is_exact, narrow, replace, type_of};
+use super::numbers::{WHOLE, cast_in_place, is_exact, narrow, replace, type_of};
 
 /// Those whose result has a type that depends on that of their first argument.
-const TYPED_BY_VALUE: [&str; 10] =
-    ["array_agg", "avg", "first_value", "lag", "last_value", "lead", "max", "min", "nth_value", "sum"];
+const TYPED_BY_VALUE: [&str; 13] = [
+    "array_agg",
+    "avg",
+    "bit_and",
+    "bit_or",
+    "bit_xor",
+    "first_value",
+    "lag",
+    "last_value",
+    "lead",
+    "max",
+    "min",
+    "nth_value",
+    "sum",
+];
 
 pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
     let Some((name, value)) = name_and_value(&mut call) else { return Ok(call) };
@@ -23,10 +40,21 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
     }
     let own = type_of(value, schema);
     Ok(match name.as_str() {
-        "sum" if own == DataType::Int64 => cast(call, WHOLE),
+        "sum" if own == DataType::Int64 => total(&call, "sum", |value| addend(value, &own))?,
         "sum" if own == DataType::Float32 => cast(call, own),
-        "avg" if is_exact(&own) => average(call, &own)?,
-        "stddev" | "stddev_pop" | "var" | "var_pop" if is_exact(&own) => approximated(call),
+        "avg" if is_exact(&own) => {
+            let sum = total(&call, "sum", |value| addend(value, &own))?;
+            Function::DivideNumeric.call(vec![sum, total(&call, "count", |value| value)?])
+        }
+        "stddev" | "stddev_pop" | "var" | "var_pop" if is_exact(&own) => spread(&call, &name, &own)?,
+        "percentile_cont" if own == DataType::Float32 => {
+            cast_in_place(value, DataType::Float64);
+            call
+        }
+        "lag" | "lead" if own == DataType::Int16 => {
+            let has_int = matches!(&call, Expr::WindowFunction(shift) if matches!(shift.params.args[..], [_, _, Expr::Literal(ScalarValue::Int64(_), _)]));
+            if has_int { cast(call, DataType::Int32) } else { call }
+        }
         "ntile" => cast(call, DataType::Int32),
         "array_agg" | "string_agg" => {
             let key = value.clone().sort(true, false);
@@ -51,19 +79,56 @@ fn name_and_value(call: &mut Expr) -> Option<(String, &mut Expr)> {
     }
 }
 
-fn average(call: Expr, own: &DataType) -> Result<Expr> {
-    let (mut sum, count) = (with_function(call.clone(), "sum")?, with_function(call, "count")?);
-    if let (DataType::Int64 | DataType::UInt64, Some((_, value))) = (own, name_and_value(&mut sum)) {
-        replace(value, |value| named_cast().call(vec![cast(value, WHOLE), lit("NUMERIC")]));
-    }
-    Ok(Function::DivideNumeric.call(vec![sum, count]))
+/// The value in a type whose sums do not overflow.
+fn addend(value: Expr, own: &DataType) -> Expr {
+    if matches!(own, DataType::Int64 | DataType::UInt64) { cast(value, WHOLE) } else { value }
 }
 
-fn with_function(mut call: Expr, name: &str) -> Result<Expr> {
+/// A variance or a standard deviation, from exact sums.
+fn spread(call: &Expr, name: &str, own: &DataType) -> Result<Expr> {
+    let is_distinct = matches!(call, Expr::AggregateFunction(call) if call.params.distinct)
+        || matches!(call, Expr::WindowFunction(call) if call.params.distinct);
+    if is_distinct || call.is_volatile() {
+        let message = "the variance of distinct or random exact numbers is not supported; cast them to FLOAT";
+        return Err(Error::unsupported(message).into());
+    }
+    let factor = match *own {
+        DataType::Int8 | DataType::Int16 | DataType::Int32 => DataType::Decimal128(10, 0),
+        DataType::Decimal128(..=15, _) | DataType::Decimal256(..) => own.clone(),
+        DataType::Decimal32(digits, scale)
+        | DataType::Decimal64(digits, scale)
+        | DataType::Decimal128(digits, scale) => DataType::Decimal256(digits, scale),
+        _ => DataType::Decimal256(20, 0),
+    };
+    let squares = total(call, "sum", |value| cast(value.clone(), factor.clone()) * cast(value, factor))?;
+    let (count, sum) = (total(call, "count", |value| value)?, total(call, "sum", |value| addend(value, own))?);
+    let degrees = count.clone() - lit(i64::from(!name.ends_with("_pop")));
+    let degrees = postgresql::call("nullif", vec![degrees, lit(0_i64)])?;
+    let function = if name.starts_with("var") { Function::Variance } else { Function::Deviation };
+    Ok(function.call(vec![count, degrees, sum, squares]))
+}
+
+/// Another aggregate of the same rows.
+fn total(call: &Expr, name: &str, argument: impl FnOnce(Expr) -> Expr) -> Result<Expr> {
+    let mut call = call.clone();
     match &mut call {
         Expr::AggregateFunction(call) => call.func = aggregate(name)?,
         Expr::WindowFunction(call) => call.fun = WindowFunctionDefinition::AggregateUDF(aggregate(name)?),
         _ => {}
+    }
+    if let Some((_, value)) = name_and_value(&mut call) {
+        replace(value, argument);
+    }
+    // The name of a call leaves out its casts, so it could be that of another one in the statement.
+    let mut casts = Vec::new();
+    call.apply(|part| {
+        if let Expr::Cast(to) = part {
+            casts.push(to.field.data_type().to_string());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if let Some((_, value)) = name_and_value(&mut call).filter(|_| !casts.is_empty()) {
+        replace(value, |value| named_cast().call(vec![value, lit(casts.join(", "))]));
     }
     Ok(call)
 }

@@ -38,7 +38,9 @@ pub(super) fn guarded(earlier: &Expr, op: Operator, later: Expr, schema: &DFSche
 }
 
 fn fallible_operand<'a>(expr: &'a mut Expr, schema: &DFSchema) -> Option<&'a mut Expr> {
-    use Function::{DivideFloat, DivideNumeric, NotNegative, Positive};
+    use Function::{
+        DivideFloat, DivideNumeric, Exp, LnNumeric, LogNumeric, NotNegative, Positive, SqrtNumeric, WithinOne,
+    };
     match expr {
         Expr::BinaryExpr(BinaryExpr { op: Operator::Divide | Operator::Modulo, right, .. }) => Some(right.as_mut()),
         Expr::Cast(cast) => {
@@ -47,7 +49,9 @@ fn fallible_operand<'a>(expr: &'a mut Expr, schema: &DFSchema) -> Option<&'a mut
         }
         Expr::ScalarFunction(call) => {
             let fails =
-                [DivideFloat, DivideNumeric, NotNegative, Positive].iter().any(|known| known.name() == call.name());
+                [DivideFloat, DivideNumeric, Exp, LnNumeric, LogNumeric, NotNegative, Positive, SqrtNumeric, WithinOne]
+                    .iter()
+                    .any(|known| known.name() == call.name());
             call.args.last_mut().filter(|_| fails)
         }
         _ => None,

@@ -1,10 +1,9 @@
 //! PostgreSQL's types of numbers.
-use ancho_core::dialect::NUMERIC;
-use ancho_semantics::functions::postgresql::Function;
-use arrow::datatypes::DataType;
+use ancho_core::dialect::{NUMERIC, QUOTIENT};
+use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
     common::{DFSchema, ScalarValue},
-    logical_expr::{Expr, ExprSchemable, cast, lit, type_coercion::binary::type_union_coercion},
+    logical_expr::{Expr, ExprSchemable, Operator, cast, lit, type_coercion::binary::type_union_coercion},
 };
 
 /// A `NUMERIC` that holds any integer.
@@ -64,6 +63,13 @@ pub(super) fn widened(expr: Expr, schema: &DFSchema) -> Expr {
     }
 }
 
+pub(super) fn negated(expr: Expr, schema: &DFSchema) -> Expr {
+    match (type_of(&expr, schema), expr) {
+        (DataType::Duration(_), Expr::BinaryExpr(pair)) if pair.op == Operator::Minus => *pair.right - *pair.left,
+        (_, other) => Expr::Negative(Box::new(other)),
+    }
+}
+
 /// Whether it is an `INT` or a `SMALLINT`.
 pub(super) fn is_int(expr: &Expr, schema: &DFSchema) -> bool {
     let mut expr = expr.clone();
@@ -77,31 +83,49 @@ pub(super) fn unconstrained(expr: Expr, schema: &DFSchema) -> Expr {
 }
 
 /// `None` unless all are numbers or NULL.
-pub(super) fn common_type(types: &[DataType]) -> Option<DataType> {
+fn common_type(types: &[DataType]) -> Option<DataType> {
     let known = || types.iter().filter(|own| !own.is_null());
     if !known().all(DataType::is_numeric) {
         return None;
     }
     let float = [DataType::Float64, DataType::Float32].into_iter().find(|float| types.contains(float));
     let exact = || known().cloned().map(Some).reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
-    float.or_else(exact)
+    let is_mixed = types.contains(&QUOTIENT) && known().any(|own| *own != QUOTIENT);
+    float.or(is_mixed.then_some(NUMERIC)).or_else(exact)
 }
 
-/// Gives the values of which an expression chooses one their common type, if they are numbers.
+/// For a choice among values of these types: the type that a number or a date is converted to, if any.
+pub(super) fn promotion(types: &[DataType]) -> impl Fn(&DataType) -> Option<DataType> + use<> {
+    let number = common_type(types);
+    let time = types.iter().find_map(|own| match own {
+        DataType::Timestamp(_, zone) => Some(DataType::Timestamp(TimeUnit::Microsecond, zone.clone())),
+        _ => None,
+    });
+    move |own: &DataType| match own {
+        // A parameter has no type yet.
+        DataType::Null => None,
+        DataType::Date32 => time.clone(),
+        _ => number.clone().filter(|common| common != own),
+    }
+}
+
+/// Gives the values of which an expression chooses one their common type, if they are numbers or dates.
 pub(super) fn unify(mut values: Vec<&mut Expr>, schema: &DFSchema) {
     values.iter_mut().for_each(|value| narrow(value));
     let types: Vec<DataType> = values.iter().map(|value| type_of(value, schema)).collect();
-    let Some(common) = common_type(&types) else { return };
+    let promoted = promotion(&types);
     for (value, own) in values.into_iter().zip(&types) {
-        if *own != common && !own.is_null() {
-            cast_in_place(value, common.clone());
+        if let Some(common) = promoted(own) {
+            cast_in_place(value, common);
         }
     }
 }
 
-/// A result that PostgreSQL computes as a `NUMERIC`, from the double that stands in for it.
-pub(super) fn approximated(value: Expr) -> Expr {
-    cast(Function::Digits.call(vec![value, lit(16_i64)]), NUMERIC)
+/// Whether a number would become an infinity or a zero as a double.
+pub(super) fn exceeds_double(text: &str) -> bool {
+    let is_zero = text.split(['e', 'E']).next().is_some_and(|digits| digits.trim_matches(['0', '.']).is_empty());
+    text.starts_with(|first: char| first.is_ascii_digit() || first == '.')
+        && text.parse::<f64>().is_ok_and(|value| value.is_infinite() || (value == 0.0 && !is_zero))
 }
 
 /// The digits of an unsigned number with a point and no exponent, if a decimal holds them.

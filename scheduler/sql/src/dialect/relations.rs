@@ -13,18 +13,32 @@ use datafusion::{
     },
     error::Result,
     logical_expr::{
-        Distinct, Expr as Planned, LogicalPlan, Projection, Union, cast,
+        Distinct, Expr as Planned, LogicalPlan, LogicalPlanBuilder, Projection, Union, Values, cast,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
-        sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, Ident, TableAlias, TableFactor, TableWithJoins, Value},
+        sqlparser::ast::{
+            Expr, FunctionArg, FunctionArgExpr, Ident, SetExpr, TableAlias, TableFactor, TableWithJoins, Value,
+        },
     },
 };
 
-use super::numbers::{common_type, is_int};
+use super::numbers::{is_int, promotion, replace, type_of};
+use crate::parse::parse_query;
 
 const MARK: &str = "__ancho_typed_relation";
 
 /// Marks a subquery, a call, or a name that may be that of a view or a `WITH` query.
 pub(super) fn mark(factor: &mut TableFactor) {
+    // Under the mark it would no longer count as lateral.
+    if let TableFactor::Derived { lateral: true, subquery, .. } = factor
+        && matches!(*subquery.body, SetExpr::SetOperation { .. })
+        && let Ok(mut outer) = parse_query("SELECT * FROM t")
+        && let SetExpr::Select(select) = outer.body.as_mut()
+    {
+        select.from[0].relation =
+            TableFactor::Derived { lateral: false, subquery: subquery.clone(), alias: None, sample: None };
+        mark(&mut select.from[0].relation);
+        *subquery = outer;
+    }
     if matches!(factor, TableFactor::Table { .. } | TableFactor::Derived { lateral: false, .. }) {
         let relation =
             std::mem::replace(factor, TableFactor::TableFunction { expr: Expr::value(Value::Null), alias: None });
@@ -46,11 +60,16 @@ struct Relations;
 
 impl RelationPlanner for Relations {
     fn plan_relation(&self, factor: TableFactor, context: &mut dyn RelationPlannerContext) -> Result<RelationPlanning> {
-        let factor = match factor {
+        let mut factor = match factor {
             TableFactor::NestedJoin { table_with_joins, alias: Some(alias) } if alias.name.value == MARK => {
                 table_with_joins.relation
             }
             other => return Ok(RelationPlanning::Original(Box::new(other))),
+        };
+        // Names for the columns would hide a set operation below a projection.
+        let alias = match &mut factor {
+            TableFactor::Derived { alias, .. } => alias.take_if(|alias| !alias.columns.is_empty()),
+            _ => None,
         };
         let counts = is_series_of_ints(&factor, context);
         let mut plan = type_set_operations(context.plan(factor)?)?.data;
@@ -59,7 +78,7 @@ impl RelationPlanner for Relations {
         } else if plan.exists(|node| Ok(matches!(node, LogicalPlan::Union(_))))? {
             plan = unify_numbers(plan)?;
         }
-        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias))))
     }
 }
 
@@ -76,9 +95,10 @@ fn is_series_of_ints(factor: &TableFactor, context: &mut dyn RelationPlannerCont
         })
 }
 
-/// Types the set operations at the top of a plan. A view ends in a projection, so it keeps its own types.
+/// Types the set operations and `VALUES` at the top of a plan. A view ends in a projection, so it keeps its own types.
 pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let is_passed = match &plan {
+        LogicalPlan::Values(list) => return Ok(with_floats(list)?.map_or(Transformed::no(plan), Transformed::yes)),
         // `INTERSECT` and `EXCEPT`.
         LogicalPlan::Join(join) => join.null_equality == NullEquality::NullEqualsNull,
         LogicalPlan::Distinct(Distinct::All(_))
@@ -118,8 +138,33 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
     })
 }
 
+/// `None` unless DataFusion has made a decimal of a float. A cast that the statement has goes through text.
+fn with_floats(list: &Values) -> Result<Option<LogicalPlan>> {
+    let none = DFSchema::empty();
+    let float_of = |cell: &Planned| match cell {
+        Planned::Cast(to) if to.field.data_type().is_decimal() => {
+            Some(type_of(&to.expr, &none)).filter(DataType::is_floating)
+        }
+        _ => None,
+    };
+    let widest = |column: usize| list.values.iter().filter_map(|row| float_of(&row[column])).max();
+    let floats: Vec<Option<DataType>> = (0..list.schema.fields().len()).map(widest).collect();
+    if floats.iter().all(Option::is_none) {
+        return Ok(None);
+    }
+    let mut rows = list.values.clone();
+    for (cell, float) in rows.iter_mut().flat_map(|row| row.iter_mut().zip(&floats)) {
+        let Some(float) = float else { continue };
+        replace(cell, |value| match value {
+            Planned::Cast(added) => cast(*added.expr, float.clone()),
+            other => cast(other, float.clone()),
+        });
+    }
+    LogicalPlanBuilder::values(rows)?.build().map(Some)
+}
+
 fn with_common_types(plan: LogicalPlan, branches: &[Arc<DFSchema>]) -> Result<Transformed<LogicalPlan>> {
-    let schema = Arc::clone(plan.schema());
+    let (schema, is_join) = (Arc::clone(plan.schema()), matches!(plan, LogicalPlan::Join(_)));
     with_columns(plan, &|index, column| {
         let (own, all) = (schema.field(index), || branches.iter().filter_map(|branch| branch.fields().get(index)));
         // Otherwise one branch's padding would apply to all.
@@ -129,9 +174,8 @@ fn with_common_types(plan: LogicalPlan, branches: &[Arc<DFSchema>]) -> Result<Tr
             return Some(Function::Text.call(vec![column]));
         }
         let types: Vec<DataType> = all().map(|field| field.data_type().clone()).collect();
-        // A parameter has no type yet.
-        let common = common_type(&types).filter(|common| common != own.data_type() && !own.data_type().is_null())?;
-        Some(cast(column, common))
+        let of_null = types.iter().find(|other| is_join && own.data_type().is_null() && !other.is_null());
+        promotion(&types)(own.data_type()).or(of_null.cloned()).map(|common| cast(column, common))
     })
 }
 

@@ -4,6 +4,7 @@
 use std::{mem, ops::ControlFlow};
 
 use ancho_core::{
+    dialect::SqlDialect,
     limits::chain_sql::{self, Link},
     walk::Walk,
 };
@@ -17,6 +18,8 @@ use crate::syntax::function;
 
 /// Chains of up to this many operators stay as they are.
 const SHORT: usize = 32;
+/// The same for arithmetic and `||` in PostgreSQL's dialect, which refuses the calls that would mean something else.
+const SHORT_IN_POSTGRESQL: usize = 100;
 /// Most operands that one call takes. It holds a batch of each at once.
 const OPERANDS_PER_CALL: usize = 4096;
 /// From this many levels of CASE on, [`shield`] applies.
@@ -78,14 +81,15 @@ impl VisitorMut for Flatten {
         match expr {
             Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
                 let op = op.clone();
-                if let Some((_, terms)) = take_chain(expr, |other| (*other == op).then_some(())) {
+                if let Some((_, terms)) = take_chain(expr, SHORT, |other| (*other == op).then_some(())) {
                     let join =
                         |left, right| Expr::BinaryOp { left: Box::new(left), op: op.clone(), right: Box::new(right) };
                     *expr = balanced(terms, join).unwrap_or_else(null);
                 }
             }
             Expr::BinaryOp { .. } => {
-                if let Some((links, operands)) = take_chain(expr, Link::of) {
+                let short = if SqlDialect::parsing().is_postgresql() { SHORT_IN_POSTGRESQL } else { SHORT };
+                if let Some((links, operands)) = take_chain(expr, short, Link::of) {
                     *expr = chain_call(&links, operands);
                 }
             }
@@ -117,7 +121,11 @@ fn null() -> Expr {
 }
 
 /// Takes a long chain of the operators that `link` knows out of `expr`: these and the operands, from left to right.
-fn take_chain<L>(expr: &mut Expr, link: impl Fn(&BinaryOperator) -> Option<L>) -> Option<(Vec<L>, Vec<Expr>)> {
+fn take_chain<L>(
+    expr: &mut Expr,
+    short: usize,
+    link: impl Fn(&BinaryOperator) -> Option<L>,
+) -> Option<(Vec<L>, Vec<Expr>)> {
     let mut links = Vec::new();
     let mut at = &*expr;
     while let Expr::BinaryOp { left, op, .. } = at
@@ -126,7 +134,7 @@ fn take_chain<L>(expr: &mut Expr, link: impl Fn(&BinaryOperator) -> Option<L>) -
         links.push(link);
         at = left;
     }
-    if links.len() <= SHORT {
+    if links.len() <= short {
         return None;
     }
     let mut operands = Vec::with_capacity(links.len() + 1);

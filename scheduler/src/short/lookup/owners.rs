@@ -1,6 +1,6 @@
 //! Calls to the owners of partitions. Look-ups that arrive during a call to an executor share the next one.
 //!
-//! There is no task and no delay: a look-up that finds the executor idle calls at once, for itself and all that wait.
+//! There is no task and no timer: a look-up that finds the executor idle calls for itself and all that wait.
 use std::{
     collections::HashMap,
     sync::{
@@ -82,6 +82,8 @@ impl Queue {
             results = &mut answered => return results.ok(),
             turn = timeout(PATIENCE, self.turn.lock()) => turn.ok(),
         };
+        // Requests that have reached this thread's sockets join the call, which costs far more than a look-up in it.
+        tokio::task::yield_now().await;
         let Some(members) = self.take(number) else {
             drop(turn);
             return answered.await.ok();
@@ -93,10 +95,10 @@ impl Queue {
         }
         let asked = all.len();
         let mut results = call(all).await.filter(|results| results.len() == asked)?.into_iter();
-        drop(turn);
         for (answer, count) in answers {
             let _ = answer.send(results.by_ref().take(count).collect());
         }
+        drop(turn);
         answered.await.ok()
     }
 
@@ -142,7 +144,7 @@ mod tests {
     async fn waiting_look_ups_share_calls_and_pass_one_that_hangs() {
         let (queue, sizes) = (Queue::default(), Mutex::default());
         let mut hanging = pin!(queue.share(lookups(9, 1), |_| pending::<Option<Vec<GetResult>>>()));
-        assert!(poll!(hanging.as_mut()).is_pending());
+        assert!(poll!(hanging.as_mut()).is_pending() && poll!(hanging.as_mut()).is_pending());
         let half = MAX_LOOKUPS / 2;
         let others: Vec<_> = (0..4).map(|number| queue.share(lookups(number, half), |all| echo(&sizes, all))).collect();
         for (number, results) in join_all(others).await.into_iter().enumerate() {

@@ -68,7 +68,7 @@ impl StatementContext {
     pub(crate) async fn add_foreign_key(&self, table: &TableName, declared: &ForeignKeyConstraint) -> Result<()> {
         let (state, target) = (self.state().await?, object_name(&declared.foreign_table)?);
         state.require(ClusterVersion::V3, "a foreign key")?;
-        Need::Definition(target.clone()).check(&self.access(&state)?, &state)?;
+        Need::Definition(target.clone()).check(&self.access(&state)?, &state, self.dialect())?;
         let (table, target) = (existing(&state, table)?, existing(&state, &target)?);
         if table.name.is_temporary() != target.name.is_temporary() {
             return Err(Error::invalid("a foreign key cannot link a temporary table and a permanent one"));
@@ -94,7 +94,7 @@ impl StatementContext {
         let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await?;
         if enforced.is_none() {
-            self.request.notices.add(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
+            self.request.notices.warn(format!("foreign key {name} is not enforced: no write is checked or cascaded"));
         }
         Ok(())
     }

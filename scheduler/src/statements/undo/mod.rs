@@ -184,7 +184,7 @@ async fn drop_and_purge(
     if state.cluster_version() >= ClusterVersion::V3
         && let Err(error) = purge_dropped(engine.node(), state, &tables).await
     {
-        engine.request.notices.add(format!("dropped, but not purged: {}", error.message));
+        engine.request.notices.warn(format!("dropped, but not purged: {}", error.message));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 use crate::values::{
-    dialect::{Declared, NUMERIC},
+    dialect::{Declared, NUMERIC, QUOTIENT},
     text_types::TextType,
 };
 
@@ -221,7 +221,7 @@ impl PgType {
     #[must_use]
     pub fn modifier(field: &Field) -> i32 {
         match field.data_type() {
-            unconstrained if *unconstrained == NUMERIC => -1,
+            unconstrained if [NUMERIC, QUOTIENT].contains(unconstrained) => -1,
             DataType::Decimal32(precision, scale)
             | DataType::Decimal64(precision, scale)
             | DataType::Decimal128(precision, scale)

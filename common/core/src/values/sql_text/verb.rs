@@ -96,6 +96,10 @@ statements! {
     Alter, Command, "ALTER";
     Drop, Command, "DROP";
     Comment, Command, "COMMENT";
+    Declare, Data, "DECLARE"; // Cursors exist only on the PostgreSQL port.
+    Fetch, Data, "FETCH";
+    Move, Data, "MOVE";
+    Close, Data, "CLOSE";
     Unknown, Data, "";
 }
 

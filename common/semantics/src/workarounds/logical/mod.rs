@@ -12,6 +12,7 @@ mod shield;
 mod simplify;
 mod single_distinct;
 mod unions;
+mod windows;
 
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ type Apply<'a> = &'a dyn Fn(LogicalPlan) -> Rewritten;
 type Fence = fn(LogicalPlan, Apply<'_>) -> Rewritten;
 
 /// The fences, by the names of their rules.
-const FENCES: [(&str, Fence); 12] = [
+const FENCES: [(&str, Fence); 13] = [
     ("optimize_unions", unions::optimize_unions),
     ("simplify_expressions", simplify::simplify_expressions),
     ("replace_distinct_aggregate", dependencies::replace_distinct),
@@ -46,6 +47,7 @@ const FENCES: [(&str, Fence); 12] = [
     ("eliminate_outer_join", crate::asof::eliminate_outer_join),
     ("push_down_filter", filters::push_down_filter),
     ("single_distinct_aggregation_to_group_by", single_distinct::single_distinct),
+    ("common_sub_expression_eliminate", windows::eliminate_common),
     ("optimize_projections", projections::optimize_projections),
 ];
 

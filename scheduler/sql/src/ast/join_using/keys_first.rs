@@ -18,15 +18,18 @@ impl Separate<'_> {
         if !select.projection.iter().any(is_plain) || !select.from.iter().any(joins_merge) {
             return Ok(());
         }
-        let mut listed = Vec::new();
+        let mut columns = Columns::new();
         for from in &mut select.from {
-            listed.extend(self.of_joins(from)?.into_iter().map(|(table, name)| {
-                SelectItem::UnnamedExpr(match table {
-                    Some(table) => Expr::CompoundIdentifier(vec![quoted(&table), quoted(&name)]),
-                    None => Expr::Identifier(quoted(&name)),
-                })
-            }));
+            columns.extend(self.of_joins(from)?);
         }
+        // Only without its table does the name of a key mean the merged column, whose type may be wider.
+        let is_repeated = |name: &String| columns.iter().filter(|(_, other)| other == name).count() > 1;
+        let listed = Vec::from_iter(columns.iter().map(|(table, name)| {
+            SelectItem::UnnamedExpr(match table {
+                Some(table) if is_repeated(name) => Expr::CompoundIdentifier(vec![quoted(table), quoted(name)]),
+                _ => Expr::Identifier(quoted(name)),
+            })
+        }));
         let items = std::mem::take(&mut select.projection).into_iter();
         select.projection = items.flat_map(|item| if is_plain(&item) { listed.clone() } else { vec![item] }).collect();
         Ok(())

@@ -9,6 +9,7 @@
 //! In a `RIGHT` or `FULL` join the left side may be NULL, too: with all joins before it, it becomes a subquery, which has the
 //! merged column, those of both sides under names of their own, and all others. A right side that is a join itself becomes a
 //! subquery, too.
+mod key_types;
 mod keys_first;
 mod refer;
 mod walk;
@@ -23,6 +24,7 @@ use ancho_core::{
 };
 use ancho_semantics::asof;
 use datafusion::{
+    common::DFSchemaRef,
     execution::SessionState,
     logical_expr::sqlparser::ast::{
         BinaryOperator, Cte, Expr, JoinConstraint, JoinOperator, OrderBy, Query, Select, SetExpr, Statement as Sql,
@@ -44,10 +46,18 @@ use crate::{parse::parse_query, syntax::function};
 /// # Errors
 /// `Unsupported` where the columns of a side cannot be told and the engine's way would be wrong.
 pub fn separate(sql: &mut Sql, session: &SessionState) -> Result<()> {
+    separate_typed(sql, session, |_, _| Ok(()))
+}
+
+/// A pass after which a statement is planned with the types of its dialect.
+type Bind = fn(&mut Sql, &SessionState) -> Result<()>;
+
+/// The same in any dialect.
+pub(crate) fn separate_typed(sql: &mut Sql, session: &SessionState, bind: Bind) -> Result<()> {
     if !merges(sql) {
         return Ok(());
     }
-    let mut separate = Separate { session, scope: Vec::new(), marks: 0 };
+    let mut separate = Separate { session, bind, scope: Vec::new(), marks: 0 };
     match sql {
         Sql::Query(query) => separate.query(query, true)?,
         Sql::Insert(insert) => {
@@ -129,12 +139,17 @@ fn compared(left: Expr, right: Expr, marker: Option<&str>) -> Expr {
 
 struct Separate<'a> {
     session: &'a SessionState,
+    bind: Bind,
     /// Tables of the WITH clauses around.
     scope: Vec<Cte>,
     marks: usize,
 }
 
 impl Separate<'_> {
+    fn is_postgresql(&self) -> bool {
+        SqlDialect::of(self.session.config()).is_postgresql()
+    }
+
     /// `result`: marks of its columns are taken off before a client sees them.
     fn query(&mut self, query: &mut Query, result: bool) -> Result<()> {
         let outer = self.scope.len();
@@ -172,7 +187,7 @@ impl Separate<'_> {
     }
 
     fn select(&mut self, select: &mut Select, mut order: Option<&mut OrderBy>, result: bool) -> Result<()> {
-        if SqlDialect::of(self.session.config()).is_postgresql() {
+        if self.is_postgresql() {
             self.list_keys_first(select)?;
         }
         let mut merged = Merged::default();
@@ -246,6 +261,9 @@ impl Separate<'_> {
         // Conditions of joins before may name what has other names now.
         let _: ControlFlow<()> = left.walk_mut(&mut Refer::to(&merged.renamed));
         let right = TableWithJoins { relation: from.joins[number].relation.clone(), joins: Vec::new() };
+        if self.widens_key(&left, &right, &by) {
+            return self.wrap(from, number, &by, keeps, merged);
+        }
         let (true, Some(columns)) = (can_rename(&right.relation), self.columns(&right)) else {
             return not_told(keeps).map(|()| number + 1);
         };
@@ -326,11 +344,17 @@ impl Separate<'_> {
 
     /// The same, each with its table.
     fn qualified(&self, from: &TableWithJoins) -> Option<Vec<(Option<String>, String)>> {
-        // Under RECURSIVE the engine takes every union for a recursion, and loses a WITH inside it.
-        self.planned(from, false).or_else(|| self.planned(from, true))
+        let schema = self.schema(from, |_, _| Ok(()))?;
+        let columns = schema.iter();
+        Some(columns.map(|(table, field)| (table.map(|t| t.table().to_owned()), field.name().clone())).collect())
     }
 
-    fn planned(&self, from: &TableWithJoins, recursive: bool) -> Option<Vec<(Option<String>, String)>> {
+    fn schema(&self, from: &TableWithJoins, bind: Bind) -> Option<DFSchemaRef> {
+        // Under RECURSIVE the engine takes every union for a recursion, and loses a WITH inside it.
+        self.planned(from, false, bind).or_else(|| self.planned(from, true, bind))
+    }
+
+    fn planned(&self, from: &TableWithJoins, recursive: bool, bind: Bind) -> Option<DFSchemaRef> {
         let mut query = parse_query("SELECT * FROM t").ok()?;
         if let SetExpr::Select(select) = query.body.as_mut() {
             select.from = vec![from.clone()];
@@ -347,11 +371,12 @@ impl Separate<'_> {
             with.recursive = recursive;
             query.with = Some(with);
         }
-        let statement = DfStatement::Statement(Box::new(Sql::Query(query)));
+        let mut sql = Sql::Query(query);
+        bind(&mut sql, self.session).ok()?;
+        let statement = DfStatement::Statement(Box::new(sql));
         // The catalog is in memory: planning waits for nothing.
         let plan = self.session.statement_to_plan(statement).now_or_never()?.ok()?;
-        let columns = plan.schema().iter();
-        Some(columns.map(|(table, field)| (table.map(|t| t.table().to_owned()), field.name().clone())).collect())
+        Some(plan.schema().clone())
     }
 }
 

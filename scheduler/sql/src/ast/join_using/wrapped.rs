@@ -19,10 +19,16 @@ use super::{
     set_on,
     walk::{InExpressions, conditions},
 };
-use crate::{ast::duplicate_columns::MARK, parse::parse_query, syntax::function};
+use crate::{
+    ast::{duplicate_columns::MARK, templates::filled},
+    parse::parse_query,
+    syntax::function,
+};
 
 /// What a subquery that stands for joins is called.
 const NAME: &str = "__ancho_joined_";
+/// The first value, in the common type of both.
+const FIRST: &str = "CASE WHEN TRUE THEN $1 ELSE $2 END";
 
 /// A column of joins: its table and its name.
 type Joined = (Option<String>, String);
@@ -52,7 +58,7 @@ impl Merged {
 }
 
 impl Separate<'_> {
-    /// Makes a subquery of the joins up to a right or full one. Returns the number of the next one.
+    /// Makes a subquery of the joins up to one whose merged columns are not those of its left side. Returns the number of the next one.
     pub(super) fn wrap(
         &mut self,
         from: &mut TableWithJoins,
@@ -143,8 +149,10 @@ impl Separate<'_> {
                 Some((left, right)) => {
                     if left == column {
                         let expr = match keys.keeps {
-                            Keeps::Right => named(right),
-                            _ => function("coalesce", vec![named(left), named(right)]),
+                            Keeps::Right if !self.is_postgresql() => named(right),
+                            Keeps::Right => filled(FIRST, &[named(right), named(left)])?,
+                            Keeps::None | Keeps::Left => filled(FIRST, &[named(left), named(right)])?,
+                            Keeps::Both => function("coalesce", vec![named(left), named(right)]),
                         };
                         shown.push(SelectItem::ExprWithAlias { expr, alias: quoted(name) });
                     }
