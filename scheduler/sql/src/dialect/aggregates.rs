@@ -46,6 +46,10 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
             let sum = total(&call, "sum", |value| addend(value, &own))?;
             Function::DivideNumeric.call(vec![sum, total(&call, "count", |value| value)?])
         }
+        "avg" if matches!(own, DataType::Interval(_)) => {
+            let totals = vec![total(&call, "sum", |value| value)?, total(&call, "count", |value| value)?];
+            postgresql::call("ancho_divide_interval", totals)?
+        }
         "stddev" | "stddev_pop" | "var" | "var_pop" if is_exact(&own) => spread(&call, &name, &own)?,
         "percentile_cont" if own == DataType::Float32 => {
             cast_in_place(value, DataType::Float64);

@@ -26,7 +26,8 @@ use datafusion::{
 };
 
 use super::{
-    aggregates, arrays, calls, casts, comparisons, jsonb, numbers, operators, refusals, relations, texts, times,
+    aggregates, arrays, calls, casts, comparisons, intervals, jsonb, numbers, operators, refusals, relations, texts,
+    times,
 };
 use crate::{
     logical::text_types::declared::cast_label,
@@ -350,7 +351,7 @@ impl ExprPlanner for Marked {
 }
 
 fn adapt(mut expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
-    for rewrite in [jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
+    for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
         rewrite(&mut expr, schema)?;
     }
     Ok(match expr {

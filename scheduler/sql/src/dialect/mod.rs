@@ -2,7 +2,7 @@
 //!
 //! * `spellings` and `names` rewrite a statement that was just parsed.
 //! * `marks` hands the expressions whose meaning depends on types to `operators`, `calls`, `aggregates` and `casts`.
-//!   Those on JSON, strings, times and arrays first pass `jsonb`, `texts`, `times` and `arrays`.
+//!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `times` and `arrays`.
 //! * `input_order` hands the order of a subquery to the aggregates above it.
 //! * `relations` makes those types right.
 mod aggregates;
@@ -13,6 +13,7 @@ mod chains;
 mod comparisons;
 mod guards;
 pub(crate) mod input_order;
+mod intervals;
 mod jsonb;
 pub(crate) mod marks;
 mod math;
