@@ -26,8 +26,8 @@ use datafusion::{
 };
 
 use super::{
-    aggregates, arrays, calls, casts, comparisons, intervals, jsonb, numbers, operators, refusals, relations, texts,
-    times,
+    aggregates, arrays, calls, casts, comparisons, intervals, jsonb, numbers, operators, quoted_numbers, refusals,
+    relations, texts, times,
 };
 use crate::{
     logical::text_types::declared::cast_label,
@@ -175,6 +175,9 @@ impl Marker<'_> {
             Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, data_type, .. } => {
                 let declared = Declared::from_sql(data_type)?;
                 self.wrap_cast(expr, declared);
+            }
+            Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) if is_string(a) || is_string(b) => {
+                self.wrap(expr, ADAPT);
             }
             Expr::Extract { .. } => self.wrap(expr, EXTRACT),
             Expr::BinaryOp { op: BinaryOperator::Custom(_), .. } => {}
@@ -351,6 +354,7 @@ impl ExprPlanner for Marked {
 }
 
 fn adapt(mut expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
+    quoted_numbers::adapt(&mut expr, schema);
     for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
         rewrite(&mut expr, schema)?;
     }

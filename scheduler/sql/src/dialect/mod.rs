@@ -20,6 +20,7 @@ mod math;
 pub(crate) mod names;
 mod numbers;
 mod operators;
+mod quoted_numbers;
 mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;

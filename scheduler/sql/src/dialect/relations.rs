@@ -21,7 +21,10 @@ use datafusion::{
     },
 };
 
-use super::numbers::{is_int, promotion, replace, type_of};
+use super::{
+    numbers::{is_int, promotion, replace, type_of},
+    quoted_numbers,
+};
 use crate::parse::parse_query;
 
 const MARK: &str = "__ancho_typed_relation";
@@ -114,7 +117,8 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
     let typed = plan.map_children(type_set_operations)?;
     let is_changed = typed.transformed;
     typed.transform_data(|plan| match plan {
-        LogicalPlan::Union(union) => {
+        LogicalPlan::Union(mut union) => {
+            let is_changed = read_quoted_numbers(&mut union.inputs)? || is_changed;
             let schemas: Vec<_> = union.inputs.iter().map(|input| Arc::clone(input.schema())).collect();
             let (mut inputs, mut is_changed) = (Vec::new(), is_changed);
             for input in union.inputs {
@@ -136,6 +140,21 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
             with_common_types(plan, &schemas)
         }
     })
+}
+
+/// Returns whether it changed a branch.
+fn read_quoted_numbers(branches: &mut [Arc<LogicalPlan>]) -> Result<bool> {
+    let schemas = Vec::from_iter(branches.iter().map(|branch| Arc::clone(branch.schema())));
+    let mut is_changed = false;
+    for branch in branches {
+        let plan: &LogicalPlan = branch;
+        let read = with_columns(plan.clone(), &|index, _| quoted_numbers::in_branch(plan, index, &schemas))?;
+        if read.transformed {
+            *branch = Arc::new(read.data);
+            is_changed = true;
+        }
+    }
+    Ok(is_changed)
 }
 
 /// `None` unless DataFusion has made a decimal of a float. A cast that the statement has goes through text.
