@@ -79,6 +79,12 @@ impl KnownCluster {
     /// Refuses rows whose files a node of this cluster version could not read.
     pub(crate) fn check_storable(&self, rows: &RecordBatch) -> Result<()> {
         let version = self.version();
+        // Any date could always be stored.
+        let mut times =
+            rows.columns().iter().filter(|column| *column.data_type() != arrow::datatypes::DataType::Date32);
+        if version < ClusterVersion::V3 && times.any(|column| ancho_common::calendar::infinity::occurs_in(column)) {
+            return version.require(ClusterVersion::V3, "storing an infinite timestamp");
+        }
         if version < ClusterVersion::V2 && cayenne::has_late_timestamps(rows) {
             return version.require(ClusterVersion::V2, "storing a timestamp after 9999-12-30 22:00");
         }

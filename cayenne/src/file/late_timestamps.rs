@@ -1,4 +1,4 @@
-//! Timestamps after 9999-12-30 22:00, which Vortex's timestamp type refuses.
+//! Timestamps after 9999-12-30 22:00 and infinite ones, which Vortex's timestamp type refuses.
 //!
 //! In a file that has one, its column is stored as 64-bit integers that count microseconds, whatever the unit of the
 //! table's column. Scans convert them back (`schema/adapt.rs`). All other files are written as they always were.
@@ -6,12 +6,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow::compute::cast;
+use ancho_types::INTERVAL;
+use arrow::array::AsArray;
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef, TimeUnit};
 use arrow::record_batch::RecordBatch;
 
 use crate::error::{Error, Result};
+use crate::format::intervals;
 use crate::format::value_range::beyond_vortex;
+use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
 use crate::stats::DataSummary;
 
@@ -20,7 +23,7 @@ pub fn has_late_timestamps(rows: &RecordBatch) -> bool {
     rows.columns().iter().any(beyond_vortex)
 }
 
-/// The columns of a file whose timestamps are stored as integers.
+/// The columns of a file whose timestamps are stored as integers. Intervals always are: see [`intervals`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IntegerColumns(BTreeSet<usize>);
 
@@ -36,10 +39,10 @@ impl IntegerColumns {
         self.0.len() > before
     }
 
-    /// Adds the columns whose greatest value is such a timestamp.
+    /// Adds the columns whose least or greatest value is such a timestamp.
     pub(crate) fn cover_bounds(&mut self, summary: &DataSummary) {
         for (index, column) in summary.columns.iter().enumerate() {
-            if column.max.as_ref().is_some_and(|max| max.to_array().is_ok_and(|max| beyond_vortex(&max))) {
+            if column.min.iter().chain(&column.max).any(|end| end.to_array().is_ok_and(|end| beyond_vortex(&end))) {
                 self.0.insert(index);
             }
         }
@@ -49,6 +52,9 @@ impl IntegerColumns {
     pub(crate) fn schema(&self, stored: &Schema) -> SchemaRef {
         let fields = stored.fields().iter().enumerate().map(|(index, field)| match self.0.contains(&index) {
             true => with_timestamps(field, &|_| DataType::Int64),
+            false if *field.data_type() == INTERVAL => {
+                Arc::new(field.as_ref().clone().with_data_type(DataType::Struct(intervals::fields())))
+            }
             false => Arc::clone(field),
         });
         Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), stored.metadata().clone()))
@@ -56,16 +62,19 @@ impl IntegerColumns {
 
     /// Rows under their stored names, as the file holds them.
     pub(crate) fn convert(&self, batch: RecordBatch) -> Result<RecordBatch> {
-        if self.0.is_empty() {
+        if self.0.is_empty() && batch.columns().iter().all(|column| *column.data_type() != INTERVAL) {
             return Ok(batch);
         }
-        let failed = |source| Error::Arrow { action: "cannot convert timestamps", source };
+        let failed = |source| Error::Arrow { action: "cannot convert timestamps or intervals", source };
         let schema = self.schema(batch.schema_ref());
         let mut columns = batch.columns().to_vec();
+        for column in columns.iter_mut().filter(|column| *column.data_type() == INTERVAL) {
+            *column = intervals::to_structs(column.as_primitive());
+        }
         for &index in &self.0 {
             let microseconds = |zone| DataType::Timestamp(TimeUnit::Microsecond, zone);
             let scaled = with_timestamps(&batch.schema_ref().fields()[index], &microseconds);
-            let scaled = cast(&columns[index], scaled.data_type()).map_err(failed)?;
+            let scaled = adapt(&columns[index], &scaled).map_err(failed)?;
             columns[index] = relabel(&scaled, schema.field(index).data_type()).map_err(failed)?;
         }
         RecordBatch::try_new(schema, columns).map_err(failed)
@@ -88,7 +97,7 @@ fn with_timestamps(field: &FieldRef, of_zone: &dyn Fn(Option<Arc<str>>) -> DataT
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{ArrayRef, AsArray, TimestampSecondArray};
+    use arrow::array::{ArrayRef, TimestampSecondArray};
     use arrow::datatypes::{Field, Int64Type};
     use vortex::arrow::ArrowSessionExt;
     use vortex::scalar::{PValue, Scalar, ScalarValue};

@@ -4,6 +4,7 @@ mod columns;
 pub(crate) mod deletion_vector;
 pub(crate) mod encoding;
 pub(crate) mod flat_file;
+pub(crate) mod intervals;
 pub(crate) mod ipc;
 pub(crate) mod layout;
 pub(crate) mod null_values;

@@ -1,8 +1,9 @@
 //! Values that the file format cannot hold although their type can be stored: instants outside the
-//! years -9999 to 99999 and times of day outside one day. They are refused before anything is written.
+//! years -9999 to 99999, unless infinite, and times of day outside one day. They are refused before anything is written.
 
 use std::ops::RangeInclusive;
 
+use ancho_types::infinity;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array};
 use arrow::compute::{cast, max, min};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
@@ -23,11 +24,13 @@ pub(crate) fn vortex_range(unit: TimeUnit) -> RangeInclusive<i64> {
     }
 }
 
-/// Whether the array has a timestamp after those that Vortex takes.
+/// Whether the array has a timestamp that Vortex does not take.
 pub(crate) fn beyond_vortex(array: &ArrayRef) -> bool {
     match array.data_type() {
         DataType::Timestamp(TimeUnit::Nanosecond, _) => false,
-        DataType::Timestamp(unit, _) => outside(array, i64::MIN, *vortex_range(*unit).end()).is_some(),
+        DataType::Timestamp(unit, _) => {
+            outside(array, *vortex_range(*unit).start(), *vortex_range(*unit).end()).is_some()
+        }
         DataType::Struct(_) => array.as_struct().columns().iter().any(beyond_vortex),
         DataType::List(_) => beyond_vortex(array.as_list::<i32>().values()),
         DataType::LargeList(_) => beyond_vortex(array.as_list::<i64>().values()),
@@ -41,7 +44,8 @@ pub(crate) fn out_of_range(array: &ArrayRef) -> Option<String> {
     match array.data_type() {
         DataType::Timestamp(unit, _) => {
             let end = (LAST_SECOND + 1).checked_mul(per_second(*unit));
-            outside(array, *vortex_range(*unit).start(), end.map_or(i64::MAX, |end| end - 1))
+            let (first, last) = (*vortex_range(*unit).start(), end.map_or(i64::MAX, |end| end - 1));
+            outside(array, first, last).and_then(|_| outside(&infinity::without(array), first, last))
         }
         DataType::Time32(unit) | DataType::Time64(unit) => outside(array, 0, 86_400 * per_second(*unit) - 1),
         DataType::Struct(_) => array.as_struct().columns().iter().find_map(out_of_range),
@@ -99,7 +103,8 @@ mod tests {
     fn finds_values_at_both_ends() {
         let micros =
             |value: i64| -> ArrayRef { Arc::new(TimestampMicrosecondArray::from(vec![None, Some(0), Some(value)])) };
-        assert!(out_of_range(&micros(i64::MAX)).is_some());
+        assert!(out_of_range(&micros(i64::MAX - 1)).is_some());
+        assert!([i64::MAX, -i64::MAX].map(micros).iter().all(|end| out_of_range(end).is_none() && beyond_vortex(end)));
         assert!(out_of_range(&micros(i64::MIN)).is_some());
         assert!(out_of_range(&micros(LAST_SECOND * 1_000_000 + 999_999)).is_none());
         assert!(out_of_range(&micros((LAST_SECOND + 1) * 1_000_000)).is_some());

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::{DataType, Int64Type, Schema};
 use arrow::row::{RowConverter, Rows, SortField};
-use arrow::util::display::array_value_to_string;
+use arrow::util::display::FormatOptions;
 use xxhash_rust::xxh64::xxh64;
 
 use super::spec::KeySpec;
@@ -152,7 +152,10 @@ impl KeyEncoder {
 
     /// A key for people, for example `(7, EU)`.
     pub(crate) fn describe(&self, key: Key<'_>) -> String {
-        let shown = |column: &ArrayRef| array_value_to_string(column, 0).unwrap_or_else(|_| "?".to_owned());
+        let shown = |column: &ArrayRef| {
+            ancho_types::infinity::formatter(column, &FormatOptions::new())
+                .map_or_else(|_| "?".to_owned(), |texts| texts.value(0).to_string())
+        };
         let values: Vec<String> = self.decode(&[key]).unwrap_or_default().iter().map(shown).collect();
         format!("({})", values.join(", "))
     }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use arrow::array::{
     Array, ArrayRef, AsArray, FixedSizeListArray, GenericListArray, OffsetSizeTrait, StructArray, new_null_array,
 };
-use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 use arrow::error::{ArrowError, Result as ArrowResult};
 
 use super::table_schema::relabel;
+use crate::format::intervals;
 
 /// Values of an older form of a field in its newer form.
 pub(crate) fn adapt(array: &ArrayRef, to: &Field) -> ArrowResult<ArrayRef> {
@@ -37,10 +37,12 @@ pub(crate) fn adapt(array: &ArrayRef, to: &Field) -> ArrowResult<ArrayRef> {
         (DataType::Int64, DataType::Timestamp(_, zone)) => {
             adapt(&relabel(array, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))?, to)?
         }
+        (from @ DataType::Struct(_), DataType::Interval(_)) => intervals::from_structs(array.as_struct())
+            .ok_or_else(|| ArrowError::CastError(format!("values of type {from} cannot be read as intervals")))?,
         (from, to) if from.is_nested() || to.is_nested() => {
             return Err(ArrowError::CastError(format!("values of type {from} cannot be read as {to}")));
         }
-        (_, to) => cast_with_options(array, to, &CastOptions { safe: false, ..CastOptions::default() })?,
+        (_, to) => ancho_types::infinity::cast(array, to)?,
     })
 }
 

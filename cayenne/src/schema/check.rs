@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use ancho_types::{Unstorable, try_for_each_field, unstorable};
+use ancho_types::{INTERVAL, Unstorable, try_for_each_field, unstorable};
 use arrow::datatypes::{DataType, Field, Fields, Schema};
 use vortex::arrow::ArrowSessionExt;
 use vortex::scalar::{PValue, Scalar, ScalarValue};
@@ -21,10 +21,10 @@ pub fn check_schema(schema: &Schema) -> Result<()> {
         return Err(Error::BadSchema { detail: "a table needs at least one column".to_owned() });
     }
     check_names(schema.fields(), "")?;
-    schema.fields().iter().try_for_each(|field| check_column(field))
+    schema.fields().iter().filter(|field| *field.data_type() != INTERVAL).try_for_each(|field| check_column(field))
 }
 
-/// Refuses a column that cannot be stored without loss.
+/// Refuses a column whose type the file format lacks.
 pub(crate) fn check_column(field: &Field) -> Result<()> {
     try_for_each_field(field, check_field)
 }
@@ -107,7 +107,8 @@ mod tests {
         let run_ends = Arc::new(Field::new("run_ends", DataType::Int32, false));
         let values = Arc::new(Field::new("values", DataType::Utf8, true));
         for data_type in [
-            DataType::Interval(IntervalUnit::MonthDayNano),
+            DataType::Interval(IntervalUnit::DayTime),
+            DataType::new_list(INTERVAL, true),
             DataType::Duration(TimeUnit::Second),
             DataType::FixedSizeBinary(16),
             DataType::Union(UnionFields::empty(), arrow::datatypes::UnionMode::Dense),

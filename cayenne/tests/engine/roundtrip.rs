@@ -391,7 +391,7 @@ async fn instants_beyond_the_calendar_are_refused_by_column() {
     let dir = TempDir::new().unwrap();
     let partition = create(dir.path(), Arc::clone(&schema));
     let mut writer = partition.begin_write(uuid::Uuid::new_v4(), WriteMode::Append).await.unwrap();
-    let column = TimestampMicrosecondArray::from(vec![0, i64::MAX]);
+    let column = TimestampMicrosecondArray::from(vec![0, i64::MAX - 1]);
     let batch = RecordBatch::try_new(schema, vec![Arc::new(column)]).unwrap();
     let error = writer.write(batch).await.unwrap_err();
     assert!(matches!(&error, Error::ValueOutOfRange { column, .. } if column == "at"), "{error}");

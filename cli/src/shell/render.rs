@@ -1,7 +1,7 @@
 //! Rows as a table for people, as CSV, or as JSON lines.
 use std::io::Write;
 
-use ancho_common::{csv::FieldWriter, error::Error};
+use ancho_common::{calendar::infinity, csv::FieldWriter, error::Error};
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Schema, SchemaRef},
@@ -204,7 +204,7 @@ fn options(null: &'static str) -> FormatOptions<'static> {
 }
 
 fn formatters<'b>(batch: &'b RecordBatch, options: &'b FormatOptions<'b>) -> anyhow::Result<Vec<ArrayFormatter<'b>>> {
-    let formatters = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), options));
+    let formatters = batch.columns().iter().map(|column| infinity::formatter(column.as_ref(), options));
     Ok(formatters.collect::<Result<Vec<_>, _>>().map_err(|e| Error::internal(format!("show the rows: {e}")))?)
 }
 

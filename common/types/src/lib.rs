@@ -3,6 +3,8 @@
 //! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine.
 
 pub mod digits;
+#[doc(hidden)]
+pub mod infinity;
 pub mod key_filter;
 pub mod measure;
 mod roles;
@@ -17,5 +19,7 @@ pub use roles::{
 };
 #[doc(hidden)]
 pub use roles::{is_text, value_type};
+#[doc(hidden)]
+pub use storable::INTERVAL;
 pub use storable::{Unstorable, try_for_each_field, unstorable};
 pub use widen::{Widening, widening};

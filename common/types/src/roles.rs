@@ -46,7 +46,7 @@ pub fn is_time_type(data_type: &DataType) -> bool {
 /// Whether rows can be sorted by values of a type when files are rewritten.
 #[must_use]
 pub fn is_sort_type(data_type: &DataType) -> bool {
-    !data_type.is_nested()
+    !data_type.is_nested() && !matches!(data_type, DataType::Interval(_))
 }
 
 /// Whether rows can be looked up by values of a type in a secondary index.
@@ -54,7 +54,7 @@ pub fn is_sort_type(data_type: &DataType) -> bool {
 pub fn is_index_type(data_type: &DataType) -> bool {
     match data_type {
         DataType::Dictionary(_, values) => is_index_type(values),
-        DataType::Null => false,
+        DataType::Null | DataType::Interval(_) => false,
         other => !other.is_nested(),
     }
 }

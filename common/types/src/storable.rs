@@ -1,11 +1,15 @@
 //! Which column types a scan returns with the same type and values as were written.
 
 use arrow::array::timezone::Tz;
-use arrow::datatypes::{DataType, Field, TimeUnit};
+use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 const EXTENSION_NAME: &str = "ARROW:extension:name";
 /// Extension types that files would give back as another type.
 const EXTENSIONS: [&str; 2] = ["arrow.parquet.variant", "arrow.uuid"];
+
+/// SQL's `INTERVAL`. A whole column can have it, although [`unstorable`] reports it: loads convert all intervals.
+#[doc(hidden)]
+pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 /// Why a field cannot be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    calendar::instants::is_utc,
+    calendar::{infinity, instants::is_utc},
     error::{Error, Result},
     literals,
     postgres::PgType,
@@ -263,8 +263,7 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
     if is_text(given.data_type()) && literals::has_text_form(wanted) {
         return literals::read(given, wanted, false, |_, _| None).map_err(|error| ArrowError::CastError(error.message));
     }
-    let strict = CastOptions { safe: false, ..CastOptions::default() };
-    let fitted = cast_with_options(given, wanted, &strict)?;
+    let fitted = infinity::cast(given, wanted)?;
     // Text is read by the rules of SQL, a float is the nearest one, NULL is NULL: these need not come back as the same.
     if is_text(given.data_type())
         || given.data_type().is_null()
@@ -272,7 +271,7 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
     {
         return Ok(fitted);
     }
-    let back = cast_with_options(&fitted, given.data_type(), &strict)?;
+    let back = infinity::cast(&fitted, given.data_type())?;
     if back.to_data() == given.to_data() {
         return Ok(fitted);
     }

@@ -79,13 +79,17 @@ pub async fn create_request(
         if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
     let traced = ancho_sql::logical::text_types::declared::of_columns(&input);
     let input = result_types::resolve(input, session)?;
+    let action = sql_type_action(&params)?;
+    let keeps_intervals = action == UnsupportedTypeAction::Error;
+    let input = if keeps_intervals { result_types::without_durations(input)? } else { input };
     let declared = arrow_types::put_back(&time_zone::stored(input.schema().as_arrow(), session), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
     {
         let text = format!("column {name} is there more than once; name the columns that the table is to have");
         return Err(Error::invalid(text).with(Condition::DuplicateColumn));
     }
-    let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
+    let schema = stored_schema(&declared, has_query);
+    let schema = if keeps_intervals { schema } else { with_storable_types(&schema, action)? };
     let schema = super::text_columns::all_marked(session, &declarations.with_not_null(&schema), &text_types)?;
     let schema = super::text_columns::all_declared(session, &schema, &written, &traced)?;
     let primary_key = primary_key(&create.constraints, &schema)?;

@@ -149,6 +149,7 @@ fn sql_type(data_type: &DataType) -> Option<String> {
         | DataType::Utf8View
         | DataType::Binary
         | DataType::Date32
+        | DataType::Interval(_)
         | DataType::Time64(TimeUnit::Nanosecond) => Some(type_name(data_type)),
         integer if integer.is_integer() => Some(type_name(integer)),
         DataType::Float32 => Some("REAL".to_owned()),

@@ -12,7 +12,7 @@ use ancho_planner::{
     attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
     refusal::PlanResult,
 };
-use arrow::{array::RecordBatch, util::display::array_value_to_string};
+use arrow::{array::RecordBatch, util::display::FormatOptions};
 use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
@@ -221,7 +221,9 @@ fn check_violation(table: &Table, name: &str, condition: &str, constraint: &Cons
 /// The first of `rows` has the value that is repeated.
 fn unique_violation(table: &str, name: &str, columns: &[String], rows: &RecordBatch) -> Error {
     let shown = |column: &String| {
-        let value = rows.column_by_name(column).and_then(|array| array_value_to_string(array, 0).ok());
+        let value = rows.column_by_name(column).and_then(|array| {
+            Some(ancho_common::calendar::infinity::formatter(array, &FormatOptions::new()).ok()?.value(0).to_string())
+        });
         value.unwrap_or_default().chars().take(SHOWN_CHARS).collect::<String>()
     };
     let values: Vec<String> = columns.iter().map(shown).collect();

@@ -9,15 +9,19 @@ use vortex::arrow::ArrowSessionExt;
 use vortex::dtype::DType;
 use vortex::error::VortexResult;
 
+use crate::format::intervals;
 use crate::format::session::read_session;
 
 /// Whether chunks of this type can stay encoded.
 pub(super) fn is_flat(data_type: &DataType) -> bool {
     !data_type.is_nested()
-        && !matches!(data_type, DataType::Dictionary(..) | DataType::RunEndEncoded(..) | DataType::Null)
+        && !matches!(
+            data_type,
+            DataType::Dictionary(..) | DataType::RunEndEncoded(..) | DataType::Null | DataType::Interval(_)
+        )
 }
 
-/// The values in the type that they were written with. Late timestamps stay integers until they are adapted.
+/// The values in the type that they were written with. Late timestamps and intervals stay integers until they are adapted.
 pub(super) fn decode(array: Encoded, written: &Field) -> VortexResult<ArrayRef> {
     let (session, target) = (read_session(), as_stored(written, array.dtype()).with_nullable(true));
     session.arrow().execute_arrow(array, Some(&target), &mut session.create_execution_ctx())
@@ -26,6 +30,7 @@ pub(super) fn decode(array: Encoded, written: &Field) -> VortexResult<ArrayRef> 
 fn as_stored(written: &Field, dtype: &DType) -> Field {
     let data_type = match (written.data_type(), dtype) {
         (DataType::Timestamp(..), DType::Primitive(..)) => DataType::Int64,
+        (DataType::Interval(_), _) => DataType::Struct(intervals::fields()),
         (DataType::Struct(fields), DType::Struct(stored, _)) => DataType::Struct(
             fields.iter().zip(stored.fields()).map(|(field, dtype)| as_stored(field, &dtype)).collect(),
         ),

@@ -2,7 +2,7 @@
 use arrow::{
     array::{Array, RecordBatch},
     error::ArrowError,
-    util::display::{ArrayFormatter, FormatOptions},
+    util::display::FormatOptions,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
@@ -29,7 +29,7 @@ impl Fingerprint {
             let unprintable = |e: ArrowError| Error::invalid(format!("a parameter has no text form: {e}"));
             let options = FormatOptions::new().with_display_error(false);
             for column in rows.columns() {
-                let values = ArrayFormatter::try_new(column.as_ref(), &options).map_err(unprintable)?;
+                let values = ancho_types::infinity::formatter(column.as_ref(), &options).map_err(unprintable)?;
                 let nulls = column.logical_nulls();
                 for row in 0..rows.num_rows() {
                     if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {

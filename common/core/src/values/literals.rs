@@ -126,7 +126,11 @@ fn column(values: Vec<Element>, to: &DataType, respell: Respell) -> Result<Array
             Element::Array(_) => Err(mismatch("another array")),
         };
         let texts: ArrayRef = Arc::new(values.into_iter().map(text).collect::<Result<StringArray>>()?);
-        return if to.is_binary() { read(&texts, to, false, respell) } else { cast(&texts, to) };
+        return if to.is_binary() {
+            read(&texts, to, false, respell)
+        } else {
+            Ok(ancho_types::infinity::cast(&texts, to)?)
+        };
     };
     let valid: NullBuffer = values.iter().map(|value| *value != Element::Null).collect();
     let (mut lengths, mut items) = (Vec::new(), Vec::new());

@@ -4,12 +4,12 @@
 //! Cayenne also rejects fixed-size lists without items, and time zones that its file format does not know.
 use std::collections::HashSet;
 
+#[doc(hidden)]
+pub use ancho_types::{INTERVAL, is_text, value_type};
 pub use ancho_types::{
     MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_key_type, is_sort_type, is_time_type,
 };
 use ancho_types::{Unstorable, try_for_each_field, unstorable};
-#[doc(hidden)]
-pub use ancho_types::{is_text, value_type};
 use arrow::datatypes::{DataType, Field, Fields, Schema};
 
 use crate::{
@@ -27,10 +27,10 @@ pub fn check(schema: &Schema) -> Result<()> {
     }
     check_names(schema.fields(), "")?;
     row_ids::check_names(schema)?;
-    schema.fields().iter().try_for_each(|field| check_column(field))
+    schema.fields().iter().filter(|field| *field.data_type() != INTERVAL).try_for_each(|field| check_column(field))
 }
 
-/// As [`check`], of one column.
+/// As [`check`], of one column, but it also refuses an `INTERVAL`: loads and `unsupported_type_action` convert those.
 ///
 /// # Errors
 /// As [`check`].
@@ -71,7 +71,9 @@ fn advice(reason: Unstorable<'_>) -> &'static str {
         Unstorable::DictionaryKey => "use dictionary keys of 32 or 64 bits",
         Unstorable::DictionaryValue => "use a dictionary of texts, binaries or integers, or the plain type",
         Unstorable::FixedSizeBinary => "use BYTEA (Arrow: Binary)",
-        Unstorable::Interval => "store the number of months, days or microseconds as BIGINT",
+        Unstorable::Interval => {
+            "store the number of months, days or microseconds as BIGINT, or declare a plain INTERVAL column in SQL"
+        }
         Unstorable::Duration => "store the number of seconds or smaller units as BIGINT",
         Unstorable::Map => "use a list of structs",
         Unstorable::Other => "use another type",

@@ -5,12 +5,7 @@ use ancho_core::{
     error::{Error, Result},
     source::CsvDialect,
 };
-use arrow::{
-    datatypes::DataType,
-    error::ArrowError,
-    record_batch::RecordBatch,
-    util::display::{ArrayFormatter, FormatOptions},
-};
+use arrow::{datatypes::DataType, error::ArrowError, record_batch::RecordBatch, util::display::FormatOptions};
 
 /// What the characters mean.
 pub(super) struct CsvLines {
@@ -65,7 +60,8 @@ impl CsvLines {
             )));
         }
         let options = FormatOptions::default().with_display_error(false);
-        let columns = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), &options));
+        let columns =
+            batch.columns().iter().map(|column| ancho_core::calendar::infinity::formatter(column.as_ref(), &options));
         let columns = columns.collect::<Result<Vec<_>, ArrowError>>()?;
         // Of dictionaries the value counts, and columns of type Null have no bitmap of their own.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();

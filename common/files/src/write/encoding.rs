@@ -5,11 +5,7 @@ use ancho_core::{
     error::{Error, Result},
     source::{Format, ReadOptions},
 };
-use arrow::{
-    compute::{CastOptions, cast_with_options},
-    datatypes::SchemaRef,
-    record_batch::RecordBatch,
-};
+use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use bytes::Bytes;
 use datafusion::{error::DataFusionError, execution::SendableRecordBatchStream};
 use futures::{
@@ -135,13 +131,12 @@ fn not_parquet(error: ParquetError) -> Error {
 
 /// The rows with the names and types of the file.
 fn in_columns(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
-    let never_null = CastOptions { safe: false, ..CastOptions::default() };
     let columns = batch
         .columns()
         .iter()
         .zip(schema.fields())
         .map(|(column, field)| {
-            cast_with_options(column, field.data_type(), &never_null).map_err(|e| {
+            ancho_core::calendar::infinity::cast(column, field.data_type()).map_err(|e| {
                 Error::out_of_range(format!("column {} cannot be written as {}: {e}", field.name(), field.data_type()))
             })
         })

@@ -4,7 +4,10 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    calendar::infinity,
+    error::{Error, Result},
+};
 use arrow::{
     array::{Array, AsArray, Float64Array},
     compute::cast,
@@ -27,16 +30,16 @@ pub(super) fn check(schema: &Schema) -> Result<()> {
 
 /// Appends the rows.
 pub(super) fn rows(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
-    let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(Floats));
+    let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(NonFinite));
     let written = builder.build::<_, LineDelimited>(out).write(batch);
     written.map_err(|e| Error::unsupported(format!("these columns cannot be written as JSON: {e}")))
 }
 
 /// Writes NaN and the infinities as strings, as PostgreSQL does. Arrow would write `null`.
 #[derive(Debug)]
-struct Floats;
+struct NonFinite;
 
-impl EncoderFactory for Floats {
+impl EncoderFactory for NonFinite {
     fn make_default_encoder<'a>(
         &self,
         field: &'a FieldRef,
@@ -44,12 +47,30 @@ impl EncoderFactory for Floats {
         _: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
         static PLAIN: LazyLock<EncoderOptions> = LazyLock::new(EncoderOptions::default);
+        if let Some(signs) = infinity::signs(array) {
+            let encoder = TimeEncoder { signs, finite: make_encoder(field, array, &PLAIN)? };
+            return Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())));
+        }
         if !array.data_type().is_floating() {
             return Ok(None);
         }
         let values = cast(array, &DataType::Float64)?.as_primitive::<Float64Type>().clone();
         let encoder = FloatEncoder { values, finite: make_encoder(field, array, &PLAIN)? };
         Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())))
+    }
+}
+
+struct TimeEncoder<'a> {
+    signs: Vec<i64>,
+    finite: NullableEncoder<'a>,
+}
+
+impl Encoder for TimeEncoder<'_> {
+    fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
+        match self.signs[row] {
+            0 => self.finite.encode(row, out),
+            sign => out.extend(["\"", infinity::text(sign), "\""].into_iter().flat_map(str::bytes)),
+        }
     }
 }
 

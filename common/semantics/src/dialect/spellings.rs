@@ -2,9 +2,13 @@
 //! report is known.
 //!
 //! `TRY_CAST` would make NULL of them. So a string is normalized before it is cast.
-use std::{borrow::Cow, sync::Arc};
+use std::{
+    borrow::Cow,
+    sync::{Arc, LazyLock},
+};
 
 use ancho_core::{
+    calendar::written_dates::{self, digits, padded},
     expressions::{changed, columns_of},
     postgres::interval_with_units,
 };
@@ -19,7 +23,7 @@ use datafusion::{
     logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
 };
 
-use super::time::{written_dates, written_intervals};
+use super::time::written_intervals;
 
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
@@ -47,9 +51,9 @@ impl Kind {
     pub(super) fn normalize(self, text: &str) -> Option<String> {
         let trimmed = text.trim();
         let respelled = match self {
-            Self::Time => time(trimmed),
-            Self::WrittenTime => written_dates::respell(trimmed, false).or_else(|| time(trimmed)),
-            Self::WrittenInstant => written_dates::respell(trimmed, true).or_else(|| time(trimmed)),
+            Self::Time => padded(trimmed),
+            Self::WrittenTime => written_dates::respell(trimmed, false).or_else(|| padded(trimmed)),
+            Self::WrittenInstant => written_dates::respell(trimmed, true).or_else(|| padded(trimmed)),
             Self::WrittenInterval => written_intervals::respell(trimmed).or_else(|| Self::Interval.normalize(trimmed)),
             Self::Decimal => decimal(trimmed),
             Self::Interval => interval_with_units(trimmed),
@@ -69,6 +73,10 @@ impl Kind {
     }
 
     fn function(self) -> Arc<ScalarUDF> {
+        Arc::clone(&FUNCTIONS[self as usize])
+    }
+
+    fn new_function(self) -> Arc<ScalarUDF> {
         let name = self.function_name();
         let invoke = move |args: &[ColumnarValue]| {
             let arrays = ColumnarValue::values_to_arrays(args)?;
@@ -97,28 +105,6 @@ impl Kind {
 /// The spelling that Arrow reads of a value of this type, if it is another one.
 pub(super) fn respell(text: &str, data_type: &DataType) -> Option<String> {
     Kind::of(data_type)?.normalize(text)
-}
-
-/// The digits that a string starts with, if there are so many, and the rest.
-fn digits(text: &str, least: usize, most: usize) -> Option<(&str, &str)> {
-    let count = text.bytes().take_while(u8::is_ascii_digit).count();
-    (least..=most).contains(&count).then(|| text.split_at(count))
-}
-
-/// `2024/1/5 9:00` is `2024-01-05 09:00:00`.
-fn time(text: &str) -> Option<String> {
-    let (year, rest) = digits(text, 4, 4)?;
-    let (month, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
-    let (day, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
-    let is_usual = month.len() + day.len() == 4 && !text[..10].contains('/');
-    if rest.is_empty() {
-        return (!is_usual).then(|| format!("{year}-{month:0>2}-{day:0>2}"));
-    }
-    let (hour, rest) = digits(rest.strip_prefix([' ', 'T'])?, 1, 2)?;
-    let (minute, rest) = digits(rest.strip_prefix(':')?, 2, 2)?;
-    let seconds = if rest.starts_with(':') { "" } else { ":00" };
-    (!is_usual || hour.len() < 2 || !seconds.is_empty())
-        .then(|| format!("{year}-{month:0>2}-{day:0>2} {hour:0>2}:{minute}{seconds}{rest}"))
 }
 
 /// `1.5e-3` is `0.0015`.
@@ -159,10 +145,14 @@ pub fn interval_with_time(text: &str) -> Option<String> {
     interval_with_units(text)
 }
 
-pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+/// In the order of [`Kind`]. Each is made once, since two calls are equal only if they share it.
+static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 6]> = LazyLock::new(|| {
     [Kind::Time, Kind::Decimal, Kind::Interval, Kind::WrittenTime, Kind::WrittenInstant, Kind::WrittenInterval]
-        .map(Kind::function)
-        .into()
+        .map(Kind::new_function)
+});
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    FUNCTIONS.to_vec()
 }
 
 /// The rule. It runs once strings are cast to the types that they meet.

@@ -85,6 +85,9 @@ impl ScalarUDFImpl for DatePart {
         if let Some(parts) = super::date_kernels::parts(&arguments) {
             return Ok(parts);
         }
+        if let Some(times) = arguments.args.get(1) {
+            ancho_core::calendar::infinity::refuse(&times.to_array(1)?)?;
+        }
         crate::dialect::time::extract::of_interval(&arguments)
             .or_else(|| crate::dialect::time::extract::of_era(&arguments))
             .unwrap_or_else(|| self.engine.invoke_with_args(arguments))

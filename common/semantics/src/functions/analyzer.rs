@@ -6,6 +6,7 @@ use ancho_core::limits::bounded::CheckValueSizes;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
     config::ConfigOptions,
+    datasource::TableProvider,
     error::Result,
     logical_expr::LogicalPlan,
     optimizer::{
@@ -38,11 +39,21 @@ pub fn coercing() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// The rules that rely on those types.
 #[must_use]
 pub fn typed() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    typed_for(|_, _| false)
+}
+
+/// The same, given which columns of a table may have infinite dates or timestamps.
+#[doc(hidden)]
+#[must_use]
+pub fn typed_for(
+    may_be_infinite: fn(&Arc<dyn TableProvider>, usize) -> bool,
+) -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     vec![
         Arc::new(EachNode("ancho_normalize_strings", dialect::spellings::analyze)),
         Arc::new(EachNode("exact_timestamp_comparisons", dialect::time::comparisons::analyze)),
         Arc::new(EachNode("ancho_local_sums", dialect::time::local_sums::analyze)),
         Arc::new(EachNode("ancho_day_numbers", dialect::time::days::analyze)),
+        Arc::new(dialect::time::infinite_operands::InfiniteOperands(may_be_infinite)),
         Arc::new(EachNode("choose_intervals_by_length", dialect::time::interval_choices::analyze)),
         Arc::new(EachNode("ancho_fence_arguments", workarounds::functions::fence_arguments)),
         Arc::new(EachNode("float_comparisons", dialect::floats::comparisons::analyze)),

@@ -1,8 +1,9 @@
-//! `date_diff`, the `date_sub` of three arguments, and `last_day`, with DuckDB's meanings.
+//! `date_diff`, the `date_sub` of three arguments, `last_day` and `isfinite`, with DuckDB's meanings.
 use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
+        infinity,
         instants::{DAY, SECOND, datetime, is_utc, nanoseconds, nanoseconds_of, ticks, zone_of},
         offsets::{offset_at, parse_zone},
     },
@@ -11,7 +12,7 @@ use ancho_core::{
 };
 use ancho_kernels::functions::intervals;
 use arrow::{
-    array::{Array, ArrayRef, Date32Array, Int64Array},
+    array::{Array, ArrayRef, BooleanArray, Date32Array, Int64Array},
     buffer::NullBuffer,
     datatypes::{DataType, Date32Type},
 };
@@ -29,7 +30,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     };
     let whole = |name| Scalar::new(name, DIFFERENCE, DataType::Int64, |a, _| differences(a, whole_units));
     let last = Scalar::new("last_day", &[Takes::Time], DataType::Date32, |a, _| last_day(&a[0]));
-    [crossed("date_diff"), crossed("datediff"), whole("date_sub"), whole("datesub"), last].map(Scalar::function).into()
+    let finite = Scalar::new("isfinite", &[Takes::Time], DataType::Boolean, |a, _| is_finite(&a[0]));
+    [crossed("date_diff"), crossed("datediff"), whole("date_sub"), whole("datesub"), last, finite]
+        .map(Scalar::function)
+        .into()
 }
 
 /// A unit of time, by its length.
@@ -95,6 +99,7 @@ impl Moment {
 }
 
 pub(super) fn moments(values: &ArrayRef) -> Result<Vec<Option<Moment>>> {
+    infinity::refuse(values)?;
     let (ticks, resolution) = ticks(values)?;
     let zone = zone_of(values.data_type()).as_deref().map(parse_zone).transpose()?;
     let moment = |ticks: i64| -> Result<Moment> {
@@ -171,6 +176,11 @@ fn whole_units(unit: Unit, start: Moment, end: Moment) -> i128 {
         Unit::Days(days) => (nanoseconds_of(end.local) - nanoseconds_of(start.local)) / nanoseconds(days, DAY),
         Unit::Nanoseconds(length) => (end.instant() - start.instant()) / i128::from(length),
     }
+}
+
+fn is_finite(values: &ArrayRef) -> Result<ArrayRef> {
+    let ((ticks, _), end) = (ticks(values)?, infinity::of(values.data_type()));
+    Ok(Arc::new(BooleanArray::from_unary(&ticks, |ticks: i64| end != Some(ticks.wrapping_abs()))))
 }
 
 fn last_day(values: &ArrayRef) -> Result<ArrayRef> {

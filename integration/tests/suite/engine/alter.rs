@@ -84,7 +84,7 @@ async fn refusals(client: &Client) -> anyhow::Result<()> {
         ("ALTER TABLE t ADD COLUMN amount INT", ErrorKind::AlreadyExists, "column amount"),
         ("ALTER TABLE t ADD COLUMN n INT NOT NULL", ErrorKind::Unsupported, "column n"),
         ("ALTER TABLE t ADD COLUMN n INT DEFAULT 'five'", ErrorKind::Invalid, "column n"),
-        ("ALTER TABLE t ADD COLUMN n INTERVAL", ErrorKind::Invalid, "column n"),
+        ("ALTER TABLE t ADD COLUMN n INTERVAL[]", ErrorKind::Invalid, "column n"),
         ("ALTER TABLE t RENAME COLUMN amount TO d", ErrorKind::AlreadyExists, "column d"),
         ("ALTER TABLE nothing ADD COLUMN n INT", ErrorKind::NotFound, "nothing"),
         ("ALTER TABLE t SET (cayenne_deletion_mode = 'key')", ErrorKind::Unsupported, "cayenne_deletion_mode"),

@@ -84,7 +84,7 @@ async fn odd_types(client: &Client) -> anyhow::Result<()> {
     let from_query = "CREATE TABLE j WITH (unsupported_type_action = 'string') AS SELECT INTERVAL '3 days' AS d";
     client.update(from_query).await?;
     ensure!(single_integer(&client.query("SELECT count(*) FROM j WHERE d LIKE '%3 days%'").await?)? == 1);
-    refused(client, "CREATE TABLE x (d INTERVAL)", ErrorKind::Invalid, "column d").await
+    refused(client, "CREATE TABLE x (d INTERVAL[])", ErrorKind::Invalid, "column d").await
 }
 
 async fn refusals(client: &Client) -> anyhow::Result<()> {

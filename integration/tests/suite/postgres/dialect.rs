@@ -19,7 +19,7 @@ use super::{
 };
 
 /// The names and types of the columns with the rows, or the SQLSTATE with the message.
-async fn answer(client: &Client, sql: &str) -> (String, String) {
+pub(super) async fn answer(client: &Client, sql: &str) -> (String, String) {
     let answered = async {
         let prepared = client.prepare(sql).await?;
         let columns =
@@ -40,7 +40,8 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
         let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
         oracle.batch_execute("SET timezone = 'UTC'").await?;
         let mut differences = Vec::new();
-        let statements = concat!(include_str!("dialect.sql"), include_str!("dialect_forms.sql"));
+        let statements =
+            concat!(include_str!("dialect.sql"), include_str!("dialect_forms.sql"), include_str!("intervals.sql"));
         for sql in statements.lines().filter(|line| !line.starts_with("--")) {
             let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
             if found != expected {
@@ -55,7 +56,7 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             "SELECT ROW(1, 2)",
             "SELECT json_each('{}')",
             "SELECT INTERVAL(0) '1.5 s'",
-            "CREATE TABLE spans (i INTERVAL)",
+            "CREATE TABLE spans (i INTERVAL[])",
             "SELECT k AS a, k AS b FROM docs GROUP BY a, ROLLUP (b)",
         ] {
             assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");

@@ -2,6 +2,7 @@
 mod catalog;
 mod dialect;
 pub(crate) mod harness;
+mod infinity;
 mod mistakes;
 mod numbers;
 mod port_limits;

@@ -13,7 +13,7 @@ const COLUMNS: &str = "(k INT NOT NULL, s TEXT, n DECIMAL(50,3), f FLOAT8, z TIM
 const ROWS: &str = "1\ta\\tb\\\\,\"\t-0.001\t1e+15\t0044-03-15 10:00:00.5+00 BC\t{\"a b\",NULL}\t\
     a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11\n2\t\t\\N\tNaN\t\\N\t{}\t\\N\n";
 
-async fn copy_in(client: &Client, sql: &str, data: &[u8]) -> Result<u64, tokio_postgres::Error> {
+pub(super) async fn copy_in(client: &Client, sql: &str, data: &[u8]) -> Result<u64, tokio_postgres::Error> {
     let mut sink = pin!(client.copy_in::<_, Bytes>(sql).await?);
     for chunk in data.chunks(1 << 20) {
         sink.send(Bytes::copy_from_slice(chunk)).await?;
@@ -21,7 +21,7 @@ async fn copy_in(client: &Client, sql: &str, data: &[u8]) -> Result<u64, tokio_p
     sink.finish().await
 }
 
-async fn copy_out(client: &Client, sql: &str) -> Result<Vec<u8>> {
+pub(super) async fn copy_out(client: &Client, sql: &str) -> Result<Vec<u8>> {
     Ok(client.copy_out(sql).await?.try_collect::<Vec<Bytes>>().await?.concat())
 }
 

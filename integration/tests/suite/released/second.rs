@@ -73,6 +73,8 @@ fn a_stored_table_spreads_only_after_finalizing() {
         fixture.sql("CREATE TABLE loaded AS SELECT * FROM indexed")?;
         fails_with(fixture.sql("ALTER TABLE loaded SET (spread = 'off')"), "version 3")?;
         fails_with(fixture.sql("ALTER TABLE indexed PARTITION BY (bucket(2, k))"), "version 3")?;
+        fails_with(fixture.sql("CREATE TABLE laps (took INTERVAL)"), "version 3")?;
+        fails_with(fixture.sql("ALTER TABLE loaded ADD COLUMN took INTERVAL"), "version 3")?;
         fixture.write("more/a.csv", &format!("k\n{}", "3\n".repeat(2000)))?;
         let spec =
             "datasets: [{name: dataset, from: 'file:///proc/self/cwd/more/a.csv', acceleration: {enabled: true}}]";

@@ -6,6 +6,7 @@ mod datasets;
 mod dialects;
 mod faults;
 mod full;
+mod intervals;
 mod mirroring;
 mod pinning;
 mod publishing;

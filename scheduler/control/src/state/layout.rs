@@ -74,6 +74,8 @@ pub(super) fn check_option_column(
     match schema.field_with_name(column) {
         Err(_) => Err(Error::invalid(format!("{} does not exist", place())).in_postgresql(Condition::UnknownColumn)),
         Ok(field) if !fits(field.data_type()) => {
+            let is_interval = matches!(field.data_type(), DataType::Interval(_));
+            let instead = if is_interval { "intervals are not supported there" } else { instead };
             Err(Error::invalid(format!("{} has type {}; {instead}", place(), field.data_type())))
         }
         Ok(_) => Ok(()),

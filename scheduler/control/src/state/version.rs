@@ -11,9 +11,11 @@
 //!
 //! Then add a sample to `integration/golden/`.
 use ancho_core::{
+    alter::ColumnChange,
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
+    storable::INTERVAL,
     table_options::{SPREAD, has_new_tuning, undo::UNDO_RETENTION},
 };
 
@@ -31,6 +33,12 @@ impl Command {
         match self {
             Self::Named { command, .. } => command.since(),
             Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {
+                ClusterVersion::V3
+            }
+            Self::CreateTable(table) if table.schema.0.fields().iter().any(|f| *f.data_type() == INTERVAL) => {
+                ClusterVersion::V3
+            }
+            Self::AlterColumns { change: ColumnChange::Add { column }, .. } if *column.data_type() == INTERVAL => {
                 ClusterVersion::V3
             }
             Self::AlterGeneration(_) | Self::Draw(_) => ClusterVersion::V3,

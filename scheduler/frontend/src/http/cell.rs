@@ -1,5 +1,5 @@
 //! One value as JSON or as a CSV field, by the table in [`render`](super::render).
-use ancho_core::csv::FieldWriter;
+use ancho_core::{calendar::infinity, csv::FieldWriter};
 use arrow::{
     array::{Array, AsArray, OffsetSizeTrait},
     datatypes::{DataType, Float16Type, Float32Type, Float64Type},
@@ -74,7 +74,7 @@ impl<'a> Cell<'a> {
             kind if kind.is_integer() || matches!(kind, DataType::Boolean | DataType::Null) => {
                 CellValue::Plain(ArrayFormatter::try_new(array, &options)?)
             }
-            _ => CellValue::Quoted(ArrayFormatter::try_new(array, &options)?),
+            _ => CellValue::Quoted(infinity::formatter(array, &options)?),
         };
         Ok(Self { array, value })
     }

@@ -4,10 +4,12 @@
 //! of them. A value that does not fit its parameter is an error, never NULL and never rounded to a whole number.
 use std::sync::Arc;
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    calendar::infinity,
+    error::{Error, Result},
+};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray, new_null_array},
-    compute::{CastOptions, cast_with_options},
     datatypes::{DataType, Field, Schema},
 };
 use serde_json::Value;
@@ -72,8 +74,7 @@ fn to_array(value: &Value, target: &DataType) -> Result<ArrayRef, String> {
     if exact.data_type().is_numeric() {
         return Ok(fit(&exact, target).unwrap_or(exact));
     }
-    cast_with_options(&given, target, &CastOptions { safe: false, ..CastOptions::default() })
-        .map_err(|e| format!("{value} does not fit {target}: {e}"))
+    infinity::cast(&given, target).map_err(|e| format!("{value} does not fit {target}: {e}"))
 }
 
 #[cfg(test)]

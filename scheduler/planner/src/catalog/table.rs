@@ -182,6 +182,17 @@ fn statistics(table: &Table, rows: u64, projection: Option<&Vec<usize>>) -> Stat
     }
 }
 
+/// Whether the bounds of a column of times are infinite, or not known.
+pub(crate) fn may_be_infinite(table: &Table, column: usize) -> bool {
+    let Some((summary, field)) = table.columns.get(column).zip(table.schema.0.fields().get(column)) else {
+        return false;
+    };
+    [&summary.min, &summary.max].into_iter().any(|bound| match bound.as_deref() {
+        None => table.rows() > 0 && summary.nulls != Some(table.rows()),
+        known => ancho_common::calendar::infinity::is_bound(known, field.data_type()),
+    })
+}
+
 fn column_statistics(summary: Option<&ColumnSummary>, data_type: &DataType) -> ColumnStatistics {
     let Some(summary) = summary else { return ColumnStatistics::new_unknown() };
     let bound = |text: &Option<String>| -> Precision<ScalarValue> {

@@ -9,6 +9,7 @@ pub mod distinct;
 mod exchanges;
 pub mod hints;
 pub mod hot_keys;
+mod infinite_columns;
 pub mod join_distribution;
 pub mod join_filters;
 pub mod join_selection;

@@ -10,7 +10,7 @@ use ancho_semantics::dialect::time::distant::is_distant;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::ScalarValue;
 
-use crate::catalog::scope::Scope;
+use crate::catalog::{scope::Scope, table::may_be_infinite};
 
 /// A query is planned again once a table has grown or shrunk by this factor, and by these rows more.
 const DRIFT: (u64, u64) = (2, 1000);
@@ -81,13 +81,15 @@ fn are_similar(then: &Table, now: &Table) -> bool {
     let mut types = now.schema.0.fields().iter().map(|field| field.data_type()).enumerate();
     then.rows().max(now.rows()) <= DRIFT.0 * then.rows().min(now.rows()) + DRIFT.1
         && types.all(|(column, data_type)| {
-            !data_type.is_temporal()
+            let is_alike = !data_type.is_temporal()
                 || then.columns.get(column) == now.columns.get(column)
-                || has_distant_values(then, column, data_type) == has_distant_values(now, column, data_type)
+                || has_distant_values(then, column, data_type) == has_distant_values(now, column, data_type);
+            let may_have_times = data_type.is_temporal() || data_type.is_nested();
+            is_alike && (!may_have_times || !may_be_infinite(now, column) || may_be_infinite(then, column))
         })
 }
 
-/// Expressions over such a column are planned in microseconds. No other statistic affects a logical plan's result.
+/// Expressions over such a column are planned in microseconds.
 fn has_distant_values(table: &Table, column: usize, data_type: &DataType) -> bool {
     let bounds = table.columns.get(column).into_iter().flat_map(|summary| [&summary.min, &summary.max]);
     bounds

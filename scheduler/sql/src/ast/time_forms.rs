@@ -2,12 +2,13 @@
 use std::{mem, ops::ControlFlow};
 
 use ancho_core::{
+    calendar::written_dates,
     dialect::folded,
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_semantics::dialect::{
     spellings::{interval_with_time, respell_time},
-    time::{distant::is_distant, untyped, written_dates, written_intervals, zones},
+    time::{distant::is_distant, untyped, written_intervals, zones},
 };
 use arrow::{compute::kernels::cast_utils::Parser, datatypes::Date32Type};
 use datafusion::logical_expr::sqlparser::ast::{

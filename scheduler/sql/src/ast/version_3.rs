@@ -10,9 +10,9 @@ use crate::syntax::function_name;
 const PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
 #[rustfmt::skip]
 const FUNCTIONS: &[&str] = &[
-    "age", "array_lower", "array_upper", "col_description", "current_schemas", "format", "format_type", "make_interval",
-    "make_timestamp", "obj_description", "parse_ident", "quote_ident", "regexp_split_to_array", "regexp_substr",
-    "set_config", "to_jsonb", "to_number", "width_bucket",
+    "age", "array_lower", "array_upper", "col_description", "current_schemas", "format", "format_type", "isfinite",
+    "make_interval", "make_timestamp", "obj_description", "parse_ident", "quote_ident", "regexp_split_to_array",
+    "regexp_substr", "set_config", "to_jsonb", "to_number", "width_bucket",
 ];
 
 /// The first of them in SQL that the passes over queries have not rewritten yet.

@@ -41,7 +41,8 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
     let own = type_of(value, schema);
     Ok(match name.as_str() {
         "sum" if own == DataType::Int64 => total(&call, "sum", |value| addend(value, &own))?,
-        "sum" if own == DataType::Float32 => cast(call, own),
+        "sum" if own == DataType::Float32 => cast(total(&call, "sum", |value| value)?, own),
+        "count" | "sum" => total(&call, &name, |value| value)?,
         "avg" if is_exact(&own) => {
             let sum = total(&call, "sum", |value| addend(value, &own))?;
             Function::DivideNumeric.call(vec![sum, total(&call, "count", |value| value)?])
@@ -112,7 +113,7 @@ fn spread(call: &Expr, name: &str, own: &DataType) -> Result<Expr> {
     Ok(function.call(vec![count, degrees, sum, squares]))
 }
 
-/// Another aggregate of the same rows.
+/// A sum or a count of the same rows.
 fn total(call: &Expr, name: &str, argument: impl FnOnce(Expr) -> Expr) -> Result<Expr> {
     let mut call = call.clone();
     match &mut call {
@@ -123,7 +124,7 @@ fn total(call: &Expr, name: &str, argument: impl FnOnce(Expr) -> Expr) -> Result
     if let Some((_, value)) = name_and_value(&mut call) {
         replace(value, argument);
     }
-    // The name of a call leaves out its casts, so it could be that of another one in the statement.
+    // The name of a call leaves out its casts, so a part of an average could be named like another call.
     let mut casts = Vec::new();
     call.apply(|part| {
         if let Expr::Cast(to) = part {

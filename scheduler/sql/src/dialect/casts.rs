@@ -2,13 +2,17 @@
 use std::sync::Arc;
 
 use ancho_core::{
+    calendar::infinity,
     dialect::{Declared, NUMERIC, SqlDialect},
     postgres::{Base, PgType},
 };
-use ancho_semantics::functions::postgresql::{Function, without_offset};
+use ancho_semantics::{
+    dialect::time::infinite_functions::Operation,
+    functions::postgresql::{Function, without_offset},
+};
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use datafusion::{
-    common::{DFSchema, ScalarValue},
+    common::DFSchema,
     error::Result,
     logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Projection, cast, lit},
 };
@@ -40,7 +44,7 @@ pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
         && unit < own
         && *unit < TimeUnit::Microsecond
     {
-        cast(rounded_ticks(value, *own, *unit), DataType::Timestamp(*unit, zone.clone()))
+        Operation::Round.call(cast(value, from.clone()), &DataType::Timestamp(*unit, zone.clone()))
     } else if let DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) = to
         && from.is_string()
     {
@@ -59,15 +63,6 @@ pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
     } else {
         value
     }
-}
-
-/// A timestamp as a number of coarser units. PostgreSQL rounds a tie away from the year 2000.
-fn rounded_ticks(value: Expr, from: TimeUnit, to: TimeUnit) -> Expr {
-    let digits = |unit: TimeUnit| 3 * unit as u32;
-    let origin = |unit: TimeUnit| lit(946_684_800 * 10_i64.pow(digits(unit)));
-    let factor = lit(ScalarValue::Decimal128(Some(1), 9, (digits(from) - digits(to)) as i8));
-    let ticks = (cast(cast(value, DataType::Int64), WHOLE) - origin(from)) * factor;
-    cast(cast(ticks, WHOLE), DataType::Int64) + origin(to)
 }
 
 /// An array type says nothing about dimensions, so a cast keeps those of its operand.
@@ -103,6 +98,12 @@ pub(super) fn declared(value: &Expr, schema: &DFSchema) -> Option<Declared> {
 /// A cast that a statement has.
 pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
     let (from, to) = (type_of(&written.expr, schema), written.field.data_type().clone());
+    // Nanoseconds would add no digit, and hold neither distant nor infinite values.
+    if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = &to
+        && (infinity::of(&from).is_some() || (from.is_string() && text_of(&written.expr).is_none()))
+    {
+        return explicit(Cast::new(written.expr, DataType::Timestamp(TimeUnit::Microsecond, zone.clone())), schema);
+    }
     // Without a precision, a number keeps its own scale.
     if to == NUMERIC {
         let digits =

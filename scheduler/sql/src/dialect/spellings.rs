@@ -128,7 +128,7 @@ fn of_type(data_type: &mut DataType) {
         DataType::Numeric(size @ ExactNumberInfo::None) | DataType::Decimal(size @ ExactNumberInfo::None) => {
             *size = ExactNumberInfo::PrecisionAndScale(76, NUMERIC_SCALE.into());
         }
-        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => of_type(element),
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => of_column(element),
         _ => {}
     }
 }

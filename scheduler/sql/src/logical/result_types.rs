@@ -5,7 +5,9 @@
 //! is known.
 use std::sync::Arc;
 
+use ancho_core::storable::INTERVAL;
 use ancho_semantics::workarounds::logical::simplify_expressions;
+use arrow::datatypes::DataType;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
@@ -24,16 +26,33 @@ pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
         return Ok(plan);
     }
     let folded = folded(&plan, session)?;
-    let (declared, actual) = (plan.schema(), folded.schema().fields());
-    if declared.fields().iter().zip(actual).all(|(declared, actual)| declared.data_type() == actual.data_type()) {
+    with_types(plan, &Vec::from_iter(folded.schema().fields().iter().map(|field| field.data_type().clone())))
+}
+
+/// The plan with its differences of timestamps as intervals, which a table can store.
+///
+/// # Errors
+/// The plan is not well typed.
+#[doc(hidden)]
+pub fn without_durations(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let types = Vec::from_iter(plan.schema().fields().iter().map(|field| match field.data_type() {
+        DataType::Duration(_) => INTERVAL,
+        other => other.clone(),
+    }));
+    with_types(plan, &types)
+}
+
+fn with_types(plan: LogicalPlan, types: &[DataType]) -> Result<LogicalPlan> {
+    let declared = plan.schema();
+    if declared.fields().iter().zip(types).all(|(declared, to)| declared.data_type() == to) {
         return Ok(plan);
     }
-    let columns = declared.iter().zip(actual).map(|((table, field), actual)| {
+    let columns = declared.iter().zip(types).map(|((table, field), to)| {
         let column = Expr::Column((table, field).into());
-        if field.data_type() == actual.data_type() {
+        if field.data_type() == to {
             column
         } else {
-            cast(column, actual.data_type().clone()).alias_qualified(table.cloned(), field.name())
+            cast(column, to.clone()).alias_qualified(table.cloned(), field.name())
         }
     });
     let columns = columns.collect();
@@ -75,7 +94,6 @@ fn may_change(plan: &LogicalPlan) -> Result<bool> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::DataType;
     use datafusion::prelude::SessionContext;
 
     use super::*;

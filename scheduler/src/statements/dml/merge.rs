@@ -195,6 +195,8 @@ pub(super) fn typed(value: &SqlExpr, data_type: &DataType) -> String {
             format!("arrow_cast({value}, '{}')", DataType::Timestamp(*unit, Some("+00:00".into())))
         }
         binary if binary.is_binary() => format!("CAST({value} AS BYTEA)"),
+        // It would also read `'30'` as months.
+        DataType::Interval(_) => format!("CAST({value} AS INTERVAL)"),
         _ => value,
     };
     format!("arrow_cast({value}, '{}')", data_type.to_string().replace('\'', "''"))

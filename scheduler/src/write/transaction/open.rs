@@ -227,7 +227,8 @@ impl Transaction {
         }
         let (snapshot, _) = inner.snapshot.get_or_insert_with(|| (Arc::clone(newest), Instant::now()));
         let seen = if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) };
-        inner.redefined(seen, newest, &self.id)
+        let seen = inner.redefined(seen, newest, &self.id);
+        inner.own.with_infinite_bounds(seen)
     }
 
     /// A suspended transaction goes on only if its new snapshot would have given all its earlier answers.

@@ -5,10 +5,11 @@ use std::{
 };
 
 use ancho_common::{
+    calendar::infinity,
     ids::{PartitionId, TableId},
     plan::{router::SentRows, write::WriteTarget},
 };
-use ancho_control::state::{StagedPart, TransactionPart};
+use ancho_control::state::{ClusterState, StagedPart, TransactionPart};
 use ancho_planner::distribute::topology::StagedWrites;
 
 use crate::write::{outbox::Entries, unique::WrittenKeys};
@@ -77,6 +78,25 @@ impl OwnWrites {
             write.sent.keys().map(move |partition| (*partition, id)).collect::<Vec<_>>()
         };
         self.writes.iter().flat_map(of).collect()
+    }
+
+    /// The state with the infinite bounds of what is staged in its statistics, by which casts of times are planned.
+    pub(crate) fn with_infinite_bounds(&self, mut state: Arc<ClusterState>) -> Arc<ClusterState> {
+        for (write, part) in self.writes.iter().flat_map(|write| write.parts.iter().map(move |part| (write, part))) {
+            let Some(table) = state.tables.get(&write.target.table_id).cloned() else { continue };
+            for (index, (staged, field)) in part.columns.iter().zip(table.schema.0.fields()).enumerate() {
+                for bound in staged.min.iter().chain(&staged.max) {
+                    if infinity::is_bound(Some(bound), field.data_type())
+                        && let Some(changed) = Arc::make_mut(&mut state).tables.get_mut(&table.id)
+                        && let Some(column) = Arc::make_mut(changed).columns.get_mut(index)
+                    {
+                        let end = if bound.starts_with('-') { &mut column.min } else { &mut column.max };
+                        *end = Some(bound.clone());
+                    }
+                }
+            }
+        }
+        state
     }
 
     /// What all statements wrote to the unique columns of each table.

@@ -135,6 +135,7 @@ impl ScalarUDFImpl for CalendarPart {
         if values.data_type().is_null() {
             return Ok(ColumnarValue::Scalar(ScalarValue::Int32(None)));
         }
+        crate::values::calendar::infinity::refuse(&values)?;
         let parts: ArrayRef = date_part(&values, self.part())?;
         if scalar {
             return Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(&parts, 0)?));

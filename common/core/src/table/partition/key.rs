@@ -10,7 +10,7 @@ use arrow::{
     array::{Array, ArrayRef, AsArray, Decimal128Array, StringArray},
     compute::cast,
     datatypes::{DataType, Decimal128Type, Int64Type, UInt64Type},
-    util::display::{ArrayFormatter, FormatOptions},
+    util::display::FormatOptions,
 };
 use datafusion::common::ScalarValue;
 use serde::{Deserialize, Serialize};
@@ -174,7 +174,7 @@ pub fn readable(text: Option<&str>, data_type: &DataType) -> String {
     let Some(text) = text else { return "NULL".into() };
     let shown = values(&[Some(text)], data_type).ok().and_then(|array| {
         let options = FormatOptions::default();
-        ArrayFormatter::try_new(array.as_ref(), &options).ok().map(|f| f.value(0).to_string())
+        ancho_types::infinity::formatter(array.as_ref(), &options).ok().map(|f| f.value(0).to_string())
     });
     shown.unwrap_or_else(|| text.to_owned())
 }

@@ -22,6 +22,7 @@ use datafusion::{
 };
 
 use super::{
+    infinity::is_infinite,
     instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, on_arrays, tick, ticks, to_ticks, zone_of},
     offsets::{offset_at, offset_at_local, parse_zone},
 };
@@ -122,6 +123,7 @@ impl ScalarUDFImpl for Truncation {
             let near: Int64Array = given.unary(|value| if is_near(nanoseconds(value, resolution)) { value } else { 0 });
             let (near, _) = ticks(&builtin(cast(&nullif(&near, &distant)?, &data_type)?)?)?;
             let merged = given.iter().zip(&distant).zip(&near).map(|row| match row {
+                ((Some(value), _), _) if !step.is_null() && is_infinite(value, &data_type) => Ok(Some(value)),
                 ((Some(value), Some(true)), _) if !step.is_null() => {
                     let value = nanoseconds(value, resolution);
                     let start = match self.kind {

@@ -2,7 +2,7 @@
 use arrow::{
     array::Array,
     datatypes::{DataType, TimeUnit},
-    util::display::array_value_to_string,
+    util::display::FormatOptions,
 };
 
 use super::BadValue;
@@ -52,7 +52,8 @@ impl Problem {
 }
 
 pub(super) fn displayed(array: &dyn Array, row: usize) -> String {
-    array_value_to_string(array, row).unwrap_or_else(|_| "?".into())
+    ancho_types::infinity::formatter(array, &FormatOptions::default())
+        .map_or_else(|_| "?".into(), |texts| texts.value(row).to_string())
 }
 
 /// The first row that is not NULL: the one to report if the whole array is at fault.
@@ -107,6 +108,7 @@ pub fn type_name(data_type: &DataType) -> String {
         Binary | LargeBinary | BinaryView => "BYTEA".into(),
         Date32 | Date64 => "DATE".into(),
         Time32(_) | Time64(_) => "TIME".into(),
+        Interval(_) => "INTERVAL".into(),
         Timestamp(unit, zone) => {
             let digits = match unit {
                 TimeUnit::Second => "(0)",

@@ -2,6 +2,7 @@
 //! it, or reported with its row.
 mod arrays;
 mod guess;
+pub(super) mod intervals;
 mod lossless;
 mod message;
 mod names;

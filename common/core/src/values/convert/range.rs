@@ -11,7 +11,10 @@ use super::{
     message::{quoted, type_name},
     text::encoded,
 };
-use crate::values::calendar::instants::{DAY, SECOND, tick};
+use crate::values::calendar::{
+    infinity::is_infinite,
+    instants::{DAY, SECOND, tick},
+};
 
 /// From -9999-01-02 01:59:59 to the end of the year 99999, since 1970. Cayenne has the same limits.
 pub(super) const SECONDS: RangeInclusive<i64> = -377_705_023_201..=3_093_527_980_799;
@@ -60,7 +63,9 @@ fn within(array: &ArrayRef, range: RangeInclusive<i64>, counted: &str) -> Result
     let ticks = encoded(Arc::clone(array), &DataType::Int64)?;
     let ticks = ticks.as_primitive::<Int64Type>();
     let mut values = ticks.values().iter().enumerate();
-    match values.find(|(row, value)| !range.contains(*value) && ticks.is_valid(*row)) {
+    match values.find(|(row, value)| {
+        !range.contains(*value) && ticks.is_valid(*row) && !is_infinite(**value, array.data_type())
+    }) {
         Some((row, value)) => {
             let message = format!("{value} {counted} is out of range for {}", type_name(array.data_type()));
             Err(BadValue { row, message })

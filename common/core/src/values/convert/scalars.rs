@@ -19,6 +19,7 @@ use super::{
     types::{decimal_digits, interval_fields},
 };
 use crate::values::calendar::{
+    infinity,
     instants::{DAY, SECOND, datetime, nanoseconds, resolution, tick, zone_of},
     offsets::{offset_at, offset_at_local},
 };
@@ -40,7 +41,9 @@ pub(super) fn convert(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, BadVa
         (_, Boolean) if from.is_numeric() => booleans(array),
         _ if from.is_numeric() && to.is_numeric() => numbers(array, to),
         (Duration(unit), _) if to.is_numeric() => convert(&microseconds(array, *unit)?, to),
-        (Time32(_) | Time64(_), Time32(_) | Time64(_)) => checked(array, to, Problem::OutOfRange),
+        (Time32(_) | Time64(_), Time32(_) | Time64(_)) | (Duration(_) | Interval(_), Interval(_)) => {
+            checked(array, to, Problem::OutOfRange)
+        }
         _ => match (resolution(from), to) {
             (Some(step), Timestamp(unit, _)) => timestamps(array, step, tick(*unit), to),
             (Some(step), Date32 | Date64) => dates(array, step, to),
@@ -161,7 +164,12 @@ fn map_ticks(
 ) -> Result<ArrayRef, BadValue> {
     let ticks = encoded(Arc::clone(array), &DataType::Int64)?;
     let ticks = ticks.as_primitive::<Int64Type>();
-    let changed = ticks.try_unary::<_, Int64Type, Problem>(&change).map_err(|problem| {
+    let end = infinity::of(array.data_type());
+    let change = |ticks: i64| match end == Some(ticks.wrapping_abs()) {
+        true => infinity::of(to).map(|end| end * ticks.signum()).ok_or(Problem::OutOfRange),
+        false => change(ticks),
+    };
+    let changed = ticks.try_unary::<_, Int64Type, Problem>(change).map_err(|problem| {
         let row = ticks.iter().position(|value| value.is_some_and(|value| change(value).is_err()));
         problem.at(array, row.unwrap_or(0), to)
     })?;

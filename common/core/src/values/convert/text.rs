@@ -17,12 +17,16 @@ use arrow::{
 
 use super::{
     BadValue, TextRules,
+    intervals::parse_interval,
     lossless::keeps,
     message::{Problem, first_value, quoted, type_name},
     number::{MAX_COMMA_NUMBER, Number, is_comma_number, short_integer, with_point},
     time::{Written, local_zone},
 };
-use crate::values::calendar::instants::{DAY, tick};
+use crate::values::calendar::{
+    infinity,
+    instants::{DAY, tick},
+};
 
 /// Most bytes of the strings of one array.
 const MAX_BYTES: usize = i32::MAX as usize;
@@ -97,7 +101,10 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
             Decimal128(precision, scale) => self.decimals::<Decimal128Type>(*precision, *scale),
             Decimal256(precision, scale) => self.decimals::<Decimal256Type>(*precision, *scale),
             Date32 | Date64 => {
-                let days = |text: &str| Written::read_leniently(text, rules)?.days();
+                let days = |text: &str| match Written::read_leniently(text, rules) {
+                    Ok(written) => written.days(),
+                    Err(_) => infinite(text, to).map(|days| days as i32),
+                };
                 encoded(Column { to: &Date32, ..self }.primitives::<Date32Type>(days)?, to)
             }
             Time32(Second) => self.primitives::<Time32SecondType>(|text| time(text, Second)),
@@ -108,6 +115,9 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
             Timestamp(Millisecond, zone) => self.timestamps::<TimestampMillisecondType>(zone.as_deref()),
             Timestamp(Microsecond, zone) => self.timestamps::<TimestampMicrosecondType>(zone.as_deref()),
             Timestamp(Nanosecond, zone) => self.timestamps::<TimestampNanosecondType>(zone.as_deref()),
+            Interval(IntervalUnit::MonthDayNano) => {
+                self.primitives::<IntervalMonthDayNanoType>(|text| parse_interval(text).ok_or(Problem::Invalid))
+            }
             _ => self.nulls(),
         }
     }
@@ -227,8 +237,16 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
 
     fn timestamps<T: ArrowTimestampType>(self, zone: Option<&str>) -> Result<ArrayRef, BadValue> {
         let (zone, rules) = (local_zone(zone).map_err(|message| BadValue { row: 0, message })?, self.rules);
-        self.primitives::<T>(|text| Written::read_leniently(text, rules)?.ticks(T::UNIT, zone.as_ref()))
+        self.primitives::<T>(|text| match Written::read_leniently(text, rules) {
+            Ok(written) => written.ticks(T::UNIT, zone.as_ref()),
+            Err(_) => infinite(text, &T::DATA_TYPE),
+        })
     }
+}
+
+#[cold]
+fn infinite(text: &str, to: &DataType) -> Result<i64, Problem> {
+    Ok(infinity::parse(text).ok_or(Problem::Invalid)? * infinity::of(to).ok_or(Problem::OutOfRange)?)
 }
 
 #[inline]

@@ -25,10 +25,11 @@ use crate::{
     runtime::error::{Condition, Error, Refinement, Result, beyond_nanoseconds},
     values::{
         calendar::{
+            infinity,
             instants::{DAY, SECOND, datetime, is_utc, nanoseconds, tick},
             offsets::{offset_at_local, parse_zone},
         },
-        convert::{convert, decimal_extent, parse_strings, quoted},
+        convert::{convert, decimal_extent, intervals::parse_interval, parse_strings, quoted},
         literals,
         text_types::TextType,
     },
@@ -76,13 +77,15 @@ impl Decoder<'_> {
                 let texts: ArrayRef = Arc::new(all_utf8(values)?);
                 literals::read(&texts, &DataType::Binary, false, |_, _| None).map_err(as_bad_text)
             }
-            Base::Date => self
-                .times::<Date32Type>(values, |text| times::timestamp(text)?.0.div_euclid(DAY.into()).try_into().ok()),
+            Base::Date => self.times::<Date32Type>(values, |text| match infinity::parse(text) {
+                Some(sign) => Some(sign as i32 * i32::MAX),
+                None => times::timestamp(text, false)?.0.div_euclid(DAY.into()).try_into().ok(),
+            }),
             Base::Time => self.times::<Time64MicrosecondType>(values, |text| {
                 rounded(times::time(text)?.into(), 1000).filter(|micros| *micros < binary::DAY)
             }),
             Base::Timestamp | Base::TimestampTz => self.timestamps(values),
-            Base::Interval => self.times::<IntervalMonthDayNanoType>(values, times::interval),
+            Base::Interval => self.times::<IntervalMonthDayNanoType>(values, parse_interval),
             _ => self.strings(values),
         }
     }
@@ -104,7 +107,10 @@ impl Decoder<'_> {
             Base::Float8 => self.fixed::<Float64Type>(values, |bytes| exactly(bytes).map(f64::from_be_bytes)),
             Base::Numeric => self.binary_decimals(values),
             Base::Bytea => Ok(Arc::new(gathered(values)?)),
-            Base::Date => self.fixed::<Date32Type>(values, binary::date),
+            Base::Date => self.fixed::<Date32Type>(values, |bytes| match i32::from_be_bytes(exactly(bytes)?) {
+                end @ (i32::MIN | i32::MAX) => Ok(end.signum() * i32::MAX),
+                _ => binary::date(bytes),
+            }),
             Base::Time => self.fixed::<Time64MicrosecondType>(values, binary::time),
             Base::Timestamp | Base::TimestampTz => self.timestamps(values),
             Base::Interval => self.fixed::<IntervalMonthDayNanoType>(values, binary_interval),
@@ -198,7 +204,7 @@ impl Decoder<'_> {
             _ => (TimeUnit::Microsecond, has_zone.then(|| Arc::from("+00:00"))),
         };
         let instant = |text: &str| -> Result<i128> {
-            let (local, offset) = times::timestamp(text.trim_ascii()).ok_or_else(|| self.invalid(text))?;
+            let (local, offset) = times::timestamp(text.trim_ascii(), has_zone).ok_or_else(|| self.invalid(text))?;
             let offset = match (offset.filter(|_| has_zone), &zone) {
                 (Some(offset), _) => offset,
                 (None, Some(zone)) => offset_at_local(zone, datetime(local)?),
@@ -208,11 +214,18 @@ impl Decoder<'_> {
         };
         let step = tick(unit);
         let too_far = || if step == 1 { beyond_nanoseconds() } else { self.out_of_range("the value") };
+        let infinite = |sign: i64| (step > 1).then_some(sign * i64::MAX).ok_or_else(too_far);
         let ticks = match self.format {
             Format::Text => primitives::<Int64Type, _>(all_utf8(values)?.iter(), DataType::Int64, |text| {
+                if let Some(sign) = infinity::parse(text) {
+                    return infinite(sign);
+                }
                 rounded(instant(text)?, step).ok_or_else(too_far)
             })?,
             Format::Binary => primitives::<Int64Type, _>(slices(values), DataType::Int64, |bytes| {
+                if let Ok(end @ (i64::MIN | i64::MAX)) = exactly(bytes).map(i64::from_be_bytes) {
+                    return infinite(end.signum());
+                }
                 let micros = binary::timestamp(bytes).map_err(|cause| self.refused(cause))?;
                 rounded(nanoseconds(micros, 1000), step).ok_or_else(too_far)
             })?,

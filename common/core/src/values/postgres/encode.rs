@@ -19,6 +19,7 @@ use crate::{
     runtime::error::{Condition, Error, Result},
     values::{
         calendar::{
+            infinity,
             instants::{datetime, is_utc, nanoseconds, tick},
             offsets::{offset_at, parse_zone},
         },
@@ -182,6 +183,14 @@ impl Encoder {
                 self.in_range(hex::encode_to_slice(value, &mut out[start..]).ok())?;
             }
             Values::Bytes(values) => self.padded(values.value(row), out),
+            Values::Date(values) if values[row].wrapping_abs() == i32::MAX => {
+                out.extend_from_slice(infinity::text(values[row].into()).as_bytes())
+            }
+            Values::Timestamp(values, unit, _)
+                if values[row].wrapping_abs() == i64::MAX && *unit != TimeUnit::Nanosecond =>
+            {
+                out.extend_from_slice(infinity::text(values[row]).as_bytes())
+            }
             Values::Date(values) => print::date(values[row].into(), out, |_| {}),
             Values::Time(values, unit) => print::clock(self.micros(values[row], *unit)?.unsigned_abs(), out),
             Values::Timestamp(values, unit, zone) => {
@@ -216,6 +225,15 @@ impl Encoder {
             Values::Float4(values) => out.extend_from_slice(&values[row].to_be_bytes()),
             Values::Float8(values) => out.extend_from_slice(&values[row].to_be_bytes()),
             Values::Bytes(values) => self.bytes(values.value(row), out)?,
+            // PostgreSQL's `-infinity` is the least integer.
+            Values::Date(values) if values[row].wrapping_abs() == i32::MAX => {
+                out.extend_from_slice(&values[row].saturating_mul(2).to_be_bytes())
+            }
+            Values::Timestamp(values, unit, _)
+                if values[row].wrapping_abs() == i64::MAX && *unit != TimeUnit::Nanosecond =>
+            {
+                out.extend_from_slice(&values[row].saturating_mul(2).to_be_bytes())
+            }
             Values::Date(values) => {
                 out.extend_from_slice(&self.in_range(values[row].checked_sub(EPOCH_DAYS))?.to_be_bytes())
             }

@@ -12,9 +12,9 @@ pub use self::{
     decode::{Decoder, Value},
     encode::{Encoder, with_length},
     origin::Origin,
-    times::interval_with_units,
     types::{Base, PgType},
 };
+pub use super::convert::intervals::interval_with_units;
 use crate::runtime::error::{Condition, Error, Refinement, Result};
 
 /// The form in which a value travels.

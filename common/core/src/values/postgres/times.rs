@@ -1,18 +1,19 @@
-//! Reads the dates, times and intervals that PostgreSQL and its drivers write.
-use arrow::{
-    compute::kernels::cast_utils::{parse_interval_month_day_nano, string_to_time_nanoseconds},
-    datatypes::IntervalMonthDayNano,
-};
+//! Reads the dates and times that PostgreSQL and its drivers write.
+use arrow::compute::kernels::cast_utils::string_to_time_nanoseconds;
 
 use super::print::CYCLE_DAYS;
 use crate::values::{
-    calendar::instants::{DAY, nanoseconds},
+    calendar::{
+        instants::{DAY, nanoseconds},
+        written_dates,
+    },
     convert::local_time,
 };
 
 /// The local time in nanoseconds since 1970, and the seconds that it says it is ahead of UTC.
-pub(super) fn timestamp(text: &str) -> Option<(i128, Option<i32>)> {
-    local_time(text).or_else(|| unusual_timestamp(text))
+pub(super) fn timestamp(text: &str, keeps_zone: bool) -> Option<(i128, Option<i32>)> {
+    let respelled = || written_dates::respell(text, keeps_zone).or_else(|| written_dates::padded(text));
+    local_time(text).or_else(|| unusual_timestamp(text)).or_else(|| local_time(&respelled()?))
 }
 
 /// With an era, a year after 9999, an offset with seconds, or an offset after a date.
@@ -39,22 +40,4 @@ fn split_offset(text: &str) -> Option<(&str, Option<i32>)> {
 /// Nanoseconds since midnight. An offset is ignored.
 pub(super) fn time(text: &str) -> Option<i64> {
     string_to_time_nanoseconds(split_offset(text)?.0).ok()
-}
-
-pub(super) fn interval(text: &str) -> Option<IntervalMonthDayNano> {
-    let text = text.replace('+', "");
-    parse_interval_month_day_nano(&interval_with_units(&text).unwrap_or(text)).ok()
-}
-
-/// A number alone counts seconds, where Arrow counts months; `1 day 02:30` has hours and minutes.
-#[must_use]
-pub fn interval_with_units(text: &str) -> Option<String> {
-    let is_number = |part: &str| part.bytes().all(|b| b.is_ascii_digit() || b == b'.') && !part.is_empty();
-    let (before, last) = text.split_at(text.rfind(' ').map_or(0, |space| space + 1));
-    let (sign, last) = last.split_at(usize::from(last.starts_with('-')));
-    let parts: Vec<&str> = last.split(':').collect();
-    let units: &[&str] = if parts.len() == 1 { &["seconds"] } else { &["hours", "minutes", "seconds"] };
-    let spelled = parts.iter().zip(units).map(|(part, unit)| format!("{sign}{part} {unit}"));
-    (parts.len() <= 3 && parts.iter().all(|part| is_number(part)))
-        .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
 }

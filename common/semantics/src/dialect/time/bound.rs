@@ -3,7 +3,10 @@
 //! Unlike a cast it never overflows, and it rounds as the comparison needs. [`super::comparisons`] calls it.
 use std::sync::Arc;
 
-use ancho_core::calendar::instants::{SECOND, nanoseconds, on_arrays, resolution, ticks};
+use ancho_core::calendar::{
+    infinity,
+    instants::{SECOND, nanoseconds, on_arrays, resolution, ticks},
+};
 use arrow::{
     array::{ArrayRef, AsArray, PrimitiveArray},
     compute::cast,
@@ -16,7 +19,7 @@ use datafusion::{
     },
 };
 
-use super::distant::parse;
+use super::distant::{INFINITY, parse};
 
 const NAME: &str = "ancho_timestamp_bound";
 
@@ -50,6 +53,9 @@ impl Rounding {
 
     /// In units of `resolution` nanoseconds. Values beyond the type's range become its ends; the lower end cannot be stored.
     fn apply(self, value: i128, resolution: i64) -> i64 {
+        if resolution > 1 && value.abs() == INFINITY {
+            return value.signum() as i64 * i64::MAX;
+        }
         let value = value - i128::from(self == Self::Below);
         let (floor, rest) = match i128::from(resolution) {
             1 => (value, 0),
@@ -133,7 +139,13 @@ impl ScalarUDFImpl for Bound {
 fn mapped<T: ArrowPrimitiveType>(values: &ArrayRef, map: impl Fn(i128) -> T::Native) -> Result<PrimitiveArray<T>> {
     if resolution(values.data_type()).is_some() {
         let (ticks, resolution) = ticks(values)?;
-        return Ok(ticks.unary(|value| map(nanoseconds(value, resolution))));
+        let end = infinity::of(values.data_type());
+        return Ok(ticks.unary(|value| {
+            map(match end == Some(value.wrapping_abs()) {
+                true => i128::from(value.signum()) * INFINITY,
+                false => nanoseconds(value, resolution),
+            })
+        }));
     }
     let strings = cast(values, &DataType::Utf8View)?;
     let parsed = strings.as_string_view().iter().map(|string| Ok(string.map(parse).transpose()?.map(&map)));

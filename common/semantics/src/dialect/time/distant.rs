@@ -1,11 +1,20 @@
 //! Recognizes dates and timestamps outside the range of nanoseconds, also in strings.
-use ancho_core::calendar::instants::{DAY, nanoseconds, nanoseconds_of, resolution};
+use ancho_core::calendar::{
+    infinity,
+    instants::{DAY, nanoseconds, nanoseconds_of, resolution},
+};
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 use chrono::Utc;
 use datafusion::common::{Result, ScalarValue};
 
+/// The nanoseconds that stand for `infinity`: more than any type holds.
+pub(super) const INFINITY: i128 = 1 << 120;
+
 /// Parses a timestamp, which is in UTC unless it names a zone.
 pub(super) fn parse(string: &str) -> Result<i128> {
+    if let Some(sign) = infinity::parse(string) {
+        return Ok(i128::from(sign) * INFINITY);
+    }
     let completed = crate::dialect::spellings::Kind::Time.normalize(string);
     Ok(nanoseconds_of(string_to_datetime(&Utc, completed.as_deref().unwrap_or(string))?.naive_utc()))
 }
@@ -29,6 +38,7 @@ pub fn is_distant(value: &ScalarValue) -> bool {
 /// Spares nearly all strings the parser.
 fn may_be_distant(string: &str) -> bool {
     string.get(..4).and_then(|year| year.parse::<u16>().ok()).is_some_and(|year| !(1678..=2261).contains(&year))
+        || infinity::parse(string).is_some()
 }
 
 #[cfg(test)]

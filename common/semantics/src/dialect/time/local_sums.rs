@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
+        infinity::is_infinite,
         instants::{nanoseconds, on_arrays, ticks, to_ticks},
         offsets::{add_in_zone, changing_zone},
     },
@@ -112,6 +113,9 @@ impl ScalarUDFImpl for LocalSum {
             let ((ticks, tick), intervals) = (ticks(times)?, to_intervals(intervals)?);
             let sums = ticks.iter().zip(&intervals).map(|(time, interval)| {
                 let Some((time, interval)) = time.zip(interval) else { return Ok(None) };
+                if is_infinite(time, times.data_type()) {
+                    return Ok(Some(time));
+                }
                 to_ticks(add_in_zone(&zone, nanoseconds(time, tick), interval, self.sign)?, tick).map(Some)
             });
             Ok(cast(&sums.collect::<Result<Int64Array>>()?, times.data_type())?)

@@ -7,6 +7,7 @@
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
 //! * `local_sums` adds days and months in a zone whose offset changes.
 //! * `day_parameters` adds a parameter to a date.
+//! * `infinite_operands` calls `infinite_functions` where a value may be `infinity`.
 mod bound;
 pub(crate) mod comparisons;
 mod day_parameters;
@@ -16,6 +17,9 @@ pub mod distant;
 mod distant_truncation;
 mod expressions;
 pub mod extract;
+#[doc(hidden)]
+pub mod infinite_functions;
+pub(crate) mod infinite_operands;
 pub(crate) mod interval_choices;
 pub mod intervals;
 pub(crate) mod local_sums;
@@ -23,8 +27,6 @@ mod template;
 mod to_char;
 pub mod untyped;
 pub mod widening;
-#[doc(hidden)]
-pub mod written_dates;
 #[doc(hidden)]
 pub mod written_intervals;
 pub mod zones;
@@ -51,6 +53,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     ];
     single
         .into_iter()
+        .chain(infinite_functions::functions())
         .chain(intervals::functions())
         .chain(local_sums::functions())
         .chain(interval_choices::functions())

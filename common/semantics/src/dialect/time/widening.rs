@@ -33,8 +33,17 @@ use super::{
 };
 
 /// Functions whose result is near the date or timestamp that they are given.
-const NEARBY: [&str; 8] =
-    ["ancho_cast", "arrow_cast", "date_bin", "date_trunc", "nvl2", "to_date", "to_local_time", zones::NAME];
+const NEARBY: [&str; 9] = [
+    "ancho_cast",
+    "ancho_round_time",
+    "arrow_cast",
+    "date_bin",
+    "date_trunc",
+    "nvl2",
+    "to_date",
+    "to_local_time",
+    zones::NAME,
+];
 
 /// Functions that read a date or a string after their first argument as a timestamp in nanoseconds.
 const OF_TIMESTAMPS: [&str; 3] = ["date_bin", "date_part", "date_trunc"];

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
+        infinity::is_infinite,
         instants::{DAY, SECOND, datetime, nanoseconds, on_arrays, ticks, to_ticks},
         offsets::{offset_at, offset_at_local, parse_zone},
     },
@@ -95,6 +96,9 @@ impl ScalarUDFImpl for AtTimeZone {
             let (ticks, resolution) = ticks(values)?;
             let shifted = ticks.iter().zip(parse_zones(zones)?).map(|(value, zone)| {
                 let (Some(value), Some(zone)) = (value, zone) else { return Ok(None) };
+                if is_infinite(value, values.data_type()) {
+                    return Ok(Some(value));
+                }
                 let value = nanoseconds(value, resolution);
                 let time = datetime(value)?;
                 let offset = if to_local { offset_at(&zone, time) } else { -offset_at_local(&zone, time) };

@@ -1,7 +1,7 @@
 //! Functions that make JSON of SQL values.
 use std::{borrow::Cow, sync::Arc};
 
-use ancho_core::{limits::memory, text_types::TextType};
+use ancho_core::{calendar::infinity, limits::memory, text_types::TextType};
 use arrow::{
     array::{Array, ArrayRef, AsArray},
     compute::cast,
@@ -161,7 +161,10 @@ fn write(json: &mut String, values: &ArrayRef, row: usize) -> Result<()> {
             })
         }
         other => {
-            let text = array_value_to_string(values, row)?;
+            let text = match infinity::of(other).and_then(|_| infinity::signs(&values.slice(row, 1))) {
+                Some(signs) => infinity::text(signs[0]).to_owned(),
+                None => array_value_to_string(values, row)?,
+            };
             let is_number = other.is_numeric() && text.ends_with(|last: char| last.is_ascii_digit());
             if is_number || *other == DataType::Boolean {
                 json.push_str(&text);

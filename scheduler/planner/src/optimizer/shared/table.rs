@@ -61,6 +61,13 @@ impl SharedTable {
         self.rows
     }
 
+    pub(crate) fn has_infinite_times(&self) -> bool {
+        self.batches
+            .iter()
+            .flat_map(RecordBatch::columns)
+            .any(|column| ancho_common::calendar::infinity::occurs_in(column))
+    }
+
     pub(crate) fn holds_no_rows(&self) -> bool {
         self.batches.is_empty()
     }

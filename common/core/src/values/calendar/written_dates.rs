@@ -44,7 +44,7 @@ pub fn respell(text: &str, keeps_zone: bool) -> Option<String> {
     if is_iso || text.len() > MAX_BYTES {
         return None;
     }
-    let usual = crate::dialect::spellings::respell_time(text);
+    let usual = padded(text);
     let usual = usual.as_deref().unwrap_or(text);
     if string_to_datetime(&Utc, usual).is_ok() {
         return None;
@@ -64,7 +64,7 @@ pub fn respell(text: &str, keeps_zone: bool) -> Option<String> {
     let local = format!("{} {time}", date(&fields)?);
     let Some(zone) = zone.filter(|_| keeps_zone) else { return Some(local) };
     let (zone, local) = (zone.parse::<Tz>().ok()?, string_to_datetime(&Utc, &local).ok()?);
-    let offset = ancho_core::calendar::offsets::offset_at_local(&zone, local.naive_utc());
+    let offset = super::offsets::offset_at_local(&zone, local.naive_utc());
     Some((local - chrono::TimeDelta::seconds(offset.into())).to_rfc3339())
 }
 
@@ -118,4 +118,26 @@ fn date(fields: &[&str]) -> Option<NaiveDate> {
         _ => return None,
     };
     NaiveDate::from_ymd_opt(year_of(year)?, named(month).or_else(|| month.parse().ok())?, day.parse().ok()?)
+}
+
+/// The digits that a string starts with, if there are so many, and the rest.
+pub fn digits(text: &str, least: usize, most: usize) -> Option<(&str, &str)> {
+    let count = text.bytes().take_while(u8::is_ascii_digit).count();
+    (least..=most).contains(&count).then(|| text.split_at(count))
+}
+
+/// `2024/1/5 9:00` is `2024-01-05 09:00:00`.
+pub fn padded(text: &str) -> Option<String> {
+    let (year, rest) = digits(text, 4, 4)?;
+    let (month, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
+    let (day, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
+    let is_usual = month.len() + day.len() == 4 && !text[..10].contains('/');
+    if rest.is_empty() {
+        return (!is_usual).then(|| format!("{year}-{month:0>2}-{day:0>2}"));
+    }
+    let (hour, rest) = digits(rest.strip_prefix([' ', 'T'])?, 1, 2)?;
+    let (minute, rest) = digits(rest.strip_prefix(':')?, 2, 2)?;
+    let seconds = if rest.starts_with(':') { "" } else { ":00" };
+    (!is_usual || hour.len() < 2 || !seconds.is_empty())
+        .then(|| format!("{year}-{month:0>2}-{day:0>2} {hour:0>2}:{minute}{seconds}{rest}"))
 }

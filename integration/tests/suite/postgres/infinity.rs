@@ -1,0 +1,68 @@
+//! Infinite dates and timestamps, compared with PostgreSQL.
+use std::time::SystemTime;
+
+use ancho_integration::{cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns};
+use anyhow::Context;
+use tokio_postgres::types::Timestamp;
+
+use super::{
+    dialect::answer,
+    harness::{connect, rows, sqlstate},
+    values::{copy_in, copy_out},
+};
+
+const DUMP: &str = "8\t-infinity\tinfinity\t-infinity\tinfinity\tinfinity\n\
+                    9\t01/02/2024\t2024-1-5 1:2:3\t2024-01-05 01:02:03 PST\tJan 5 2024\tepoch\n";
+
+#[test]
+fn infinite_times_behave_as_in_postgresql() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
+        let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
+        oracle.batch_execute("SET timezone = 'UTC'").await?;
+        let mut differences = Vec::new();
+        for start in ["", "SELECT k"] {
+            let statements = include_str!("infinity.sql").lines();
+            for sql in statements.filter(|line| !line.starts_with("--") && line.starts_with(start)) {
+                let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
+                if found != expected {
+                    differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
+                }
+            }
+            ancho.batch_execute("OPTIMIZE TABLE ends").await?;
+        }
+        assert!(differences.is_empty(), "{}", differences.join("\n"));
+
+        let (last, first) = (Timestamp::<SystemTime>::PosInfinity, Timestamp::<SystemTime>::NegInfinity);
+        for client in [&ancho, &oracle] {
+            copy_in(client, "COPY ends FROM STDIN", DUMP.as_bytes()).await?;
+            client.execute("INSERT INTO ends (k, z, m) VALUES (10, $1, $2)", &[&last, &first]).await?;
+            assert_eq!(client.query("SELECT k FROM ends WHERE z = $1 AND m = $2", &[&last, &first]).await?.len(), 1);
+        }
+        for format in ["binary", "text"] {
+            let export = format!("COPY (SELECT * FROM ends ORDER BY k) TO STDOUT (FORMAT {format})");
+            let expected = copy_out(&oracle, &export).await?;
+            assert_eq!(copy_out(&ancho, &export).await?, expected, "{format}");
+            ancho.batch_execute("TRUNCATE ends").await?;
+            copy_in(&ancho, &format!("COPY ends FROM STDIN (FORMAT {format})"), &expected).await?;
+        }
+        for value in ["extract(epoch FROM z)", "year(d)", "age(t)", "to_char(z, 'YYYY')", "to_unixtime(z)", "t::time"] {
+            assert_eq!(sqlstate(&ancho, &format!("SELECT {value} FROM ends")).await, "22008", "{value}");
+        }
+
+        ancho.batch_execute("SET dialect = 'ancho'").await?;
+        ancho.batch_execute("CREATE TABLE nanos (t TIMESTAMP)").await?;
+        ancho.batch_execute("INSERT INTO nanos VALUES ('2262-04-11 23:47:16.854775807'), (NULL)").await?;
+        let sql = "SELECT coalesce(t, 'infinity')::text AS a, t < 'infinity', isfinite(t) FROM nanos ORDER BY t";
+        assert_eq!(rows(&ancho, sql).await?, ["2262-04-11T23:47:16.854775|t|t", "infinity|NULL|NULL"]);
+        let refused = format!("{:?}", ancho.batch_execute("INSERT INTO nanos VALUES ('infinity')").await);
+        assert!(refused.contains("TIMESTAMP(6)"), "{refused}");
+
+        let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build()?;
+        let url = format!("http://{}/v1/sql", cluster.http_address().context("the HTTP port")?);
+        let body = http.post(url).body("SELECT d, t FROM ends WHERE k = 8").send().await?.text().await?;
+        assert!(body.contains("\"-infinity\"") && body.contains("\"infinity\""), "{body}");
+        cluster.stop().await
+    });
+}
