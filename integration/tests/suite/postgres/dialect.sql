@@ -56,6 +56,10 @@ SELECT var_pop(k), variance(d), stddev(b), stddev_pop(d), var_samp(k) FILTER (WH
 SELECT sqrt(d + 1), ln(d), exp(d), log(d), log(3, d), d ^ 1.5, sqrt(2e9), ln(1.00001), exp(-7.5), (-1.01) ^ 101, 1.000000000123 ^ (-2147483648), 0.3 ^ (-2) FROM t WHERE k = 1
 SELECT k FROM t WHERE d > 0 AND ln(d) > 1
 SELECT ln(d) FROM t
+SELECT * FROM (SELECT DISTINCT * FROM (SELECT k, v FROM t) a JOIN (SELECT b AS k, v FROM t) b USING (k)) q
+CREATE TABLE merged AS SELECT * FROM (SELECT k, v FROM t) a JOIN (SELECT b AS k, v FROM t) b USING (k)
+SELECT max(s) FROM t GROUP BY GROUPING SETS ((r::numeric(4,1), s), (r::numeric(4,1))) ORDER BY 1
+SELECT avg(k), count(k::numeric(20,0)), sum(k::float), avg(d), sum(d::real), to_number('1,234.5', '9,999.9') FROM t WHERE k = 1
 SELECT -(day - ts), -(k - 3), -(d - 1) FROM t WHERE k = ANY (SELECT 1 EXCEPT SELECT v FROM t) AND k < ALL (SELECT 2 UNION SELECT b FROM t)
 SELECT NULL EXCEPT SELECT k FROM t
 SELECT f::int, round(f), day - NULL FROM t GROUP BY 1, 2, 3 ORDER BY 1

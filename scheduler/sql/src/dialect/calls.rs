@@ -1,5 +1,5 @@
 //! Scalar functions.
-use ancho_core::limits::chain_sql;
+use ancho_core::{dialect::NUMERIC, limits::chain_sql};
 use ancho_semantics::functions::postgresql::{Function, call};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
@@ -84,6 +84,7 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
         },
         "factorial" => cast(result, WHOLE),
         "now" => cast(result, instant()),
+        "to_number" => cast(result, NUMERIC),
         _ => result,
     })
 }

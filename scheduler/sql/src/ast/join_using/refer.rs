@@ -62,6 +62,16 @@ pub(super) fn columns(items: Vec<SelectItem>, merged: &Merged, result: bool) -> 
     // A result may have columns of one name, whose marks are taken off.
     let keeps_mark = |name: &str| result && (wildcard || taken.get(name).is_some_and(|times| *times > 1));
     let Merged { renamed, hidden } = merged;
+    let former_name = |parts: &[Ident]| {
+        let [.., table, column] = parts else { return None };
+        renamed.iter().any(|r| r.table == folded(table) && r.now(column).is_some()).then(|| folded(column))
+    };
+    // Two columns cannot both get one name back.
+    let former_names = Vec::from_iter(items.iter().filter_map(|item| match item {
+        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => former_name(parts),
+        _ => None,
+    }));
+    let is_repeated = |name: &String| former_names.iter().filter(|other| *other == name).count() > 1;
     let mut columns = Vec::with_capacity(items.len());
     for item in items {
         match item {
@@ -99,11 +109,7 @@ pub(super) fn columns(items: Vec<SelectItem>, merged: &Merged, result: bool) -> 
                 }));
             }
             SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => {
-                let is_renamed = match parts.as_slice() {
-                    [.., table, column] => renamed.iter().any(|r| r.table == folded(table) && r.now(column).is_some()),
-                    _ => false,
-                };
-                let alias = parts.last().map(folded).filter(|name| is_renamed && !keeps_mark(name));
+                let alias = former_name(&parts).filter(|name| !keeps_mark(name) && !is_repeated(name));
                 let expr = Expr::CompoundIdentifier(parts);
                 columns.push(match alias {
                     Some(alias) => SelectItem::ExprWithAlias { expr, alias: quoted(&alias) },
