@@ -36,6 +36,7 @@ SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')
 -- Quoted numbers
 SELECT p = '1.005', p > '1.005', -p < ' -1005e-3', p < '99999999999999', p BETWEEN '1.011' AND '2', p IN ('1.005', '2'), p = ANY('{1.005}'), p IS DISTINCT FROM '1.005', CASE p WHEN '1.005' THEN 1 END, nullif(p, '1.005') IS NULL FROM (SELECT 1.01::numeric(10,2) AS p) q
+SELECT p = ANY(ARRAY[1.1, 2]), p = ANY(ARRAY[1, 2]), p <> ALL(ARRAY[2.001]), p::int = ANY(ARRAY[2, 3]) FROM (VALUES (2::numeric(10,2)), (1.01::numeric(10,2))) v(p)
 SELECT greatest(p, '3.333'), CASE WHEN p > 2 THEN p ELSE '0.001' END, coalesce(nullif(p, p), '0.001'), lag(p, 1, '0.001') OVER () FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT 1 AS n UNION ALL SELECT '10' UNION ALL SELECT '9' ORDER BY 1
 SELECT sum(n) FROM (SELECT '0.001' AS n UNION SELECT 1.5) q

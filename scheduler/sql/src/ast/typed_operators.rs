@@ -36,7 +36,7 @@ use crate::syntax::{argument, binary, contains, function_name, string};
 const ROW: &str = "__ancho_row";
 /// A date, cast to the type of the right operand. Other values stay.
 const DATE_AS: &str = "__ancho_date_as";
-/// A number with the scale of the elements of the list on the right, which `array_has` needs. Other values stay.
+/// A number in a type that also holds the elements of the list on the right, which `array_has` needs. Other values stay.
 const DECIMAL: &str = "__ancho_decimal";
 /// A column if there is one of that name, and otherwise the right operand.
 const OR_ELSE: &str = "__ancho_or_else";
@@ -100,10 +100,10 @@ fn hiding_aliases(select: &Select) -> Vec<String> {
     hiding.collect()
 }
 
-/// Whether this part of a list can give it a scale.
-fn may_be_decimal(part: &Expr) -> bool {
+/// Whether this part of a list can be a number.
+fn may_be_number(part: &Expr) -> bool {
     match part {
-        Expr::Value(value) => matches!(&value.value, Value::Number(digits, _) if digits.parse::<i64>().is_err()),
+        Expr::Value(value) => matches!(&value.value, Value::Number(..)),
         Expr::Function(call) => function_name(call).as_deref() != Some("make_array"),
         other => !matches!(other, Expr::Array(_) | Expr::Nested(_)),
     }
@@ -152,7 +152,7 @@ impl VisitorMut for Mark {
             }
             Expr::AnyOp { left, right, compare_op: BinaryOperator::Eq, .. }
             | Expr::AllOp { left, right, compare_op: BinaryOperator::NotEq }
-                if contains(&**right, may_be_decimal)
+                if contains(&**right, may_be_number)
                     && !contains(&**right, |part| {
                         matches!(part, Expr::Subquery(_) | Expr::AnyOp { .. } | Expr::AllOp { .. })
                     }) =>
@@ -246,8 +246,8 @@ impl ExprPlanner for TypedOperators {
         Ok(PlannerResult::Planned(match &raw.op {
             Custom(name) if name == ROW => row(raw.left, raw.right == lit(true), schema)?,
             Custom(name) if name == DATE_AS && is_date(&raw.left) => cast(raw.left, raw.right.get_type(schema)?),
-            Custom(name) if name == DECIMAL => match finer_type(&raw.left, &raw.right, schema) {
-                Some(finer) => cast(raw.left, finer),
+            Custom(name) if name == DECIMAL => match common_decimal(&raw.left, &raw.right, schema) {
+                Some(common) => cast(raw.left, common),
                 None => raw.left,
             },
             Custom(name) if name == OR_ELSE && matches!(&raw.left, Planned::Column(own) if !schema.has_column(own)) => {
@@ -296,16 +296,21 @@ impl ExprPlanner for TypedOperators {
     }
 }
 
-fn finer_type(number: &Planned, list: &Planned, schema: &DFSchema) -> Option<DataType> {
+/// A decimal that holds the number and the elements, if their scales differ and the number's type is too small.
+fn common_decimal(number: &Planned, list: &Planned, schema: &DFSchema) -> Option<DataType> {
     use DataType::{Decimal128, Decimal256};
-    let DataType::List(element) = list.get_type(schema).ok()? else { return None };
-    let (Decimal128(digits, scale) | Decimal256(digits, scale)) = *element.data_type() else { return None };
-    let (own_digits, own_scale) = match number.get_type(schema).ok()? {
-        Decimal128(digits, scale) | Decimal256(digits, scale) => (digits, scale),
-        other => other.is_integer().then_some((20, 0))?,
+    let (DataType::List(element), own) = (list.get_type(schema).ok()?, number.get_type(schema).ok()?) else {
+        return None;
     };
-    let digits = digits.max(own_digits.saturating_add(scale.abs_diff(own_scale)));
-    (own_scale < scale).then(|| if digits > 38 { Decimal256(digits.min(76), scale) } else { Decimal128(digits, scale) })
+    let whole_and_scale = |of: &DataType| match *of {
+        Decimal128(digits, scale) | Decimal256(digits, scale) => Some((digits.saturating_add_signed(-scale), scale)),
+        _ => of.is_integer().then_some((20, 0)),
+    };
+    let (own, other) = (whole_and_scale(&own)?, whole_and_scale(element.data_type())?);
+    let (whole, scale) = (own.0.max(other.0), own.1.max(other.1));
+    let digits = whole.saturating_add_signed(scale);
+    let common = if digits > 38 { Decimal256(digits.min(76), scale) } else { Decimal128(digits, scale) };
+    (own.1 != other.1 && own != (whole, scale)).then_some(common)
 }
 
 fn is_span(data_type: &DataType) -> bool {

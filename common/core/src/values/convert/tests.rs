@@ -336,7 +336,7 @@ fn a_timestamp_that_no_table_holds_is_reported_by_row() {
     }
     let item = Arc::new(Field::new_list_field(at(Second), true));
     let lists: ArrayRef =
-        Arc::new(ListArray::new(item, OffsetBuffer::from_lengths([1, 0, 1]), seconds(i64::MAX), None));
+        Arc::new(ListArray::new(item, OffsetBuffer::from_lengths([1, 0, 1]), seconds(i64::MAX - 1), None));
     assert!(converted(&lists.slice(1, 2), &list(at(Second))).starts_with("1: "));
     assert_eq!(converted(&lists.slice(0, 2), &list(at(Second))), "[1970-01-01T00:00:00]|[]");
 }
