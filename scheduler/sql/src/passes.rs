@@ -39,7 +39,7 @@ use crate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, quantifiers, single_row, sort_subqueries,
         values,
     },
-    dialect::{input_order, marks, names, relations, spellings},
+    dialect::{input_order, marks, referred_names, relations, spellings},
     limits,
     logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
     parse::{positions, precedence},
@@ -147,8 +147,8 @@ const FALLBACKS: &[Fallback] = &[
         keeps_error: true,
     },
     Fallback {
-        applies: |sql, dialect| !dialect.is_postgresql() && names::are_referred(sql),
-        rewrite: |sql| done(|| names::name_referred(sql)),
+        applies: |sql, dialect| !dialect.is_postgresql() && referred_names::are_used(sql),
+        rewrite: |sql| done(|| referred_names::add(sql)),
         keeps_error: false,
     },
 ];

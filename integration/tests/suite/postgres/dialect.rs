@@ -19,7 +19,7 @@ use super::{
 };
 
 /// The names and types of the columns with the rows, or the SQLSTATE with the message.
-pub(super) async fn answer(client: &Client, sql: &str) -> (String, String) {
+async fn answer(client: &Client, sql: &str) -> (String, String) {
     let answered = async {
         let prepared = client.prepare(sql).await?;
         let columns =
@@ -32,6 +32,17 @@ pub(super) async fn answer(client: &Client, sql: &str) -> (String, String) {
     }
 }
 
+pub(super) async fn assert_same_answers(ancho: &Client, oracle: &Client, script: &str) {
+    let mut differences = Vec::new();
+    for sql in script.lines().filter(|line| !line.starts_with("--")) {
+        let ((found, cause), (expected, _)) = (answer(ancho, sql).await, answer(oracle, sql).await);
+        if found != expected {
+            differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
 #[test]
 fn values_types_names_and_sqlstates_are_those_of_postgresql() {
     run(async {
@@ -39,15 +50,9 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
         let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
         let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
         oracle.batch_execute("SET timezone = 'UTC'").await?;
-        let mut differences = Vec::new();
         let statements =
             concat!(include_str!("dialect.sql"), include_str!("dialect_forms.sql"), include_str!("intervals.sql"));
-        for sql in statements.lines().filter(|line| !line.starts_with("--")) {
-            let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
-            if found != expected {
-                differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
-            }
-        }
+        assert_same_answers(&ancho, &oracle, statements).await;
         for sql in [
             r"SELECT 'aa' ~ '(a)\1'",
             "SELECT 'a' ~ '(?=a)'",
@@ -61,7 +66,6 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
         ] {
             assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");
         }
-        assert!(differences.is_empty(), "{}", differences.join("\n"));
         cluster.stop().await
     });
 }

@@ -40,3 +40,4 @@ SELECT p = ANY(ARRAY[1.1, 2]), p = ANY(ARRAY[1, 2]), p <> ALL(ARRAY[2.001]), p::
 SELECT greatest(p, '3.333'), CASE WHEN p > 2 THEN p ELSE '0.001' END, coalesce(nullif(p, p), '0.001'), lag(p, 1, '0.001') OVER () FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT 1 AS n UNION ALL SELECT '10' UNION ALL SELECT '9' ORDER BY 1
 SELECT sum(n) FROM (SELECT '0.001' AS n UNION SELECT 1.5) q
+SELECT percentile_disc(ARRAY[NULL, 0.5]) WITHIN GROUP (ORDER BY n) FROM (VALUES (1), (2), (3)) v(n)

@@ -6,7 +6,7 @@ use anyhow::Context;
 use tokio_postgres::types::Timestamp;
 
 use super::{
-    dialect::answer,
+    dialect::assert_same_answers,
     harness::{connect, rows, sqlstate},
     values::{copy_in, copy_out},
 };
@@ -21,18 +21,11 @@ fn infinite_times_behave_as_in_postgresql() {
         let (cluster, postgres) = tokio::try_join!(ClusterBuilder::default().start(), Postgres::start())?;
         let (ancho, oracle) = (connect(&cluster.postgres_url()).await?, postgres.connect().await?);
         oracle.batch_execute("SET timezone = 'UTC'").await?;
-        let mut differences = Vec::new();
-        for start in ["", "SELECT k"] {
-            let statements = include_str!("infinity.sql").lines();
-            for sql in statements.filter(|line| !line.starts_with("--") && line.starts_with(start)) {
-                let ((found, cause), (expected, _)) = (answer(&ancho, sql).await, answer(&oracle, sql).await);
-                if found != expected {
-                    differences.push(format!("{sql}\n  expected {expected}\n     found {found} {cause}"));
-                }
-            }
-            ancho.batch_execute("OPTIMIZE TABLE ends").await?;
-        }
-        assert!(differences.is_empty(), "{}", differences.join("\n"));
+        let statements = include_str!("infinity.sql");
+        let reads = Vec::from_iter(statements.lines().filter(|line| line.starts_with("SELECT k"))).join("\n");
+        assert_same_answers(&ancho, &oracle, statements).await;
+        ancho.batch_execute("OPTIMIZE TABLE ends").await?;
+        assert_same_answers(&ancho, &oracle, &reads).await;
 
         let (last, first) = (Timestamp::<SystemTime>::PosInfinity, Timestamp::<SystemTime>::NegInfinity);
         for client in [&ancho, &oracle] {

@@ -164,7 +164,9 @@ fn percentiles(call: &Function, name: &str, fractions: &[Expr]) -> Result<Option
         let value = with_argument(call, name, fraction.clone());
         values.push(super::shorthands::expanded(&value)?.unwrap_or(value));
     }
-    let Some(first) = values.first().cloned() else { return Ok(None) };
+    // Its value tells whether there are rows.
+    let known = fractions.iter().position(|fraction| *fraction != Expr::value(Value::Null)).unwrap_or(0);
+    let Some(first) = values.get(known).cloned() else { return Ok(None) };
     filled("CASE WHEN $1 IS NOT NULL THEN $2 END", &[first, function("make_array", values)]).map(Some)
 }
 

@@ -7,11 +7,12 @@ use std::{mem, ops::ControlFlow, sync::Arc};
 use ancho_core::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
+    storable::INTERVAL,
     text_types::TextType,
     walk::Walk,
 };
 use ancho_semantics::functions::json;
-use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
+use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
     common::{Column, DFSchema},
     error::Result as DfResult,
@@ -42,8 +43,6 @@ const DECIMAL: &str = "__ancho_decimal";
 const OR_ELSE: &str = "__ancho_or_else";
 /// The end of a period, from its start and its end or length.
 const END: &str = "__ancho_end";
-
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 /// The standard's definition, for periods from `$1` to `$2` and from `$3` to `$4` whose known or earlier bound is first.
 const OVERLAPS: &str = "CASE WHEN $1 > $3 THEN $1 < $4 OR $2 < $4 WHEN $3 > $1 THEN $3 < $2 OR $4 < $2 \

@@ -1,8 +1,8 @@
-//! Finds the expressions whose meaning depends on the dialect, and rewrites them once their operands have types.
+//! Finds the expressions whose meaning depends on the dialect, for `typed` to rewrite.
 //!
 //! DataFusion's only hook that sees types is for binary operators. So each such expression becomes the left operand of
 //! an operator, which the hook takes away again. The right operand is the session's time zone.
-use std::{ops::ControlFlow, sync::Arc};
+use std::ops::ControlFlow;
 
 use ancho_core::{
     dialect::{Declared, SqlDialect, folded},
@@ -12,39 +12,21 @@ use ancho_core::{
 };
 use ancho_semantics::exact::named_cast;
 use datafusion::{
-    common::{DFSchema, ScalarValue},
-    error::Result as DfResult,
     execution::SessionState,
-    logical_expr::{
-        Expr as Planned,
-        planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
-        sqlparser::ast::{
-            BinaryOperator, CastKind, Cte, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, Query,
-            Select, SelectItem, SetExpr, Statement, TableFactor, UnaryOperator, Value, VisitorMut,
-        },
+    logical_expr::sqlparser::ast::{
+        BinaryOperator, CastKind, Cte, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, Query, Select,
+        SelectItem, SetExpr, Statement, TableFactor, UnaryOperator, Value, VisitorMut,
     },
 };
 
 use super::{
-    aggregates, arrays, calls, casts, comparisons, intervals, jsonb, numbers, operators, quoted_numbers, refusals,
-    relations, texts, times,
+    numbers, refusals, relations,
+    typed::{ADAPT, EXTRACT, FILTER, NEGATE, START, WIDEN},
 };
 use crate::{
     logical::text_types::declared::cast_label,
     syntax::{contains, function, function_name, plain_arguments, string},
 };
-
-const ADAPT: &str = "__ancho_postgresql";
-/// `extract` is planned as `date_part`, whose result has another type.
-const EXTRACT: &str = "__ancho_postgresql_extract";
-/// Table functions take only 64-bit integers.
-const WIDEN: &str = "__ancho_postgresql_widen";
-/// A column of the first term of a recursion.
-const START: &str = "__ancho_postgresql_start";
-/// The engine cannot negate a difference of timestamps.
-const NEGATE: &str = "__ancho_postgresql_negate";
-/// The condition of a `WHERE`.
-const FILTER: &str = "__ancho_postgresql_filter";
 
 /// The pass. It runs in both dialects, since a stored expression may have the other one.
 pub(crate) fn mark(statement: &mut Statement, session: &SessionState) -> Result<()> {
@@ -326,69 +308,4 @@ fn restore_numeric(expr: &mut Expr) -> Result<()> {
         *expr = Expr::Nested(Box::new(take(operand)));
     }
     Ok(())
-}
-
-/// Plans the marked expressions.
-#[must_use]
-pub fn expr_planner() -> Arc<dyn ExprPlanner> {
-    Arc::new(Marked)
-}
-
-#[derive(Debug)]
-struct Marked;
-
-impl ExprPlanner for Marked {
-    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
-        let BinaryOperator::Custom(operator) = &raw.op else { return Ok(PlannerResult::Original(raw)) };
-        let zone = raw.right.as_literal().and_then(ScalarValue::try_as_str).flatten().unwrap_or_default();
-        Ok(PlannerResult::Planned(match operator.as_str() {
-            ADAPT => adapt(raw.left, schema, zone)?,
-            EXTRACT => calls::extract(raw.left, schema),
-            FILTER => comparisons::without_text_casts(raw.left, schema)?,
-            NEGATE => numbers::negated(raw.left, schema),
-            START => numbers::unconstrained(raw.left, schema),
-            WIDEN => numbers::widened(raw.left, schema),
-            _ => return Ok(PlannerResult::Original(raw)),
-        }))
-    }
-}
-
-fn adapt(mut expr: Planned, schema: &DFSchema, zone: &str) -> DfResult<Planned> {
-    quoted_numbers::adapt(&mut expr, schema);
-    for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
-        rewrite(&mut expr, schema)?;
-    }
-    Ok(match expr {
-        // A function that was called by another of its names.
-        Planned::Alias(mut alias) => {
-            *alias.expr = adapt(std::mem::take(&mut *alias.expr), schema, zone)?;
-            Planned::Alias(alias)
-        }
-        Planned::BinaryExpr(binary) => operators::binary(binary, schema)?,
-        Planned::Between(mut range) => {
-            comparisons::prepare(&mut range.expr, vec![range.low.as_mut(), range.high.as_mut()], schema);
-            Planned::Between(range)
-        }
-        Planned::ScalarSubquery(mut rows) => {
-            rows.subquery = Arc::new(relations::type_set_operations(Arc::unwrap_or_clone(rows.subquery))?.data);
-            Planned::ScalarSubquery(rows)
-        }
-        Planned::InList(mut list) => {
-            comparisons::prepare_list(&mut list.expr, &mut list.list, schema);
-            operators::compare(&mut list.expr, &mut list.list, schema)?;
-            Planned::InList(list)
-        }
-        Planned::Case(mut case) => {
-            let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
-            numbers::unify(results.chain(case.else_expr.as_deref_mut()).collect(), schema);
-            Planned::Case(case)
-        }
-        Planned::Cast(cast) => casts::explicit(cast, schema),
-        Planned::ScalarFunction(call) => calls::scalar(call, schema, zone)?,
-        call @ (Planned::AggregateFunction(_) | Planned::WindowFunction(_)) => aggregates::adapt(call, schema)?,
-        mut other => {
-            numbers::narrow(&mut other);
-            other
-        }
-    })
 }

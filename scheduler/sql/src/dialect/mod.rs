@@ -1,10 +1,10 @@
 //! PostgreSQL's dialect. It ends in the binder: a plan has only ordinary casts and calls.
 //!
 //! * `spellings` and `names` rewrite a statement that was just parsed.
-//! * `marks` hands the expressions whose meaning depends on types to `operators`, `calls`, `aggregates` and `casts`.
+//! * `marks` finds the expressions whose meaning depends on types, and `typed` hands them to `operators`, `calls`, `aggregates` and `casts`.
 //!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `times` and `arrays`.
-//! * `input_order` hands the order of a subquery to the aggregates above it.
 //! * `relations` makes those types right.
+//! * `input_order` hands the order of a subquery to the aggregates above it.
 mod aggregates;
 mod arrays;
 mod calls;
@@ -21,14 +21,16 @@ pub(crate) mod names;
 mod numbers;
 mod operators;
 mod quoted_numbers;
+pub(crate) mod referred_names;
 mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;
 mod texts;
 mod times;
+mod typed;
 
 pub use self::{
     casts::{assign_columns, assign_inserted, assigned},
-    marks::expr_planner,
     relations::relation_planner,
+    typed::expr_planner,
 };

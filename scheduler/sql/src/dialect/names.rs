@@ -12,13 +12,10 @@ use ancho_core::{
 use ancho_semantics::{exact::named_cast, functions::marker::Marker};
 use datafusion::logical_expr::sqlparser::ast::{
     AccessExpr, DataType, Distinct, Expr, GroupByExpr, OrderBy, OrderByKind, OutputClause, Query, Select, SelectItem,
-    SetExpr, Statement, TableFactor, TrimWhereField, Value, Visitor, VisitorMut,
+    SetExpr, Statement, TableFactor, TrimWhereField, Value, VisitorMut,
 };
 
-use crate::{
-    ast::{duplicate_columns::MARK, set_functions},
-    syntax::{contains, plain_arguments, used_as_columns},
-};
+use crate::{ast::duplicate_columns::MARK, syntax::plain_arguments};
 
 const UNNAMED: &str = "?column?";
 
@@ -90,90 +87,7 @@ fn sort_distinct_by_position(query: &mut Query) {
     }
 }
 
-/// Whether a statement refers to a name that a column has only in PostgreSQL.
-pub(crate) fn are_referred(statement: &Statement) -> bool {
-    let Referred { items, functions, .. } = Referred::of(statement);
-    !items.is_empty() || !functions.is_empty()
-}
-
-/// Gives only those names, for a statement in Ancho's dialect that has an unknown column without them.
-pub(crate) fn name_referred(statement: &mut Statement) {
-    let mut referred = Referred::of(statement);
-    let _ = statement.walk_mut(&mut referred);
-}
-
-#[derive(Default)]
-struct Referred {
-    /// Of select items without an alias.
-    items: HashSet<String>,
-    /// Of functions in `FROM`.
-    functions: HashSet<String>,
-    /// How many queries enclose the visited node.
-    depth: usize,
-    /// Nothing else can refer to the items of the outermost query.
-    outer_keys: HashSet<String>,
-}
-
-impl Referred {
-    fn of(statement: &Statement) -> Self {
-        let mut offered = Self::default();
-        let _ = statement.walk(&mut offered);
-        let (items, functions) =
-            (used_as_columns(statement, offered.items), used_as_columns(statement, offered.functions));
-        Self { items, functions, ..Self::default() }
-    }
-}
-
-impl Visitor for Referred {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
-        if self.depth == 0 {
-            self.outer_keys = keys(query);
-        }
-        self.depth += 1;
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.depth -= 1;
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-        for expr in select.projection.iter().filter_map(unnamed) {
-            let name = of_expr(expr);
-            let is_input = || contains(expr, |part| column(part).as_ref() == Some(&name));
-            if self.depth > 1 || (self.outer_keys.contains(&name) && !is_input()) {
-                self.items.insert(name);
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
-        self.functions.extend(set_functions::missing_name(table));
-        ControlFlow::Continue(())
-    }
-}
-
-impl VisitorMut for Referred {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        name_wanted(query, &self.items);
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<()> {
-        if set_functions::missing_name(table).is_some_and(|name| self.functions.contains(&name)) {
-            set_functions::name_column(table);
-        }
-        ControlFlow::Continue(())
-    }
-}
-
-fn name_wanted(query: &mut Query, wanted: &HashSet<String>) {
+pub(super) fn name_wanted(query: &mut Query, wanted: &HashSet<String>) {
     let Some(select) = first_select(&mut query.body).filter(|_| !wanted.is_empty()) else { return };
     let counts = counts(&select.projection);
     for item in &mut select.projection {
@@ -222,7 +136,7 @@ fn first_select(body: &mut SetExpr) -> Option<&mut Select> {
 }
 
 /// The bare names that a query sorts or groups by, which may be those of its output.
-fn keys(query: &Query) -> HashSet<String> {
+pub(super) fn keys(query: &Query) -> HashSet<String> {
     let (mut all, mut names, mut body) = (Vec::new(), HashSet::new(), query.body.as_ref());
     if let Some(OrderBy { kind: OrderByKind::Expressions(by), .. }) = &query.order_by {
         all.extend(by.iter().map(|key| &key.expr));
@@ -247,14 +161,14 @@ fn keys(query: &Query) -> HashSet<String> {
 }
 
 /// The value of an item that the planner would name.
-fn unnamed(item: &SelectItem) -> Option<&Expr> {
+pub(super) fn unnamed(item: &SelectItem) -> Option<&Expr> {
     match item {
         SelectItem::UnnamedExpr(expr) if column(expr).is_none() => Some(expr),
         _ => None,
     }
 }
 
-fn column(expr: &Expr) -> Option<String> {
+pub(super) fn column(expr: &Expr) -> Option<String> {
     match expr {
         Expr::Identifier(name) => Some(folded(name)),
         Expr::CompoundIdentifier(parts) => parts.last().map(folded),
@@ -270,7 +184,7 @@ fn of_item(item: &SelectItem) -> Option<String> {
     }
 }
 
-fn of_expr(expr: &Expr) -> String {
+pub(super) fn of_expr(expr: &Expr) -> String {
     own_name(expr).unwrap_or_else(|| match expr {
         Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => of_expr(inner),
         Expr::Cast { data_type, .. } => of_type(data_type),
