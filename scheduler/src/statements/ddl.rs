@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Condition, Error, Refinement, Result},
     partition::limit::check_new_partitions,
     spec::settings,
@@ -81,7 +82,9 @@ pub async fn create_request(
     let input = result_types::resolve(input, session)?;
     let action = sql_type_action(&params)?;
     let keeps_intervals = action == UnsupportedTypeAction::Error;
-    let input = if keeps_intervals { result_types::without_durations(input)? } else { input };
+    // In `ancho`, a duration is another type, with another text.
+    let has_no_durations = keeps_intervals && SqlDialect::of(session.config()).is_postgresql();
+    let input = if has_no_durations { result_types::without_durations(input)? } else { input };
     let declared = arrow_types::put_back(&time_zone::stored(input.schema().as_arrow(), session), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
     {
