@@ -181,7 +181,7 @@ fn short_measures_each_target_and_its_peers() {
     let dir = tempfile::tempdir().expect("a folder");
     let (text, report) = bench_with(dir.path(), "short --rows 1000 --duration 300ms --scale 0.001 --data-dir data");
     assert!(text.ends_with("failures: 0\n"), "{text}");
-    assert_eq!(aims(&report), [3.0, 8.0, 8.0, 1.5, 2.0, 2.0, 10.0], "{text}");
+    assert_eq!(aims(&report), [3.0, 8.0, 8.0, 1.5, 2.0, 2.0, 0.5, 0.4, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0, 10.0], "{text}");
     assert_eq!(text.matches("postgres, pgbench").count(), 4, "{text}");
     assert_eq!(text.matches("short_paths off").count(), 4, "{text}");
 }
