@@ -6,6 +6,7 @@ mod choice;
 mod declared;
 mod fractions;
 mod jsonb;
+mod numeral;
 
 use std::{any::TypeId, cell::Cell, ops::ControlFlow};
 
@@ -26,6 +27,7 @@ pub use self::{
     declared::{Declared, NUMERIC, NUMERIC_SCALE, QUOTIENT, quotient_scale},
     fractions::round_fraction,
     jsonb::jsonb,
+    numeral::Numeral,
 };
 use crate::{runtime::error::Result, values::limits::too_complex};
 

@@ -8,7 +8,8 @@ use std::{
 };
 
 use ancho_core::{
-    calendar::written_dates::{self, digits, padded},
+    calendar::written_dates::{self, padded},
+    dialect::Numeral,
     expressions::{changed, columns_of},
     postgres::interval_with_units,
 };
@@ -109,18 +110,9 @@ pub(super) fn respell(text: &str, data_type: &DataType) -> Option<String> {
 
 /// `1.5e-3` is `0.0015`.
 fn decimal(text: &str) -> Option<String> {
-    let (mantissa, exponent) = text.split_once(['e', 'E'])?;
-    let exponent = isize::from(exponent.parse::<i8>().ok()?);
-    let (sign, mantissa) = mantissa.split_at(usize::from(mantissa.starts_with(['-', '+'])));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let all = [whole, fraction].concat();
-    digits(&all, all.len().max(1), all.len())?;
-    let point = whole.len().cast_signed() + exponent;
-    Some(match usize::try_from(point) {
-        Ok(point) if point >= all.len() => format!("{sign}{all:0<point$}"),
-        Ok(point @ 1..) => format!("{sign}{}.{}", &all[..point], &all[point..]),
-        _ => format!("{sign}0.{}{all}", "0".repeat(point.unsigned_abs())),
-    })
+    text.find(['e', 'E'])?;
+    let number = Numeral::parse(text).filter(|number| i8::try_from(number.exponent).is_ok())?;
+    Some([number.sign, &number.plain()].concat())
 }
 
 /// The spelling that Arrow reads of a date or timestamp, if it is another one.

@@ -7,10 +7,11 @@ use ancho_core::{
         offsets::{offset_at, parse_zone},
     },
     error::{Error, Refinement},
+    storable::INTERVAL,
 };
 use arrow::{
     array::{Array, ArrayRef, IntervalMonthDayNanoArray, TimestampMicrosecondArray},
-    datatypes::{DataType, IntervalMonthDayNano, IntervalUnit, TimeUnit},
+    datatypes::{DataType, IntervalMonthDayNano, TimeUnit},
 };
 use chrono::{Datelike, NaiveDate, NaiveDateTime};
 use datafusion::{
@@ -27,7 +28,6 @@ use super::{
 };
 use crate::dialect::time::intervals::to_intervals;
 
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 
 /// Months, days and nanoseconds.

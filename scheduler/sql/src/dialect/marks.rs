@@ -188,12 +188,7 @@ impl VisitorMut for Marker<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
         if self.is_active()
-            && let Err(error) = refusals::check_cast(expr)
-        {
-            return ControlFlow::Break(error);
-        }
-        if self.is_active()
-            && let Err(error) = restore_numeric(expr)
+            && let Err(error) = refusals::check_cast(expr).and_then(|()| restore_numeric(expr))
         {
             return ControlFlow::Break(error);
         }

@@ -1,5 +1,5 @@
 //! PostgreSQL's types of numbers.
-use ancho_core::dialect::{NUMERIC, QUOTIENT};
+use ancho_core::dialect::{NUMERIC, Numeral, QUOTIENT};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
     common::{DFSchema, ScalarValue},
@@ -130,18 +130,8 @@ pub(super) fn exceeds_double(text: &str) -> bool {
 
 /// The digits of an unsigned number with a point and no exponent, if a decimal holds them.
 pub(super) fn without_exponent(text: &str) -> Option<String> {
-    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = [whole, fraction].concat();
-    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let point = whole.len() as isize + isize::from(exponent.parse::<i8>().ok()?);
-    let zeros = "0".repeat(point.min(0).unsigned_abs());
-    let point = point.max(0).unsigned_abs();
-    if digits.len().max(point) + zeros.len() > MAX_DIGITS {
-        return None;
-    }
-    let digits = format!("{zeros}{digits:0<point$}");
-    Some(format!("{}.{}", &digits[..point], &digits[point..]))
+    let number =
+        Numeral::parse(text).filter(|number| number.sign.is_empty() && i8::try_from(number.exponent).is_ok())?;
+    let (whole, fraction) = number.shifted();
+    (whole.len() + fraction.len() <= MAX_DIGITS).then(|| format!("{whole}.{fraction}"))
 }

@@ -4,9 +4,10 @@
 //! their lengths are compared instead, where a month has 30 days and a day 24 hours.
 use std::sync::Arc;
 
+use ancho_core::storable::INTERVAL;
 use ancho_semantics::exact::interval_length::interval_length;
 use datafusion::{
-    arrow::datatypes::{DataType, Field, IntervalUnit},
+    arrow::datatypes::{DataType, Field},
     common::{
         DFSchema, ScalarValue,
         tree_node::{Transformed, TransformedResult, TreeNode},
@@ -78,8 +79,6 @@ fn is_interval(expr: &Expr, schema: &DFSchema) -> bool {
         other => matches!(other.get_type(schema), Ok(DataType::Interval(_))),
     }
 }
-
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 fn length(expr: Expr, schema: &DFSchema) -> Expr {
     let interval = match expr {

@@ -41,6 +41,14 @@ pub fn resolution(data_type: &DataType) -> Option<i64> {
     }
 }
 
+/// The nearest number of steps. Ties go away from 2000-01-01, as in PostgreSQL.
+#[doc(hidden)]
+#[inline]
+pub fn nearest_steps(nanos: i128, step: i64) -> i128 {
+    let (step, is_early) = (i128::from(step), nanos < nanoseconds(946_684_800, SECOND));
+    (nanos + (step - i128::from(is_early)) / 2).div_euclid(step)
+}
+
 /// The time zone of a timestamp type.
 pub fn zone_of(data_type: &DataType) -> Option<Arc<str>> {
     match data_type {

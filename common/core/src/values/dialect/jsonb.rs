@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, value::RawValue};
 
+use super::Numeral;
 use crate::{
     runtime::error::{Condition, Error, Result},
     values::text_types::invalid_json,
@@ -61,31 +62,13 @@ impl Writer {
     }
 
     fn number(&mut self, text: &str) -> Result<()> {
-        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let unsigned = mantissa.trim_start_matches('-');
-        if mantissa.starts_with('-') && !unsigned.trim_matches(['0', '.']).is_empty() {
-            self.out.push('-');
-        }
-        let exponent = exponent.parse::<isize>().unwrap_or(isize::MAX);
-        if exponent == 0 {
-            self.out.push_str(unsigned);
-            return Ok(());
-        }
-        self.zeros = self.zeros.saturating_add(exponent.unsigned_abs());
-        if self.zeros > MAX_ZEROS {
+        let number = Numeral::parse(text);
+        self.zeros += number.map_or(0, |number| number.exponent.unsigned_abs() as usize);
+        let Some(number) = number.filter(|_| self.zeros <= MAX_ZEROS) else {
             return Err(Error::out_of_range(format!("the exponents in a JSONB may add up to at most {MAX_ZEROS}")));
-        }
-        let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-        let (left, right) = (exponent.min(0).unsigned_abs(), exponent.max(0).unsigned_abs());
-        let digits =
-            format!("{}{whole}{fraction}{}", "0".repeat(left), "0".repeat(right.saturating_sub(fraction.len())));
-        let (whole, fraction) = digits.split_at(whole.len() + right);
-        let whole = whole.trim_start_matches('0');
-        self.out.extend([
-            if whole.is_empty() { "0" } else { whole },
-            if fraction.is_empty() { "" } else { "." },
-            fraction,
-        ]);
+        };
+        let digits = number.plain();
+        self.out.extend([if digits.trim_matches(['0', '.']).is_empty() { "" } else { number.sign }, &digits]);
         Ok(())
     }
 }

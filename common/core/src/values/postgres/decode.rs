@@ -26,7 +26,7 @@ use crate::{
     values::{
         calendar::{
             infinity,
-            instants::{DAY, SECOND, datetime, is_utc, nanoseconds, tick},
+            instants::{DAY, SECOND, datetime, is_utc, nanoseconds, nearest_steps, tick},
             offsets::{offset_at_local, parse_zone},
         },
         convert::{convert, decimal_extent, intervals::parse_interval, parse_strings, quoted},
@@ -346,9 +346,8 @@ fn rounded(nanos: i128, step: i64) -> Option<i64> {
         return Some(near? / step);
     }
     let (seconds, fraction) = (nanos.div_euclid(SECOND.into()), nanos.rem_euclid(SECOND.into()) as f64 / 1e9);
-    let (micros, step) = (seconds * 1_000_000 + (fraction * 1e6).round_ties_even() as i128, i128::from(step / 1000));
-    let is_early = nanos < nanoseconds(binary::EPOCH_DAYS.into(), DAY);
-    (micros + (step - i128::from(is_early)) / 2).div_euclid(step).try_into().ok()
+    let micros = seconds * 1_000_000 + (fraction * 1e6).round_ties_even() as i128;
+    nearest_steps(micros * 1000, step).try_into().ok()
 }
 
 /// The narrowest type for numbers with so many digits before and after the point.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     calendar::{
         infinity,
-        instants::{SECOND, nanoseconds, on_arrays, resolution, ticks},
+        instants::{SECOND, nanoseconds, nearest_steps, on_arrays, resolution, ticks},
     },
     error::beyond_nanoseconds,
 };
@@ -148,10 +148,7 @@ fn lenient(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
 }
 
 fn rounded(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
-    let ((ticks, own), step) = (ticks(values)?, i128::from(resolution(to).unwrap_or(SECOND)));
-    let rounded: Int64Array = ticks.unary(|ticks| {
-        let exact = nanoseconds(ticks, own);
-        (exact + (step - i128::from(exact < nanoseconds(946_684_800, SECOND))) / 2).div_euclid(step) as i64
-    });
+    let ((ticks, own), step) = (ticks(values)?, resolution(to).unwrap_or(SECOND));
+    let rounded: Int64Array = ticks.unary(|ticks| nearest_steps(nanoseconds(ticks, own), step) as i64);
     Ok(cast(&rounded, to)?)
 }

@@ -9,13 +9,13 @@ use ancho_core::{
     calendar::instants::{DAY, SECOND, on_arrays, tick},
     error::Error,
     expressions::try_changed,
+    storable::INTERVAL,
 };
 use arrow::{
     array::{ArrayRef, AsArray, IntervalMonthDayNanoArray},
     compute::{CastOptions, cast_with_options, try_binary},
     datatypes::{
-        DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
-        IntervalUnit, TimeUnit,
+        DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimeUnit,
     },
     error::ArrowError,
 };
@@ -33,7 +33,6 @@ use datafusion::{
 use super::{day_parameters::count_days, expressions::branches};
 use crate::workarounds::time_units;
 
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const STRICT: CastOptions<'static> =
     CastOptions { safe: false, format_options: arrow::util::display::FormatOptions::new() };
 

@@ -1,6 +1,7 @@
 //! Strings that compare as PostgreSQL compares `jsonb` values.
 use std::sync::Arc;
 
+use ancho_core::dialect::Numeral;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::ScalarUDF;
 
@@ -41,17 +42,15 @@ pub(super) fn key(tree: &Tree<'_>) -> String {
 }
 
 fn number(text: &str) -> Option<String> {
-    let unsigned = text.trim_start_matches('-');
-    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let Numeral { sign, whole, fraction, exponent } = Numeral::parse(text)?;
     let digits = [whole, fraction].concat();
     let digits = digits.trim_start_matches('0');
-    let magnitude = i64::from(exponent.parse::<i32>().ok()?) + digits.len() as i64 - fraction.len() as i64;
+    let magnitude = i64::from(exponent) + digits.len() as i64 - fraction.len() as i64;
     // The bias gives all magnitudes one length.
     let size = format!("{}{}", magnitude + 50_000_000_000, digits.trim_end_matches('0'));
     Some(if digits.is_empty() {
         "3".to_owned()
-    } else if text.starts_with('-') {
+    } else if sign == "-" {
         format!("2{}~", size.bytes().map(|digit| char::from(b'0' + b'9' - digit)).collect::<String>())
     } else {
         format!("4{size} ")
