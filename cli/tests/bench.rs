@@ -155,7 +155,7 @@ fn scale_out_refuses_what_it_cannot_measure() {
 #[test]
 fn refresh_measures_copies_lag_and_idle_appends() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (text, report) = bench(dir.path(), "refresh --rate 1000 --duration 2s");
+    let (text, report) = bench(dir.path(), "refresh --rate 1000 --duration 2s --tables 3");
     assert!(text.ends_with("refresh: all row counts and checksums are equal\n"), "{text}");
     assert_eq!(report["copy"]["rows"], 3000);
     for side in ["psql_seconds", "full_seconds", "changes_seconds"] {
@@ -167,7 +167,9 @@ fn refresh_measures_copies_lag_and_idle_appends() {
     assert!(stream["lag_p99_ms"].is_number(), "{report}");
     assert_eq!(stream["memory"][2]["name"], "scheduler-1");
     assert_eq!(report["appends_without_reads"], serde_json::json!(["parquet", "csv"]));
-    assert_eq!(aims(&report), [0.7, 0.7, 0.95, 1.0, 1.1]);
+    assert_eq!(report["database"]["stream"]["markers"], 100);
+    assert_eq!(report["database"]["transactions"][1]["rows"], 5000);
+    assert_eq!(aims(&report), [0.8, 0.8, 0.95, 1.0, 1.1, 0.95, 1.0, 1.1, 1.5]);
     assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
 }
 

@@ -3,9 +3,12 @@
 mod files;
 mod orders;
 mod report;
+mod shops;
 mod workload;
 
 pub use files::AppendFiles;
 pub use orders::{Mode, Orders};
 pub use report::{CopyTimes, NodeMemory, RefreshReport, StreamFigures};
+#[doc(hidden)]
+pub use shops::{DatabaseFigures, Shops};
 pub use workload::{Observed, Workload};

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use arrow::{array::AsArray, datatypes::Int64Type};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{postgres::Server, runner::SqlEngine};
 
@@ -58,6 +58,11 @@ impl Orders {
             Mode::Changes => json!({ "refresh_mode": "changes", "primary_key": "id" }),
         };
         acceleration["partition_by"] = json!([format!("bucket({buckets}, id)")]);
+        json!({ "datasets": [self.dataset("orders", &acceleration)] }).to_string()
+    }
+
+    /// The spec's entry for a table of the server.
+    pub(super) fn dataset(&self, table: &str, acceleration: &Value) -> Value {
         let params = json!({
             "pg_host": "127.0.0.1",
             "pg_port": self.server.port().to_string(),
@@ -65,9 +70,7 @@ impl Orders {
             "pg_user": "postgres",
             "pg_sslmode": "disable",
         });
-        let dataset =
-            json!({ "name": "orders", "from": "postgres:orders", "params": params, "acceleration": acceleration });
-        json!({ "datasets": [dataset] }).to_string()
+        json!({ "name": table, "from": format!("postgres:{table}"), "params": params, "acceleration": acceleration })
     }
 
     /// The seconds that psql takes to receive all rows and discard them.
@@ -96,7 +99,11 @@ impl Orders {
     /// # Errors
     /// The server fails.
     pub async fn checksum(&self) -> anyhow::Result<Vec<i64>> {
-        let row = self.server.psql(&checksum_query()).await?;
+        self.checksum_of("orders").await
+    }
+
+    pub(super) async fn checksum_of(&self, table: &str) -> anyhow::Result<Vec<i64>> {
+        let row = self.server.psql(&checksum_query(table)).await?;
         row.split('|').map(|sum| sum.parse::<i64>().with_context(|| format!("read the checksum `{row}`"))).collect()
     }
 
@@ -105,10 +112,14 @@ impl Orders {
     /// # Errors
     /// It has another.
     pub async fn verify(engine: &mut dyn SqlEngine, expected: &[i64]) -> anyhow::Result<()> {
-        let found = integers(engine, &checksum_query()).await?;
-        ensure!(found == expected, "the row count and sums of the dataset are {found:?}, the source's {expected:?}");
-        Ok(())
+        verify_table("orders", engine, expected).await
     }
+}
+
+pub(super) async fn verify_table(table: &str, engine: &mut dyn SqlEngine, expected: &[i64]) -> anyhow::Result<()> {
+    let found = integers(engine, &checksum_query(table)).await?;
+    ensure!(found == expected, "the row count and sums of the dataset are {found:?}, the source's {expected:?}");
+    Ok(())
 }
 
 /// The first row of an answer whose columns are BIGINT.
@@ -120,7 +131,7 @@ pub(super) async fn integers(engine: &mut dyn SqlEngine, sql: &str) -> anyhow::R
 }
 
 /// One text for both systems. Each value is weighted by its row's key, so that values in the wrong rows change the sums.
-fn checksum_query() -> String {
+fn checksum_query(table: &str) -> String {
     let numbers = [
         "id % 1000003",
         "customer_id",
@@ -137,5 +148,5 @@ fn checksum_query() -> String {
         numbers.iter().chain(&texts).chain(&times).enumerate().map(|(n, value)| {
             format!(", CAST(sum(CAST({value} AS BIGINT) * (abs(id) % 13 + 1)) AS BIGINT) AS sum_{n}")
         });
-    format!("SELECT count(*){} FROM orders", sums.collect::<String>())
+    format!("SELECT count(*){} FROM {table}", sums.collect::<String>())
 }

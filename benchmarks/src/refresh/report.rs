@@ -39,7 +39,7 @@ impl CopyTimes {
         let rate = |seconds: &[f64]| self.rows as f64 / percentile(seconds, 50);
         let against_psql = |name: &str, seconds: &[f64]| {
             let psql = ("psql COPY TO", rate(&self.psql_seconds));
-            Measure { better: Better::Higher, ..measure(name, "rows/s", rate(seconds), psql, Some(0.7)) }
+            Measure { better: Better::Higher, ..measure(name, "rows/s", rate(seconds), psql, Some(0.8)) }
         };
         vec![
             against_psql("initial copy, full", &self.full_seconds),

@@ -13,7 +13,11 @@ use arrow::{
 };
 
 use super::orders::Orders;
-use crate::{postgres::output_of, resident::status_bytes, runner::SqlEngine};
+use crate::{
+    postgres::{Server, output_of},
+    resident::status_bytes,
+    runner::SqlEngine,
+};
 
 /// What one call of `change_orders` changes, apart from a marker.
 const ROWS_PER_TRANSACTION: f64 = 10.0;
@@ -63,10 +67,15 @@ impl Workload {
     /// # Errors
     /// A transaction fails.
     pub async fn commit(&self, orders: &Orders) -> anyhow::Result<f64> {
-        let script = orders.server.dir().join("changes.sql");
-        fs::write(&script, format!("CALL change_orders({}, {})\n", orders.keys(), self.marker_every))?;
+        self.call(&orders.server, "change_orders", orders.keys()).await
+    }
+
+    /// Each transaction calls `procedure` with `size` and the distance between markers.
+    pub(super) async fn call(&self, server: &Server, procedure: &str, size: u64) -> anyhow::Result<f64> {
+        let script = server.dir().join("changes.sql");
+        fs::write(&script, format!("CALL {procedure}({size}, {})\n", self.marker_every))?;
         // One client, so that markers commit in order and no transaction can deadlock.
-        let mut pgbench = orders.server.command("pgbench");
+        let mut pgbench = server.command("pgbench");
         pgbench.args(["--no-vacuum", "--protocol", "prepared", "--file"]).arg(&script);
         pgbench.arg(format!("--rate={}", self.transactions_per_second));
         pgbench.arg(format!("--transactions={}", self.transactions()));
@@ -80,11 +89,20 @@ impl Workload {
     /// # Errors
     /// A query fails.
     pub async fn observe(&self, engine: &mut dyn SqlEngine, pids: &[u32]) -> anyhow::Result<Observed> {
+        self.observe_table("orders", engine, pids).await
+    }
+
+    pub(super) async fn observe_table(
+        &self,
+        table: &str,
+        engine: &mut dyn SqlEngine,
+        pids: &[u32],
+    ) -> anyhow::Result<Observed> {
         let mut observed = Observed { resident_bytes: vec![Vec::new(); pids.len()], ..Observed::default() };
         while (observed.lags_ms.len() as u64) < self.markers {
             tokio::time::sleep(QUERY_PAUSE).await;
             let next = observed.lags_ms.len() + 1;
-            let answer = engine.run_timed(&format!("SELECT updated_at FROM orders WHERE id <= -{next}")).await?;
+            let answer = engine.run_timed(&format!("SELECT updated_at FROM {table} WHERE id <= -{next}")).await?;
             // The server runs on this machine, so both times are of one clock.
             let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).context("read the clock")?.as_secs_f64() * 1e3;
             observed.queries_ms.push(answer.elapsed.as_secs_f64() * 1e3);

@@ -11,7 +11,7 @@ use std::{
 
 use ancho_benchmarks::{
     postgres::{Server, programs},
-    refresh::{Orders, RefreshReport},
+    refresh::{DatabaseFigures, Orders, RefreshReport},
     storage::Measure,
     tpch::DEFAULT_BUCKETS,
 };
@@ -31,7 +31,7 @@ const SETTINGS: &str = "max_wal_size = 4GB\ncheckpoint_timeout = 1h\n";
 /// How to measure.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Size of the table: 1 is 3 million rows
+    /// Size of the table: 1 is 3 million rows, and 5 million for the largest transaction
     #[arg(long, value_name = "S", default_value = "1", value_parser = scale)]
     scale: f64,
     /// Executors of the cluster to start
@@ -49,8 +49,18 @@ pub struct Args {
     /// How long to change rows
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration)]
     duration: Duration,
+    /// Tables that share the rows and the changes in a second run
+    #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=500))]
+    tables: u32,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+#[derive(serde::Serialize)]
+struct Report {
+    #[serde(flatten)]
+    report: RefreshReport,
+    database: DatabaseFigures,
 }
 
 /// Measures.
@@ -72,6 +82,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let mut measures = print(copy.measures())?;
     let stream = stream::measure(&args, &cluster, &orders).await?;
     measures.extend(print(stream.measures())?);
+    let database = stream::measure_database(&args, &cluster, &orders).await?;
+    measures.extend(print(database.measures())?);
     drop(orders);
     let appends_without_reads = append::check(&cluster).await?;
     for format in &appends_without_reads {
@@ -80,7 +92,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     writeln!(out, "refresh: all row counts and checksums are equal")?;
 
     let report = RefreshReport { scale: args.scale, cores, executors, copy, stream, appends_without_reads, measures };
-    args.output.write(&report)
+    args.output.write(&Report { report, database })
 }
 
 async fn start_source(scale: f64) -> anyhow::Result<Orders> {
