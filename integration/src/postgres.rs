@@ -61,10 +61,58 @@ impl Postgres {
     /// As [`start`](Self::start).
     #[doc(hidden)]
     pub async fn start_18() -> anyhow::Result<Self> {
-        let create = || Server::create(conda::install("postgresql=18.6")?.join("bin"), free_port()?, "");
+        Self::start_from("postgresql=18.6").await
+    }
+
+    /// The same, with the extension `vector` available.
+    #[doc(hidden)]
+    pub async fn start_with_pgvector() -> anyhow::Result<Self> {
+        Self::start_from("postgresql=18.6 pgvector=0.8.1").await
+    }
+
+    async fn start_from(packages: &'static str) -> anyhow::Result<Self> {
+        let create = move || Server::create(conda::install(packages)?.join("bin"), free_port()?, "");
         let mut postgres = Self { server: tokio::task::spawn_blocking(create).await?? };
         postgres.restart().await?;
         Ok(postgres)
+    }
+
+    /// Starts a standby of this PostgreSQL 18, which streams through the physical slot `standby`.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub async fn standby_18(&self) -> anyhow::Result<Self> {
+        let primary = format!("host=127.0.0.1 port={} user=postgres dbname=postgres", self.port());
+        let create = move || {
+            let programs = conda::install("postgresql=18.6")?.join("bin");
+            let server = Server::create(programs.clone(), free_port()?, "")?;
+            fs::remove_dir_all(server.dir().join("data"))?;
+            let backup = "-D data -R -C -S standby -c fast --no-sync -d";
+            succeed(server.as_owner(&programs.join("pg_basebackup")).args(backup.split(' ')).arg(primary))?;
+            let settings = server.dir().join("data/postgresql.conf");
+            fs::write(&settings, fs::read_to_string(&settings)? + "hot_standby_feedback = on\n")?;
+            anyhow::Ok(server)
+        };
+        let mut standby = Self { server: tokio::task::spawn_blocking(create).await?? };
+        standby.restart().await?;
+        Ok(standby)
+    }
+
+    /// Kills the server, and has a promoted standby take its address.
+    ///
+    /// # Errors
+    /// As [`restart`](Self::restart).
+    #[doc(hidden)]
+    pub async fn fail_over(&mut self, mut standby: Self) -> anyhow::Result<()> {
+        self.kill();
+        standby.restart().await?;
+        standby.execute("SELECT pg_promote()").await?;
+        standby.execute("CHECKPOINT").await?;
+        standby.kill();
+        fs::remove_dir_all(self.server.dir().join("data"))?;
+        fs::rename(standby.server.dir().join("data"), self.server.dir().join("data"))?;
+        self.restart().await
     }
 
     /// Its port, which stays the same over restarts.

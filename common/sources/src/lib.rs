@@ -2,26 +2,46 @@
 //!
 //! A connector is a module with an entry in `connector`. Errors of kind `Unavailable` are transient; rejected
 //! credentials and certificates are `Invalid`.
+#[cfg(any(feature = "cdc", feature = "iceberg"))]
+mod avro;
 pub mod changes;
 #[doc(hidden)]
 pub mod comparison;
-#[cfg(feature = "kafka")]
+#[cfg(feature = "databricks")]
+mod databricks;
+#[cfg(feature = "cdc")]
 mod debezium;
+#[doc(hidden)]
+pub mod declared;
 #[cfg(feature = "delta")]
 mod delta;
+#[doc(hidden)]
+pub mod discovery;
+#[cfg(any(feature = "mongodb", feature = "dynamodb", feature = "cdc"))]
+mod documents;
+#[cfg(feature = "dynamodb")]
+mod dynamodb;
+#[cfg(feature = "flightsql")]
+mod flight_sql;
 pub mod http;
 #[cfg(feature = "iceberg")]
 mod iceberg;
 #[cfg(any(feature = "delta", feature = "iceberg"))]
 mod lake;
+#[cfg(feature = "mongodb")]
+mod mongo;
 #[cfg(feature = "mysql")]
 mod mysql;
 #[cfg(feature = "postgres")]
 mod postgres;
-#[cfg(any(feature = "postgres", feature = "mysql"))]
+#[doc(hidden)]
+pub mod push;
+#[cfg(any(feature = "postgres", feature = "mysql", feature = "flightsql"))]
+#[cfg_attr(not(any(feature = "postgres", feature = "mysql")), allow(dead_code))]
 mod sql;
 pub mod table;
 pub mod tls;
+mod unsupported;
 pub mod writes;
 
 use std::sync::Arc;
@@ -39,6 +59,8 @@ use futures::{
     stream::{self, BoxStream},
 };
 
+#[doc(hidden)]
+pub use self::changes::shared_log;
 use self::{changes::ChangeSource, table::SourceTableRef};
 
 /// The rows of one split.
@@ -54,6 +76,7 @@ struct Connector {
     open: fn(&Remote) -> BoxFuture<'_, Result<SourceTableRef>>,
     read: fn(&Remote, Bytes, SchemaRef, usize) -> BoxFuture<'_, Result<Batches>>,
     changes: fn(&Remote) -> Result<Arc<dyn ChangeSource>>,
+    catalog: fn(&Remote) -> Result<Arc<dyn discovery::SourceCatalog>>,
     writer: fn(&Remote) -> BoxFuture<'_, Result<Box<dyn writes::SourceWriter>>>,
 }
 
@@ -61,6 +84,7 @@ const UNSUPPORTED: Connector = Connector {
     open: |remote| Box::pin(async move { Err(not_built(remote)) }),
     read: |remote, _, _, _| Box::pin(async move { Err(not_built(remote)) }),
     changes: |remote| Err(Error::unsupported(format!("`refresh_mode: changes` is not supported for {}", remote.from))),
+    catalog: |remote| Err(Error::unsupported(format!("the tables of {} cannot be listed", remote.from))),
     writer: |to| Box::pin(async move { Err(Error::unsupported(format!("writes to {} are not supported", to.from))) }),
 };
 
@@ -78,12 +102,15 @@ fn connector(remote: &Remote) -> Result<Connector> {
     match remote.kind {
         #[cfg(feature = "postgres")]
         RemoteKind::Postgres => Ok(Connector {
+            catalog: postgres::discovery::catalog,
             changes: postgres::replication::changes,
             writer: |remote| Box::pin(postgres::write::open(remote)),
             ..readable!(postgres)
         }),
         #[cfg(feature = "mysql")]
-        RemoteKind::Mysql => Ok(readable!(mysql)),
+        RemoteKind::Mysql => {
+            Ok(Connector { catalog: mysql::discovery::catalog, changes: mysql::binlog::changes, ..readable!(mysql) })
+        }
         #[cfg(feature = "kafka")]
         RemoteKind::Debezium => {
             Ok(Connector { open: |remote| Box::pin(debezium::open(remote)), changes: debezium::changes, ..UNSUPPORTED })
@@ -91,13 +118,30 @@ fn connector(remote: &Remote) -> Result<Connector> {
         #[cfg(feature = "delta")]
         RemoteKind::DeltaLake => Ok(readable!(delta)),
         #[cfg(feature = "iceberg")]
-        RemoteKind::Iceberg => Ok(readable!(iceberg)),
+        RemoteKind::Iceberg => Ok(Connector { catalog: iceberg::discovery::catalog, ..readable!(iceberg) }),
         RemoteKind::Http => Ok(readable!(http)),
+        #[cfg(feature = "mongodb")]
+        RemoteKind::Mongodb => {
+            Ok(Connector { catalog: mongo::discovery::catalog, changes: mongo::stream::changes, ..readable!(mongo) })
+        }
+        #[cfg(feature = "cdc")]
+        RemoteKind::Cdc => Ok(UNSUPPORTED),
+        #[cfg(feature = "dynamodb")]
+        RemoteKind::Dynamodb => Ok(Connector { changes: dynamodb::changes, ..readable!(dynamodb) }),
+        #[cfg(feature = "databricks")]
+        RemoteKind::Databricks => Ok(Connector { catalog: databricks::catalog, ..readable!(databricks) }),
+        #[cfg(feature = "flightsql")]
+        RemoteKind::FlightSql => Ok(Connector { catalog: flight_sql::discovery::catalog, ..readable!(flight_sql) }),
+        // The scheduler reads the parent dataset.
+        RemoteKind::Localpod => Ok(UNSUPPORTED),
         #[cfg(not(all(
             feature = "postgres",
             feature = "mysql",
+            feature = "mongodb",
             feature = "kafka",
-            feature = "delta",
+            feature = "dynamodb",
+            feature = "flightsql",
+            feature = "databricks",
             feature = "iceberg"
         )))]
         _ => Err(not_built(remote)),
@@ -117,7 +161,11 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
 /// # Errors
 /// The source cannot be reached, or no longer has the state that the split names.
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    (connector(remote)?.read)(remote, split, schema, batch_rows).await
+    let read = connector(remote)?.read;
+    match declared::parts(&split) {
+        Some((own, split)) => Ok(declared::converted(read(remote, split, own, batch_rows).await?, schema)),
+        None => read(remote, split, schema, batch_rows).await,
+    }
 }
 
 /// The change log of a source. It does not contact the source.
@@ -126,6 +174,28 @@ pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: 
 /// `Unsupported` for a source without one.
 pub fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
     (connector(remote)?.changes)(remote)
+}
+
+/// The database or catalog that an entry of `catalogs` names. It does not contact the source.
+///
+/// # Errors
+/// `Unsupported` for a source that lists no tables.
+#[doc(hidden)]
+pub fn catalog(remote: &Remote) -> Result<Arc<dyn discovery::SourceCatalog>> {
+    (connector(remote)?.catalog)(remote)
+}
+
+/// The decoder of a `cdc:` dataset with these columns.
+///
+/// # Errors
+/// `Unsupported` if this build lacks it; `Invalid` for a wrong parameter.
+#[doc(hidden)]
+pub fn decoder(remote: &Remote, columns: changes::Followed) -> Result<Box<dyn push::Decoder>> {
+    match (remote.kind, columns) {
+        #[cfg(feature = "cdc")]
+        (RemoteKind::Cdc, columns) => debezium::decoder(remote, columns),
+        _ => Err(not_built(remote)),
+    }
 }
 
 /// A connection for writing to a source table.

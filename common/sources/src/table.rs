@@ -1,7 +1,7 @@
 //! A table outside of the cluster: a scheduler cuts its scan into splits, and executors read them.
-use std::{fmt::Debug, sync::Arc};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use ancho_common::error::Result;
+use ancho_common::{error::Result, plan::source_scan::provider::Aggregation};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -45,6 +45,24 @@ pub trait SourceTable: Debug + Send + Sync {
     #[doc(hidden)]
     fn differences(&self) -> Vec<(String, Difference)> {
         Vec::new()
+    }
+
+    /// What `apply` tells the user about the source.
+    #[doc(hidden)]
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The columns with numbers that need a wider type than the default. It reads the table, for at most `limit`.
+    #[doc(hidden)]
+    async fn outgrown_columns(&self, _limit: Duration) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// A split that returns the result, if the source computes exactly what Ancho would.
+    #[doc(hidden)]
+    fn aggregate(&self, _aggregation: &Aggregation) -> Option<Bytes> {
+        None
     }
 
     /// The source's primary key; empty without one.

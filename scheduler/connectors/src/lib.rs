@@ -1,5 +1,6 @@
 //! Reads the outside sources of datasets and of `COPY`. A new kind of source implements [`Connector`] and is added to
 //! [`connector_for`].
+mod aggregated;
 mod compat;
 mod connector;
 pub mod file;

@@ -3,11 +3,18 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    plan::source_scan::{SourceScan, SourceScanExec, parallelism, source_error},
-    source::remote::Remote,
+    plan::source_scan::{
+        SourceScan, SourceScanExec, parallelism,
+        provider::{Aggregation, Output, Source, SourceProvider},
+        source_error,
+    },
+    source::remote::{Remote, mapping::has_native_types},
 };
 use ancho_files::Columns;
-use ancho_sources::table::{ScanRequest, SourceTableRef};
+use ancho_sources::{
+    declared,
+    table::{ScanRequest, SourceTableRef},
+};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
@@ -20,12 +27,13 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
-use crate::connector::Connector;
+use crate::{aggregated::Aggregated, connector::Connector};
 
 /// `table` as DataFusion reads it. The provider and its scans keep `table` alive; hold the provider until the rows are read.
 #[must_use]
 pub fn provider(remote: &Remote, table: SourceTableRef) -> Arc<dyn TableProvider> {
-    Arc::new(RemoteTable { remote: remote.clone(), table })
+    let schema = declared::schema(remote, &table.schema());
+    Arc::new(SourceProvider(Arc::new(RemoteTable { remote: remote.clone(), table, schema })))
 }
 
 /// A remote source has the columns that it says it has.
@@ -48,12 +56,51 @@ impl Connector for RemoteConnector<'_> {
 struct RemoteTable {
     remote: Remote,
     table: SourceTableRef,
+    /// With the declared types.
+    schema: SchemaRef,
+}
+
+impl RemoteTable {
+    /// Whether the connector reads a column in another type than the declared one.
+    fn converts(&self, name: &str) -> bool {
+        self.table.schema().field_with_name(name).ok() != self.schema.field_with_name(name).ok()
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        match filter.column_refs().iter().any(|column| self.converts(&column.name)) {
+            true => TableProviderFilterPushDown::Unsupported,
+            false => self.table.pushdown(filter),
+        }
+    }
+}
+
+impl Source for RemoteTable {
+    fn has_infinite_times(&self) -> bool {
+        has_native_types(&self.remote) || self.remote.kind == ancho_common::source::remote::RemoteKind::FlightSql
+    }
+
+    fn aggregated(&self, aggregation: &Aggregation) -> Option<Arc<dyn TableProvider>> {
+        let Aggregation { filters, outputs, schema } = aggregation;
+        if outputs.iter().filter_map(Output::column).any(|name| self.converts(name))
+            || filters.iter().any(|filter| self.pushdown(filter) != TableProviderFilterPushDown::Exact)
+        {
+            return None;
+        }
+        let scan = SourceScan {
+            remote: self.remote.clone(),
+            schema: Arc::clone(schema),
+            filters: filters.iter().map(ToString::to_string).collect(),
+            limit: None,
+            estimated_rows: None,
+        };
+        Some(Arc::new(Aggregated { scan, split: self.table.aggregate(aggregation)?, table: Arc::clone(&self.table) }))
+    }
 }
 
 #[async_trait]
 impl TableProvider for RemoteTable {
     fn schema(&self) -> SchemaRef {
-        self.table.schema()
+        Arc::clone(&self.schema)
     }
 
     fn table_type(&self) -> TableType {
@@ -66,7 +113,7 @@ impl TableProvider for RemoteTable {
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> DfResult<Vec<TableProviderFilterPushDown>> {
-        Ok(filters.iter().map(|filter| self.table.pushdown(&unnormalize_col((*filter).clone()))).collect())
+        Ok(filters.iter().map(|filter| self.pushdown(&unnormalize_col((*filter).clone()))).collect())
     }
 
     async fn scan(
@@ -83,7 +130,7 @@ impl TableProvider for RemoteTable {
         let (mut pushed, mut residual, mut exact) = (Vec::new(), Vec::new(), true);
         for filter in filters {
             let filter = unnormalize_col(filter.clone());
-            let support = self.table.pushdown(&filter);
+            let support = self.pushdown(&filter);
             exact &= support == TableProviderFilterPushDown::Exact;
             if support != TableProviderFilterPushDown::Unsupported {
                 pushed.push(filter);
@@ -101,9 +148,12 @@ impl TableProvider for RemoteTable {
         let limit = limit.filter(|_| exact);
         let parallelism = parallelism(session.config());
         let request = ScanRequest { projection: &columns, filters: &pushed, limit, parallelism };
-        let splits = self.table.splits(request).await.map_err(source_error)?;
+        let mut splits = self.table.splits(request).await.map_err(source_error)?;
 
-        let schema = Arc::new(all.project(&columns)?);
+        let (schema, own) = (Arc::new(all.project(&columns)?), self.table.schema().project(&columns)?);
+        if own != *schema {
+            splits = splits.iter().map(|split| declared::split(&own, split)).collect::<Result<_>>()?;
+        }
         let scan = SourceScan {
             remote: self.remote.clone(),
             schema: Arc::clone(&schema),

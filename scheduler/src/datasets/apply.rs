@@ -9,11 +9,12 @@ use ancho_common::{
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
-    spec::{ClusterSpec, DatasetSpec, environment_notices, settings::IN_MEMORY},
+    release::ClusterVersion,
+    spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions, settings::IN_MEMORY},
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted},
+    state::{ClusterState, Command, Dataset, NewTable, ObjectChange, Table, TableName, alter::adjusted},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
@@ -36,7 +37,7 @@ use super::{
     local_writes,
     mirror::policy_of,
     origin::Origin,
-    pool, retention,
+    pool, queries, retention,
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };
@@ -65,11 +66,20 @@ impl<'a> Applier<'a> {
     /// # Errors
     /// `Invalid` with every problem of the spec.
     pub async fn apply(&self, yaml: &str) -> Result<Value> {
-        let (mut spec, mut warnings) = ClusterSpec::parse_with_warnings(yaml).map_err(|problems| {
-            let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
-            Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
-        })?;
+        let Document { cluster: mut spec, catalogs, mut warnings, results_cache } =
+            Document::parse(yaml).map_err(|problems| {
+                let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
+                Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
+            })?;
         Box::pin(self.engine.check_spec(&spec)).await?;
+        Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
+        if let Some(options) = results_cache {
+            warnings.extend(Box::pin(self.set_results_cache(options)).await?);
+        }
+        Box::pin(datasets::catalogs::admit(self.engine, &catalogs)).await?;
+        for dataset in &mut spec.datasets {
+            Box::pin(super::column_types::settle(self.engine, dataset)).await?;
+        }
         let mut new_location = None;
         if let Some(location) = &spec.snapshots {
             let state = self.engine.node().linearizable().await?;
@@ -82,14 +92,22 @@ impl<'a> Applier<'a> {
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_padding(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
+        warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &catalogs));
         drop(state);
         warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
         for warning in &warnings {
             tracing::warn!("{warning}");
         }
         let mut changes = Vec::new();
+        for catalog in &catalogs {
+            changes.extend(Box::pin(datasets::catalogs::apply(self.engine.node(), catalog, &mut warnings)).await?);
+        }
+        if !catalogs.is_empty() {
+            // Views can name the tables of a catalog by now.
+            Box::pin(queries::applying::resolve(&self.engine.node().state(), &mut spec.datasets)).await?;
+        }
         for dataset in &spec.datasets {
-            let former = self.engine.node().state().table(&TableName::public(&dataset.name)).cloned();
+            let former = self.engine.node().state().table(&TableName::of_dataset(&dataset.name)).cloned();
             let swaps = former.as_ref().map_or(0, |table| self.engine.node().state().swap_count(table.id));
             let work = Box::pin(self.dataset(dataset, false));
             let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
@@ -108,13 +126,48 @@ impl<'a> Applier<'a> {
         Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location }))
     }
 
+    /// Returns a warning if the cluster is too old for it: earlier releases accepted the keys with one.
+    async fn set_results_cache(&self, options: Option<ResultsCacheOptions>) -> Result<Option<String>> {
+        let state = self.engine.node().state();
+        if state.cluster_version() < ClusterVersion::V3 {
+            return Ok(Some("runtime.caching: it has no effect before cluster version 3".to_owned()));
+        }
+        if state.results_cache() != options {
+            propose(self.engine.node(), Command::SetResultsCache { options }).await?;
+        }
+        Ok(None)
+    }
+
     /// Brings a dataset in line with its declaration; with `refresh`, its rows are loaded also if that has not changed.
     pub(crate) async fn dataset(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
         let (engine, own) = (self.engine.clone(), spec.clone());
-        pool::run(spec, Box::pin(async move { Applier::new(&engine).reconcile(&own, refresh).await })).await
+        pool::run(
+            spec,
+            queries::plan::watched(
+                spec.query(),
+                Box::pin(async move { Applier::new(&engine).reconcile_widening(&own, refresh).await }),
+            ),
+        )
+        .await
+    }
+
+    async fn reconcile_widening(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+        let wider = super::widening::before(&self.engine.node().state(), spec).await;
+        let spec = wider.as_ref().unwrap_or(spec);
+        let applied = Box::pin(self.reconcile(spec, refresh)).await;
+        // The copy of a stream does this itself.
+        if !spec.is_streamed()
+            && let Some(wider) = super::widening::after(&self.engine.node().state(), spec, &applied).await
+        {
+            return Box::pin(self.reconcile(&wider, refresh)).await;
+        }
+        applied
     }
 
     async fn reconcile(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+        queries::applying::check_not_materialized(&self.engine.node().state(), spec)?;
+        datasets::streams::pushed::check_source(&*self.engine.node().linearizable().await?, spec)?;
+        Box::pin(self.create_schema(spec)).await?;
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }
@@ -123,10 +176,17 @@ impl<'a> Applier<'a> {
         let spec = &DatasetSpec { source: stated.source.stored_at(state.cluster_version()), ..stated.clone() };
         state.require(spec.source.since(), "a dataset with this file format, store or option")?;
         state.require(spec.since(), "a dataset with these refresh settings")?;
+        if spec.is_pushed() {
+            return Box::pin(datasets::streams::pushed::apply(self.engine, spec, refresh)).await;
+        }
+        if spec.is_query() && !stores_rows(spec) {
+            return Box::pin(queries::applying::plain_view(self.engine, spec)).await;
+        }
+        let refresh = refresh || queries::graph::unseen_versions(&state, spec).is_some();
         if spec.is_streamed() && stores_rows(spec) {
             return Box::pin(datasets::streams::apply(self.engine, spec, refresh)).await;
         }
-        if refresh && is_disabled(spec) && state.table(&TableName::public(&spec.name)).is_some() {
+        if refresh && is_disabled(spec) && state.table(&TableName::of_dataset(&spec.name)).is_some() {
             let why = if stores_rows(spec) {
                 "has `refresh_mode: disabled`"
             } else {
@@ -166,13 +226,26 @@ impl<'a> Applier<'a> {
         Ok(done(spec, change.name(), rows))
     }
 
+    async fn create_schema(&self, spec: &DatasetSpec) -> Result<()> {
+        let (state, name) = (self.engine.node().state(), TableName::of_dataset(&spec.name));
+        if name.schema == "public" || name.is_pinned_copy() {
+            return Ok(());
+        }
+        state.require(spec.since(), "a dataset outside of the schema public")?;
+        if !state.has_schema(&name.schema) {
+            let change = ObjectChange::CreateSchema { name: name.schema, if_not_exists: true };
+            propose(self.engine.node(), Command::ChangeObjects(Box::new(change))).await?;
+        }
+        Ok(())
+    }
+
     /// The table and its last append, if the next one can go on from that.
     async fn last_append(&self, spec: &DatasetSpec, effective: &DatasetSpec) -> Result<Option<(Arc<Table>, Appended)>> {
         if !spec.appends() {
             return Ok(None);
         }
         let state = self.engine.node().linearizable().await?;
-        let table = state.table(&TableName::public(&spec.name)).filter(|table| {
+        let table = state.table(&TableName::of_dataset(&spec.name)).filter(|table| {
             table.dataset.as_ref().is_some_and(|dataset| dataset.definition == spec.definition())
                 && self.engine.writer().check_owners(&state, table).is_ok()
         });
@@ -198,7 +271,7 @@ impl<'a> Applier<'a> {
     /// A new schedule, for instance, takes effect although the source is away.
     async fn adjust_without_source(&self, spec: &DatasetSpec) -> Result<()> {
         let state = self.engine.node().state();
-        let Some(table) = state.table(&TableName::public(&spec.name)) else { return Ok(()) };
+        let Some(table) = state.table(&TableName::of_dataset(&spec.name)) else { return Ok(()) };
         let differs = |dataset: &Dataset| dataset.definition != spec.definition() && loads_alike(dataset, spec);
         if table.load.is_none()
             && table.dataset.as_ref().is_some_and(differs)
@@ -218,7 +291,7 @@ impl<'a> Applier<'a> {
         load: &Load<'_>,
         refresh: bool,
     ) -> Result<(Change, u64)> {
-        let (state, name) = (self.engine.node().linearizable().await?, TableName::public(&spec.name));
+        let (state, name) = (self.engine.node().linearizable().await?, TableName::of_dataset(&spec.name));
         let former = state.table(&name);
         let schema = source.columns(effective, former)?;
         let required = former.map_or_else(|| Arc::clone(&schema), |table| source.required(&schema, table));
@@ -276,7 +349,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Whether the time columns and the retention policy fit the source, whose selected columns are `schema`.
-    async fn check(
+    pub(super) async fn check(
         &self,
         spec: &DatasetSpec,
         source: &Source,
@@ -304,7 +377,7 @@ impl<'a> Applier<'a> {
         source: Option<&Source>,
     ) -> Result<u64> {
         let dataset = Dataset { refreshed_at_ms: is_disabled(spec).then(now_ms), ..dataset_of(spec) };
-        let mut table = NewTable { or_replace, ..table_of(spec, TableName::public(&spec.name), schema, dataset)? };
+        let mut table = NewTable { or_replace, ..table_of(spec, TableName::of_dataset(&spec.name), schema, dataset)? };
         Box::pin(indexes::infer(&mut table, spec, source.and_then(|source| source.remote.as_ref()))).await;
         self.engine.define(Command::CreateTable(Box::new(table)), &Caller::default()).await
     }
@@ -416,7 +489,7 @@ fn blocked(table: &Table, source: &SchemaRef, refresh: bool) -> Result<u64> {
 }
 
 /// A dataset that cannot be had from its source again gets its durability from the object store, unless it says otherwise.
-fn protected(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
+pub(super) fn protected(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
     let (params, mut spec) = (spec.table_params(), spec.clone());
     let departs = spec.appends() || spec.follows_changes();
     let has_store = policy_of(&spec)?.creates && state.snapshots.location_for(&params).is_some();
@@ -432,7 +505,7 @@ fn protected(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
 /// What is told of a dataset.
 pub(super) fn done(spec: &DatasetSpec, action: &str, rows: u64) -> Value {
     json!({
-        "table": TableName::public(&spec.name).to_string(), "action": action, "detail": spec.source.from.to_string(),
+        "table": TableName::of_dataset(&spec.name).to_string(), "action": action, "detail": spec.source.from.to_string(),
         "rows": rows,
     })
 }
@@ -448,7 +521,7 @@ pub(super) fn table_of(spec: &DatasetSpec, name: TableName, schema: SchemaRef, d
 
 fn failed(spec: &DatasetSpec, error: &Error) -> Value {
     json!({
-        "table": TableName::public(&spec.name).to_string(), "action": "failed", "detail": error.message,
+        "table": TableName::of_dataset(&spec.name).to_string(), "action": "failed", "detail": error.message,
         "error": error.kind,
     })
 }

@@ -83,7 +83,9 @@ impl Request<'_> {
         if !alike && (reselects || (stores_rows(spec) && was_never_loaded(table))) {
             return Ok(Change::Replaced);
         }
-        if (spec.keeps_columns || is_disabled(spec)) && mismatch(&table.schema.0, self.columns).is_some() {
+        if (spec.keeps_columns || (is_disabled(spec) && stores_rows(spec)))
+            && mismatch(&table.schema.0, self.columns).is_some()
+        {
             return Ok(Change::Blocked);
         }
         if !self.loads() {

@@ -14,10 +14,7 @@ use ancho_connectors::{
     filters, remote,
 };
 use ancho_control::state::Table;
-use ancho_planner::catalog::{
-    definition::{dataset_schema, with_storable_types},
-    federation::DatasetSources,
-};
+use ancho_planner::catalog::{definition::with_storable_types, federation::DatasetSources};
 use ancho_sources::http::Api;
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};
@@ -100,7 +97,7 @@ async fn open_files(session: &SessionState, spec: &DatasetSpec, table: &Table) -
 /// Whether a load would store each column of the table in the type that it has. Order, NULLs and new columns do not matter.
 fn check_columns(spec: &DatasetSpec, stored: &Schema, source: &Schema) -> Result<()> {
     let present: Vec<usize> = stored.fields().iter().filter_map(|field| source.index_of(field.name()).ok()).collect();
-    let loaded = dataset_schema(&source.project(&present)?, &spec.acceleration.params)?;
+    let loaded = column_types::stored(spec, &source.project(&present)?)?;
     let loaded: Vec<_> = loaded.fields().iter().map(|field| field.as_ref().clone().with_nullable(false)).collect();
     match mismatch(stored, &Schema::new(loaded)) {
         None => Ok(()),

@@ -8,10 +8,12 @@
 //! * `federation` – their sources as queries read them; `caching`: the responses that those keep
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
 //!   and `notifications` receives the S3 events that announce them
+//! * `catalogs` – a dataset for each table of a database
 //! * `indexes` – those that a dataset takes from its source
 //! * `local_writes` – the warning for writes that an apply or a refresh discards
 //! * `pool` – the threads that loads run on
 //! * `pinning` – datasets that show an older snapshot
+//! * `queries` – datasets whose source is a query of this cluster
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
 //! * `streams` – datasets that follow a change stream
 //! * [`reloading`] – datasets that lost a partition
@@ -19,6 +21,7 @@ mod aggregates;
 mod append;
 pub mod apply;
 mod caching;
+pub(crate) mod catalogs;
 mod cdc;
 mod checkpoint;
 mod column_types;
@@ -36,6 +39,7 @@ mod origin;
 pub(crate) mod padding;
 pub mod pinning;
 mod pool;
+pub(crate) mod queries;
 pub(crate) mod refresher;
 pub mod reloading;
 pub mod retention;
@@ -43,6 +47,7 @@ mod selection;
 mod source;
 pub(crate) mod streams;
 mod survey;
+mod widening;
 
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{
@@ -61,7 +66,7 @@ pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
     let shown = state.pinned_copy(table).map_or(table, AsRef::as_ref);
     let lacking = shown.partitions.values().find(|p| p.version > 0 && state.serving_owner(p).is_none());
     let error = lacking.map(|partition| format!("Not served: {}", unserved(state, shown, partition).message));
-    let error = error.or_else(|| state.troubles.get(&table.name.to_string()).cloned());
+    let error = error.or_else(|| state.dataset_error(table));
     let is_loading = table.load.is_some() || refresher::status::waits_for_append(state, shown);
     let status = match (&error, is_loading) {
         (Some(_), _) => "Error",
@@ -82,7 +87,7 @@ pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
 
 /// Makes a dataset anew that has lost a partition.
 pub(crate) fn reloaded<'a>(engine: &'a StatementContext, lost: &'a Table) -> BoxFuture<'a, Result<()>> {
-    Box::pin(async move { Applier::new(engine).reload(lost).await })
+    queries::plan::watched(lost.query(), Box::pin(async move { Applier::new(engine).reload(lost).await }))
 }
 
 /// Lets all schedulers know how the latest load of a dataset ended. That another load came between says nothing.

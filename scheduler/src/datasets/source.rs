@@ -5,6 +5,7 @@ use ancho_common::{
     convert::type_name,
     error::{Error, ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
+    source::remote::{Remote, mapping},
     spec::{DatasetSpec, LAST_MODIFIED, SourceSpec},
     table_options::UnsupportedTypeAction,
 };
@@ -16,17 +17,15 @@ use ancho_connectors::{
 };
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_planner::{
-    catalog::{
-        definition::{dataset_schema, with_storable_types},
-        loads::LoadProgress,
-    },
+    attempt::Attempt,
+    catalog::{definition::with_storable_types, loads::LoadProgress},
     options::PlanOptions,
 };
 use ancho_sources::table::{SourceTableRef, UnsupportedColumn};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
-use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, retention};
+use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, queries, retention};
 use crate::context::StatementContext;
 
 /// What one load reads. The load is listed in `system.loads` for as long as this exists.
@@ -48,6 +47,8 @@ pub(super) struct Source {
     selected: Option<Vec<String>>,
     /// The columns that come from the names of Hive directories.
     directory_columns: Vec<String>,
+    /// The columns of a query, as a table stores them.
+    pub(super) query_columns: Option<SchemaRef>,
 }
 
 impl Source {
@@ -58,12 +59,21 @@ impl Source {
     pub(super) async fn open(engine: &StatementContext, spec: &DatasetSpec, origin: &Origin) -> Result<Self> {
         let listing = match origin {
             Origin::Files(listing) => listing,
+            Origin::Query => {
+                queries::plan::check_inputs(&*engine.state().await?, spec)?;
+                let (reader, progress) =
+                    (&queries::plan::reader(engine, spec), &engine.loads().begin(spec.name.clone()));
+                let opened = reader.attempts(|state, attempt| async move {
+                    Ok(Self::of_query(reader, &state, &attempt, spec, progress).await?)
+                });
+                return Box::pin(opened).await;
+            }
             Origin::Remote(_, table) => {
                 let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
                 return Self::of_table(engine, spec, Arc::clone(table))?.filtered(attempt.session(), spec);
             }
         };
-        let name = TableName::public(&spec.name);
+        let name = TableName::of_dataset(&spec.name);
         let progress = engine.loads().begin(name.to_string());
         let (name, progress) = (&name, &progress);
         engine
@@ -94,10 +104,36 @@ impl Source {
                     filter: None,
                     has_file_times,
                     directory_columns,
+                    query_columns: None,
                 };
                 Ok(source.filtered(session, spec)?)
             })
             .await
+    }
+
+    /// The query of a dataset. Its rows can be read only in this attempt.
+    pub(super) async fn of_query(
+        reader: &StatementContext,
+        state: &ClusterState,
+        attempt: &Attempt,
+        spec: &DatasetSpec,
+        progress: &LoadProgress,
+    ) -> Result<Self> {
+        let queries::plan::Planned { rows, columns } = queries::plan::plan(reader, state, attempt, spec).await?;
+        let source = Self {
+            selected: selected(spec, &columns, &[])?,
+            files: rows,
+            rows: None,
+            progress: progress.clone(),
+            is_remote: false,
+            remote: None,
+            primary_key: Vec::new(),
+            filter: None,
+            has_file_times: false,
+            directory_columns: Vec::new(),
+            query_columns: Some(columns),
+        };
+        source.filtered(attempt.session(), spec)
     }
 
     /// A remote table with the columns that the dataset selects. The filter of `refresh_sql` is not planned.
@@ -110,17 +146,19 @@ impl Source {
 
     fn of_table(engine: &StatementContext, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
         let from = spec.source.remote().ok_or_else(|| Error::internal("files were to be read as a remote table"))?;
+        check_mapping(spec, from, &table.schema())?;
         Ok(Self {
             selected: selected(spec, &table.schema(), &table.unsupported_columns())?,
             rows: table.estimated_rows(),
             primary_key: table.primary_key(),
             remote: Some(Arc::clone(&table)),
             files: remote::provider(from, table),
-            progress: engine.loads().begin(TableName::public(&spec.name).to_string()),
+            progress: engine.loads().begin(TableName::of_dataset(&spec.name).to_string()),
             is_remote: true,
             filter: None,
             has_file_times: false,
             directory_columns: Vec::new(),
+            query_columns: None,
         })
     }
 
@@ -140,14 +178,17 @@ impl Source {
     /// # Errors
     /// One cannot be stored, or the source is not the change log that the dataset expects.
     pub(super) fn columns(&self, spec: &DatasetSpec, former: Option<&Arc<Table>>) -> Result<SchemaRef> {
-        let all = self.files.schema();
+        let all = self.query_columns.clone().unwrap_or_else(|| self.files.schema());
         let mut own = if spec.follows_changes() && !self.is_remote { cdc::columns(&all, former)? } else { all };
         if let Some(selected) = &self.selected {
             // The operation and position of a change log may be selected, and are not stored.
             let indices: Vec<usize> = selected.iter().filter_map(|name| own.index_of(name).ok()).collect();
             own = Arc::new(own.project(&indices)?);
         }
-        dataset_schema(&own, &spec.acceleration.params)
+        if self.query_columns.is_some() {
+            return Ok(own);
+        }
+        column_types::stored(spec, &own)
     }
 
     /// Those of `columns` that an existing table must have. Release 0.1.0 stored no directory columns, and their absence
@@ -158,6 +199,28 @@ impl Source {
         let required = columns.fields().iter().filter(|field| !is_optional(field.name()));
         Arc::new(Schema::new(required.cloned().collect::<Vec<_>>()))
     }
+}
+
+/// Checks `columns` and `unsupported_value_action` against the columns that the connector reads.
+fn check_mapping(spec: &DatasetSpec, remote: &Remote, own: &Schema) -> Result<()> {
+    let writes = spec.writes().reach_source();
+    if writes && mapping::sets_null(remote) {
+        return Err(Error::invalid(
+            "a dataset that writes to its source cannot have `unsupported_value_action: set_null`, since it would write \
+             those NULLs back; declare such columns as VARCHAR in `columns`",
+        ));
+    }
+    for (name, declared) in mapping::declared_types(remote) {
+        let why = match own.field_with_name(&name) {
+            Err(_) => "the source has no readable column of exactly that name",
+            Ok(field) if writes && *field.data_type() != declared => {
+                "a dataset that writes to its source can declare only VARCHAR, or DECIMAL for a numeric"
+            }
+            Ok(_) => continue,
+        };
+        return Err(Error::invalid(format!("column {name:?} of `columns`: {why}")));
+    }
+    Ok(())
 }
 
 /// The spec with the `refresh_sql` that was set at run time, if any.
@@ -185,10 +248,14 @@ pub(super) fn selection(spec: &DatasetSpec) -> Option<Vec<String>> {
 
 /// The same as the source spells them. `unsupported` are its columns that are not in `schema`.
 fn selected(spec: &DatasetSpec, schema: &Schema, unsupported: &[UnsupportedColumn]) -> Result<Option<Vec<String>>> {
+    let as_text = match UnsupportedTypeAction::of(&spec.acceleration.params) {
+        UnsupportedTypeAction::String => "it cannot be read as text either, so",
+        _ => "read it as text with `unsupported_type_action: string`,",
+    };
     let refused = |column: &UnsupportedColumn| {
         Error::unsupported(format!(
-            "column {:?} of {} has the type {}, which is not supported; select other columns in refresh_sql, or \
-             leave it out with `unsupported_type_action: warn`",
+            "column {:?} of {} has the type {}, which is not supported; {as_text} select other columns in \
+             refresh_sql, or leave it out with `unsupported_type_action: warn`",
             column.name, spec.source.from, column.source_type
         ))
     };

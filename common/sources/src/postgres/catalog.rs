@@ -5,6 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     source::remote::{
         Remote,
+        mapping::{declared_type, has_native_types, reads_unsupported_as_text, wide_columns},
         postgres::{table_name, trims_char},
     },
 };
@@ -15,7 +16,11 @@ use tokio_postgres::{
     types::{FromSql, Type},
 };
 
-use super::{connection::timed, error::of_client, types::PgType};
+use super::{
+    connection::timed,
+    error::of_client,
+    types::{PgType, UNCONSTRAINED},
+};
 use crate::{comparison::Difference, table::UnsupportedColumn};
 
 /// The oldest supported server, as `server_version_num`.
@@ -122,22 +127,36 @@ pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Descrip
         by_oid: rows_of(client, TYPES, oid).await?.iter().map(TypeEntry::read).collect::<Result<_>>()?,
         money_scale: i8::try_from(get::<i16>(relation, 6)?).unwrap_or(2),
         trims_char: trims_char(remote).unwrap_or(false),
+        is_native: has_native_types(remote),
     };
     let (mut columns, mut key) = (Vec::new(), Vec::new());
     for row in rows_of(client, COLUMNS, oid).await? {
         let (name, type_oid, type_modifier): (String, u32, i32) = (get(&row, 0)?, get(&row, 1)?, get(&row, 2)?);
-        key.extend(get::<Option<i32>>(&row, 6)?.map(|position| (position, name.clone())));
+        let key_position: Option<i32> = get(&row, 6)?;
+        key.extend(key_position.map(|position| (position, name.clone())));
+        let pg_type = match (types.resolve(type_oid, type_modifier), declared_type(remote, &name)) {
+            (Some(own), Some(declared)) => Some(own.declared_as(&declared)),
+            (None, declared) if declared.is_some() || reads_unsupported_as_text(remote) => Some(PgType::Printed),
+            (Some(own), None) if wide_columns(remote).any(|wide| wide == name) => Some(own.widened()),
+            (own, _) => own,
+        };
+        let pg_type = if key_position.is_some() { pg_type.map(PgType::in_key) } else { pg_type };
         let (deterministic, byte_order): (bool, bool) = (get(&row, 5)?, get(&row, 7)?);
         let of_collation = if deterministic { Difference::Collation } else { Difference::Insensitive };
+        let difference = match pg_type {
+            Some(PgType::Printed) => Some(Difference::Value),
+            Some(PgType::NativeInterval) => None,
+            _ => types.difference(type_oid).or((!byte_order).then_some(of_collation)),
+        };
         columns.push(Column {
             name,
             type_oid,
             type_modifier,
             type_name: get(&row, 3)?,
-            pg_type: types.resolve(type_oid, type_modifier),
+            pg_type,
             generated: get(&row, 4)?,
             deterministic,
-            difference: types.difference(type_oid).or((!byte_order).then_some(of_collation)),
+            difference,
         });
     }
     key.sort();
@@ -166,6 +185,7 @@ struct Types {
     by_oid: HashMap<u32, TypeEntry>,
     money_scale: i8,
     trims_char: bool,
+    is_native: bool,
 }
 
 /// A row of `pg_type`.
@@ -215,7 +235,14 @@ impl Types {
         match (entry.kind.as_str(), entry.send.as_str()) {
             ("d", _) => self.resolve(entry.base, entry.base_modifier),
             ("e", _) => Some(PgType::Label),
-            (_, "array_send") => Some(PgType::Array(Box::new(self.resolve(entry.element, modifier)?))),
+            (_, "array_send") => Some(PgType::Array(Box::new(match self.resolve(entry.element, modifier)? {
+                // A list cannot hold an `INTERVAL`.
+                PgType::NativeInterval => PgType::Interval,
+                item => item,
+            }))),
+            (_, "numeric_send") if self.is_native && entry.built_in && modifier < 0 => Some(UNCONSTRAINED),
+            (_, "interval_send") if self.is_native && entry.built_in => Some(PgType::NativeInterval),
+            (_, "vector_send") if self.is_native && entry.name == "vector" => Some(PgType::Vector),
             _ if entry.built_in && entry.name == "bpchar" && self.trims_char => Some(PgType::TrimmedChar),
             _ if entry.built_in && entry.name != "citext" => PgType::built_in(&entry.name, modifier, self.money_scale),
             (_, "textsend") if entry.name == "citext" => Some(PgType::Label),

@@ -1,5 +1,12 @@
 //! Connections to the server, and read-only transactions on them.
-use std::{ops::Deref, time::Duration};
+use std::{
+    ops::Deref,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -12,7 +19,10 @@ use tokio_postgres::{Client, Config, config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::error::of_client;
+use super::{
+    driver::{Borrowed, Driver},
+    error::of_client,
+};
 use crate::tls::{Verify, client_config};
 
 /// How long a statement other than `COPY` may take.
@@ -31,6 +41,8 @@ const SETTINGS: &str = "SELECT pg_catalog.set_config(name, wanted, true) FROM pg
 #[derive(Debug)]
 pub(super) struct Connection {
     client: Client,
+    driver: Weak<Driver>,
+    has_begun: AtomicBool,
     _close: DropGuard,
 }
 
@@ -43,8 +55,22 @@ impl Deref for Connection {
 }
 
 impl Connection {
+    /// Lets the calling task read from the socket itself.
+    pub(super) fn borrow_driver(&self) -> Result<Borrowed> {
+        self.driver.upgrade().and_then(Driver::lend).ok_or_else(|| Error::unavailable("PostgreSQL: connection closed"))
+    }
+
+    /// Ends the transaction of [`begin`](Self::begin), and clears the session. It fails within any other transaction.
+    pub(super) async fn reset(&self) -> Result<()> {
+        if self.has_begun.swap(false, Ordering::Relaxed) {
+            timed(self.batch_execute("ROLLBACK")).await?;
+        }
+        timed(self.batch_execute("DISCARD ALL")).await
+    }
+
     /// Starts a read-only transaction that sees one state: the exported `snapshot`, or the current one.
     pub(super) async fn begin(&self, snapshot: Option<&str>) -> Result<()> {
+        self.has_begun.store(true, Ordering::Relaxed);
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
         let Some(snapshot) = snapshot else {
             return timed(self.batch_execute(&format!("{begin}; {SETTINGS}"))).await;
@@ -92,24 +118,27 @@ async fn establish(options: &ConnectOptions) -> Result<Connection> {
 
     let (dropped, cancel) = (CancellationToken::new(), client.cancel_token());
     let close = dropped.clone().drop_guard();
+    let driver = Driver::new(async move {
+        if let Err(error) = connection.await {
+            tracing::debug!(error = %of_client(error), "a connection to PostgreSQL ended");
+        }
+    });
+    let opened =
+        Connection { client, driver: Arc::downgrade(&driver), has_begun: AtomicBool::new(false), _close: close };
     tokio::spawn(async move {
         let abandoned = async {
             dropped.cancelled().await;
             sleep(CLOSE_TIMEOUT).await;
         };
         tokio::select! {
-            ended = connection => {
-                if let Err(error) = ended {
-                    tracing::debug!(error = %of_client(error), "a connection to PostgreSQL ended");
-                }
-            }
-            () = abandoned => {
-                // If this fails, the server notices the closed socket when it next writes.
-                let _ = timeout(limit, Box::pin(cancel.cancel_query(tls))).await;
-            }
+            () = driver.run() => return,
+            () = abandoned => {}
         }
+        drop(driver);
+        // If this fails, the server notices the closed socket when it next writes.
+        let _ = timeout(limit, Box::pin(cancel.cancel_query(tls))).await;
     });
-    Ok(Connection { client, _close: close })
+    Ok(opened)
 }
 
 /// The TLS settings for the SSL mode. As in libpq, `require` verifies the authority if one is given.

@@ -17,12 +17,14 @@ use tokio_postgres::CopyOutStream;
 
 use super::{
     column::ColumnBuilder,
-    connection::{Connection, connect, no_reply},
+    connection::{no_reply, timed},
+    driver::Borrowed,
     error::of_client,
-    types::PgType,
+    pool::{self, Pooled},
+    types::{OUTPUT_SETTINGS, PgType},
     values::{BadValue, take, take_value},
 };
-use crate::Batches;
+use crate::{Batches, unsupported::UnsupportedValues};
 
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 /// A batch ends early once its rows took this many bytes.
@@ -37,6 +39,9 @@ pub(super) struct Split {
     pub(super) query: String,
     /// Those of the query's columns.
     pub(super) types: Vec<PgType>,
+    /// The query prints values, and must do so as a stream does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) prints: bool,
 }
 
 impl Split {
@@ -48,13 +53,18 @@ impl Split {
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
     let split: Split =
         serde_json::from_slice(&split).map_err(|error| Error::internal(format!("decode a split: {error}")))?;
-    let connection = Box::pin(connect(&ConnectOptions::resolve(remote)?)).await?;
+    let mut connection = pool::for_split(&ConnectOptions::resolve(remote)?).await?;
     connection.begin(Some(&split.snapshot)).await?;
+    if split.prints {
+        let settings = OUTPUT_SETTINGS.map(|(name, value)| format!("SET LOCAL {name} = '{value}'"));
+        timed(connection.batch_execute(&settings.join("; "))).await?;
+    }
+    connection.is_reusable = false;
     let sql = format!("COPY ({}) TO STDOUT (FORMAT binary)", split.query);
     let started = timeout(ROW_TIMEOUT, Box::pin(connection.copy_out(sql.as_str()))).await;
     let messages = Box::pin(started.map_err(|_| no_reply(ROW_TIMEOUT))?.map_err(of_client)?);
-    let reader =
-        Reader { messages, connection: Some(connection), decoder: Decoder::new(schema, &split.types), batch_rows };
+    let decoder = Decoder::new(schema, &split.types, &UnsupportedValues::of(remote));
+    let reader = Reader { messages, connection: Some((connection.borrow_driver()?, connection)), decoder, batch_rows };
     let batches = stream::try_unfold(reader, |mut reader| async move {
         Ok::<_, Error>(reader.next_batch().await?.map(|batch| (batch, reader)))
     });
@@ -64,25 +74,30 @@ pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch
 struct Reader {
     messages: Pin<Box<CopyOutStream>>,
     /// `None` after the last row.
-    connection: Option<Connection>,
+    connection: Option<(Borrowed, Pooled)>,
     decoder: Decoder,
     batch_rows: usize,
 }
 
 impl Reader {
     async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
-        while self.connection.is_some()
+        while let Some((driver, connection)) = &mut self.connection
             && self.decoder.rows < self.batch_rows.max(1)
             && self.decoder.bytes < BATCH_BYTES
         {
             // Most rows are buffered already, and need no timer.
             let message = match self.messages.next().now_or_never() {
                 Some(message) => message,
-                None => timeout(ROW_TIMEOUT, self.messages.next()).await.map_err(|_| no_reply(ROW_TIMEOUT))?,
+                None => {
+                    timeout(ROW_TIMEOUT, driver.wait(self.messages.next())).await.map_err(|_| no_reply(ROW_TIMEOUT))?
+                }
             };
             match message {
                 Some(message) => self.decoder.push(&message.map_err(of_client)?)?,
-                None if self.decoder.ended => self.connection = None,
+                None if self.decoder.ended => {
+                    connection.is_reusable = true;
+                    self.connection = None;
+                }
                 None => return Err(Error::unavailable("PostgreSQL ended a COPY before its last row")),
             }
         }
@@ -102,9 +117,11 @@ struct Decoder {
 }
 
 impl Decoder {
-    fn new(schema: SchemaRef, types: &[PgType]) -> Self {
+    fn new(schema: SchemaRef, types: &[PgType], unsupported: &UnsupportedValues) -> Self {
         let fields = schema.fields().iter().zip(types);
-        let columns = fields.map(|(field, pg_type)| ColumnBuilder::new(field.name(), pg_type)).collect();
+        let columns = fields
+            .map(|(field, pg_type)| ColumnBuilder::new(field.name(), pg_type).with(unsupported.clone()))
+            .collect();
         Self { schema, columns, started: false, ended: false, rows: 0, bytes: 0 }
     }
 

@@ -6,6 +6,7 @@ use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::SchemaRef,
 };
+use tokio_postgres::types::Type;
 
 use super::{
     column::ColumnBuilder,
@@ -50,8 +51,9 @@ impl Decoder {
             if u32::from_be_bytes(take(&mut message).ok()?) as usize != self.types.len() {
                 return None;
             }
-            for (builder, (oid, _)) in builders.iter_mut().zip(&self.types) {
-                if u32::from_be_bytes(take(&mut message).ok()?) != *oid {
+            for (builder, (oid, pg_type)) in builders.iter_mut().zip(&self.types) {
+                let oid = if *pg_type == PgType::Printed { Type::TEXT.oid() } else { *oid };
+                if u32::from_be_bytes(take(&mut message).ok()?) != oid {
                     return None;
                 }
                 builder.append(take_value(&mut message).ok()?).ok()?;

@@ -7,11 +7,15 @@ mod column;
 mod connection;
 mod copy;
 mod dialect;
+pub(crate) mod discovery;
+mod driver;
 mod error;
 mod kept;
+mod pool;
 mod ranges;
 pub(crate) mod replication;
 mod table;
+mod text;
 mod types;
 pub(crate) mod write;
 

@@ -1,22 +1,31 @@
 //! One state of a table: a transaction that exports its snapshot and keeps the table locked against DDL.
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use ancho_common::{
-    error::{Error, Result},
-    source::remote::{Remote, postgres::ConnectOptions},
+    error::{Error, ErrorKind, Result},
+    plan::source_scan::provider::{Aggregation, Output},
+    source::remote::{
+        Remote,
+        mapping::{declared_type, sets_null},
+        postgres::ConnectOptions,
+    },
 };
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, SchemaRef};
 use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use postgres_protocol::escape::escape_identifier;
-use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::{
     catalog::{Description, describe, get, rows_of},
-    connection::{Connection, connect, timed},
+    connection::timed,
     copy::Split,
+    dialect::PostgresDialect,
+    error::of_client,
+    pool::{self, Pooled},
     ranges,
+    types::{PgType, UNCONSTRAINED, WIDE},
 };
 use crate::{
     comparison::Difference,
@@ -26,6 +35,7 @@ use crate::{
 
 /// A split is worth a connection from this many pages on: 8 MiB.
 const PAGES_PER_SPLIT: u64 = 1024;
+const LOCK_TRIES: usize = 20;
 /// The first version that scans a range of pages without reading the others.
 const TID_RANGE_SCANS: i32 = 140_000;
 
@@ -49,7 +59,8 @@ const INDEXES: &str = "SELECT ARRAY(SELECT a.attname::text FROM unnest(i.indkey:
     AND m.amname IN ('btree', 'hash') ORDER BY i.indexrelid";
 
 pub(super) struct PostgresTable {
-    connection: Connection,
+    connection: Pooled,
+    remote: Remote,
     snapshot: String,
     description: Description,
     schema: SchemaRef,
@@ -76,11 +87,11 @@ impl PostgresTable {
         Box::pin(Self::pin(remote, Some(snapshot))).await?.ok_or_else(|| rewritten(remote))
     }
 
-    /// Counts generated columns as unsupported, since logical replication does not send them.
-    pub(super) fn without_generated_columns(mut self) -> Self {
-        for column in self.description.columns.iter_mut().filter(|column| column.generated) {
+    /// Counts these generated columns as unsupported, since the stream cannot give their values.
+    pub(super) fn without_generated_columns(mut self, names: &[String]) -> Self {
+        for column in self.description.columns.iter_mut().filter(|column| names.contains(&column.name)) {
             column.pg_type = None;
-            column.type_name.push_str(" (generated columns are not replicated)");
+            column.type_name.push_str(" (generated, and not replicated with legacy types or the code of other roles)");
         }
         self.schema = self.description.schema();
         self
@@ -93,11 +104,10 @@ impl PostgresTable {
     /// `None` if the snapshot cannot see the table's rows.
     async fn pin(remote: &Remote, snapshot: Option<&str>) -> Result<Option<Self>> {
         let options = ConnectOptions::resolve(remote)?;
-        let connection = connect(&options).await?;
+        let connection = pool::get(&options).await?;
         connection.begin(snapshot).await?;
         let description = describe(&connection, remote).await?;
-        // Unlike `LOCK TABLE`, this works for materialized views and with privileges on single columns.
-        timed(connection.batch_execute(&format!("SELECT FROM {} LIMIT 0", description.qualified_name()))).await?;
+        lock(&connection, &description.qualified_name()).await?;
         let exported = timed(connection.query_typed_one(EXPORT, &[])).await?;
         if get::<bool>(&exported, 1)? {
             return Ok(None);
@@ -113,6 +123,7 @@ impl PostgresTable {
         }
         Ok(Some(Self {
             connection,
+            remote: remote.clone(),
             snapshot: get(&exported, 0)?,
             schema: description.schema(),
             description,
@@ -122,8 +133,18 @@ impl PostgresTable {
         }))
     }
 
-    fn translator(&self) -> Translator<'_> {
-        Translator { dialect: self.description(), schema: &self.schema }
+    fn dialect(&self) -> PostgresDialect<'_> {
+        PostgresDialect { table: self.description(), sets_null: sets_null(&self.remote) }
+    }
+
+    fn undeclared(&self) -> impl Iterator<Item = (&str, &PgType)> {
+        self.description.readable().filter(|(name, _)| declared_type(&self.remote, name).is_none())
+    }
+
+    fn split(&self, query: String, types: Vec<PgType>) -> Result<Bytes> {
+        // A view has no stream, and another time zone could change its rows.
+        let prints = self.description.kind != 'v' && types.contains(&PgType::Printed);
+        Split { snapshot: self.snapshot.clone(), query, types, prints }.encode()
     }
 
     async fn split_count(&self, request: &ScanRequest<'_>, condition: Option<&str>) -> Result<u64> {
@@ -159,6 +180,49 @@ impl SourceTable for PostgresTable {
         self.description.columns.iter().filter_map(|column| Some((column.name.clone(), column.difference?))).collect()
     }
 
+    fn warnings(&self) -> Vec<String> {
+        let warning = |(rounded, digits, places): (PgType, u8, u8)| {
+            let columns = self.undeclared().filter(|(_, pg_type)| *pg_type.element() == rounded);
+            let names = columns.map(|(name, _)| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+            (!names.is_empty()).then(|| {
+                format!(
+                    "`numeric` without a precision is read as DECIMAL({digits}, {places}), so values of {names} are \
+                     rounded to {places} decimal places; `columns` can declare another type"
+                )
+            })
+        };
+        [(UNCONSTRAINED, 38, 20), (WIDE, 76, 24)].into_iter().filter_map(warning).collect()
+    }
+
+    async fn outgrown_columns(&self, limit: Duration) -> Result<Vec<String>> {
+        let (names, tests): (Vec<&str>, Vec<String>) =
+            self.undeclared().filter_map(|(name, pg_type)| Some((name, outgrows(name, pg_type)?))).unzip();
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        timed(self.connection.batch_execute(&format!("SET LOCAL statement_timeout = {}", limit.as_millis()))).await?;
+        let sql = format!("SELECT ARRAY[{}] FROM {}", tests.join(", "), self.description.qualified_name());
+        let found: Vec<bool> = get(&self.connection.query_typed_one(&sql, &[]).await.map_err(of_client)?, 0)?;
+        Ok(names.into_iter().zip(found).filter(|(_, found)| *found).map(|(name, _)| name.to_owned()).collect())
+    }
+
+    fn aggregate(&self, aggregation: &Aggregation) -> Option<Bytes> {
+        let (dialect, table) = (self.dialect(), self.description.qualified_name());
+        let translator = Translator { dialect: &dialect, schema: &self.schema };
+        let query = translator.aggregate(&table, aggregation, |output| Some(dialect.operand(output)?.0))?;
+        let mut types = Vec::new();
+        for (output, field) in aggregation.outputs.iter().zip(aggregation.schema.fields()) {
+            types.push(match (output, field.data_type()) {
+                (Output::CountRows | Output::Count(_), _) => PgType::Int8,
+                (Output::Sum(_), DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale)) => {
+                    PgType::Numeric { precision: *precision, scale: *scale }
+                }
+                _ => dialect.operand(output)?.1,
+            });
+        }
+        self.split(query, types).ok()
+    }
+
     fn primary_key(&self) -> Vec<String> {
         self.description.primary_key.clone()
     }
@@ -173,16 +237,16 @@ impl SourceTable for PostgresTable {
     }
 
     fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
-        self.translator().pushdown(filter)
+        Translator { dialect: &self.dialect(), schema: &self.schema }.pushdown(filter)
     }
 
     async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
         let readable: Vec<_> = self.description.readable().collect();
         let columns: Option<Vec<_>> = request.projection.iter().map(|index| readable.get(*index).copied()).collect();
         let columns = columns.ok_or_else(|| Error::internal("a scan names a column that the source lacks"))?;
-        let names: Vec<_> = columns.iter().map(|(name, _)| escape_identifier(name)).collect();
+        let names: Vec<_> = columns.iter().map(|(name, pg_type)| pg_type.select(&escape_identifier(name))).collect();
         let select = format!("SELECT {} FROM {}", names.join(", "), self.description.qualified_name());
-        let filter = self.translator().conjunction(request.filters);
+        let filter = Translator { dialect: &self.dialect(), schema: &self.schema }.conjunction(request.filters);
         // A limit would count the rows that an inexact filter lets through.
         let exact = request.filters.iter().all(|filter| self.pushdown(filter) == TableProviderFilterPushDown::Exact);
         let limit = request.limit.filter(|limit| exact && i64::try_from(*limit).is_ok());
@@ -198,7 +262,7 @@ impl SourceTable for PostgresTable {
                 query = format!("{query} LIMIT {limit}");
             }
             let types = columns.iter().map(|(_, pg_type)| (*pg_type).clone()).collect();
-            Split { snapshot: self.snapshot.clone(), query, types }.encode()
+            self.split(query, types)
         };
         ranges::conditions(&self.pages, count).into_iter().map(split).collect()
     }
@@ -208,6 +272,38 @@ impl fmt::Debug for PostgresTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "PostgresTable({} at {})", self.description.qualified_name(), self.snapshot)
     }
+}
+
+/// An aggregate that tells whether a column of the type [`UNCONSTRAINED`] has a number that needs [`WIDE`].
+fn outgrows(name: &str, pg_type: &PgType) -> Option<String> {
+    let name = escape_identifier(name);
+    // The upper bound also leaves out NaN.
+    let is_large = |number: &str| format!("abs(round({number}, 20)) >= 1e18 AND abs({number}) < 1e52");
+    let test = match pg_type {
+        PgType::Array(item) if **item == UNCONSTRAINED => {
+            format!("EXISTS (SELECT FROM unnest({name}) AS u (n) WHERE {})", is_large("u.n"))
+        }
+        _ if *pg_type == UNCONSTRAINED => is_large(&name),
+        _ if *pg_type == UNCONSTRAINED.in_key() => format!("{} OR {name} <> round({name}, 20)", is_large(&name)),
+        _ => return None,
+    };
+    Some(format!("bool_or({test}) IS TRUE"))
+}
+
+/// Locks a table with its partitions. Each try gives up its locks before the server looks for a deadlock, whose victim
+/// could be the application.
+async fn lock(client: &Client, table: &str) -> Result<()> {
+    // Unlike `LOCK TABLE`, this works for materialized views and with privileges on single columns.
+    let sql = format!("SAVEPOINT s; SET LOCAL lock_timeout = '500ms'; SELECT FROM {table} LIMIT 0; RELEASE s");
+    for _ in 1..LOCK_TRIES {
+        match timed(client.batch_execute(&sql)).await {
+            Err(error) if error.kind == ErrorKind::Unavailable => {
+                timed(client.batch_execute("ROLLBACK TO s; RELEASE s")).await.map_err(|_| error)?;
+            }
+            outcome => return outcome,
+        }
+    }
+    timed(client.batch_execute(&sql)).await
 }
 
 fn rewritten(remote: &Remote) -> Error {

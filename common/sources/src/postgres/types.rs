@@ -1,12 +1,25 @@
 //! The PostgreSQL types that can be read, and their Arrow types.
 use std::sync::Arc;
 
+use ancho_common::storable::INTERVAL;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, TimeUnit};
 use serde::{Deserialize, Serialize};
 
-/// The decimal places of a `numeric` without a declared scale. They hold the server's usual quotients, and leave room
-/// for products. A value with more is refused.
+/// A `numeric` without a declared precision. It holds the server's usual quotients, and every client can import it.
+pub(super) const UNCONSTRAINED: PgType = PgType::Rounded { precision: DECIMAL128_MAX_PRECISION, scale: 20 };
+/// The same once it has had a larger number.
+pub(super) const WIDE: PgType = PgType::Rounded { precision: DECIMAL256_MAX_PRECISION, scale: UNCONSTRAINED_SCALE };
+/// Its decimal places with `pg_types: legacy`. A value with more is refused.
 const UNCONSTRAINED_SCALE: i8 = 24;
+
+/// The settings that text forms depend on. A copy and its stream must agree on them.
+pub(super) const OUTPUT_SETTINGS: [(&str, &str); 5] = [
+    ("DateStyle", "ISO"),
+    ("IntervalStyle", "iso_8601"),
+    ("TimeZone", "UTC"),
+    ("extra_float_digits", "3"),
+    ("bytea_output", "hex"),
+];
 
 /// A binary format of values. A domain has that of its base type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +32,11 @@ pub(super) enum PgType {
     Float4,
     Float8,
     Numeric {
+        precision: u8,
+        scale: i8,
+    },
+    /// A `numeric` that may have more decimal places than its column.
+    Rounded {
         precision: u8,
         scale: i8,
     },
@@ -42,13 +60,19 @@ pub(super) enum PgType {
     TimeTz,
     Timestamp,
     TimestampTz,
+    /// As text.
     Interval,
+    NativeInterval,
     Uuid,
     /// `inet` and `cidr`.
     Inet,
     MacAddress,
     Bits,
     Array(Box<PgType>),
+    /// pgvector's `vector`.
+    Vector,
+    /// Any type, as the text that the server prints.
+    Printed,
 }
 
 impl PgType {
@@ -96,6 +120,58 @@ impl PgType {
         (precision <= DECIMAL256_MAX_PRECISION).then_some(Self::Numeric { precision, scale })
     }
 
+    /// The expression that reads a column of this type.
+    pub(super) fn select(&self, quoted: &str) -> String {
+        match self {
+            // A cast to text may differ from what the stream sends, and `IS NULL` holds for a row of NULLs.
+            Self::Printed => format!("CASE pg_catalog.num_nulls({quoted}) WHEN 0 THEN pg_catalog.concat({quoted}) END"),
+            _ => quoted.to_owned(),
+        }
+    }
+
+    /// The scalar type of an array, or the type itself.
+    pub(super) fn element(&self) -> &Self {
+        if let Self::Array(item) = self { item.element() } else { self }
+    }
+
+    /// Whether the Arrow type lacks some of its values.
+    pub(super) fn has_unsupported_values(&self) -> bool {
+        matches!(self, Self::Numeric { .. } | Self::Rounded { .. } | Self::Array(_)) || self.data_type().is_temporal()
+    }
+
+    /// How to read it for a column of a declared type. What is left to do is an ordinary conversion.
+    pub(super) fn declared_as(self, to: &DataType) -> Self {
+        match (self, to) {
+            (own, _) if own.data_type() == *to => own,
+            (
+                Self::Numeric { .. } | Self::Rounded { .. },
+                DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale),
+            ) => Self::Rounded { precision: *precision, scale: *scale },
+            (Self::Numeric { .. } | Self::Rounded { .. }, _) | (_, DataType::Utf8) => Self::Printed,
+            (Self::Array(item), DataType::List(to)) if item.data_type().is_decimal() && to.data_type().is_decimal() => {
+                Self::Array(Box::new(item.declared_as(to.data_type())))
+            }
+            (own, _) => own,
+        }
+    }
+
+    pub(super) fn widened(self) -> Self {
+        match self {
+            Self::Array(item) => Self::Array(Box::new(item.widened())),
+            Self::Rounded { .. } => WIDE,
+            other => other,
+        }
+    }
+
+    /// The same in a primary key, which is neither rounded nor an `INTERVAL`.
+    pub(super) fn in_key(self) -> Self {
+        match self {
+            Self::Rounded { precision, scale } => Self::Numeric { precision, scale },
+            Self::NativeInterval => Self::Interval,
+            other => other,
+        }
+    }
+
     pub(super) fn data_type(&self) -> DataType {
         match self {
             Self::Bool => DataType::Boolean,
@@ -109,6 +185,9 @@ impl PgType {
                 DataType::Decimal128(*precision, *scale)
             }
             Self::Numeric { precision, scale } => DataType::Decimal256(*precision, *scale),
+            Self::Rounded { precision, scale } => Self::Numeric { precision: *precision, scale: *scale }.data_type(),
+            Self::NativeInterval => INTERVAL,
+            Self::Vector => DataType::new_list(DataType::Float32, true),
             Self::Money { scale } => DataType::Decimal128(19, *scale),
             Self::Bytea => DataType::Binary,
             Self::Date => DataType::Date32,
@@ -127,6 +206,7 @@ impl PgType {
             | Self::Uuid
             | Self::Inet
             | Self::MacAddress
+            | Self::Printed
             | Self::Bits => DataType::Utf8,
         }
     }

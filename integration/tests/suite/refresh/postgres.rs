@@ -1,5 +1,6 @@
 //! Datasets from a real PostgreSQL server, by full and append refreshes.
 pub(super) mod full;
+mod seeded;
 mod types;
 
 use ancho_integration::{client::first_column, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns};

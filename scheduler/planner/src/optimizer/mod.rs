@@ -21,6 +21,7 @@ pub(crate) mod reduce;
 pub mod rules;
 pub(crate) mod shared;
 mod sorted_writes;
+mod source_aggregates;
 pub mod stages;
 mod sum_arguments;
 mod time_ranges;

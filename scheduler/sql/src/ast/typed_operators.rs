@@ -219,6 +219,17 @@ fn period(pair: &Expr) -> Result<[Expr; 2]> {
     Ok([filled("least($1, $2)", &bounds)?, filled("CASE WHEN $1 > $2 THEN $1 WHEN $1 <= $2 THEN $2 END", &bounds)?])
 }
 
+/// A product of decimals that would have more than 38 places, rounded to those of the finer factor.
+fn rounded_product(left: &Planned, right: &Planned, schema: &DFSchema) -> Option<Planned> {
+    let scale = |factor: &Planned| match factor.get_type(schema) {
+        Ok(DataType::Decimal128(_, scale @ 1..)) => Some(scale),
+        _ => None,
+    };
+    let (b, a) = (scale(right)?, scale(left)?);
+    let wide = |factor: &Planned, scale: i8| cast(factor.clone(), DataType::Decimal256(39, scale));
+    (a + b > 38).then(|| cast(wide(left, a) * wide(right, b), DataType::Decimal128(38, a.max(b))))
+}
+
 /// Plans these forms. It must come before the other planners.
 #[must_use]
 pub fn expr_planner() -> Arc<dyn ExprPlanner> {
@@ -230,7 +241,7 @@ struct TypedOperators;
 
 impl ExprPlanner for TypedOperators {
     fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
-        use BinaryOperator::{ArrowAt, AtArrow, Custom, Minus, PGOverlap};
+        use BinaryOperator::{ArrowAt, AtArrow, Custom, Minus, Multiply, PGOverlap};
         let mut raw = match typed_parameters::plan(raw, schema) {
             PlannerResult::Original(raw) => raw,
             planned @ PlannerResult::Planned(_) => return Ok(planned),
@@ -241,6 +252,11 @@ impl ExprPlanner for TypedOperators {
             operands.iter().all(|operand| is(operand, |own| own.is_string() || own.is_null()))
                 && operands.iter().any(|operand| is(operand, DataType::is_string))
         };
+        if raw.op == Multiply
+            && let Some(product) = rounded_product(&raw.left, &raw.right, schema)
+        {
+            return Ok(PlannerResult::Planned(product));
+        }
         let is_date = |operand: &Planned| is(operand, |own| *own == DataType::Date32);
         Ok(PlannerResult::Planned(match &raw.op {
             Custom(name) if name == ROW => row(raw.left, raw.right == lit(true), schema)?,

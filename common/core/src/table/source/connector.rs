@@ -2,8 +2,10 @@
 use url::Url;
 
 use super::{
-    FileFormat, Location, Secret, SourceSpec, http_file,
-    remote::{Remote, RemoteKind, SUPPORTED, http},
+    FileFormat, Location, Secret, SourceSpec,
+    columns::read_columns,
+    http_file,
+    remote::{Remote, RemoteKind, SUPPORTED, http, mapping},
 };
 use crate::{
     runtime::error::Result,
@@ -16,9 +18,6 @@ const MAX_BYTES: usize = 64 << 10;
 /// Connectors of the spec format that Ancho lacks, and what to use instead.
 const ALTERNATIVES: &[(&str, &str)] = &[
     ("cayenne", "Cayenne tables are created with CREATE TABLE"),
-    ("cdc", "send the changes through `debezium:`, or write them to a log in files with `refresh_mode: changes`"),
-    ("localpod", "use CREATE VIEW on the other dataset, or give this one the same source"),
-    ("mongodb", "write its changes to a log in files; `debezium:` needs events with typed columns"),
     ("sink", "for a table without a source, use CREATE TABLE"),
 ];
 
@@ -26,6 +25,9 @@ impl RemoteKind {
     /// The connector that the value of `from` names, if it is a remote one.
     #[must_use]
     pub fn of(from: &str) -> Option<Self> {
+        if from.trim().strip_prefix("spice.ai").is_some_and(|rest| rest.starts_with(['/', ':'])) {
+            return Some(Self::FlightSql);
+        }
         match from.trim().split_once(':')?.0 {
             "https" => Some(Self::Http),
             // A kind is stored under the name of its prefix.
@@ -100,15 +102,11 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
     let params = params.into_iter().map(|(name, value)| (name, Secret::new(value))).collect();
     let mut remote = Remote { kind, from: from.to_owned(), params };
     let file = if kind == RemoteKind::Http { http::file_path(&remote) } else { None };
-    let format = match file {
-        Some(path) => http_file::read(dataset, &mut remote, path, problems),
-        None => {
-            if let Some((path, _)) = dataset.get("columns") {
-                problems.add(&path, "column types can be declared for files only: remove it");
-            }
-            Some(FileFormat::Remote)
-        }
+    let (format, columns) = match file {
+        Some(path) => (http_file::read(dataset, &mut remote, path, problems), Vec::new()),
+        None => (Some(FileFormat::Remote), read_columns(dataset, problems)),
     };
+    let bytes = bytes + columns.iter().map(|(name, sql)| name.len() + sql.len()).sum::<usize>();
     // These messages do not repeat `from`, which may contain a password.
     let refusal = if bytes > MAX_BYTES {
         format!("`from` and `params` have {bytes} bytes, and the limit is {MAX_BYTES}")
@@ -118,12 +116,17 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
         "a password in the URL would be stored: give credentials in `params`, as ${secrets:NAME}".to_owned()
     } else {
         for problem in remote.problems() {
+            let url = problem.param.as_ref().filter(|name| name.ends_with("_connection_string"));
+            if url.and_then(|name| remote.params.get(name)).is_some_and(Secret::is_url_without_secret) {
+                continue;
+            }
             let path = problem.param.map_or_else(|| dataset.path("from"), |name| dataset.path("params").key(&name));
             problems.add(&path, problem.message);
         }
         for name in remote.params.keys().filter(|name| (kind.declaration().is_ignored)(name)) {
             problems.warn(&dataset.path("params").key(name), "it has no effect in Ancho");
         }
+        mapping::set_written_types(&mut remote, columns);
         return Some(SourceSpec { from: Location::Remote(remote), format: format?, s3: None });
     };
     problems.add(&dataset.path("from"), refusal);

@@ -1,6 +1,8 @@
 //! The leaf of a plan that reads a remote source: a database, a lake table or an HTTP endpoint.
 //!
 //! Only the connector knows what a split means.
+#[doc(hidden)]
+pub mod provider;
 #[cfg(test)]
 mod tests;
 mod wire;

@@ -7,8 +7,9 @@ mod text;
 mod unique;
 
 use ancho_common::{
+    calendar::infinity,
     error::{Condition, Error, ErrorKind, Result},
-    source::remote::{Remote, postgres::ConnectOptions},
+    source::remote::{Remote, mapping::has_native_types, postgres::ConnectOptions},
 };
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -47,13 +48,14 @@ struct Writer {
     table: Description,
     /// The quoted name of `ancho_writes`.
     records: String,
+    reads_infinity: bool,
 }
 
 pub(crate) async fn open(remote: &Remote) -> Result<Box<dyn SourceWriter>> {
     let connection = connect(&ConnectOptions::resolve(remote)?).await?;
     let table = describe(&connection, remote).await?;
     let records = format!("{}.ancho_writes", escape_identifier(&table.namespace));
-    let writer = Writer { connection, table, records };
+    let writer = Writer { connection, table, records, reads_infinity: has_native_types(remote) };
     writer.provide_records().await?;
     Ok(Box::new(writer))
 }
@@ -83,9 +85,20 @@ impl Writer {
         timed(self.connection.batch_execute(sql)).await
     }
 
+    fn parameters(&self, statement: &Statement, rows: &RecordBatch) -> Result<Vec<Texts>> {
+        let mut columns = rows.schema_ref().fields().iter().zip(rows.columns());
+        match columns.find(|(_, values)| !self.reads_infinity && infinity::occurs_in(values.as_ref())) {
+            None => statement.parameters(rows),
+            Some((field, _)) => Err(Error::invalid(format!(
+                "column `{}`: an infinite value cannot be written to PostgreSQL without `pg_types: native`",
+                field.name()
+            ))),
+        }
+    }
+
     /// The number of rows that it concerned. The inner error is one that the rows caused.
     async fn execute(&self, statement: &Statement, rows: &RecordBatch) -> Result<Result<usize>> {
-        let values = match statement.parameters(rows) {
+        let values = match self.parameters(statement, rows) {
             Ok(values) => values,
             Err(error) => return Ok(Err(error)),
         };
@@ -96,7 +109,7 @@ impl Writer {
 
     /// As [`execute`](Self::execute), with the rows that it returns.
     async fn query(&self, statement: &Statement, rows: &RecordBatch) -> Result<Result<Vec<Row>>> {
-        let values = match statement.parameters(rows) {
+        let values = match self.parameters(statement, rows) {
             Ok(values) => values,
             Err(error) => return Ok(Err(error)),
         };

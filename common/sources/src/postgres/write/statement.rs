@@ -52,8 +52,10 @@ struct Given {
     is_key: bool,
     /// No `UPDATE` may set it.
     is_fixed: bool,
-    /// The casts from text to its type.
-    cast: String,
+    /// The stored value, to compare with the given one.
+    stored: String,
+    /// The stored value as the stream has it, if it equals the given one.
+    kept: String,
     /// Equal values can print differently.
     is_numeric: bool,
     /// The stored value has padding that the given one may lack.
@@ -71,14 +73,21 @@ impl Statement {
                 return Err(Error::invalid(format!("{} has no column `{name}` to write to", table.qualified_name())));
             };
             let cast = cast(column, pg_type);
+            let own = format!("t.{}", escape_identifier(name));
+            let stored = match element(pg_type) {
+                // The dataset has not seen the further places.
+                (PgType::Rounded { scale, .. }, array) => format!("{own}::numeric(1000, {scale}){array}"),
+                _ => format!("{own}{cast}"),
+            };
             given.push(Given {
                 name: escape_identifier(name),
                 is_key: key.contains(name),
                 is_fixed: matches!(action, Action::Upsert { fixed } if fixed.contains(name)),
-                is_numeric: matches!(element(pg_type).0, PgType::Numeric { .. }),
+                is_numeric: matches!(element(pg_type).0, PgType::Numeric { .. } | PgType::Rounded { .. }),
                 is_padded: matches!(element(pg_type).0, PgType::Char | PgType::TrimmedChar),
                 value: format!("v.c{index}{cast}"),
-                cast,
+                stored,
+                kept: if *pg_type == PgType::Printed { format!("v.c{index}") } else { own },
             });
             types.push(pg_type.clone());
         }
@@ -126,7 +135,7 @@ fn sql(described: &Description, action: Action<'_>, key: &[String], given: &[Giv
             let assigned = |c: &Given| match (c.is_key, c.is_numeric) {
                 (true, _) => format!("{0} = t.{0}", c.name),
                 // An equal number keeps its decimal places.
-                (_, true) => format!("{0} = CASE WHEN t.{0} = {1} THEN t.{0} ELSE {1} END", c.name, c.value),
+                (_, true) => format!("{0} = CASE WHEN {2} = {1} THEN t.{0} ELSE {1} END", c.name, c.value, c.stored),
                 _ => format!("{} = {}", c.name, c.value),
             };
             let (set, insert) = (list(&is_set, &assigned, ", "), insert(" OVERRIDING SYSTEM VALUE"));
@@ -141,7 +150,7 @@ fn sql(described: &Description, action: Action<'_>, key: &[String], given: &[Giv
                     format!("DO UPDATE SET {set_again} WHERE true{kept_again}"),
                 ),
             };
-            let stored = list(&|_| true, &|c| format!("t.{}", c.name), ", ");
+            let stored = list(&|_| true, &|c| c.kept.clone(), ", ");
             let same_values = list(&|c| !c.is_key, &|c| same_value(c, c.is_numeric || c.is_padded), "");
             // The INSERT alone would run insert triggers on the rows that exist, and check NOT NULL in the columns that
             // the dataset lacks. Its conflict clause is for a row that was inserted meanwhile. The limit keeps the
@@ -197,10 +206,10 @@ fn sql(described: &Description, action: Action<'_>, key: &[String], given: &[Giv
 /// Not every type has an equality operator, and some operators ignore case or padding. A cast to text would keep the
 /// declaration of an XML document, which the server does not send.
 fn same_value(column: &Given, by_operator: bool) -> String {
-    let Given { name, cast, value, .. } = column;
+    let Given { stored, value, .. } = column;
     match by_operator {
-        true => format!(" AND t.{name}{cast} IS NOT DISTINCT FROM {value}"),
-        false => format!(" AND pg_catalog.format('%L', t.{name}{cast}) = pg_catalog.format('%L', {value})"),
+        true => format!(" AND {stored} IS NOT DISTINCT FROM {value}"),
+        false => format!(" AND pg_catalog.format('%L', {stored}) = pg_catalog.format('%L', {value})"),
     }
 }
 
@@ -210,6 +219,12 @@ fn cast(column: &Column, pg_type: &PgType) -> String {
         (PgType::Text, array) => format!("::text{array}"),
         (PgType::Char | PgType::TrimmedChar, array) => format!("::bpchar{array}"),
         (PgType::Bits, array) => format!("::varbit{array}"),
+        (PgType::Printed, _) if column.type_name.starts_with("character varying(") => "::text[]".to_owned(),
+        (PgType::Printed, _) if column.type_name.starts_with("character(") => "::bpchar[]".to_owned(),
+        (PgType::Printed, _) if ["bit(", "bit varying("].iter().any(|name| column.type_name.starts_with(name)) => {
+            "::varbit[]".to_owned()
+        }
+        (PgType::Vector, "") => format!("::float4[]::{}", column.type_name),
         // The text form of money depends on the locale.
         (PgType::Money { .. }, array) => format!("::numeric{array}::money{array}"),
         // The server has quoted the name.

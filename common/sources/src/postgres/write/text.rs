@@ -1,6 +1,5 @@
 //! Values in the text form that PostgreSQL reads.
 use ancho_common::{
-    calendar::infinity,
     error::{Error, Result},
     postgres::{self, Encoder, Format},
 };
@@ -16,10 +15,6 @@ pub(super) type Texts = Vec<Option<String>>;
 
 /// The values of a column that was read as `pg_type`.
 pub(super) fn texts(name: &str, values: &ArrayRef, pg_type: &PgType) -> Result<Texts> {
-    // The dataset could not read it back.
-    if infinity::occurs_in(values) {
-        return Err(Error::invalid(format!("column `{name}`: an infinite value cannot be written to PostgreSQL")));
-    }
     let options = CastOptions { safe: false, ..CastOptions::default() };
     let values = cast_with_options(values, &pg_type.data_type(), &options)
         .map_err(|error| Error::invalid(format!("column `{name}` cannot be written to PostgreSQL: {error}")))?;

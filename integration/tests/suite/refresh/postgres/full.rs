@@ -1,4 +1,7 @@
 //! The connector by itself: refusals, names, filters, snapshots, TLS and passwords.
+mod aggregates;
+mod mapping;
+
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{

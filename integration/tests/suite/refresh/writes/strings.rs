@@ -6,7 +6,7 @@ const TABLES: &str = "CREATE EXTENSION citext; CREATE TYPE priority AS ENUM ('lo
     CREATE TABLE t (id code PRIMARY KEY, state char(6), tags char(3)[]); \
     INSERT INTO t VALUES ('a', 'open', '{x}'), ('b', 'closed', '{y}'); \
     CREATE TABLE old (id char(4) PRIMARY KEY, v int); INSERT INTO old VALUES ('a', 1); \
-    CREATE TABLE other (plain text, p priority, u urgency[], took interval, mail citext, \
+    CREATE TABLE other (plain text, p priority, u urgency[], took interval[], mail citext, \
     name text COLLATE \"und-x-icu\", unused inet)";
 
 #[test]

@@ -49,7 +49,7 @@ use crate::{
             scan_keys::PushKeysToScans,
         },
         sorted_writes::SpreadSortedWrites,
-        stages, sum_arguments,
+        source_aggregates, stages, sum_arguments,
         time_ranges::TimeRanges,
         top_n_per_group::TopNPerGroup,
         unused_columns::DropUnusedColumns,
@@ -144,6 +144,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "The keys of a filtered input filter scans beyond a shuffle or broadcast"),
     ]),
     ("finishing", &[
+        optional("ancho_source_aggregates", Finish(source_aggregates::push_down),
+            "PostgreSQL and MySQL compute the aggregates of a dataset that is not accelerated"),
         optional("ancho_distinct_as_grouping", Finish(|plan, session| Ok(distinct::as_grouping(plan, session))),
             "Computes `count`, `sum` and `avg` with `DISTINCT` by two levels of grouping, which spill"),
         optional("ancho_inline_sum_arguments", Finish(|plan, _| sum_arguments::inline(plan)),

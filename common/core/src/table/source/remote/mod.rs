@@ -1,9 +1,26 @@
 //! Sources that are not plain files: databases, change streams, lake tables and HTTP endpoints.
+#[doc(hidden)]
+pub mod cdc;
+#[doc(hidden)]
+pub mod databricks;
 pub mod debezium;
+#[doc(hidden)]
+pub mod dynamodb;
+#[doc(hidden)]
+pub mod flight_sql;
 pub mod http;
 pub mod lake;
+#[doc(hidden)]
+pub mod localpod;
+#[doc(hidden)]
+pub mod mapping;
+#[doc(hidden)]
+pub mod mongodb;
 pub mod mysql;
 pub mod postgres;
+mod rules;
+#[doc(hidden)]
+pub mod schema_registry;
 
 use std::collections::BTreeMap;
 
@@ -12,8 +29,8 @@ use serde::{Deserialize, Serialize};
 use super::Secret;
 use crate::runtime::error::Result;
 
-pub(super) const SUPPORTED: &str =
-    "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, debezium:, delta_lake: or iceberg:";
+pub(super) const SUPPORTED: &str = "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, mongodb:, dynamodb:, flightsql:, \
+    debezium:, cdc:, localpod:, databricks:, delta_lake: or iceberg:";
 
 /// Which connector reads a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +48,19 @@ pub enum RemoteKind {
     Iceberg,
     /// `http://…` or `https://…`
     Http,
+    /// `mongodb:collection`
+    Mongodb,
+    /// `cdc:name`
+    Cdc,
+    /// `localpod:dataset`
+    Localpod,
+    /// `dynamodb:table`
+    Dynamodb,
+    /// `databricks:catalog.schema.table`
+    Databricks,
+    /// `flightsql:table` or `spice.ai/…`
+    #[serde(rename = "flightsql")]
+    FlightSql,
 }
 
 /// What is known of a kind of source without its connector, which a build may lack.
@@ -40,6 +70,8 @@ pub(crate) struct Declaration {
     /// Whether `from` names a table or topic, instead of a URL.
     is_database: bool,
     problems: fn(&Remote) -> Vec<Problem>,
+    /// Whether the source, with its parameters, needs cluster version 3 in the given refresh mode.
+    needs_version_3: fn(&Remote, &str) -> bool,
     /// Whether a key of `params` has no effect.
     pub(super) is_ignored: fn(&str) -> bool,
     /// The local files that using the source opens.
@@ -53,13 +85,17 @@ impl RemoteKind {
                 modes: &["full", "append", "changes", "disabled"],
                 is_database: true,
                 problems: postgres::problems,
+                needs_version_3: |remote, _| {
+                    postgres::trims_char(remote) == Some(true) || postgres::EVENT_TRIGGERS.get(remote).is_some()
+                },
                 is_ignored: postgres::is_ignored,
                 local_paths: |remote| Ok(Vec::from_iter(postgres::ConnectOptions::resolve(remote)?.root_certificate)),
             },
             Self::Mysql => Declaration {
-                modes: &["full", "append", "disabled"],
+                modes: &["full", "append", "changes", "disabled"],
                 is_database: true,
                 problems: mysql::problems,
+                needs_version_3: mysql::needs_version_3,
                 is_ignored: mysql::is_ignored,
                 local_paths: |remote| Ok(Vec::from_iter(mysql::ConnectOptions::resolve(remote)?.root_certificate)),
             },
@@ -67,13 +103,15 @@ impl RemoteKind {
                 modes: &["changes"],
                 is_database: true,
                 problems: debezium::problems,
+                needs_version_3: |remote, _| debezium::needs_version_3(remote),
                 is_ignored: debezium::is_ignored,
-                local_paths: |remote| Ok(Vec::from_iter(debezium::KafkaOptions::resolve(remote)?.root_certificate)),
+                local_paths: debezium::local_paths,
             },
             Self::DeltaLake | Self::Iceberg => Declaration {
                 modes: &["full", "append", "disabled"],
                 is_database: false,
                 problems: lake::problems,
+                needs_version_3: |remote, _| lake::needs_version_3(remote),
                 is_ignored: |_| false,
                 local_paths: lake::local_paths,
             },
@@ -81,9 +119,16 @@ impl RemoteKind {
                 modes: &["full", "caching", "disabled"],
                 is_database: false,
                 problems: http::problems,
+                needs_version_3: |remote, _| remote.params.keys().any(|key| key.starts_with("pagination")),
                 is_ignored: |_| false,
                 local_paths: |remote| http::Options::of(remote)?.root_certificate.iter().map(Secret::resolve).collect(),
             },
+            Self::Mongodb => mongodb::DECLARATION,
+            Self::Cdc => cdc::DECLARATION,
+            Self::Localpod => localpod::DECLARATION,
+            Self::Dynamodb => dynamodb::DECLARATION,
+            Self::Databricks => databricks::DECLARATION,
+            Self::FlightSql => flight_sql::DECLARATION,
         }
     }
 
@@ -122,9 +167,15 @@ impl Remote {
         }
     }
 
+    pub(crate) fn needs_version_3(&self, refresh_mode: &str) -> bool {
+        mapping::is_used(self) || (self.kind.declaration().needs_version_3)(self, refresh_mode)
+    }
+
     /// Checks `from` and `params` without resolving secrets or contacting the source.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        (self.kind.declaration().problems)(self)
+        let params = self.own_params().map(|(key, value)| (key.clone(), value.clone())).collect();
+        let own = Self { kind: self.kind, from: self.from.clone(), params };
+        (self.kind.declaration().problems)(&own).into_iter().chain(mapping::problems(self)).collect()
     }
 }

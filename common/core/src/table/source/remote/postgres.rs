@@ -5,14 +5,17 @@ mod tests;
 
 use std::{fmt, time::Duration};
 
-use super::{Problem, Remote};
+use super::{
+    Problem, Remote,
+    mapping::{CHAR_PADDING, Switch, TYPES},
+};
 use crate::{
     runtime::error::{Error, Result},
     table::source::Secret,
 };
 
 const CONNECTION_STRING: &str = "pg_connection_string";
-const CHAR_PADDING: &str = "pg_char_padding";
+pub(super) const EVENT_TRIGGERS: Switch = Switch { key: "pg_event_triggers", on: "enabled", off: "disabled" };
 
 /// The keys of `params`, and the settings that they stand for.
 const PARAMS: [(&str, &str); 10] = [
@@ -65,7 +68,7 @@ impl ConnectOptions {
     /// # Errors
     /// A variable is not set, or has a bad value. The value is not quoted.
     pub fn resolve(remote: &Remote) -> Result<Self> {
-        Self::resolve_with(remote, &|name| std::env::var(name).ok())
+        Self::resolve_with(remote, &crate::table::source::secret::lookup)
     }
 
     fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
@@ -198,16 +201,14 @@ pub fn is_ignored(key: &str) -> bool {
 #[doc(hidden)]
 #[must_use]
 pub fn trims_char(remote: &Remote) -> Option<bool> {
-    remote.params.get(CHAR_PADDING).map(|value| *value == Secret::new("trim"))
+    CHAR_PADDING.get(remote)
 }
 
-/// Sets [`trims_char`] in the form that definitions store.
+/// Whether a change stream creates event triggers in the source, if its user may.
 #[doc(hidden)]
-pub fn set_trims_char(remote: &mut Remote, trims: bool) {
-    match trims {
-        true => remote.params.insert(CHAR_PADDING.to_owned(), Secret::new("trim")),
-        false => remote.params.remove(CHAR_PADDING),
-    };
+#[must_use]
+pub fn wants_event_triggers(remote: &Remote) -> bool {
+    remote.params.get(EVENT_TRIGGERS.key) != Some(&Secret::new(EVENT_TRIGGERS.off))
 }
 
 /// What is wrong with the declaration.
@@ -221,15 +222,16 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
             ("pg_pass" | CONNECTION_STRING, _) => {
                 Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
             }
-            (CHAR_PADDING, _) if ["trim", "keep"].map(Secret::new).contains(value) => Ok(()),
-            (CHAR_PADDING, _) => Err("expected trim or keep".to_owned()),
+            _ if key == CHAR_PADDING.key => CHAR_PADDING.check(value),
+            _ if key == EVENT_TRIGGERS.key => EVENT_TRIGGERS.check(value),
+            _ if key == TYPES.key => TYPES.check(value),
             // A value with references is checked when it is resolved.
             (_, Some(setting)) => {
                 value.resolve_with(|_| None).map_or(Ok(()), |text| ConnectOptions::defaults().set(setting, &text))
             }
             _ if is_ignored(key) => Ok(()),
             _ => Err(format!(
-                "unknown key; expected {}, {CHAR_PADDING} or {CONNECTION_STRING}",
+                "unknown key; expected {}, pg_char_padding, pg_event_triggers, pg_types or {CONNECTION_STRING}",
                 PARAMS.map(|(key, _)| key).join(", ")
             )),
         });
