@@ -13,9 +13,10 @@ use crate::{
     connection::Connection,
     output,
     shell::{
+        hints::caret,
         render::{Expanded, Format},
         repl::{Repl, terminal_width},
-        runner::{self, Settings},
+        runner::{self, Extras, Settings},
         split::{Statement, split},
     },
 };
@@ -32,6 +33,9 @@ pub struct Args {
     /// How rows are written
     #[arg(long, value_enum, default_value = "table")]
     format: Format,
+    /// In CSV, put `'` before strings that a spreadsheet would take for formulas
+    #[arg(long)]
+    escape_formulas: bool,
     /// Tell how long each statement takes
     #[arg(long)]
     timing: bool,
@@ -45,6 +49,7 @@ pub struct Args {
 /// The first statement that fails.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let interactive = args.command.is_none() && args.file.is_none() && io::stdin().is_terminal();
+    anyhow::ensure!(!args.escape_formulas || args.format == Format::Csv, "--escape-formulas needs --format csv");
     let text = match (&args.command, &args.file) {
         (Some(command), _) => Some(command.clone()),
         (None, Some(file)) => Some(read(file)?),
@@ -67,9 +72,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
                 .await
                 .context("the command ended early")?
         }
-        Some(text) => run_all(&mut connection, &text, &settings).await,
+        Some(text) => run_all(&mut connection, &text, &settings, args.escape_formulas).await,
         None => {
-            let repl = Repl::new(connection, settings, tokio::runtime::Handle::current());
+            let mut repl = Repl::new(connection, settings, tokio::runtime::Handle::current());
+            repl.extras.escapes_formulas = args.escape_formulas;
             tokio::task::spawn_blocking(|| repl.run()).await.context("the prompt ended early")?
         }
     }
@@ -85,14 +91,15 @@ pub(super) fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs statement after statement and stops at the first that fails.
-async fn run_all(connection: &mut Connection, text: &str, settings: &Settings) -> anyhow::Result<()> {
+async fn run_all(connection: &mut Connection, text: &str, settings: &Settings, escapes: bool) -> anyhow::Result<()> {
     let found = split(text);
     anyhow::ensure!(!found.open, "the last statement ends inside quotes or a comment");
     let statements: Vec<Statement> = found.statements.into_iter().chain(found.rest).collect();
+    let extras = Extras { escapes_formulas: escapes, max_rows: None };
     let mut out = BufWriter::new(io::stdout());
     for (position, statement) in statements.iter().enumerate() {
         let ran = tokio::select! {
-            ran = runner::run(connection, &statement.sql, settings, &mut out) => ran,
+            ran = runner::run_with(connection, &statement.sql, settings, extras, &mut out) => ran,
             signal = tokio::signal::ctrl_c() => {
                 signal.context("listen for Ctrl-C")?;
                 Err(Error::new(ancho_common::error::ErrorKind::Cancelled, "cancelled by Ctrl-C").into())
@@ -101,6 +108,10 @@ async fn run_all(connection: &mut Connection, text: &str, settings: &Settings) -
         out.flush()?;
         let Err(error) = ran else { continue };
         connection.leave_transaction().await;
+        // A program that reads the errors gets one line.
+        if let Some(place) = caret(&statement.sql, &error).filter(|_| io::stderr().is_terminal()) {
+            eprintln!("{place}");
+        }
         if output::is_broken_pipe(&error) || statements.len() == 1 {
             return Err(error);
         }

@@ -1,9 +1,9 @@
 //! Rows as a table for people, as CSV, or as JSON lines.
-use std::io::Write;
+use std::{io::Write, sync::Arc};
 
 use ancho_common::{calendar::infinity, csv::FieldWriter, error::Error};
 use arrow::{
-    array::{Array, RecordBatch},
+    array::{Array, ArrayRef, RecordBatch},
     datatypes::{DataType, Schema, SchemaRef},
     util::display::{ArrayFormatter, DurationFormat, FormatOptions},
 };
@@ -112,8 +112,12 @@ impl<'w> Renderer<'w> {
     }
 
     fn write_csv(&mut self, batch: &RecordBatch) -> anyhow::Result<()> {
+        let mut columns = batch.columns().to_vec();
+        for column in columns.iter_mut().filter(|column| column.data_type().is_nested()) {
+            *column = Arc::new(ancho_scheduler::frontend::http::render::json_strings(column.as_ref())?);
+        }
         let options = options("");
-        let formatters = formatters(batch, &options)?;
+        let formatters = formatters(&columns, &options)?;
         // Arrays of the type NULL keep no record of their NULLs, so it is asked for what each value means.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();
         let mut line = Vec::new();
@@ -144,6 +148,12 @@ impl<'w> Renderer<'w> {
         let batches = std::mem::take(&mut self.waiting);
         let rows = texts(&batches)?;
         let names: Vec<String> = self.schema.fields().iter().map(|f| escaped(f.name()).into_owned()).collect();
+        // Wrapping would destroy the indentation, which is a plan's structure.
+        if names == ["plan_type", "plan"] && !rows.is_empty() {
+            return Ok(rows
+                .iter()
+                .try_for_each(|row| writeln!(self.out, "─── {} ───\n{}", row[0], row[1].trim_end()))?);
+        }
         let natural = natural_widths(&names, &rows);
         // Three characters of frame around each column, and one at the end.
         let total: usize = natural.iter().map(|width| width + 3).sum::<usize>() + 1;
@@ -203,8 +213,8 @@ fn options(null: &'static str) -> FormatOptions<'static> {
     FormatOptions::new().with_null(null).with_display_error(true).with_duration_format(DurationFormat::Pretty)
 }
 
-fn formatters<'b>(batch: &'b RecordBatch, options: &'b FormatOptions<'b>) -> anyhow::Result<Vec<ArrayFormatter<'b>>> {
-    let formatters = batch.columns().iter().map(|column| infinity::formatter(column.as_ref(), options));
+fn formatters<'b>(columns: &'b [ArrayRef], options: &'b FormatOptions<'b>) -> anyhow::Result<Vec<ArrayFormatter<'b>>> {
+    let formatters = columns.iter().map(|column| infinity::formatter(column.as_ref(), options));
     Ok(formatters.collect::<Result<Vec<_>, _>>().map_err(|e| Error::internal(format!("show the rows: {e}")))?)
 }
 
@@ -217,7 +227,7 @@ fn texts(batches: &[RecordBatch]) -> anyhow::Result<Vec<Vec<String>>> {
     let options = options("NULL");
     let mut rows = Vec::with_capacity(batches.iter().map(RecordBatch::num_rows).sum());
     for batch in batches {
-        let formatters = formatters(batch, &options)?;
+        let formatters = formatters(batch.columns(), &options)?;
         for row in 0..batch.num_rows() {
             let values = formatters.iter().map(|f| text(f, row).map(|value| escaped(&value).into_owned()));
             rows.push(values.collect::<anyhow::Result<Vec<_>>>()?);
@@ -265,7 +275,6 @@ fn csv_field(text: &str, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
 
     use arrow::array::{ArrayRef, Int64Array, NullArray, StringArray};
 

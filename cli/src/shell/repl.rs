@@ -1,11 +1,13 @@
 //! The interactive loop: reads statements over several lines, runs them, and keeps going after errors.
 use std::{
     fs,
-    io::{self, Write},
+    io::{self, IsTerminal, Write},
     path::PathBuf,
+    process::Command,
 };
 
 use ancho_sql::redact::redacted;
+use anyhow::Context;
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch, StringArray},
     datatypes::Schema,
@@ -17,12 +19,13 @@ use tokio::runtime::Handle;
 use super::{
     catalog,
     complete::{Names, PromptHelper},
+    hints::caret,
     render::{Expanded, Format, Renderer},
-    runner::{self, Settings},
+    runner::{self, Extras, Settings},
     split::split,
 };
 use crate::{
-    connection::Connection,
+    connection::{Connection, Outcome},
     output::{escaped, one_line},
 };
 
@@ -37,8 +40,22 @@ pub const COMMANDS: [(&str, &str, &str); 7] = [
     ("\\q", "", "leave (also Ctrl-D)"),
 ];
 
+/// The length of [`COMMANDS`] is released.
+const MORE_COMMANDS: [(&str, &str, &str); 4] = [
+    ("\\i", "FILE", "run the statements of a file"),
+    ("\\e", "", "edit the last statement in $EDITOR"),
+    ("\\maxrows", "N|all", "how many rows a table shows"),
+    ("\\dn", "", "list schemas"),
+];
+
+pub(super) fn commands() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    MORE_COMMANDS.into_iter().chain(COMMANDS)
+}
+
+const MAX_ROWS: u64 = 100;
 const PROMPT: &str = "ancho> ";
 const IN_TRANSACTION: &str = "ancho*> ";
+const IN_FAILED_TRANSACTION: &str = "ancho!> ";
 const CONTINUED: &str = "   ... ";
 const HISTORY_ENTRIES: usize = 5000;
 
@@ -48,6 +65,11 @@ pub struct Repl {
     settings: Settings,
     names: Names,
     handle: Handle,
+    pub(crate) extras: Extras,
+    last_statement: String,
+    /// What the next prompt starts with.
+    draft: String,
+    is_transaction_failed: bool,
 }
 
 /// Whether the loop goes on.
@@ -61,7 +83,16 @@ impl Repl {
     /// A session over a connection. `handle` is the runtime that runs the statements.
     #[must_use]
     pub fn new(connection: Connection, settings: Settings, handle: Handle) -> Self {
-        Self { connection, settings, names: Names::default(), handle }
+        Self {
+            connection,
+            settings,
+            names: Names::default(),
+            handle,
+            extras: Extras::default(),
+            last_statement: String::new(),
+            draft: String::new(),
+            is_transaction_failed: false,
+        }
     }
 
     /// Reads and runs until the end. Blocks, so it has a thread of its own.
@@ -85,11 +116,20 @@ impl Repl {
         println!("ancho {}, connected to {}", env!("CARGO_PKG_VERSION"), self.connection.url());
         println!("End statements with `;`. \\? lists commands, \\q leaves.");
         self.refresh_names();
+        self.extras.max_rows = io::stdout().is_terminal().then_some(MAX_ROWS);
         let mut pending = String::new();
         loop {
-            let prompt = if self.connection.in_transaction() { IN_TRANSACTION } else { PROMPT };
-            match editor.readline(if pending.is_empty() { prompt } else { CONTINUED }) {
+            let prompt = match self.connection.in_transaction() {
+                _ if !pending.is_empty() => CONTINUED,
+                true if self.is_transaction_failed => IN_FAILED_TRANSACTION,
+                true => IN_TRANSACTION,
+                false => PROMPT,
+            };
+            match editor.readline_with_initial(prompt, (&std::mem::take(&mut self.draft), "")) {
                 Ok(line) => {
+                    if line.trim() == "\\e" && !pending.is_empty() && !split(&pending).open {
+                        self.last_statement = std::mem::take(&mut pending);
+                    }
                     let text = std::mem::take(&mut pending) + &line;
                     let (next, rest, complete) = self.take(&text);
                     // A statement with a secret is left out: recalled with `***`, it would make that the password.
@@ -151,10 +191,13 @@ impl Repl {
         let ran = handle.block_on(async {
             let mut out = io::stdout();
             tokio::select! {
-                ran = runner::run(&mut self.connection, sql, &self.settings, &mut out) => Some(ran),
+                ran = runner::run_with(&mut self.connection, sql, &self.settings, self.extras, &mut out) => Some(ran),
                 _ = tokio::signal::ctrl_c() => None,
             }
         });
+        self.last_statement = format!("{sql};\n");
+        let is_in_doubt = self.is_transaction_failed || !matches!(ran, Some(Ok(_)));
+        self.is_transaction_failed = is_in_doubt && self.connection.in_transaction() && !self.takes_queries();
         match ran {
             Some(Ok(ran)) => {
                 if ran.changed {
@@ -164,6 +207,9 @@ impl Repl {
             }
             Some(Err(error)) => {
                 eprintln!("error: {}", one_line(&error));
+                if let Some(place) = caret(sql, &error) {
+                    eprintln!("{place}");
+                }
                 false
             }
             None => {
@@ -173,12 +219,49 @@ impl Repl {
         }
     }
 
+    /// Not every error aborts a transaction, and Flight SQL does not tell its state.
+    fn takes_queries(&self) -> bool {
+        self.handle.block_on(async {
+            match self.connection.clone().run("SELECT 1").await {
+                Ok(Outcome::Rows(rows)) => rows.collect().await.is_ok(),
+                _ => false,
+            }
+        })
+    }
+
+    fn include(&mut self, file: &str) -> anyhow::Result<()> {
+        anyhow::ensure!(!file.is_empty(), "\\i needs a file");
+        let found = split(&fs::read_to_string(file).with_context(|| format!("read {file}"))?);
+        anyhow::ensure!(!found.open, "{file} ends inside quotes or a comment");
+        for statement in found.statements.into_iter().chain(found.rest) {
+            anyhow::ensure!(
+                self.statement(&statement.sql),
+                "{file} stopped at the statement in line {}",
+                statement.line
+            );
+        }
+        Ok(())
+    }
+
+    /// The text goes to the prompt, so that leaving the editor runs nothing.
+    fn edit(&mut self) -> anyhow::Result<()> {
+        let file = tempfile::Builder::new().suffix(".sql").tempfile()?;
+        fs::write(file.path(), &self.last_statement)?;
+        let status = Command::new("sh").args(["-c", r#"${VISUAL:-${EDITOR:-vi}} "$0""#]).arg(file.path()).status()?;
+        anyhow::ensure!(status.success(), "the editor failed ({status}); set EDITOR");
+        fs::read_to_string(file.path())?.trim_end().clone_into(&mut self.draft);
+        Ok(())
+    }
+
     /// Carries one backslash command out, without a prompt. Blocks.
     ///
     /// # Errors
     /// It is unknown, or fails.
     pub fn run_command(mut self, line: &str) -> anyhow::Result<()> {
-        self.command(line).map(drop)
+        let done = self.command(line);
+        let was_open = self.handle.block_on(self.connection.leave_transaction());
+        anyhow::ensure!(done.is_err() || !was_open, "the file ends inside a transaction, which was rolled back");
+        done.map(drop)
     }
 
     fn command(&mut self, line: &str) -> anyhow::Result<Next> {
@@ -187,13 +270,24 @@ impl Repl {
         match name {
             "\\q" => return Ok(Next::Leave),
             "\\?" | "\\h" => {
-                for (name, arguments, what) in COMMANDS {
+                for (name, arguments, what) in commands() {
                     println!("{:<26} {what}", format!("{name} {arguments}"));
                 }
                 println!("{:<26} cancels the running statement", "Ctrl-C");
             }
             "\\d" | "\\dt" if argument.is_empty() => self.list_tables()?,
             "\\d" => self.describe(argument)?,
+            "\\dn" => {
+                let sql = "SELECT schema_name FROM information_schema.schemata ORDER BY 1";
+                self.handle.block_on(runner::run(&mut self.connection, sql, &self.settings, &mut io::stdout()))?;
+            }
+            "\\i" => self.include(argument.trim_matches('\''))?,
+            "\\e" if argument.is_empty() => self.edit()?,
+            "\\e" => anyhow::bail!("\\e takes no argument"),
+            "\\maxrows" if argument == "all" => self.extras.max_rows = None,
+            "\\maxrows" => {
+                self.extras.max_rows = Some(argument.parse::<u64>().ok().context("\\maxrows takes a number, or all")?)
+            }
             "\\timing" => {
                 self.settings.timing = on_or_off(argument, !self.settings.timing)?;
                 println!("timing is {}", if self.settings.timing { "on" } else { "off" });

@@ -1,11 +1,17 @@
 //! One statement from its text to its output.
 use std::{io::Write, time::Instant};
 
-use ancho_common::error::Error;
+use ancho_common::{
+    error::Error,
+    export::{escape_formula_names, escape_formulas},
+};
 use arrow::datatypes::{Schema, SchemaRef};
 use futures::{StreamExt, stream};
 
-use super::render::{Expanded, Format, Renderer};
+use super::{
+    hints, inspect,
+    render::{Expanded, Format, Renderer},
+};
 use crate::{
     connection::{Connection, Outcome, Rows, is_command},
     output::{counted, time},
@@ -27,6 +33,15 @@ pub struct Settings {
     pub width: Option<usize>,
 }
 
+/// The settings that the released [`Settings`] has no field for.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Extras {
+    /// In CSV.
+    pub(crate) escapes_formulas: bool,
+    /// Of a table. The others are only counted.
+    pub(crate) max_rows: Option<u64>,
+}
+
 /// Runs a statement and writes what it gives. Dropping the future ends the statement on the cluster.
 ///
 /// # Errors
@@ -37,15 +52,36 @@ pub async fn run(
     settings: &Settings,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Ran> {
+    run_with(connection, sql, settings, Extras::default(), out).await
+}
+
+pub(crate) async fn run_with(
+    connection: &mut Connection,
+    sql: &str,
+    settings: &Settings,
+    extras: Extras,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<Ran> {
+    let escapes = extras.escapes_formulas && settings.format == Format::Csv;
+    let max_rows = extras.max_rows.filter(|_| settings.format == Format::Table).unwrap_or(u64::MAX);
     let start = Instant::now();
     let id = uuid::Uuid::new_v4().to_string();
     let watcher = connection.clone();
     let outcome = progress::of_statement(watcher, &id, Box::pin(until_first_rows(connection, sql, &id))).await;
     connection.print_notices();
-    let (line, changed) = match outcome? {
+    let outcome = match outcome {
+        Ok(outcome) => outcome,
+        Err(error) => return Err(Box::pin(hints::with_near_table(connection.clone(), error)).await.into()),
+    };
+    let (line, changed) = match outcome {
         Outcome::Changed(0) if is_command(sql) => ("OK".to_owned(), true),
         Outcome::Changed(rows) => (format!("OK, {}", counted(u64::try_from(rows).unwrap_or(0), "row")), true),
-        Outcome::Rows(rows) => (counted(show(rows, settings, out).await?, "row"), false),
+        Outcome::Rows(rows) => match show(rows, settings, escapes, max_rows, out).await? {
+            count if count > max_rows => {
+                (format!("{}, {max_rows} shown; \\maxrows all shows all", counted(count, "row")), false)
+            }
+            count => (counted(count, "row"), false),
+        },
     };
     let timing = if settings.timing { format!(" ({})", time(start.elapsed())) } else { String::new() };
     let rows_only = settings.format != Format::Table;
@@ -63,6 +99,9 @@ pub async fn run(
 
 /// Runs a statement until there is something to write, which a progress bar would run into.
 async fn until_first_rows(connection: &mut Connection, sql: &str, id: &str) -> Result<Outcome, Error> {
+    if let Some(rows) = Box::pin(inspect::run(connection, sql, id)).await? {
+        return Ok(Outcome::Rows(rows));
+    }
     match connection.run_as(sql, Some(id)).await? {
         Outcome::Rows(Rows { schema, batches }) => {
             let mut rest = batches.fuse();
@@ -80,10 +119,16 @@ pub struct Ran {
     pub changed: bool,
 }
 
-async fn show(mut rows: Rows, settings: &Settings, out: &mut (dyn Write + Send)) -> anyhow::Result<u64> {
+async fn show(
+    mut rows: Rows,
+    settings: &Settings,
+    escapes: bool,
+    max_rows: u64,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<u64> {
     let schema = std::sync::Arc::clone(&rows.schema);
-    let mut renderer =
-        Renderer::new(out, settings.format, settings.expanded, settings.width, std::sync::Arc::clone(&schema))?;
+    let names = if escapes { escape_formula_names(&schema) } else { std::sync::Arc::clone(&schema) };
+    let mut renderer = Renderer::new(out, settings.format, settings.expanded, settings.width, names)?;
     let mut count = 0;
     while let Some(batch) = rows.batches.next().await {
         let batch = match batch {
@@ -95,8 +140,10 @@ async fn show(mut rows: Rows, settings: &Settings, out: &mut (dyn Write + Send))
             }
         };
         check_schema(&schema, &batch.schema())?;
+        let shown = max_rows.saturating_sub(count).min(batch.num_rows() as u64);
         count += batch.num_rows() as u64;
-        renderer.add(&batch)?;
+        let batch = batch.slice(0, shown as usize);
+        renderer.add(&if escapes { escape_formulas(&batch)? } else { batch })?;
     }
     renderer.finish()?;
     Ok(count)

@@ -28,7 +28,7 @@ pub use self::{
 };
 #[doc(hidden)]
 pub use self::{
-    runtime::{disk, duty, notice, probe},
+    runtime::{disk, duty, notice, probe, usage},
     store::holds,
-    values::{ignored, literals, postgres},
+    values::{export, ignored, literals, postgres},
 };

@@ -247,3 +247,63 @@ fn other_programs_find_the_types_of_exported_parquet() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn json_loads_over_several_lines_with_nan_and_with_keys_that_are_data() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, cluster.dir().join("files"));
+        fs::create_dir_all(&dir)?;
+        let members: Vec<String> = (0..10_100).map(|user| format!("\"u{user}\":1")).collect();
+        let by_line =
+            members.iter().map(|member| format!("{{\"m\":{{{member}}},\"s\":{{\"k\":1}}}}")).collect::<Vec<_>>();
+        let (by_line, at_once) = (by_line.join("\n"), format!("{{\"m\":{{{}}}}}", members.join(",")));
+        for (number, (json, value, expected)) in [
+            ("{\n \"a\": 1\n}\n{\n \"a\": 2\n}\n", "sum(a)", "3"),
+            ("{\"features\": [\n{\"id\": 7}\n]}", "features", "[{id: 7}]"),
+            (
+                r#"{"s":"\" NaN","a":NaN,"b":{"c":[-Infinity, 1]}}"#,
+                "concat(s, isnan(a), b['c'][1] < 0)",
+                "\" NaNtruetrue",
+            ),
+            (by_line.as_str(), "concat(min(m), sum(s['k']))", "{\"u0\":1}10100"),
+            (at_once.as_str(), "left(m, 7)", "{\"u0\":1"),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let file = dir.join(format!("{number}.json"));
+            fs::write(&file, json)?;
+            let found =
+                first_column(&client.query(&format!("SELECT {value} FROM read_json('{}')", file.display())).await?)?;
+            ensure!(found == [expected], "{value}: {found:?}");
+        }
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn duckdb_and_pyarrow_read_every_type_in_every_export() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(1).start().await?;
+            let (client, dir) = (cluster.client()?, cluster.dir().join("files").display().to_string());
+            fs::create_dir_all(&dir)?;
+            let binary = ancho_integration::cluster::processes::binary()?.display().to_string();
+            let http = cluster.http_address().context("no HTTP")?;
+            crate::python::python(&["exports", &binary, &cluster.flight_url(), &http, &dir]).await?;
+            for (target, advice) in [
+                ("STDOUT", "ancho sql --format csv"),
+                ("'/d/' (format parquet, partition_by (k))", "write each partition"),
+                ("'/d/a.parquet' (escape_formulas)", "for writing CSV"),
+            ] {
+                refused(client.update(&format!("COPY (SELECT 1 AS k) TO {target}")).await, ErrorKind::Invalid, advice)?;
+            }
+            cluster.stop().await
+        });
+    }
+}

@@ -3,6 +3,8 @@ pub mod calendar;
 pub mod convert;
 pub mod csv;
 pub mod dialect;
+#[doc(hidden)]
+pub mod export;
 pub mod expressions;
 #[doc(hidden)]
 pub mod ignored;

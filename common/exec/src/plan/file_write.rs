@@ -40,6 +40,7 @@ pub struct FileTarget {
     /// Its secrets are references, which each process resolves.
     pub directory: SourceSpec,
     pub options: ReadOptions,
+    pub escapes_formulas: bool,
     /// How all names begin.
     pub prefix: String,
     /// The columns of the files.
@@ -58,7 +59,8 @@ impl FileTarget {
     pub async fn write(&self, rows: SendableRecordBatchStream) -> Result<WrittenFile, Error> {
         let name = format!("{}{:016x}{}", self.prefix, Uuid::new_v4().as_u64_pair().1, suffix(&self.options));
         let file = NewFile::create_in(&self.directory, &name).await?;
-        let rows = Box::pin(write_file(file, rows, Arc::clone(&self.schema), &self.options)).await?;
+        let rows =
+            Box::pin(write_file(file, rows, Arc::clone(&self.schema), &self.options, self.escapes_formulas)).await?;
         Ok(WrittenFile { name, rows })
     }
 }
@@ -98,16 +100,22 @@ impl FileWriteExec {
     }
 
     pub(super) fn encode(&self) -> Result<Vec<u8>> {
-        let FileTarget { directory, options, prefix, schema: columns } = self.target.as_ref();
-        let node = (directory, options, prefix, schema::to_hex(&schema::to_ipc(columns)));
+        let FileTarget { directory, options, escapes_formulas, prefix, schema: columns } = self.target.as_ref();
+        let node = (directory, options, prefix, schema::to_hex(&schema::to_ipc(columns)), escapes_formulas);
         Ok(serde_json::to_vec(&node).map_err(|e| Error::internal(format!("a file write cannot be encoded: {e}")))?)
     }
 
     pub(super) fn decode(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Self> {
-        let (directory, options, prefix, columns): (SourceSpec, ReadOptions, String, String) =
+        let (directory, options, prefix, columns, escapes_formulas): (SourceSpec, ReadOptions, String, String, bool) =
             serde_json::from_slice(bytes)
                 .map_err(|e| Error::internal(format!("a file write cannot be decoded: {e}")))?;
-        let target = FileTarget { directory, options, prefix, schema: schema::from_ipc(&schema::from_hex(&columns)?)? };
+        let target = FileTarget {
+            directory,
+            options,
+            escapes_formulas,
+            prefix,
+            schema: schema::from_ipc(&schema::from_hex(&columns)?)?,
+        };
         Ok(Self::new(only_input(inputs)?, Arc::new(target)))
     }
 }

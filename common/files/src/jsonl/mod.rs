@@ -1,7 +1,8 @@
-//! JSON Lines, and files that are one JSON array of objects. Each object is a row, and its keys are the columns.
+//! JSON objects, one after the other or in one array. Each object is a row, and its keys are the columns.
 mod arrays;
 mod records;
 mod shape;
+pub(crate) mod sieve;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -14,7 +15,10 @@ use ancho_core::{
     object_stores::SourceFile,
     source::ReadOptions,
 };
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::Field,
+};
 use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
@@ -45,6 +49,8 @@ struct Layout {
     /// Other spellings of keys, each with its column.
     aliases: Vec<(String, usize)>,
     is_array: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_multiline: bool,
     start: Start,
 }
 
@@ -59,8 +65,9 @@ fn rules(options: &ReadOptions) -> TextRules {
 /// A record is not a valid JSON object, or exceeds a limit; the message names the file and the line.
 pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
     let mut chunks = Chunks::open(file, options).await?;
-    let is_array = chunks.window(HEAD_BYTES).await?.0.trim_ascii_start().starts_with(b"[");
-    let mut records = Records::new(is_array);
+    let head = chunks.window(HEAD_BYTES).await?.0;
+    let (is_array, is_multiline) = (head.trim_ascii_start().starts_with(b"["), records::is_multiline(head));
+    let mut records = Records::new(is_array, is_multiline);
     let mut splits = Splits::new(file, &chunks, !is_array);
     let mut tasks = Tasks::<Keys>::default();
     let mut keys = Keys::default();
@@ -72,9 +79,10 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
         };
         splits.add(&chunk);
         let (found, rules, types) = (std::mem::take(&mut records.found), rules(options), wanted.types);
+        let names = wanted.names.clone();
         let work = move || -> Result<Keys> {
             let text = chunk.text()?;
-            let (mut observer, mut keys) = (Observer::new(&rules, types), Keys::default());
+            let (mut observer, mut keys) = (Observer::new(&rules, types, names.as_deref()), Keys::default());
             for record in found {
                 observer.object(&mut keys, &text[record], 0).map_err(|invalid| chunk.error(invalid.locate(text)))?;
             }
@@ -93,13 +101,13 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
         .into_iter()
         .zip(shapes)
         .map(|(name, shape)| Column { name, values: shape.into_values() });
-    let layout = text::encode_layout(&Layout { keys, aliases, is_array, start: splits.start() })?;
+    let layout = text::encode_layout(&Layout { keys, aliases, is_array, is_multiline, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
 }
 
 fn merge(file: &SourceFile, keys: &mut Keys, other: Keys) -> Result<()> {
     keys.merge(other);
-    if keys.count() > MAX_COLUMNS {
+    if keys.shrink() > MAX_COLUMNS {
         return Err(Error::invalid(format!("file {}: {}", file.name(), shape::too_many_keys())));
     }
     Ok(())
@@ -127,7 +135,7 @@ struct Reader {
 
 impl Reader {
     async fn open(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> Result<Self> {
-        let Layout { keys, aliases, is_array, start } = text::decode_layout(&task.layout)?;
+        let Layout { keys, aliases, is_array, is_multiline, start } = text::decode_layout(&task.layout)?;
         let wanted: Option<HashMap<String, usize>> =
             task.columns.iter().map(|column| Some((keys.get(*column)?.clone(), *column))).collect();
         let Some(mut wanted) = wanted else {
@@ -137,7 +145,7 @@ impl Reader {
         let leaves: usize = task.schema.fields().iter().map(|field| arrays::leaves(field.data_type())).sum();
         let max_rows = task.batch_size.min(BATCH_VALUES / leaves.max(1));
         let chunks = Chunks::of_split(&file, &options, start, &task.split).await?;
-        let (records, rules) = (Records::new(is_array), rules(&options));
+        let (records, rules) = (Records::new(is_array, is_multiline), rules(&options));
         Ok(Self { chunks, records, wanted, width: keys.len(), max_rows, rules, task })
     }
 
@@ -162,10 +170,21 @@ impl Reader {
                 }
             }
         }
-        let columns = self.task.schema.fields().iter().zip(&self.task.columns).map(|(field, column)| {
-            arrays::build(&values[*column], self.records.found.len(), field.data_type(), &self.rules)
-                .map_err(|invalid| invalid.under(field.name()))
-        });
-        columns.collect()
+        let fields = self.task.schema.fields().iter().zip(&self.task.columns);
+        fields.map(|(field, index)| column(field, &values[*index], (&self.records, content), &self.rules)).collect()
     }
+}
+
+fn column<'a>(
+    field: &Field,
+    values: &Sparse<'a>,
+    (records, content): (&Records, &'a str),
+    rules: &TextRules,
+) -> Result<ArrayRef, Invalid<'a>> {
+    let array = arrays::build(values, records.found.len(), field.data_type(), rules);
+    let checked = array.and_then(|array| match text::refused_null(field, array.as_ref()) {
+        Some(row) => Err(Invalid::null(&content[records.found[row].clone()])),
+        None => Ok(array),
+    });
+    checked.map_err(|invalid| invalid.under(field.name()))
 }

@@ -43,6 +43,16 @@ pub(super) struct Observer<'r> {
     types: bool,
     /// Distinct keys so far, on all levels.
     keys: usize,
+    /// The columns whose types are declared or stored.
+    named: Option<&'r HashSet<String>>,
+    /// What has ended the inference of the current column.
+    excess: Option<Excess>,
+}
+
+#[derive(Clone, Copy)]
+enum Excess {
+    Keys,
+    Depth,
 }
 
 pub(super) fn too_many_keys() -> String {
@@ -50,22 +60,36 @@ pub(super) fn too_many_keys() -> String {
 }
 
 impl<'r> Observer<'r> {
-    pub fn new(rules: &'r TextRules, types: bool) -> Self {
-        Self { rules, types, keys: 0 }
+    pub fn new(rules: &'r TextRules, types: bool, named: Option<&'r HashSet<String>>) -> Self {
+        Self { rules, types, keys: 0, named, excess: None }
     }
 
     pub fn object<'a>(&mut self, keys: &mut Keys, object: &'a str, depth: usize) -> Result<(), Invalid<'a>> {
-        let members = value::members(object)?;
+        let members =
+            value::members(object).inspect_err(|invalid| self.excess = invalid.is_too_wide.then_some(Excess::Keys))?;
         for (position, (key, value)) in members.iter().enumerate() {
             let value: &'a str = value;
             let known = keys.entries.len();
             let index = keys.find_or_add(key, position);
             self.keys += keys.entries.len() - known;
-            if self.keys > MAX_COLUMNS {
+            // The current column alone is then over the limit.
+            if self.keys > 2 * MAX_COLUMNS {
+                self.excess = Some(Excess::Keys);
                 return Err(Invalid::new(value, too_many_keys()));
             }
-            if self.types {
-                self.value(&mut keys.entries[index].1, value, depth).map_err(|invalid| invalid.under(key))?;
+            if self.types
+                && let Err(invalid) = self.value(&mut keys.entries[index].1, value, depth)
+            {
+                if depth > 0 || !self.falls_back_to_text(key) {
+                    return Err(invalid.under(key));
+                }
+                keys.entries[index].1 = Shape::Text;
+            }
+            if depth == 0 && self.keys > MAX_COLUMNS {
+                self.keys = keys.shrink();
+                if self.keys > MAX_COLUMNS {
+                    return Err(Invalid::new(value, too_many_keys()));
+                }
             }
         }
         if keys.folded.len() < keys.entries.len() {
@@ -73,6 +97,14 @@ impl<'r> Observer<'r> {
             keys.distinct.extend(members.iter().map(|(key, _)| fold(key)).filter(|key| !seen.insert(key.clone())));
         }
         Ok(())
+    }
+
+    fn falls_back_to_text(&mut self, column: &str) -> bool {
+        match self.excess.take() {
+            Some(Excess::Keys) => true,
+            Some(Excess::Depth) => self.named.is_some_and(|names| names.iter().any(|name| fold(name) == fold(column))),
+            None => false,
+        }
     }
 
     fn value<'a>(&mut self, shape: &mut Shape, value: &'a str, depth: usize) -> Result<(), Invalid<'a>> {
@@ -93,12 +125,21 @@ impl<'r> Observer<'r> {
             (Shape::Number(guess), Kind::Number) if value.contains('E') => {
                 guess.observe(&value.to_ascii_lowercase(), self.rules);
             }
+            // In other text, a column of only `NaN` and `Infinity` has words.
+            (Shape::Number(guess), Kind::Number) if value.ends_with(['N', 'y']) => {
+                guess.observe("0", self.rules);
+                guess.observe(value, self.rules);
+            }
             (Shape::Number(guess), Kind::Number) => guess.observe(value, self.rules),
             (Shape::Temporal(guess), Kind::String) if self.may_be_temporal(value) => {
                 guess.observe(&value::text(value)?, self.rules);
             }
             (Shape::List(_), Kind::Array) | (Shape::Struct(_), Kind::Object) if depth >= MAX_DEPTH => {
-                return Err(Invalid::new(value, format!("the value is nested deeper than {MAX_DEPTH} levels")));
+                self.excess = Some(Excess::Depth);
+                return Err(Invalid::new(
+                    value,
+                    format!("the value is nested deeper than {MAX_DEPTH} levels; declare the column as TEXT"),
+                ));
             }
             (Shape::List(item), Kind::Array) => {
                 for value in value::items(value)? {
@@ -111,10 +152,10 @@ impl<'r> Observer<'r> {
         Ok(())
     }
 
-    /// Whether a string, with its quotes, begins like an ISO date or may have a format that the user gave.
+    /// Whether a string, with its quotes, begins like a date with the year first or may have a format that the user gave.
     fn may_be_temporal(&self, string: &str) -> bool {
         let has_format = self.rules.date_format.is_some() || self.rules.timestamp_format.is_some();
-        matches!(string.as_bytes(), [b'"', b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, _, ..])
+        matches!(string.as_bytes(), [b'"', b'0'..=b'9', _, _, _, b'-' | b'/', _, _, b'-' | b'/', _, _, _, ..])
             || (has_format && string.len() > 2)
     }
 }
@@ -166,8 +207,20 @@ impl Keys {
         }
     }
 
+    /// Makes strings of the columns with the most keys, which are then data, until the rest are within the limit.
+    /// Returns their [`count`](Self::count).
+    pub fn shrink(&mut self) -> usize {
+        while self.entries.len() <= MAX_COLUMNS
+            && self.count() > MAX_COLUMNS
+            && let Some((_, widest)) = self.entries.iter_mut().max_by_key(|(_, shape)| shape.count_keys())
+        {
+            *widest = Shape::Text;
+        }
+        self.count()
+    }
+
     /// On all levels.
-    pub fn count(&self) -> usize {
+    fn count(&self) -> usize {
         self.entries.iter().map(|(_, shape)| 1 + shape.count_keys()).sum()
     }
 }

@@ -26,6 +26,7 @@ async fn lines_and_arrays_give_the_same_rows() {
     for text in [
         "{\"a\":1}\n{\"b\":\"}\\\"\",\"a\":null}\n{}\n",
         "\u{feff}\r\n { \"a\" : 1 }\r\n  \r\n{\"\\u0062\":\"}\\\"\"}\r\n{}",
+        "{\r\n \"a\": 1\r\n}\r\n{\n \"b\": \"}\\\"\"\n}{}\n",
         " [{\"a\":1},\r\n {\n  \"b\": \"}\\\"\"\n },{}\n]\n",
     ] {
         assert_eq!(rows(text, &[]).await.unwrap(), "a|b / 1|NULL / NULL|}\" / NULL|NULL", "{text:?}");
@@ -98,7 +99,9 @@ async fn faults_name_their_line() {
         ("{}\n{\"v\":null,\"v\":null}", "line 2:", "twice"),
         ("{}\n7", "line 2:", "expected a JSON object"),
         ("{} {}", "line 1:", "invalid JSON"),
-        ("{\n}", "line 1:", "one whole object"),
+        ("{\"v\":null}\n{\n}", "line 2:", "one whole object"),
+        ("{\n\"v\":null}\n{\n", "line 3:", "ends inside the JSON object"),
+        ("{\"v\":NaNa}", "line 1:", "invalid JSON"),
         ("[{},\n{\n\"v\":nul}]", "line 3:", "invalid JSON"),
         ("[{},\n{}", "line 2:", "ends inside"),
         ("[{}]\n[{}]", "line 2:", "text follows"),

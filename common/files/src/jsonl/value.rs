@@ -1,6 +1,7 @@
 //! Takes JSON apart one level at a time. A value stays a slice of the text, so numbers keep their digits.
 use std::{borrow::Cow, collections::HashSet, fmt};
 
+use ancho_core::error::Condition;
 use serde::{
     Deserialize, Deserializer,
     de::{Error as _, MapAccess, Visitor},
@@ -37,12 +38,20 @@ pub(super) struct Invalid<'a> {
     value: &'a str,
     /// The keys that lead to it, innermost first.
     path: Vec<String>,
+    condition: Option<Condition>,
     message: String,
+    /// It is an object with too many keys.
+    pub is_too_wide: bool,
 }
 
 impl<'a> Invalid<'a> {
     pub fn new(value: &'a str, message: impl Into<String>) -> Self {
-        Self { value, path: Vec::new(), message: message.into() }
+        Self { value, path: Vec::new(), message: message.into(), is_too_wide: false, condition: None }
+    }
+
+    /// An object without a value for a column that needs one.
+    pub fn null(object: &'a str) -> Self {
+        Self { condition: Some(Condition::NotNull), ..Self::new(object, crate::text::NULL_REFUSED) }
     }
 
     fn syntax(value: &'a str, error: &serde_json::Error) -> Self {
@@ -51,7 +60,7 @@ impl<'a> Invalid<'a> {
         let cause = error.to_string().replace(&position, "");
         let skipped: usize = value.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
         let advice = if error.is_eof() { "; each line must hold one whole object" } else { "" };
-        Self::new(&value[skipped..], format!("invalid JSON: {cause}{advice}"))
+        Self { is_too_wide: error.is_data(), ..Self::new(&value[skipped..], format!("invalid JSON: {cause}{advice}")) }
     }
 
     pub fn under(mut self, key: &str) -> Self {
@@ -64,7 +73,7 @@ impl<'a> Invalid<'a> {
         self.path.reverse();
         let at = self.value.as_ptr().addr().checked_sub(text.as_ptr().addr()).filter(|at| *at <= text.len());
         let column = (!self.path.is_empty()).then(|| self.path.join("."));
-        Fault { at: at.unwrap_or(0), column, message: self.message }
+        Fault { at: at.unwrap_or(0), column, message: self.message, condition: self.condition }
     }
 }
 
@@ -100,9 +109,12 @@ pub(super) fn members(object: &str) -> Result<Vec<Member<'_>>, Invalid<'_>> {
     if !object.trim_ascii_start().starts_with('{') {
         return Err(Invalid::new(object, format!("expected a JSON object, found `{}`", excerpt(object))));
     }
-    let mut parser = serde_json::Deserializer::from_str(object);
-    let parsed = parser.deserialize_map(Members).and_then(|members| parser.end().map(|()| members));
-    let members = parsed.map_err(|error| Invalid::syntax(object, &error))?;
+    let parsed = parse_members(object).or_else(|error| {
+        let masked = mask_non_finite(object).ok_or(error)?;
+        let members = parse_members(&masked)?.into_iter();
+        Ok(members.map(|(key, value)| (Cow::Owned(key.into_owned()), unmasked(value, &masked, object))).collect())
+    });
+    let members = parsed.map_err(|error: serde_json::Error| Invalid::syntax(object, &error))?;
     let repeated = if members.len() <= 32 {
         (1..members.len()).find(|index| members[..*index].iter().any(|(key, _)| *key == members[*index].0))
     } else {
@@ -119,8 +131,51 @@ pub(super) fn items(array: &str) -> Result<impl Iterator<Item = &str>, Invalid<'
     if kind(array) != Kind::Array {
         return Err(Invalid::new(array, format!("expected a JSON array, found `{}`", excerpt(array))));
     }
-    let items: Vec<&RawValue> = serde_json::from_str(array).map_err(|error| Invalid::syntax(array, &error))?;
-    Ok(items.into_iter().map(RawValue::get))
+    let parsed = parse_items(array).or_else(|error| {
+        let masked = mask_non_finite(array).ok_or(error)?;
+        let items = parse_items(&masked)?;
+        Ok(items.iter().map(|item| unmasked(item, &masked, array)).collect())
+    });
+    Ok(parsed.map_err(|error: serde_json::Error| Invalid::syntax(array, &error))?.into_iter())
+}
+
+fn parse_members(object: &str) -> serde_json::Result<Vec<Member<'_>>> {
+    let mut parser = serde_json::Deserializer::from_str(object);
+    parser.deserialize_map(Members).and_then(|members| parser.end().map(|()| members))
+}
+
+fn parse_items(array: &str) -> serde_json::Result<Vec<&str>> {
+    Ok(serde_json::from_str::<Vec<&RawValue>>(array)?.into_iter().map(RawValue::get).collect())
+}
+
+/// Python writes `NaN` and `Infinity`, which the parser refuses. This puts strings of the same length in their place;
+/// `None` if there are none.
+fn mask_non_finite(json: &str) -> Option<String> {
+    let (mut bytes, mut at, mut in_string) = (json.as_bytes().to_vec(), 0, false);
+    while let Some(byte) = bytes.get(at).copied() {
+        match byte {
+            b'"' => in_string = !in_string,
+            b'\\' if in_string => at += 1,
+            b'N' | b'I' | b'-' if !in_string => {
+                let word =
+                    ["NaN", "Infinity", "-Infinity"].into_iter().find(|word| bytes[at..].starts_with(word.as_bytes()));
+                // As a key it stays an error.
+                if let Some(word) = word.filter(|word| !bytes[at + word.len()..].trim_ascii_start().starts_with(b":")) {
+                    bytes[at] = b'"';
+                    at += word.len() - 1;
+                    bytes[at] = b'"';
+                }
+            }
+            _ => {}
+        }
+        at += 1;
+    }
+    String::from_utf8(bytes).ok().filter(|masked| masked != json)
+}
+
+/// What `json` has in the place of a part of `masked`.
+fn unmasked<'a>(part: &str, masked: &str, json: &'a str) -> &'a str {
+    &json[part.as_ptr().addr() - masked.as_ptr().addr()..][..part.len()]
 }
 
 /// The content of a string, or the JSON text of another value.

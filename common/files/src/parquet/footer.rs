@@ -58,7 +58,8 @@ impl Footer {
             .with_column_stats_policy(policy)
             .with_size_stats_policy(ParquetStatisticsPolicy::SkipAll)
             .with_encoding_stats_policy(ParquetStatisticsPolicy::SkipAll);
-        let decoded = ParquetMetaDataReader::decode_metadata_with_options(encoded, Some(&options))?;
+        let decode = |bytes: &[u8]| ParquetMetaDataReader::decode_metadata_with_options(bytes, Some(&options));
+        let decoded = decode(encoded).or_else(|error| decode(&nesting::without_dremio_lists(encoded).ok_or(error)?))?;
         let mut file = decoded.file_metadata().clone();
         if !hints {
             let (writer, orders) = (file.created_by().map(str::to_owned), file.column_orders().cloned());

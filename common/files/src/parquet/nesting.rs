@@ -1,10 +1,13 @@
-//! Measures how deep a footer's schema is nested, before the library recurses over it and overflows the stack.
+//! Finds what the library cannot take in a footer: a schema so deep that it overflows the stack, and Dremio's own field.
 //!
 //! The footer is in Thrift's compact protocol. Its schema is a flat list of elements, each with its number of children.
 
 const STOP: u8 = 0;
 const I32: u8 = 5;
 const LIST: u8 = 9;
+const STRUCT: u8 = 12;
+/// Field IDs from `FileMetaData` to `ColumnMetaData.bloom_filter_length`.
+const BLOOM_FILTER_LENGTH: [i64; 4] = [4, 1, 3, 15];
 /// Field IDs of `FileMetaData.schema` and `SchemaElement.num_children`.
 const SCHEMA: i64 = 2;
 const CHILDREN: i64 = 5;
@@ -14,6 +17,17 @@ const MAX_SKIPPED_DEPTH: u8 = 32;
 /// Whether more than `limit` groups lie inside each other. A malformed footer is left for the library to report.
 pub(super) fn exceeds(footer: &[u8], limit: usize) -> bool {
     Thrift(footer).exceeds(limit).unwrap_or(false)
+}
+
+/// Dremio wrote a list under the ID that later became `bloom_filter_length`. This gives it an ID that the library skips.
+pub(super) fn without_dremio_lists(footer: &[u8]) -> Option<Vec<u8>> {
+    let mut found = Vec::new();
+    Thrift(footer).find_lists(&BLOOM_FILTER_LENGTH, &mut found)?;
+    let mut repaired = (!found.is_empty()).then(|| footer.to_vec())?;
+    for from_end in found {
+        repaired[footer.len() - from_end] = 0xf0 | LIST;
+    }
+    Some(repaired)
 }
 
 struct Thrift<'a>(&'a [u8]);
@@ -46,6 +60,24 @@ impl Thrift<'_> {
             }
         }
         Some(false)
+    }
+
+    /// Reads a struct, and notes how far from the end the one-byte headers of the lists at `path` are.
+    fn find_lists(&mut self, path: &[i64], found: &mut Vec<usize>) -> Option<()> {
+        let ((wanted, below), mut id) = (path.split_first()?, 0);
+        loop {
+            let before = self.0.len();
+            match self.field(&mut id)? {
+                STOP => return Some(()),
+                LIST if id == *wanted && below.is_empty() && before == self.0.len() + 1 => {
+                    found.push(before);
+                    self.skip(LIST, 0)?;
+                }
+                LIST if id == *wanted => (0..self.list()?.1).try_for_each(|_| self.find_lists(below, found))?,
+                STRUCT if id == *wanted => self.find_lists(below, found)?,
+                kind => self.skip(kind, 0)?,
+            }
+        }
     }
 
     /// Reads a schema element.
@@ -134,6 +166,13 @@ mod tests {
     fn footer(children: &[u8]) -> Vec<u8> {
         let elements = children.iter().flat_map(|count| [0x48, 1, b'a', 0x15, count * 2, STOP]);
         [0x15, 2, 0x19, 0xfc, children.len() as u8].into_iter().chain(elements).collect()
+    }
+
+    #[test]
+    fn only_a_list_in_place_of_the_bloom_filter_length_is_renamed() {
+        let footer = |header: u8| vec![0x49, 0x1c, 0x19, 0x1c, 0x3c, 0xd9, 0x0c, header, 0x0c, 0, 0, 0, 0];
+        assert_eq!(without_dremio_lists(&footer(0x29)), Some(footer(0xf9)));
+        assert_eq!(without_dremio_lists(&footer(0x25)), None);
     }
 
     #[test]

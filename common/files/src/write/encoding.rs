@@ -3,6 +3,7 @@ use std::{mem, sync::Arc};
 
 use ancho_core::{
     error::{Error, Result},
+    export::{escape_formula_names, escape_formulas, with_distinct_names},
     source::{Format, ReadOptions},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
@@ -29,6 +30,7 @@ pub(super) struct Encoding {
     rows: SendableRecordBatchStream,
     schema: SchemaRef,
     encoder: Encoder,
+    escapes_formulas: bool,
     /// Bytes that have not been handed out.
     out: Vec<u8>,
     ended: bool,
@@ -45,7 +47,17 @@ enum Encoder {
 impl Encoding {
     /// # Errors
     /// `Unsupported` if the format cannot be written or cannot hold the columns.
-    pub(super) fn new(rows: SendableRecordBatchStream, schema: SchemaRef, options: &ReadOptions) -> Result<Self> {
+    pub(super) fn new(
+        rows: SendableRecordBatchStream,
+        schema: SchemaRef,
+        options: &ReadOptions,
+        escapes_formulas: bool,
+    ) -> Result<Self> {
+        let schema = match options.format {
+            Format::Csv if escapes_formulas => escape_formula_names(&schema),
+            Format::Csv => schema,
+            _ => with_distinct_names(&schema),
+        };
         let mut out = Vec::new();
         let encoder = match options.format {
             Format::Parquet => {
@@ -63,15 +75,12 @@ impl Encoding {
                 lines.rows(&empty, &mut out)?;
                 Encoder::Csv(lines)
             }
-            Format::Jsonl => {
-                json_lines::check(&schema)?;
-                Encoder::Jsonl
-            }
+            Format::Jsonl => Encoder::Jsonl,
             Format::Vortex => {
                 return Err(Error::unsupported("writing Vortex is not supported; use parquet, csv, tsv or jsonl"));
             }
         };
-        Ok(Self { rows, schema, encoder, out, ended: false, outcome: Ok(0) })
+        Ok(Self { rows, schema, encoder, escapes_formulas, out, ended: false, outcome: Ok(0) })
     }
 
     /// The bytes. A failure only ends them and shows in [`outcome`](Self::outcome), because its kind would not survive
@@ -119,6 +128,7 @@ impl Encoding {
                 self.out = mem::take(writer.inner_mut());
                 Ok(())
             }
+            Encoder::Csv(lines) if self.escapes_formulas => lines.rows(&escape_formulas(&batch)?, &mut self.out),
             Encoder::Csv(lines) => lines.rows(&batch, &mut self.out),
             Encoder::Jsonl => json_lines::rows(&batch, &mut self.out),
         }

@@ -1,8 +1,5 @@
 //! Rows as JSON Lines: one object per row, with a key for every column.
-use std::{
-    collections::HashSet,
-    sync::{Arc, LazyLock},
-};
+use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
     calendar::infinity,
@@ -11,22 +8,13 @@ use ancho_core::{
 use arrow::{
     array::{Array, AsArray, Float64Array},
     compute::cast,
-    datatypes::{DataType, FieldRef, Float64Type, Schema},
+    datatypes::{DataType, FieldRef, Float64Type},
     error::ArrowError,
     json::writer::{
         Encoder, EncoderFactory, EncoderOptions, LineDelimited, NullableEncoder, WriterBuilder, make_encoder,
     },
     record_batch::RecordBatch,
 };
-
-/// Refuses columns that would be the same key.
-pub(super) fn check(schema: &Schema) -> Result<()> {
-    let mut names = HashSet::new();
-    match schema.fields().iter().find(|field| !names.insert(field.name().clone())) {
-        Some(twice) => Err(Error::invalid(format!("two columns are named {}; rename one with AS", twice.name()))),
-        None => Ok(()),
-    }
-}
 
 /// Appends the rows.
 pub(super) fn rows(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
@@ -101,10 +89,8 @@ mod tests {
         let values: ArrayRef =
             Arc::new(Float32Array::from(vec![Some(0.1), None, Some(f32::NAN), Some(f32::NEG_INFINITY)]));
         let mut out = Vec::new();
-        rows(&RecordBatch::try_from_iter([("x", Arc::clone(&values))]).unwrap(), &mut out).unwrap();
+        rows(&RecordBatch::try_from_iter([("x", values)]).unwrap(), &mut out).unwrap();
         let expected = "{\"x\":0.1}\n{\"x\":null}\n{\"x\":\"NaN\"}\n{\"x\":\"-Infinity\"}\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
-        let twice = RecordBatch::try_from_iter([("x", Arc::clone(&values)), ("x", values)]).unwrap();
-        assert!(check(&twice.schema()).is_err());
     }
 }

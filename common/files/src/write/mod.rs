@@ -26,8 +26,9 @@ pub async fn write_file(
     rows: SendableRecordBatchStream,
     schema: SchemaRef,
     options: &ReadOptions,
+    escapes_formulas: bool,
 ) -> Result<u64> {
-    let encoding = Encoding::new(rows, schema, options)?;
+    let encoding = Encoding::new(rows, schema, options, escapes_formulas)?;
     match write(encoding, options.compression, &mut file).await {
         Ok(count) => file.finish().await.map(|()| count),
         Err(error) => {

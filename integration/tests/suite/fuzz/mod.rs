@@ -10,6 +10,8 @@
 //! * `specs` – the cluster spec, options, partition expressions and keys
 //! * `manifests` – manifests, deletion vectors and snapshot documents
 //! * `postgres` – values and `COPY` of the PostgreSQL protocol
+//! * `files` – the detection of CSV and JSON
+mod files;
 mod handles;
 mod manifests;
 mod mutator;

@@ -17,10 +17,16 @@
 //! | union | its value | its JSON |
 //!
 //! Columns of equal name would hide one another in a JSON object: the second `id` is called `id_2`, and so on.
-use std::collections::HashSet;
-
-use ancho_core::error::{Error, Result};
-use arrow::{array::RecordBatch, datatypes::Schema, error::ArrowError, ipc::writer::StreamWriter};
+use ancho_core::{
+    error::{Error, Result},
+    export::with_distinct_names,
+};
+use arrow::{
+    array::{Array, LargeStringArray, RecordBatch},
+    datatypes::Schema,
+    error::ArrowError,
+    ipc::writer::StreamWriter,
+};
 use bytes::Bytes;
 use http::{HeaderMap, header};
 
@@ -154,23 +160,16 @@ pub(super) fn unrendered(error: ArrowError) -> Error {
     Error::invalid(format!("a result value has no form in this format: {error}"))
 }
 
-fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let names: Vec<&str> = names.collect();
-    let mut taken: HashSet<String> = HashSet::new();
-    let originals: HashSet<&str> = names.iter().copied().collect();
-    names
-        .iter()
-        .map(|name| {
-            let mut unique = (*name).to_string();
-            let mut number = 2;
-            while taken.contains(&unique) || (unique != **name && originals.contains(unique.as_str())) {
-                unique = format!("{name}_{number}");
-                number += 1;
-            }
-            taken.insert(unique.clone());
-            unique
-        })
-        .collect()
+/// Lists, structs and maps as strings of JSON, as CSV has them.
+#[doc(hidden)]
+pub fn json_strings(array: &dyn Array) -> Result<LargeStringArray> {
+    let cell = Cell::new(array, BigIntegers::Numbers).map_err(unrendered)?;
+    let text = |row: usize| -> Result<Option<String>> {
+        let mut json = Vec::new();
+        cell.json(row, &mut json).map_err(unrendered)?;
+        Ok(array.is_valid(row).then(|| String::from_utf8_lossy(&json).into_owned()))
+    };
+    (0..array.len()).map(text).collect()
 }
 
 /// Rows as one JSON object in each line, with the values that an answer over HTTP has.
@@ -189,7 +188,7 @@ fn json_names(schema: &Schema) -> Vec<Vec<u8>> {
         out.push(b':');
         out
     };
-    distinct(schema.fields().iter().map(|field| field.name().as_str())).iter().map(key).collect()
+    with_distinct_names(schema).fields().iter().map(|field| key(field.name())).collect()
 }
 
 fn json_rows(

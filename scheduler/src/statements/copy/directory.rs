@@ -70,9 +70,10 @@ impl NewDirectory {
         attempt: &Attempt,
         rows: LogicalPlan,
         schema: SchemaRef,
+        escapes_formulas: bool,
     ) -> PlanResult<Vec<WrittenFile>> {
         let (directory, options, prefix) = (self.directory.clone(), self.options.clone(), self.files.prefix.clone());
-        let target = Arc::new(FileTarget { directory, options, prefix, schema: Arc::clone(&schema) });
+        let target = Arc::new(FileTarget { directory, options, escapes_formulas, prefix, schema: Arc::clone(&schema) });
         if is_sorted(&rows) {
             let rows = attempt.stream(rows).await?;
             return Ok(vec![target.write(rows).await?]);

@@ -11,7 +11,7 @@ mod to;
 
 use ancho_common::{
     error::{Error, Result},
-    spec::source::SourceSpec,
+    spec::source::{Format, SourceSpec},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
@@ -26,6 +26,10 @@ use datafusion::logical_expr::sqlparser::{
 
 use crate::{context::StatementContext, files};
 
+const NO_STREAM: &str = "COPY with STDIN or STDOUT needs a PostgreSQL client; here, name a file in quotes, or use \
+    `ancho import -` or `ancho sql --format csv`";
+const NO_PARTITIONS: &str = "partition_by is not supported in COPY; write each partition by COPY (SELECT … WHERE k = 1) TO '…/k=1/part.parquet'";
+
 /// A `COPY` statement.
 #[derive(Debug, Clone)]
 pub struct Copy {
@@ -34,6 +38,7 @@ pub struct Copy {
     from: bool,
     /// The files, their format, and how their store is reached.
     files: SourceSpec,
+    escapes_formulas: bool,
 }
 
 /// What is copied.
@@ -71,8 +76,13 @@ impl Copy {
     /// # Errors
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
-        let wrong = |e: ParserError| Error::invalid(format!("{e}"));
-        let (mut what, from, location, options) = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
+        let wrong = |e: ParserError| match e {
+            ParserError::ParserError(text) if [NO_STREAM, NO_PARTITIONS].contains(&text.as_str()) => {
+                Error::invalid(text)
+            }
+            other => Error::invalid(other.to_string()),
+        };
+        let (mut what, from, location, mut options) = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
         if let What::Query(query) = what {
             let mut statement = Sql::Query(query);
             passes::run_on_statement(&mut statement)?;
@@ -82,8 +92,19 @@ impl Copy {
         if from && matches!(what, What::Query(_)) {
             return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));
         }
+        let escape = options.extract_if(.., |(name, _)| name == "escape_formulas").last();
         let files = files::source(&location, options)?;
-        Ok(Self { what, from, files })
+        let writes_csv = !from && files.read_options().is_some_and(|options| options.format == Format::Csv);
+        let escapes_formulas = match escape {
+            None => false,
+            Some(_) if !writes_csv => {
+                return Err(Error::invalid("escape_formulas is an option for writing CSV; remove it"));
+            }
+            Some((_, value)) => {
+                value.to_lowercase().parse().map_err(|_| Error::invalid("escape_formulas: expected true or false"))?
+            }
+        };
+        Ok(Self { what, from, files, escapes_formulas })
     }
 
     /// The same, with the schema in each name of a table or view.
@@ -112,15 +133,24 @@ fn read(parser: &mut Parser<'_>) -> Result<Read, ParserError> {
     if !from {
         parser.expect_keyword(Keyword::TO)?;
     }
+    if parser.peek_one_of_keywords(&[Keyword::STDIN, Keyword::STDOUT]).is_some() {
+        return Err(ParserError::ParserError(NO_STREAM.to_owned()));
+    }
     let location = parser.parse_literal_string()?;
     let mut options = Vec::new();
     if parser.parse_keywords(&[Keyword::STORED, Keyword::AS]) {
         options.push(("format".to_owned(), word(parser)?));
     }
+    if parser.peek_keyword(Keyword::PARTITIONED) {
+        return Err(ParserError::ParserError(NO_PARTITIONS.to_owned()));
+    }
     let _ = parser.parse_keyword(Keyword::WITH) || parser.parse_keyword(Keyword::OPTIONS);
     if parser.consume_token(&Token::LParen) {
         while !parser.consume_token(&Token::RParen) {
             let name = word(parser)?.to_lowercase();
+            if name == "partition_by" {
+                return Err(ParserError::ParserError(NO_PARTITIONS.to_owned()));
+            }
             let _ = parser.consume_token(&Token::Eq);
             let bare = matches!(parser.peek_token().token, Token::Comma | Token::RParen);
             let value = if bare { "true".to_owned() } else { word(parser)? };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 
-/// The schema with types that Parquet has, at any depth, and a notice for each column that has to stay an integer.
+/// The schema with types that Parquet has, at any depth, and a notice for each column that has to be an integer or a string.
 pub(super) fn portable(schema: &Schema) -> (SchemaRef, Vec<String>) {
     let mut notices = Vec::new();
     let fields: Fields =
@@ -34,6 +34,11 @@ fn portable_type(data_type: &DataType, column: &str, notices: &mut Vec<String>) 
             DataType::Dictionary(keys.clone(), Box::new(portable_type(values, column, notices)))
         }
         // Parquet's INTERVAL has no sign and no fractions of a millisecond.
+        DataType::Interval(_) => {
+            notices
+                .push(format!("Parquet has no type for the intervals in column {column}; they are stored as strings"));
+            DataType::Utf8
+        }
         DataType::Duration(unit) => {
             let unit = format!("{unit:?}s").to_lowercase();
             notices

@@ -32,7 +32,7 @@ impl StatementContext {
             let target = &directory;
             let written = Box::pin(self.attempts(|_, attempt| async move {
                 let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format)).await?;
-                caller.unless_gone(Box::pin(target.write(&attempt, plan, schema))).await
+                caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy.escapes_formulas))).await
             }))
             .await;
             return Box::pin(directory.finish(written)).await.map_err(|e| e.context(doing));
@@ -43,7 +43,7 @@ impl StatementContext {
             // If this is cancelled, dropping the file removes its parts.
             let work = async move {
                 let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
-                write_file(file, rows, schema, options).await
+                write_file(file, rows, schema, options, copy.escapes_formulas).await
             };
             Ok(caller.unless_gone(work).await.map_err(|e| e.context(doing))?)
         })
@@ -80,6 +80,10 @@ fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
     let for_reading = [
         ("file_extension", options.extension.is_some()),
         ("hive_partitioning_enabled (hive_partitioning)", !options.hive_partitioning),
+        ("csv_has_header (header) 'auto'", options.detects_header()),
+        ("an empty csv_quote (quote)", options.csv.quote == ancho_common::source::CsvDialect::NO_QUOTE),
+        ("csv_null_padding (null_padding)", options.pads_rows()),
+        ("csv_skip_footer (skip_footer)", options.footer_lines() > 0),
         ("csv_skip_rows (skip)", options.csv.skip_rows.is_some()),
         ("csv_date_format (date_format)", options.text.date_format.is_some()),
         ("csv_timestamp_format (timestamp_format)", options.text.timestamp_format.is_some()),
