@@ -33,7 +33,10 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::Parser;
 
-use crate::{commands::Command, logging::LogFormat};
+use crate::{
+    commands::{AnyCommand, Command},
+    logging::LogFormat,
+};
 
 /// Stack of every thread that may plan a query: planning recurses with the depth of the statement.
 const STACK_BYTES: usize = 16 * 1024 * 1024;
@@ -49,7 +52,7 @@ pub struct Cli {
     #[arg(long, global = true, value_name = "FILTER", env = "RUST_LOG", display_order = 901)]
     log: Option<String>,
     #[command(subcommand)]
-    command: Command,
+    command: AnyCommand,
 }
 
 pub use allocator::Allocator;
@@ -58,7 +61,7 @@ pub use allocator::Allocator;
 pub fn main() -> ExitCode {
     allocator::configure();
     let cli = Cli::parse();
-    if let Command::Executor(args) = &cli.command {
+    if let Some(Command::Executor(args)) = cli.command.released() {
         allocator::fit(args.memory());
         allocator::prefault(args.memory(), args.data_dir.clone());
     }
@@ -79,7 +82,7 @@ fn worker_threads() -> usize {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    logging::start(cli.log_format, cli.log.as_deref(), cli.command.default_log())?;
+    logging::start(cli.log_format, cli.log.as_deref(), cli.command.released().map_or("warn", Command::default_log))?;
     if let Err(error) = ancho_common::machine::raise_descriptor_limit() {
         tracing::warn!(%error, "the limit of open files stays as it is");
     }

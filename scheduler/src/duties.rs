@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::{
     cold_tier,
     context::{Engine, StatementContext},
-    datasets::{mirroring, refresher, reloading, retention, streams},
+    datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
     disks, failover, health, relayout,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
@@ -66,11 +66,13 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading(streams::DUTY, parts, |p| streams::run(p.cluster, p.compute));
     duties.leading("change_stream_assignment", parts, |p| streams::assignment::run(p.node, p.engine.peers()));
     duties.always(streams::following::DUTY, parts, |p| streams::following::run(p.cluster, p.compute));
-    duties.always("change_stream_lag", cluster, refresher::lag::record);
+    duties.always("change_stream_lag", cluster, streams::status::run);
+    duties.leading(catalogs::leader::DUTY, parts, |p| catalogs::leader::run(p.cluster, p.compute));
     duties.leading(mirroring::DUTY, parts, |p| mirroring::run(p.node, p.cluster, p.compute));
     duties.leading(reloading::DUTY, parts, |p| reloading::run(p.cluster, p.compute, p.absence));
     duties.leading(retention::DUTY, parts, |p| retention::run(p.cluster, p.compute));
 
+    duties.always("usage_history", parts, |p| Arc::clone(&p.engine.usage).record(p.node, p.channels));
     duties.always("disk_metrics", node, disks::measure);
     duties.always("snapshot_metrics", node, snapshot::metrics::run);
     duties.always("journal_metrics", node, backups::metrics::run);

@@ -4,6 +4,7 @@ pub mod apply;
 mod auth_args;
 #[cfg(not(feature = "no-bench"))]
 pub mod bench;
+mod catalogs;
 pub mod cluster;
 pub mod completions;
 mod connect_args;
@@ -11,6 +12,7 @@ pub mod datasets;
 pub mod demo;
 pub mod down;
 pub mod executor;
+mod follow;
 pub mod import;
 mod otlp_flags;
 pub mod partition;
@@ -83,11 +85,36 @@ pub enum Command {
     Completions(completions::Args),
 }
 
+/// All commands. [`Command`] is released, so it gets no new variant.
+#[derive(Debug, Subcommand)]
+pub(crate) enum AnyCommand {
+    #[command(flatten)]
+    Released(Box<Command>),
+    /// Copy all tables of a PostgreSQL, MySQL or MongoDB database, and keep them up to date
+    Follow(Box<follow::Args>),
+    /// Show the databases that are followed, and the status of their tables
+    Catalogs(Box<catalogs::Args>),
+}
+
+impl AnyCommand {
+    pub(crate) fn released(&self) -> Option<&Command> {
+        if let Self::Released(command) = self { Some(command.as_ref()) } else { None }
+    }
+
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        match self {
+            Self::Released(command) => Box::pin(command.run()).await,
+            Self::Follow(args) => Box::pin(follow::run(*args)).await,
+            Self::Catalogs(args) => Box::pin(catalogs::run(*args)).await,
+        }
+    }
+}
+
 impl Command {
     /// The log filter where none is given.
     pub(crate) fn default_log(&self) -> &'static str {
         match self {
-            Self::Scheduler(_) | Self::Executor(_) => "info,openraft=warn,h2=warn,hyper=warn,tower=warn",
+            Self::Scheduler(_) | Self::Executor(_) => "info,krafka=warn,openraft=warn,h2=warn,hyper=warn,tower=warn",
             // Its cluster runs in the same process, and its log lines would run into the progress bars.
             Self::Demo(_) => "error",
             _ => "warn",

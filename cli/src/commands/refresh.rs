@@ -26,8 +26,7 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let mut connection = args.target.connect().await?;
     let table = names::table(&mut connection, &args.dataset).await?;
-    // The action takes the exact name of a table in the default schema.
-    let name = if names::in_default_schema(&table) { table.table().to_owned() } else { args.dataset };
+    let name = if names::in_default_schema(&table) { table.table().to_owned() } else { table.to_string() };
     let body = serde_json::json!({ "table": name }).to_string();
     if args.cancel {
         let reply = connection.act("ancho.cancel_refresh", body).await?;

@@ -7,6 +7,7 @@
 //! D/launch.json       the binary and arguments of each process
 //! D/tls/              the certificates of a secure cluster
 //! D/admin-password    the password of its user admin
+//! D/secrets/          the values of `${secrets:NAME}`, such as the passwords of `ancho follow`
 //! D/bin/              copies of binaries that were replaced while they ran, for `upgrade` to go back to
 //! D/scheduler-1/      data directory of a scheduler, one each
 //! D/executor-1/       data directory of an executor, one each

@@ -9,6 +9,7 @@ use std::{
 };
 
 use ancho_common::machine::DefaultMemory;
+use ancho_common::spec::secret;
 use anyhow::{Context, bail, ensure};
 
 use super::{
@@ -410,12 +411,16 @@ fn spawn(
     let file = file.with_context(|| format!("open {}", log.display()))?;
     let log_from = file.metadata().map(|m| m.len()).unwrap_or(0);
     let errors = file.try_clone().with_context(|| format!("open {}", log.display()))?;
+    let secrets = std::env::var_os(secret::DIRECTORY_VARIABLE).filter(|path| !path.is_empty());
+    let secrets = secrets.unwrap_or_else(|| dir.join("secrets").into_os_string());
     let child = Command::new(program)
         .args(arguments)
         .args(["--detached", "--ready-file"])
         .arg(&ready_file)
         // A released binary would refuse the flag.
         .envs(postgres_port.map(|port| ("ANCHO_POSTGRES_LISTEN_PORT", port.to_string())))
+        .env(secret::DIRECTORY_VARIABLE, std::path::absolute(secrets)?)
+        .env(secret::SHARED_VARIABLE, "true")
         // A relative path in an option would mean another place after this.
         .current_dir(dir)
         .stdin(Stdio::null())

@@ -30,13 +30,17 @@ struct SetRefreshSql {
 pub(super) async fn list(engine: &StatementContext) -> Result<Value> {
     let state = engine.node().linearizable().await?;
     let state = engine.visible(state)?;
-    let waiting = state.awaited.keys().map(TableName::public).filter_map(|name| {
+    let waiting = state.awaited.keys().map(|name| TableName::of_dataset(name)).filter_map(|name| {
         let dataset = state.awaited(&name)?;
-        let why = state.troubles.get(&name.table).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
-        Some(json!({
-            "name": name.table, "from": dataset.from, "ready": false, "status": "Error",
+        let why = state.troubles.get(&name.to_string()).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
+        let mut entry = json!({
+            "name": name.to_string(), "from": dataset.from, "ready": false, "status": "Error",
             "error_message": format!("Not served: {why}"),
-        }))
+        });
+        if name.schema != "public" {
+            entry["schema"] = name.schema.into();
+        }
+        Some(entry)
     });
     let tables = state
         .listed()

@@ -1,4 +1,5 @@
 //! Admin actions. Each takes a JSON request, apart from `ancho.apply`, and returns a JSON answer.
+mod catalogs;
 pub mod datasets;
 pub mod members;
 pub mod recover;
@@ -43,7 +44,11 @@ impl StatementContext {
                 Box::pin(Applier::new(self).apply(text)).await?
             }
             "ancho.cluster_status" => status::with_problems(self).await,
+            "ancho.cluster_usage" => self.usage.to_json(),
             "ancho.datasets" => datasets::list(self).await?,
+            "ancho.catalogs" => catalogs::list(self).await?,
+            "ancho.follow" => Box::pin(catalogs::follow(self, &body)).await?,
+            "ancho.unfollow" => Box::pin(catalogs::unfollow(self, &body)).await?,
             "ancho.refresh" => Box::pin(datasets::refresh(self, &body)).await?,
             "ancho.cancel_refresh" => Box::pin(datasets::cancel_refresh(self, &body)).await?,
             "ancho.set_refresh_sql" => Box::pin(datasets::set_refresh_sql(self, &body)).await?,

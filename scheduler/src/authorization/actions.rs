@@ -18,9 +18,13 @@ const SNAPSHOTS: &str = "ancho.snapshots";
 const RULES: &[(&str, Rule)] = &[
     ("ancho.datasets", Rule::Shows(None)),
     ("ancho.cluster_status", Rule::Shows(Some(Role::Read))),
+    ("ancho.cluster_usage", Rule::Shows(Some(Role::Read))),
     (SNAPSHOTS, Rule::Shows(Some(Role::Read))),
     ("ancho.upgrade_status", Rule::Shows(Some(Role::Admin))),
     ("ancho.apply", ADMINS),
+    ("ancho.catalogs", Rule::Shows(Some(Role::Read))),
+    ("ancho.follow", ADMINS),
+    ("ancho.unfollow", ADMINS),
     ("ancho.refresh", ADMINS),
     ("ancho.cancel_refresh", ADMINS),
     ("ancho.set_refresh_sql", ADMINS),

@@ -77,7 +77,7 @@ impl Applier<'_> {
     async fn mirror_on(&self, state: &ClusterState, spec: &DatasetSpec, lost: bool) -> Result<Value> {
         let name = TableName::of_dataset(&spec.name);
         let location = SnapshotLocation::of(&spec.source).map_err(Error::invalid)?;
-        let (store, folder) = (location.open()?, names::dataset_folder(&name.table));
+        let (store, folder) = (location.open()?, names::dataset_folder(&name.dataset_name()));
         let former = state.table(&name).map(Arc::as_ref);
         let dataset = former.map(declared).transpose()?;
         if former.is_some_and(|table| table.load.is_some()) {
@@ -138,7 +138,7 @@ impl Applier<'_> {
             return Ok(None);
         }
         let state = self.engine().node().linearizable().await?;
-        let is_new = state.table(&TableName::public(&spec.name)).is_none();
+        let is_new = state.table(&TableName::of_dataset(&spec.name)).is_none();
         let Some(location) = state.snapshots.location_for(&spec.table_params()).filter(|_| is_new) else {
             return Ok(None);
         };
@@ -242,7 +242,7 @@ impl Applier<'_> {
     async fn wait_for(&self, state: &ClusterState, spec: &DatasetSpec) -> Result<Value> {
         let dataset = Awaited { definition: spec.definition(), from: spec.source.from.to_string() };
         if state.awaited.get(&spec.name) != Some(&dataset) {
-            let command = Command::AwaitDataset { name: TableName::public(&spec.name), dataset };
+            let command = Command::AwaitDataset { name: TableName::of_dataset(&spec.name), dataset };
             propose(self.engine().node(), command).await?;
         }
         Ok(done(spec, "waiting", 0))

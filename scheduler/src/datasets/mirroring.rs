@@ -68,7 +68,7 @@ pub(crate) async fn run(node: RaftNode, engine: Arc<StatementContext>, compute: 
 async fn looked(engine: &Arc<StatementContext>, look: &Look) -> Result<Option<ObjectVersion>> {
     let name = TableName::of_dataset(&look.name);
     let store = SnapshotLocation::of(&look.spec.source).map_err(Error::invalid)?.open()?;
-    let key = names::head(&names::dataset_folder(&name.table));
+    let key = names::head(&names::dataset_folder(&name.dataset_name()));
     match store.read_if_changed(&key, look.known.as_ref()).await? {
         Found::Same => Ok(look.known.clone()),
         Found::Missing if engine.node().state().table(&name).is_none() => Ok(None),

@@ -57,7 +57,7 @@ struct Watch {
 
 impl Watch {
     fn new(definition: String, spec: DatasetSpec, now: Instant) -> Self {
-        let key = names::head(&names::dataset_folder(&TableName::of_dataset(&spec.name).table));
+        let key = names::head(&names::dataset_folder(&TableName::of_dataset(&spec.name).dataset_name()));
         let head = SnapshotLocation::of(&spec.source).ok().and_then(|location| location.s3_object(&key));
         let queue = spec.refresh().s3_queue_url.zip(head.as_ref()).map(|(url, head)| QueueAccess {
             url,

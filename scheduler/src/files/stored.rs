@@ -20,7 +20,8 @@ const EXECUTOR_FILE: &str = "executor.json";
 const EXECUTOR_DIRECTORIES: [&str; 5] = ["partitions", "copies", "snapshots", "spill", "aside"];
 const LOCAL_CLUSTER_LOCK: &str = ".lock";
 /// What `ancho up` keeps beside the nodes' directories.
-const LOCAL_CLUSTER_ENTRIES: [&str; 6] = ["admin-password", "tls", "logs", "run", "cluster.json", "launch.json"];
+const LOCAL_CLUSTER_ENTRIES: [&str; 7] =
+    ["admin-password", "secrets", "tls", "logs", "run", "cluster.json", "launch.json"];
 
 #[derive(Debug, Clone, Copy)]
 enum Directory {
@@ -46,7 +47,9 @@ impl StoredFiles {
             Location::File(path) => Some(Path::new(&path).join(STORE_ROOT)),
             _ => None,
         });
-        let known: BTreeSet<PathBuf> = stores.chain(private.iter().cloned()).collect();
+        let secrets = std::env::var_os(ancho_common::spec::secret::DIRECTORY_VARIABLE).filter(|path| !path.is_empty());
+        let known: BTreeSet<PathBuf> =
+            stores.chain(private.iter().cloned()).chain(secrets.map(PathBuf::from)).collect();
         Self {
             known: known.iter().map(|path| real(path)).collect(),
             opened: opened.iter().map(|path| real(path)).collect(),

@@ -54,7 +54,7 @@ impl Due {
         self.next = None;
         let mut due = Vec::new();
         for (id, (table, policy, trigger)) in wanted {
-            let refreshes = state.refresh_state(&table.name.table);
+            let refreshes = state.refresh_state(&table.name.to_string());
             // A refresh that finds nothing new commits nothing.
             let committed_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
             let refreshed_at_ms =

@@ -30,7 +30,10 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
     let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
     let name = object_name(obj_name)?;
-    let text = if *obj_type == ShowCreateObject::View || state.view(&name).is_some() {
+    let text = if let Some(table) = state.table(&name).filter(|table| table.is_materialized_view()) {
+        let comments = state.comments(table).map(|comments| commented("MATERIALIZED VIEW", &name, comments));
+        materialized_definition(table)? + &comments.unwrap_or_default()
+    } else if *obj_type == ShowCreateObject::View || state.view(&name).is_some() {
         let view = state.existing_view(&name)?;
         view_definition(view) + &commented("VIEW", &name, &view.comments)
     } else {
@@ -49,10 +52,31 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
 fn view_definition(view: &View) -> String {
     let mut text = String::new();
     for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
+        // `catalog.schema.table` says itself what it means.
+        if table.matches('.').count() >= 2 {
+            continue;
+        }
         text += &format!("-- {0} is {1}.{0}\n", identifier(table), identifier(schema));
     }
     let columns: Vec<String> = view.columns.0.fields().iter().map(|field| field.name().clone()).collect();
     format!("{text}{} ({}) AS\n{}", create("VIEW", &view.name), identifiers(&columns), view.sql)
+}
+
+fn materialized_definition(table: &Table) -> Result<String> {
+    let (query, constraints) = (table.query().unwrap_or_default(), table.constraints()?);
+    let mut text = format!("{} ({})", create("MATERIALIZED VIEW", &table.name), identifiers(&query.columns));
+    let options: Vec<String> =
+        query.options.iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
+    if !options.is_empty() {
+        text += &format!(" WITH ({})", options.join(", "));
+    }
+    text += &format!(" AS\n{}", query.sql);
+    for (name, columns) in &constraints.indexes {
+        let kind = if constraints.named.contains_key(name) { "UNIQUE INDEX" } else { "INDEX" };
+        text +=
+            &format!(";\nCREATE {kind} {} ON {} ({})", identifier(name), qualified(&table.name), identifiers(columns));
+    }
+    Ok(text)
 }
 
 /// The start of the statement that creates a table or view.

@@ -108,7 +108,8 @@ pub fn hide(text: &str, mut spans: Vec<Range<usize>>) -> Cow<'_, str> {
 }
 
 fn is_reference(text: &str) -> bool {
-    let name = ["${env:", "${secrets:"].into_iter().find_map(|opening| text.strip_prefix(opening)?.strip_suffix('}'));
+    let inner = text.strip_prefix("${").and_then(|text| text.strip_suffix('}')).unwrap_or_default().trim();
+    let name = ["env:", "secrets:"].into_iter().find_map(|store| inner.strip_prefix(store));
     name.is_some_and(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_'))
 }
 

@@ -8,6 +8,7 @@ use serde_norway::Value;
 use super::{
     acceleration::AccelerationSpec,
     modes::{APPEND_MODE, CACHING_MODE, CHANGES_MODE, DISABLED_MODE, Declared, SNAPSHOT_MODE, loads},
+    names,
     refresh::{LAST_MODIFIED, TimeFormat},
     refresh_keys::{Keys, check_refresh_sql},
     runtime::Runtime,
@@ -30,7 +31,7 @@ use crate::{
 /// A declared dataset. Its serialised form is its definition: two datasets are declared alike when these are equal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DatasetSpec {
-    /// Name of the table, as written: it is not folded to lower case.
+    /// Name of the table, with its schema unless that is `public`: it is not folded to lower case.
     pub name: String,
     /// For people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,9 +47,6 @@ pub struct DatasetSpec {
     /// How they are stored and spread.
     pub acceleration: AccelerationSpec,
 }
-
-/// Longest name, in bytes.
-const MAX_NAME: usize = 200;
 
 const SYNC_ALL_COLUMNS: &str = "sync_all_columns";
 
@@ -138,7 +136,12 @@ impl DatasetSpec {
     /// The oldest cluster version at which every scheduler understands it.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
-        if self.acceleration.params.contains_key(crate::table::table_options::SPREAD) {
+        if self.acceleration.params.contains_key(crate::table::table_options::SPREAD)
+            || self.has_stream_limits()
+            || !matches!(names::split(&self.name).0, names::PUBLIC | "pinned")
+            || self.catalog().is_some()
+            || self.source.remote().is_some_and(|remote| remote.needs_version_3(&self.acceleration.refresh_mode))
+        {
             return ClusterVersion::V3;
         }
         if self.is_new_style() { self.source.since().max(ClusterVersion::V2) } else { self.source.since() }
@@ -194,6 +197,7 @@ impl DatasetSpec {
         let (ours, theirs) = (&self.acceleration, &other.acceleration);
         self.name == other.name
             && self.source.same_source(&other.source)
+            && self.query() == other.query()
             && self.time_column == other.time_column
             && ours.partition_by == theirs.partition_by
             && ours.primary_key == theirs.primary_key
@@ -291,6 +295,7 @@ impl DatasetSpec {
             source: source?,
             acceleration: acceleration?,
         };
+        spec.check_pushed(path, problems);
         if let Some(Err(problem)) = spec.refresh_sql().map(|sql| check_refresh_sql(sql, &spec)) {
             problems.add(&path.key("acceleration").key(REFRESH_SQL), problem);
         }
@@ -384,17 +389,6 @@ fn read_name(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<String>
         return None;
     }
     let (path, name) = fields.text("name", problems)?;
-    let trouble = if name.len() > MAX_NAME {
-        format!("the name is {} bytes long: at most {MAX_NAME} are possible", name.len())
-    } else if name.trim() != name {
-        "the name starts or ends with blanks".to_owned()
-    } else if name.contains('.') {
-        format!("`{name}` has a dot: datasets are tables of the schema `public`, named without a schema")
-    } else if let Some(odd) = name.chars().find(|c| c.is_control() || matches!(c, '/' | '\\' | '"')) {
-        format!("{odd:?} cannot be part of a name")
-    } else {
-        return Some(name.to_owned());
-    };
-    problems.add(&path, trouble);
-    None
+    names::check(name).map_err(|problem| problems.add(&path, problem)).ok()?;
+    Some(names::normalized(name).to_owned())
 }

@@ -22,7 +22,7 @@
 //! [`ClusterSpec::parse`] checks everything that can be checked without the source, and reports all problems at once,
 //! each with the path of its key. Nothing is ignored silently: a key is refused, has its effect, or gets a warning.
 //!
-//! * [`dataset`] – one dataset and its name
+//! * [`dataset`] – one dataset; `names`: its name; `catalog`: a dataset for each table of a database
 //! * [`acceleration`] – how its rows are stored and spread
 //! * [`refresh`] – when it is refreshed; `modes`, `refresh_keys`, `statements`: reading that; `stored`: storing it
 //! * `engine`, `runtime` – keys of other engines, and keys for all datasets
@@ -30,20 +30,28 @@
 //! * `snapshots` – where snapshots of tables go
 //! * [`source`] – where its rows come from, in which format
 //! * [`retention`] – for how long rows are kept
+//! * `query` – views, and other datasets over queries; `results_cache`: `runtime.caching`
 //! * `writes` – where the writes of statements go
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
 mod aggregates;
+mod catalog;
 pub mod dataset;
 mod engine;
 mod expression;
 mod modes;
+mod names;
 #[cfg(test)]
 mod notice_tests;
+mod pushed;
+#[doc(hidden)]
+pub mod query;
 pub mod refresh;
 mod refresh_keys;
 #[cfg(test)]
 mod refresh_tests;
+#[doc(hidden)]
+pub mod results_cache;
 pub mod retention;
 mod runtime;
 pub mod settings;
@@ -59,6 +67,8 @@ use std::collections::BTreeMap;
 
 use serde_norway::Value;
 
+#[doc(hidden)]
+pub use self::catalog::CatalogSpec;
 use self::runtime::Runtime;
 pub use self::{
     acceleration::{
@@ -92,6 +102,17 @@ pub struct ClusterSpec {
     pub warnings: Vec<&'static str>,
 }
 
+/// A whole spec, with what the released [`ClusterSpec`] has no field for.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct Document {
+    pub cluster: ClusterSpec,
+    pub catalogs: Vec<CatalogSpec>,
+    /// `Some(None)` turns it off.
+    pub results_cache: Option<Option<results_cache::ResultsCacheOptions>>,
+    pub warnings: Vec<String>,
+}
+
 /// The kinds of document that hold datasets. The second is what the format's origin calls it.
 const KINDS: [&str; 2] = ["Cluster", "Spicepod"];
 
@@ -99,11 +120,7 @@ const KINDS: [&str; 2] = ["Cluster", "Spicepod"];
 const VERSIONS: [&str; 5] = ["v1", "1", "v1beta1", "v2", "2"];
 
 /// Top-level keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &["views", "dependencies"];
-
-/// Top-level keys that are not supported, and what to use instead.
-const ALTERNATIVES: &[(&str, &str)] =
-    &[("catalogs", "create Cayenne tables with CREATE TABLE, and declare each table of another catalog as a dataset")];
+const NOT_YET: &[&str] = &["dependencies"];
 
 /// Top-level keys that are accepted with a warning.
 const WITHOUT_EFFECT: [(&str, &str); 2] = [
@@ -129,14 +146,23 @@ impl ClusterSpec {
     /// # Errors
     /// As [`parse`](Self::parse).
     pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<String>), Vec<SpecError>> {
+        Document::parse(text).map(|document| (document.cluster, document.warnings))
+    }
+}
+
+impl Document {
+    /// # Errors
+    /// As [`ClusterSpec::parse`].
+    pub fn parse(text: &str) -> Result<Self, Vec<SpecError>> {
         let document = yaml::parse(text).map_err(|message| vec![SpecError { path: String::new(), message }])?;
         let mut problems = Problems::default();
         let spec = Self::read(&document, &mut problems);
         let of_keys = problems.take_warnings();
         match (spec, problems.into_errors()) {
             (Some(spec), errors) if errors.is_empty() => {
-                let warnings = spec.warnings.iter().map(|warning| (*warning).to_owned()).chain(of_keys).collect();
-                Ok((spec, warnings))
+                let warnings =
+                    spec.cluster.warnings.iter().map(|warning| (*warning).to_owned()).chain(of_keys).collect();
+                Ok(Self { warnings, ..spec })
             }
             (_, errors) => Err(errors),
         }
@@ -148,12 +174,14 @@ impl ClusterSpec {
         top.one_of("kind", &KINDS, problems);
         let name = top.text("name", problems).map(|(_, text)| text.to_owned());
         let runtime = Runtime::read(&mut top, problems);
-        let datasets = match top.get("datasets") {
+        let mut datasets = match top.get("datasets") {
             Some((path, Value::Sequence(items))) => read_datasets(&path, items, &runtime, problems),
             Some((path, _)) => {
                 problems.add(&path, "a list is needed here: one entry per dataset, each starting with `- from:`");
                 Vec::new()
             }
+            None if top.get("catalogs").is_some() => Vec::new(),
+            None if top.get("views").is_some() || runtime.results_cache.is_some() => Vec::new(),
             // A spec may only say where snapshots go.
             None if runtime.snapshots.location.is_some() => Vec::new(),
             None => {
@@ -161,6 +189,8 @@ impl ClusterSpec {
                 Vec::new()
             }
         };
+        query::read_views(&mut top, &mut datasets, &runtime, problems);
+        let catalogs = catalog::read_all(&mut top, &runtime, &datasets, problems);
         let defaults = runtime.snapshots;
         if let Some((path, queue)) = &defaults.queue
             && !datasets.iter().any(|dataset| dataset.refresh().s3_queue_url.as_ref() == Some(queue))
@@ -172,9 +202,10 @@ impl ClusterSpec {
                 problems.warn(&path, warning);
             }
         }
-        top.finish_with_alternatives(NOT_YET, ALTERNATIVES, problems);
+        top.finish(NOT_YET, problems);
         let warnings = Vec::from_iter(defaults.legacy.then_some(LEGACY_SECTION));
-        Some(Self { name, snapshots: defaults.location, datasets, warnings })
+        let cluster = ClusterSpec { name, snapshots: defaults.location, datasets, warnings };
+        Some(Self { cluster, catalogs, results_cache: runtime.results_cache, warnings: Vec::new() })
     }
 }
 
@@ -184,7 +215,7 @@ fn read_datasets(path: &KeyPath, items: &[Value], runtime: &Runtime, problems: &
     for (position, item) in items.iter().enumerate() {
         let path = path.index(position);
         if let Some(name) = item.get("name").and_then(Value::as_str) {
-            let first = *first_with.entry(name).or_insert(position);
+            let first = *first_with.entry(names::normalized(name)).or_insert(position);
             if first != position {
                 problems.add(
                     &path.key("name"),

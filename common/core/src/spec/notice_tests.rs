@@ -214,7 +214,7 @@ fn what_cannot_work_is_refused_at_its_key() {
         (yaml("", "", "refresh_mode: hourly"), "datasets[0].acceleration.refresh_mode"),
         (yaml("", "", "snapshots_colour: red"), "datasets[0].acceleration.snapshots_colour"),
         (yaml("", "full_text_search: {enabled: true}", ""), "datasets[0].full_text_search"),
-        ("{views: [{name: v}], datasets: []}".to_owned(), "views"),
+        ("{views: [{name: v}], datasets: []}".to_owned(), "views[0].sql"),
         (reader("", "mode: file_create"), "datasets[0].acceleration.mode"),
         (reader("embeddings: [{column: v}]", ""), "datasets[0].embeddings"),
     ] {
@@ -228,11 +228,6 @@ fn what_cannot_work_is_refused_at_its_key() {
             warnings.concat().contains(&format!("{key}: it has no effect with `refresh_mode: snapshot`")),
             "{warnings:?}"
         );
-    }
-    for from in ["mysql:t", "mongodb:t", "cdc:t"] {
-        let yaml = format!("datasets: [{{name: t, from: '{from}', acceleration: {{refresh_mode: changes}}}}]");
-        let problems = ClusterSpec::parse(&yaml).unwrap_err();
-        assert!(problems.iter().any(|problem| problem.message.contains("debezium:")), "{problems:?}");
     }
 }
 
@@ -261,16 +256,12 @@ fn the_options_of_a_cold_tier_need_its_location() {
 #[test]
 fn what_is_not_built_is_refused_at_its_key_with_an_alternative() {
     let dataset = |from: &str, keys: &str| format!("datasets: [{{name: t, from: '{from}', acceleration: {{{keys}}}}}]");
-    let (from, changes) = ("datasets[0].from", "refresh_mode: changes");
+    let from = "datasets[0].from";
     for (yaml, path, alternative) in [
-        (dataset("cdc:t", changes), from, "`debezium:`"),
-        (dataset("mongodb:t", changes), from, "`debezium:`"),
-        (dataset("mysql:t", changes), "datasets[0].acceleration.refresh_mode", "`debezium:`"),
-        (dataset("localpod:parent", ""), from, "CREATE VIEW"),
         (dataset("sink", ""), from, "CREATE TABLE"),
         (dataset("sink:t", ""), from, "CREATE TABLE"),
         (dataset("cayenne", ""), from, "CREATE TABLE"),
-        ("{catalogs: [{from: cayenne, name: c}], datasets: []}".to_owned(), "catalogs", "CREATE TABLE"),
+        ("{catalogs: [{from: cayenne, name: c}], datasets: []}".to_owned(), "catalogs[0].from", "CREATE TABLE"),
     ] {
         let problems = ClusterSpec::parse(&yaml).expect_err(&yaml);
         let is_told = problems.iter().any(|problem| problem.path == path && problem.message.contains(alternative));

@@ -105,15 +105,17 @@ fn column_names(list: &[Token<'_>]) -> Result<Vec<String>, String> {
 
 /// The table that a statement names.
 struct Table<'a> {
+    schema: &'a str,
     dataset: &'a str,
     alias: Option<String>,
 }
 
 impl<'a> Table<'a> {
-    /// Of `[public.]dataset [[AS] alias]`.
+    /// Of `[schema.]dataset [[AS] alias]`.
     fn read(tokens: &[Token<'_>], dataset: &'a str) -> Option<Self> {
+        let (own_schema, dataset) = super::names::split(dataset);
         let (name, rest) = match tokens {
-            [schema, dot, name, rest @ ..] if names(schema, "public") && dot.text == "." => (name, rest),
+            [schema, dot, name, rest @ ..] if names(schema, own_schema) && dot.text == "." => (name, rest),
             _ => tokens.split_first()?,
         };
         let alias = match rest {
@@ -122,7 +124,7 @@ impl<'a> Table<'a> {
             [keyword, alias] if keyword.is("as") => Some(identifier(alias)?),
             _ => return None,
         };
-        names(name, dataset).then_some(Self { dataset, alias })
+        names(name, dataset).then_some(Self { schema: own_schema, dataset, alias })
     }
 
     /// The tokens without the table's name before columns.
@@ -135,7 +137,7 @@ impl<'a> Table<'a> {
             let qualifier: usize = match tokens {
                 _ if after_dot => 0,
                 [schema, dot, table, next, ..]
-                    if names(schema, "public") && dot.text == "." && is_table(table, next) =>
+                    if names(schema, self.schema) && dot.text == "." && is_table(table, next) =>
                 {
                     4
                 }

@@ -281,7 +281,7 @@ fn documents_that_are_no_spec_are_refused() {
         ("a: b: c", "not a YAML document"),
         ("datasets: [7]", "datasets[0]: a dataset must be a map"),
         ("datasets: [{from: 'file:///a.csv', name: '', acceleration: {enabled: true}}]", "datasets[0].name: empty"),
-        ("datasets: [{from: 'file:///a.csv', name: a.b, acceleration: {enabled: false}}]", "has a dot"),
+        ("datasets: [{from: 'file:///a.csv', name: a.b.c, acceleration: {enabled: false}}]", "has a dot"),
     ] {
         let text = problems(yaml).join("\n");
         assert!(text.contains(part), "{yaml}: {text}");

@@ -27,7 +27,31 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
         }
         measured.map_err(invalid)?;
     }
-    serde_norway::from_str(text).map_err(invalid)
+    let mut document = serde_norway::from_str(text).map_err(invalid)?;
+    merge(&mut document)?;
+    Ok(document)
+}
+
+/// Resolves the keys `<<`. The library's `apply_merge` leaves those of a merged map unresolved.
+fn merge(value: &mut Value) -> Result<(), String> {
+    match value {
+        Value::Sequence(items) => items.iter_mut().try_for_each(merge),
+        Value::Mapping(map) => {
+            map.values_mut().try_for_each(merge)?;
+            let merged = match map.shift_remove("<<") {
+                Some(Value::Sequence(several)) => several,
+                one => Vec::from_iter(one),
+            };
+            for other in merged {
+                let Value::Mapping(other) = other else { return Err("`<<` takes a map, or a list of maps".to_owned()) };
+                for (key, value) in other {
+                    map.entry(key).or_insert(value);
+                }
+            }
+            Ok(())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_brackets(text: &str) -> Result<(), String> {

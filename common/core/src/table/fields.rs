@@ -67,6 +67,11 @@ impl Problems {
         self.warnings.push(format!("{path}: {}", message.into()));
     }
 
+    /// Removes the errors of one key.
+    pub(crate) fn dismiss(&mut self, path: &KeyPath) {
+        self.errors.retain(|error| error.path != path.0);
+    }
+
     pub(crate) fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
     }
@@ -187,16 +192,6 @@ impl<'a> Fields<'a> {
 
     /// Reports the keys that nobody asked for. `not_yet` are known to the format, but not offered.
     pub(crate) fn finish(self, not_yet: &[&str], problems: &mut Problems) {
-        self.finish_with_alternatives(not_yet, &[], problems);
-    }
-
-    /// As [`finish`](Self::finish). `alternatives` are keys that are not supported, each with what to use instead.
-    pub(crate) fn finish_with_alternatives(
-        self,
-        not_yet: &[&str],
-        alternatives: &[(&str, &str)],
-        problems: &mut Problems,
-    ) {
         for key in self.map.keys() {
             let Some(key) = scalar(key) else {
                 problems.add(&self.path, "a key must be a text");
@@ -206,10 +201,6 @@ impl<'a> Fields<'a> {
                 continue;
             }
             let path = self.path.key(&key);
-            if let Some((_, instead)) = alternatives.iter().find(|(name, _)| *name == key.as_str()) {
-                problems.add(&path, format!("it is not supported: {instead}"));
-                continue;
-            }
             if not_yet.contains(&key.as_str()) {
                 problems.add(&path, "this setting is known but not offered by this version: remove it");
                 continue;

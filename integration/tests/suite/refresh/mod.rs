@@ -1,12 +1,17 @@
 //! Datasets that stay fresh: schedules, remote sources and change streams.
 //!
 //! The tests in submodules named `full` run only in `make test-full`.
+mod catalogs;
+mod cdc;
 mod debezium;
+mod dynamodb;
 mod federation;
+mod flight_sql;
 mod http;
 mod indexes;
 mod lake;
 mod loads;
+mod logs;
 mod mysql;
 mod outages;
 mod postgres;
@@ -16,4 +21,6 @@ mod settings;
 mod snapshots;
 mod streams;
 mod threads;
+mod views;
+mod whole_database;
 pub(crate) mod writes;

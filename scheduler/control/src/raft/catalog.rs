@@ -23,6 +23,7 @@ use crate::{
     state::{
         ClusterState, Command, Table, WrittenRecord,
         relayout::{RelayoutChange, RelayoutStep},
+        streams::StreamChange,
     },
 };
 
@@ -89,6 +90,14 @@ impl Need {
             | Command::WithOutbox { command, .. }
             | Command::CommitGroup { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
+            Command::Streams(change) => match &**change {
+                StreamChange::WithCopies { command, copies } => match Self::of(state, command) {
+                    Self::None if !copies.shown.is_empty() => Self::BestEffort,
+                    need => need,
+                },
+                StreamChange::Alter { .. } => Self::BestEffort,
+                StreamChange::Report { .. } => Self::None,
+            },
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
             Command::CommitDefinitions { definitions, parts, .. } => {
@@ -103,6 +112,10 @@ impl Need {
             {
                 Self::BestEffort
             }
+            Command::SourceCatalog(change) => match **change {
+                crate::state::source_catalogs::SourceCatalogChange::Report { .. } => Self::None,
+                _ => Self::BestEffort,
+            },
             Command::CreateTable(_)
             | Command::ChangeObjects(_)
             | Command::DropTable { .. }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 pub use policy::Policy;
 
-use crate::state::{ClusterState, RefreshEnd, RefreshRecord, RefreshState, Table, Trigger};
+use crate::state::{ClusterState, RefreshEnd, RefreshRecord, RefreshState, Table, Trigger, is_internal_schema};
 
 /// The first pause after a failure, in milliseconds. Later ones follow the Fibonacci sequence.
 const FIRST_BACKOFF_MS: u64 = 1000;
@@ -60,8 +60,9 @@ pub fn datasets(state: &ClusterState) -> Vec<Declared<'_>> {
     for (name, awaited) in &state.awaited {
         all.insert(name.as_str(), declared(name.as_str(), awaited.definition.as_str()));
     }
-    for table in state.tables.values().filter(|table| table.name.schema == "public") {
-        let (name, Some(dataset)) = (table.name.table.as_str(), &table.dataset) else { continue };
+    for table in state.tables.values().filter(|table| !is_internal_schema(&table.name.schema)) {
+        let Some(dataset) = &table.dataset else { continue };
+        let name = if table.name.schema == "public" { table.name.table.as_str() } else { name_in(&dataset.definition) };
         let found = all.entry(name).or_insert_with(|| declared(name, dataset.definition.as_str()));
         if table.load.is_some() {
             found.is_loading = true;
@@ -70,6 +71,11 @@ pub fn datasets(state: &ClusterState) -> Vec<Declared<'_>> {
         }
     }
     all.into_values().collect()
+}
+
+/// The name with its schema, which only the definition has in one piece. It comes first there, and needs no escapes.
+fn name_in(definition: &str) -> &str {
+    definition.split('"').nth(3).unwrap_or_default()
 }
 
 impl Declared<'_> {

@@ -211,7 +211,7 @@ impl ClusterState {
         visible.accounts = self.accounts.only(Some(access.user.as_str()).filter(|_| access.is_stored));
         visible.tables.retain(|_, table| sees(&table.name));
         if !access.has_role(Role::Read) {
-            visible.awaited.retain(|name, _| sees(&TableName::public(name)));
+            visible.awaited.retain(|name, _| sees(&TableName::of_dataset(name)));
             visible.undo.dropped.retain(|_, dropped| dropped.is_managed_by(access));
             let objects = visible.objects_mut();
             objects.schemas.retain(|schema, _| access.sees_schema(schema));

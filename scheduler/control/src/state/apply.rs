@@ -101,6 +101,7 @@ impl ClusterState {
             Command::AcceptLoss { partition, epoch, owners, substitute } => {
                 self.accept_loss(partition, epoch, owners, substitute)
             }
+            Command::Streams(change) => self.change_streams(*change, now_ms),
             Command::AssignStreams { schedulers } => {
                 self.stream_schedulers = schedulers;
                 Ok(Outcome::Done)
@@ -165,6 +166,7 @@ impl ClusterState {
             }
             Command::Undo(change) => self.change_undo(change, now_ms),
             Command::Relayout(change) => self.change_relayout(*change, now_ms),
+            Command::SourceCatalog(change) => self.change_source_catalog(*change),
             Command::Backups(change) => self.change_backups(*change),
             Command::ForgetColdTier { table } => {
                 self.dropped_cold_tiers.remove(&table);
@@ -197,6 +199,10 @@ impl ClusterState {
             }
             Command::Grants(change) => self.change_grants(&change),
             Command::GrantReadFiles { revoke, users } => self.grant_read_files(revoke, users),
+            Command::SetResultsCache { options } => {
+                self.objects_mut().results_cache = options;
+                Ok(Outcome::Done)
+            }
             Command::TakeOverFromOriginal {} => self.take_over_from_original(),
             Command::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             Command::Users(change) => self.change_users(change, now_ms),

@@ -43,7 +43,7 @@ pub struct ClusterState {
     /// Snapshots in object stores.
     #[serde(default)]
     pub snapshots: Snapshots,
-    /// Datasets of the schema `public` that wait for what they mirror, by name.
+    /// Datasets that wait for what they mirror, by name.
     #[serde(default)]
     pub awaited: BTreeMap<String, Awaited>,
     /// Why the latest load of a dataset failed, by its name.
@@ -77,6 +77,8 @@ pub struct ClusterState {
     /// The scheduler of each change stream, by the name of its dataset, which outlasts a new copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) stream_schedulers: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "super::streams::StreamReports::is_empty")]
+    pub(crate) stream_reports: Arc<super::streams::StreamReports>,
     /// Tables whose other writers are asked to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,

@@ -221,6 +221,12 @@ pub enum Command {
         /// The bytes that placement may still give to each.
         rooms: BTreeMap<ExecutorId, u64>,
     },
+    /// Changes an entry of the spec's `catalogs`.
+    #[doc(hidden)]
+    SourceCatalog(Box<super::source_catalogs::SourceCatalogChange>),
+    /// A step of a change stream.
+    #[doc(hidden)]
+    Streams(Box<super::streams::StreamChange>),
     /// Replaces the assignment of change streams.
     #[doc(hidden)]
     AssignStreams {
@@ -458,6 +464,12 @@ pub enum Command {
     /// Lets a cluster that was restored from a copy use the sources and locations of its original.
     #[doc(hidden)]
     TakeOverFromOriginal {},
+    /// Configures the results cache of all schedulers.
+    #[doc(hidden)]
+    SetResultsCache {
+        /// `None` turns it off.
+        options: Option<ancho_core::spec::results_cache::ResultsCacheOptions>,
+    },
     /// Creates a table or view for a user who has no role that covers it.
     Owned {
         /// Gets every privilege on it.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::Error,
+    release::ClusterVersion,
     snapshot::policy::OnFailure,
     spec::{DatasetSpec, Writes, acceleration::CHANGES_MODE},
 };
@@ -12,6 +13,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, Dataset, Table, TableName},
     command::Outcome,
+    schemas::is_internal_schema,
 };
 
 /// The schema of tables that hold the pinned snapshot of the dataset of their name. Statements cannot name it.
@@ -20,13 +22,21 @@ const PINNED_SCHEMA: &str = "pinned";
 const MAX_TROUBLE: usize = 1000;
 
 impl TableName {
-    /// Of a dataset. Those of a spec have no dot in their names.
+    /// Of a dataset. A dot in its name ends the schema.
     #[must_use]
     pub fn of_dataset(name: &str) -> Self {
         match name.split_once('.') {
             Some((PINNED_SCHEMA, table)) => Self::public(table).pinned(),
-            _ => Self::public(name),
+            Some((schema, table)) => Self { schema: schema.into(), table: table.into() },
+            None => Self::public(name),
         }
+    }
+
+    /// The name of the dataset whose rows it holds, also if it is the copy of a pinned snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dataset_name(&self) -> String {
+        if is_internal_schema(&self.schema) { self.table.clone() } else { self.to_string() }
     }
 
     /// Of the table in which the substitute for one of its lost partitions is made.
@@ -38,7 +48,7 @@ impl TableName {
     /// Of the copy of its pinned snapshot.
     #[must_use]
     pub fn pinned(&self) -> Self {
-        Self { schema: PINNED_SCHEMA.into(), table: self.table.clone() }
+        Self { schema: PINNED_SCHEMA.into(), table: self.dataset_name() }
     }
 
     /// Whether it is of such a copy.
@@ -49,6 +59,11 @@ impl TableName {
 }
 
 impl Dataset {
+    /// Whether a client sends its changes, so that no source has its rows.
+    pub(crate) fn is_pushed(&self) -> bool {
+        self.from.starts_with("cdc:")
+    }
+
     /// What was applied.
     ///
     /// # Errors
@@ -61,10 +76,18 @@ impl Dataset {
 }
 
 impl Table {
+    /// Whether it is a `cdc:` dataset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_pushed(&self) -> bool {
+        self.dataset.as_ref().is_some_and(Dataset::is_pushed)
+    }
+
     /// Whether its rows follow the change stream of a remote source.
     #[must_use]
     pub fn is_streamed(&self) -> bool {
-        let changes = self.dataset.as_ref().filter(|dataset| dataset.refresh_mode == CHANGES_MODE);
+        let changes =
+            self.dataset.as_ref().filter(|dataset| dataset.refresh_mode == CHANGES_MODE && !dataset.is_pushed());
         changes.is_some_and(|dataset| dataset.spec().is_ok_and(|spec| spec.is_streamed() && spec.refresh().accelerated))
     }
 
@@ -84,6 +107,15 @@ impl Table {
 }
 
 impl ClusterState {
+    /// The name that a dataset with this table has, if there can be one.
+    pub(super) fn dataset_key(&self, name: &TableName) -> Option<String> {
+        let is_possible = match self.cluster_version() < ClusterVersion::V3 {
+            true => name.schema == "public",
+            false => !is_internal_schema(&name.schema) && !name.schema.contains('.') && !name.table.contains('.'),
+        };
+        is_possible.then(|| name.to_string())
+    }
+
     /// The table that queries read in the place of a dataset whose snapshot is pinned.
     #[must_use]
     pub fn pinned_copy(&self, table: &Table) -> Option<&Arc<Table>> {
@@ -112,9 +144,11 @@ impl ClusterState {
 
     /// Of one that is dropped.
     pub(super) fn forget_dataset(&mut self, name: &TableName) {
-        self.troubles.remove(&name.to_string());
+        let Some(key) = self.dataset_key(name) else { return };
+        self.awaited.remove(&key);
+        self.troubles.remove(&key);
         self.troubles.remove(&name.pinned().to_string());
-        self.refreshes.forget(&name.table);
+        self.refreshes.forget(&key);
         for name in [name.pinned(), name.recovered()] {
             if let Some(copy) = self.table(&name) {
                 self.remove_table(copy.id);

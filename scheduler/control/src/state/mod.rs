@@ -33,6 +33,7 @@ mod layout;
 mod loads;
 pub mod locations;
 pub mod lookup;
+mod materialized;
 mod moves;
 mod numbered;
 mod outbox;
@@ -47,6 +48,10 @@ mod restore;
 mod rooms;
 mod schemas;
 mod snapshots;
+#[doc(hidden)]
+pub mod source_catalogs;
+#[doc(hidden)]
+pub mod streams;
 mod tables;
 mod transactions;
 #[doc(hidden)]

@@ -320,8 +320,10 @@ impl ClusterState {
     #[must_use]
     pub fn awaits_first_append(&self, table: &Table) -> bool {
         table.dataset.as_ref().is_some_and(|dataset| dataset.served.is_some() && dataset.refresh_mode == "append")
-            && table.name.schema == "public"
-            && self.refresh_state(&table.name.table).is_some_and(|state| state.bootstrapped)
+            && self
+                .dataset_key(&table.name)
+                .and_then(|key| self.refresh_state(&key))
+                .is_some_and(|state| state.bootstrapped)
     }
 
     /// The `refresh_sql` that was set at run time. A blank one removes the declared one.
@@ -346,7 +348,8 @@ impl ClusterState {
     /// The definition of a dataset. That of an awaited one holds until its table is loaded.
     #[must_use]
     pub fn definition_of(&self, dataset: &str) -> Option<&str> {
-        let table = self.table(&TableName::public(dataset));
+        let name = TableName::of_dataset(dataset);
+        let table = self.table(&name).filter(|_| self.dataset_key(&name).as_deref() == Some(dataset));
         match self.awaited.get(dataset).filter(|_| table.is_none_or(|table| table.load.is_some())) {
             Some(awaited) => Some(awaited.definition.as_str()),
             None => table?.dataset.as_ref().map(|dataset| dataset.definition.as_str()),
@@ -428,7 +431,7 @@ impl ClusterState {
             Some(RefreshEnd::Failed { kind, message, .. }) if *kind != ErrorKind::Conflict => Some(message.clone()),
             _ => return Ok(Outcome::Done),
         };
-        self.note_trouble(&TableName::public(dataset), trouble)
+        self.note_trouble(&TableName::of_dataset(dataset), trouble)
     }
 
     /// Applies a command of an attempt, unless that was cancelled or superseded.
@@ -477,8 +480,10 @@ impl ClusterState {
 
     /// Notes that a dataset that appends got its first rows from a snapshot.
     pub(super) fn note_bootstrap(&mut self, name: &TableName) {
-        if self.cluster_version() >= ClusterVersion::V2 && name.schema == "public" {
-            self.refreshes.of(&name.table).bootstrapped = true;
+        if self.cluster_version() >= ClusterVersion::V2
+            && let Some(key) = self.dataset_key(name)
+        {
+            self.refreshes.of(&key).bootstrapped = true;
         }
     }
 }

@@ -9,6 +9,7 @@ use ancho_core::{
     error::{Error, Refinement, Result},
     ids::TableId,
     release::ClusterVersion,
+    spec::results_cache::ResultsCacheOptions,
     table_options::{cold::is_location, is_of_snapshots},
 };
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,10 @@ pub(crate) struct Objects {
     pub(super) layouts: BTreeMap<TableId, Vec<super::relayout::LayoutChange>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) foreign_keys: BTreeMap<TableId, BTreeMap<String, super::ForeignKey>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) results_cache: Option<ResultsCacheOptions>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) source_catalogs: BTreeMap<String, Arc<super::source_catalogs::SourceCatalog>>,
 }
 
 /// A schema.
@@ -151,6 +156,8 @@ impl Objects {
             && self.comments.is_empty()
             && self.layouts.is_empty()
             && self.foreign_keys.is_empty()
+            && self.results_cache.is_none()
+            && self.source_catalogs.is_empty()
     }
 }
 
@@ -177,6 +184,13 @@ impl ClusterState {
     #[must_use]
     pub fn has_relation(&self, name: &TableName) -> bool {
         self.view(name).is_some() || self.table(name).is_some() || self.awaited(name).is_some()
+    }
+
+    /// The settings of the results cache, if it is on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn results_cache(&self) -> Option<ResultsCacheOptions> {
+        self.objects.results_cache
     }
 
     pub(super) fn objects_mut(&mut self) -> &mut Objects {
@@ -255,7 +269,9 @@ impl ClusterState {
         }
         let tables: Vec<_> = self.tables.values().filter(|table| names.contains(&table.name.schema)).cloned().collect();
         let members = tables.iter().map(|table| &table.name).chain(self.views().map(|view| &view.name));
-        let members: BTreeSet<TableName> = members.filter(|name| names.contains(&name.schema)).cloned().collect();
+        let awaited: Vec<TableName> = self.awaited.keys().map(|name| TableName::of_dataset(name)).collect();
+        let members: BTreeSet<TableName> =
+            members.chain(&awaited).filter(|name| names.contains(&name.schema)).cloned().collect();
         if let Some(first) = members.first().filter(|_| !cascade) {
             return Err(Error::invalid(format!(
                 "schema {} is not empty: it contains {}; drop its tables and views, or add CASCADE",
@@ -263,8 +279,14 @@ impl ClusterState {
             ))
             .in_postgresql(Refinement::HasDependents));
         }
+        for table in tables.iter().filter(|table| table.dataset.is_some()) {
+            self.check_delivered(table.id, "dropped")?;
+        }
+        for name in &members {
+            self.forget_dataset(name);
+        }
         for view in self.dependent_views(&members).iter().chain(&members) {
-            self.remove_view(view);
+            self.remove_any_view(view);
         }
         for table in tables {
             self.retire_table(table.id);

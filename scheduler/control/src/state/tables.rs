@@ -185,20 +185,23 @@ impl ClusterState {
     /// Declares a dataset whose table is not made yet.
     pub(super) fn await_dataset(&mut self, name: TableName, dataset: Awaited) -> Applied {
         check_name(&name)?;
-        if name.schema != "public" {
+        let Some(key) = self.dataset_key(&name) else {
             return Err(Error::invalid(format!("dataset {name}: datasets are tables of the schema public")));
-        }
+        };
         if self.table(&name).is_some() {
             return Err(Error::already_exists(format!("table {name} exists; drop it first, or choose another name")));
         }
         self.check_table_name(&name)?;
-        self.awaited.insert(name.table, dataset);
+        self.awaited.insert(key, dataset);
         Ok(Outcome::Done)
     }
 
     /// The dataset of this name, if it waits for what it mirrors.
     pub fn awaited(&self, name: &TableName) -> Option<&Awaited> {
-        self.awaited.get(&name.table).filter(|_| name.schema == "public" && self.table(name).is_none())
+        if self.awaited.is_empty() {
+            return None;
+        }
+        self.awaited.get(&self.dataset_key(name)?).filter(|_| self.table(name).is_none())
     }
 
     /// A table of this name would be taken for a dataset that is awaited.
@@ -220,6 +223,7 @@ impl ClusterState {
         new.check()?;
         self.check_table_name(&new.name)?;
         self.check_creation(&new)?;
+        self.check_catalog_may_create(&new)?;
         let connects = new.dataset.is_some() && self.awaited(&new.name).is_some_and(Awaited::is_remote);
         if !connects && new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
             self.check_not_awaited(&new.name)?;
@@ -244,10 +248,13 @@ impl ClusterState {
             }
         }
         if connects && !new.loading {
-            self.awaited.remove(&new.name.table);
+            self.awaited.remove(&new.name.to_string());
         }
-        if new.dataset.is_none() && !new.loading && new.name.schema == "public" {
-            self.refreshes.forget(&new.name.table);
+        if new.dataset.is_none()
+            && !new.loading
+            && let Some(key) = self.dataset_key(&new.name)
+        {
+            self.refreshes.forget(&key);
         }
         self.next_table += 1;
         let id = TableId(self.next_table);
@@ -282,10 +289,7 @@ impl ClusterState {
             self.check_delivered(name.outbox_owner().unwrap_or(table.id), "dropped")?;
         }
         let awaited = self.awaited(name).is_some();
-        if name.schema == "public" {
-            self.awaited.remove(&name.table);
-            self.forget_dataset(name);
-        }
+        self.forget_dataset(name);
         match self.table(name).map(|t| t.id) {
             Some(id) => {
                 self.retire_table(id);
@@ -309,7 +313,10 @@ impl ClusterState {
         };
         let id = table.id;
         check_name(&to)?;
-        if table.dataset.is_some() {
+        let is_view = table.is_materialized_view();
+        if is_view {
+            to.check_for_materialized_view()?;
+        } else if table.dataset.is_some() {
             return Err(Error::unsupported(format!(
                 "table {name} is a dataset, which is named by its spec; apply the spec with the new name and drop {name}"
             )));
@@ -324,8 +331,13 @@ impl ClusterState {
         check_move(name, &to)?;
         self.check_table_name(&to)?;
         self.grants.rename(name, &to);
-        if let Some(table) = self.tables.get_mut(&id) {
-            Arc::make_mut(table).name = to;
+        if is_view {
+            self.forget_dataset(name);
+            self.abandon_copies(id);
+        }
+        if let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) {
+            table.name = to;
+            table.update_view_definition();
         }
         Ok(Outcome::Done)
     }

@@ -55,8 +55,8 @@ impl Command {
                 named.max(table.name.since()).max(super::constraints::since(&table.params))
             }
             Self::AlterConstraints(_) => ClusterVersion::V2,
-            Self::AbortWrites { .. } => ClusterVersion::V3,
-            Self::Relayout(_) | Self::Backups(_) => ClusterVersion::V3,
+            Self::AbortWrites { .. } | Self::SetResultsCache { .. } => ClusterVersion::V3,
+            Self::Relayout(_) | Self::Backups(_) | Self::SourceCatalog(_) => ClusterVersion::V3,
             Self::RenameTable { to, .. } => to.since(),
             Self::ChangeObjects(change) => change.subject().since().max(ClusterVersion::V2),
             Self::CommitWrite { refreshed, .. } => {
@@ -89,7 +89,7 @@ impl Command {
             | Self::DropEmptyPartitions { .. }
             | Self::ForgetColdTier { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
-            Self::SetRooms { .. } | Self::AssignStreams { .. } => ClusterVersion::V3,
+            Self::SetRooms { .. } | Self::AssignStreams { .. } | Self::Streams(_) => ClusterVersion::V3,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }

@@ -97,13 +97,13 @@ impl ClusterState {
         let is_first_load = table.load.is_some_and(|load| load.replaces.is_none());
         let bootstraps = refreshed.as_ref().is_some_and(|new| new.served.is_some() && new.refresh_mode == "append");
         let name = table.name.clone();
-        let ends_dataset = table.is_hidden() && table.dataset.is_none() && name.schema == "public";
+        let ends_dataset = table.is_hidden() && table.dataset.is_none();
         if let Some(replaced) = self.replaced_by(table)? {
             self.inherit_comments(replaced, id);
             self.retire_table(replaced);
         }
-        if ends_dataset {
-            self.refreshes.forget(&name.table);
+        if ends_dataset && let Some(key) = self.dataset_key(&name) {
+            self.refreshes.forget(&key);
         }
         if is_first_load && bootstraps {
             self.note_bootstrap(&name);
@@ -121,7 +121,7 @@ impl ClusterState {
         table.load = None;
         if let Some(dataset) = refreshed {
             table.dataset = Some(Dataset { loaded_version: table.version, ..dataset });
-            self.awaited.remove(&table.name.table);
+            self.awaited.remove(&table.name.dataset_name());
         } else if let Some(dataset) = table.dataset.as_mut().filter(|_| overwrite) {
             // Its rows are not those of any position in a log of changes now.
             dataset.position = None;

@@ -48,7 +48,7 @@ const SELF_FILTERING: [&str; 1] = ["queries"];
 pub fn role_for_system_table(name: &str) -> Option<Role> {
     match name {
         _ if OF_STATE.contains(&name) || SELF_FILTERING.contains(&name) => None,
-        system::LOADS | "write_back" => Some(Role::Read),
+        system::LOADS | super::change_streams::NAME | "catalogs" | "write_back" => Some(Role::Read),
         _ => Some(Role::Admin),
     }
 }

@@ -1,5 +1,6 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
 pub mod aggregates;
+mod change_streams;
 pub mod clustering;
 mod column_zones;
 mod columns;
@@ -29,6 +30,7 @@ pub mod scrub;
 pub mod session_functions;
 #[doc(hidden)]
 pub mod set_config;
+mod source_catalogs;
 pub mod system;
 pub mod table;
 pub mod time_travel;

@@ -44,7 +44,7 @@ pub enum Names<'a> {
 pub struct Relations {
     /// How often each is named.
     pub counts: BTreeMap<TableName, usize>,
-    /// The schema that each unqualified name got, unless that is `public`.
+    /// The schema that each unqualified name got, unless that is `public`; and the dataset of each catalog's table.
     pub bindings: BTreeMap<String, String>,
 }
 
@@ -288,7 +288,25 @@ impl Qualify<'_, '_> {
         })
     }
 
+    /// The dataset that `catalog.schema.table` means, if that is an entry of the spec's `catalogs`.
+    fn of_source_catalog(&mut self, name: &ObjectName) -> Option<TableName> {
+        let [catalog, schema, table] = name.0.as_slice() else { return None };
+        let parts = [catalog.as_ident()?, schema.as_ident()?, table.as_ident()?].map(folded);
+        let dataset = match self.names {
+            Names::Session { state, .. } if parts[0] != CATALOG => {
+                state.catalog_dataset(&parts[0], &parts[1], &parts[2])?
+            }
+            Names::View(view) => view.bindings.get(&parts.join("."))?.as_str(),
+            _ => return None,
+        };
+        self.found.bindings.insert(parts.join("."), dataset.to_owned());
+        Some(TableName::of_dataset(dataset))
+    }
+
     fn relation(&mut self, name: &mut ObjectName) -> Result<Option<TableName>> {
+        if let Some(dataset) = self.of_source_catalog(name) {
+            *name = of_parts(&[dataset.schema.as_str(), dataset.table.as_str()]);
+        }
         let was_unqualified = name.0.len() == 1;
         if unqualified(name).is_some_and(|table| self.names.means_pg_catalog(&table)) {
             prepend(name, super::postgres::PG_CATALOG);

@@ -30,8 +30,12 @@ pub(super) const LOADS: &str = "loads";
 /// Names of all tables.
 #[doc(hidden)]
 pub fn names() -> impl Iterator<Item = &'static str> {
-    static ALL: LazyLock<BTreeSet<&str>> =
-        LazyLock::new(|| NAMES.into_iter().chain([disks::NAME, "dropped_tables", "relayouts"]).collect());
+    static ALL: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
+        NAMES
+            .into_iter()
+            .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
+            .collect()
+    });
     ALL.iter().copied()
 }
 
@@ -96,6 +100,8 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
     Ok(Some(match name {
         "api_keys" => batch(super::users::api_keys(state))?,
         clustering::NAME => RecordBatch::new_empty(clustering::schema()),
+        super::change_streams::NAME => batch(super::change_streams::columns(state))?,
+        "catalogs" => batch(super::source_catalogs::columns(state))?,
         "comments" => batch(super::comments::columns(state))?,
         disks::NAME => disks::rows(&[])?,
         "dropped_tables" => batch(super::dropped::columns(state))?,

@@ -76,7 +76,10 @@ async fn bootstrapped(node: &RaftNode, name: &str) {
 fn competes_with_refreshes(state: &ClusterState, spec: &DatasetSpec) -> bool {
     let Some(stored) = stored(state, spec) else { return false };
     let may_load = spec.appends() || stored.definition() != spec.definition();
-    state.refresh_sql_override(&spec.name).is_some() || (may_load && Policy::of(&stored).is_scheduled())
+    // The leader starts a child as soon as this apply has changed its parent.
+    let follows =
+        stored.follows_inputs() && (may_load || datasets::queries::graph::unseen_versions(state, spec).is_some());
+    follows || state.refresh_sql_override(&spec.name).is_some() || (may_load && Policy::of(&stored).is_scheduled())
 }
 
 fn stored(state: &ClusterState, spec: &DatasetSpec) -> Option<DatasetSpec> {
@@ -90,7 +93,7 @@ async fn record(
     took: Duration,
     result: &Result<Value>,
 ) -> Result<()> {
-    let (state, name) = (node.state(), TableName::public(&spec.name));
+    let (state, name) = (node.state(), TableName::of_dataset(&spec.name));
     if state.cluster_version() < ClusterVersion::V2 || (spec.source.is_published() && claimed.is_none()) {
         return Ok(());
     }
@@ -101,7 +104,8 @@ async fn record(
             let unreached =
                 spec.source.remote().is_some() && matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Deadline);
             let stored = stored(&state, spec);
-            let awaits = unreached && state.table(&name).is_none();
+            let is_view = spec.is_materialized_view() || (spec.is_query() && !spec.refresh().accelerated);
+            let awaits = unreached && !is_view && state.table(&name).is_none();
             if awaits {
                 let dataset = Awaited { definition: spec.definition(), from: spec.source.from.to_string() };
                 propose(node, Command::AwaitDataset { name, dataset }).await?;

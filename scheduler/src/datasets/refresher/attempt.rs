@@ -42,7 +42,7 @@ async fn load(engine: &StatementContext, name: &str, trigger: Trigger) -> Result
     let dropped = || Error::not_found(format!("dataset {name} does not exist"));
     let spec = read_definition(name, state.definition_of(name).ok_or_else(dropped)?)?;
     // For the others this only repeats an apply that did not reach the source.
-    let reloads = Policy::of(&spec).is_refreshed && state.table(&TableName::public(name)).is_some();
+    let reloads = Policy::of(&spec).is_refreshed && state.table(&TableName::of_dataset(name)).is_some();
     drop(state);
     let spec = for_refresh(spec);
     Box::pin(Applier::new(engine).dataset(&spec, reloads || trigger == Trigger::Manual)).await

@@ -104,7 +104,7 @@ pub(crate) async fn override_sql(engine: &StatementContext, name: &str, sql: Str
         )));
     }
     let patched = spec.with_refresh_sql(&sql)?;
-    if let (Some(selection), Some(table)) = (patched.refresh().sql, state.table(&TableName::public(name))) {
+    if let (Some(selection), Some(table)) = (patched.refresh().sql, state.table(&TableName::of_dataset(name))) {
         let checked = check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"));
         let is_narrower = state.effective_spec(table)?.refresh().sql.is_some_and(|sql| sql.columns.is_some());
         match checked {
@@ -138,7 +138,7 @@ fn declared(state: &ClusterState, name: &str) -> Result<DatasetSpec> {
     if let Some(definition) = state.definition_of(name) {
         return read_definition(name, definition);
     }
-    let name = TableName::public(name);
+    let name = TableName::of_dataset(name);
     existing(state, &name)?;
     Err(Error::invalid(format!("table {name} was made by CREATE TABLE, and has no source to be refreshed from")))
 }

@@ -1,6 +1,6 @@
 //! A text of a spec that may name environment variables: `${env:LAKE_SECRET}`, or `${secrets:LAKE_SECRET}`, which means
-//! the same here.
-use std::{fmt, ops::Range};
+//! the same here. A name that is no variable may be a file in the directory of secrets.
+use std::{fmt, ops::Range, path::Path};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,23 @@ pub struct Secret(String);
 
 /// How a reference starts; it ends at the next `}`.
 const OPENING: &str = "${";
+
+/// The variable that names a directory with one file for each secret.
+#[doc(hidden)]
+pub const DIRECTORY_VARIABLE: &str = "ANCHO_SECRETS_DIR";
+
+/// The variable that is `true` if all nodes see the same directory, so that a scheduler may add secrets to it.
+#[doc(hidden)]
+pub const SHARED_VARIABLE: &str = "ANCHO_SECRETS_SHARED";
+
+/// The value of a reference in this process. A file is read each time, so it can change while the node runs.
+pub(crate) fn lookup(name: &str) -> Option<String> {
+    std::env::var(name).ok().or_else(|| {
+        let directory = std::env::var_os(DIRECTORY_VARIABLE).filter(|directory| !directory.is_empty())?;
+        let value = std::fs::read_to_string(Path::new(&directory).join(name)).ok()?;
+        Some(value.trim_end_matches(['\r', '\n']).to_owned())
+    })
+}
 
 impl Secret {
     /// Takes the text as it is; [`Secret::check`] tells whether its references are well formed.
@@ -36,12 +53,25 @@ impl Secret {
         !found.is_empty() && found.iter().map(|(span, _)| span.len()).sum::<usize>() == self.0.len()
     }
 
+    /// Whether it is a database's URL whose password, if it has one, is a reference.
+    pub(crate) fn is_url_without_secret(&self) -> bool {
+        let Ok(text) = self.resolve_with(|_| Some(String::new())) else { return false };
+        let Some((scheme, rest)) = text.split_once("://") else { return false };
+        let (user, address) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let query = rest.split_once('?').map_or("", |(_, query)| query);
+        let query = percent_encoding::percent_decode_str(query).decode_utf8_lossy().to_lowercase();
+        scheme.chars().all(|c| c.is_ascii_lowercase() || c == '+')
+            && user.split_once(':').is_none_or(|(_, password)| password.is_empty())
+            && !address.contains([' ', ';'])
+            && !["pass", "pwd", "secret", "token"].iter().any(|word| query.contains(word))
+    }
+
     /// The text with the variables of this process put in.
     ///
     /// # Errors
     /// Names a variable that is not set.
     pub fn resolve(&self) -> Result<String> {
-        self.resolve_with(|name| std::env::var(name).ok())
+        self.resolve_with(lookup)
     }
 
     /// The text with `lookup`'s values put in.
@@ -79,7 +109,7 @@ fn references(text: &str) -> Result<Vec<(Range<usize>, &str)>, String> {
         let Some(end) = text[inner..].find('}').map(|offset| inner + offset) else {
             return Err("a reference `${` has no closing brace: write ${env:NAME}".to_owned());
         };
-        let name = match text[inner..end].split_once(':') {
+        let name = match text[inner..end].trim_start().split_once(':') {
             Some(("env" | "secrets", name)) => name.trim(),
             Some((store, _)) => {
                 return Err(format!("`{store}` is not a place that secrets can come from: write ${{env:NAME}}"));
@@ -123,11 +153,22 @@ mod tests {
     }
 
     #[test]
+    fn a_url_may_be_stored_unless_it_has_a_password() {
+        for text in ["postgres://h/d", "mysql://u@h:1/d", "postgresql://${ env:U }:${ secrets:P }@h/d?sslmode=prefer"] {
+            assert!(Secret::new(text).is_url_without_secret(), "{text}");
+        }
+        for text in ["a://u:p@h", "a://u:p/q@h", "a://u:x${env:P}@h", "a://h?%70assword=p", "password=a://b", "host=h"]
+        {
+            assert!(!Secret::new(text).is_url_without_secret(), "{text}");
+        }
+    }
+
+    #[test]
     fn debug_output_hides_values() {
         for text in ["hunter2", "", "${env:A}hunter2${env:B}", "${env:A", "${hunter2}"] {
             assert_eq!((format!("{:?}", Secret::new(text)).as_str(), Secret::new(text).is_reference()), ("***", false));
         }
-        for text in ["${env:KEY}", "${secrets:A}${env:B}"] {
+        for text in ["${env:KEY}", "${secrets:A}${env:B}", "${ secrets:A }"] {
             assert_eq!((format!("{:?}", Secret::new(text)).as_str(), Secret::new(text).is_reference()), (text, true));
         }
     }

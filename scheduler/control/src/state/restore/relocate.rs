@@ -108,6 +108,9 @@ impl Relocation {
         for awaited in catalog.cluster.awaited.values_mut() {
             self.dataset(&mut awaited.definition, &mut awaited.from);
         }
+        for source in Arc::make_mut(&mut catalog.cluster.objects).source_catalogs.values_mut() {
+            self.dataset(&mut Arc::make_mut(source).spec.template, &mut String::new());
+        }
         for json in inventories.iter_mut().flat_map(|disk| disk.definitions.values_mut()) {
             let Ok(mut definition) = serde_json::from_str::<Definition>(json) else { continue };
             self.table(&mut definition.table);

@@ -1,0 +1,50 @@
+//! What a connector tells about a whole database: its tables, and what keeps them from being followed.
+use ancho_common::error::Result;
+use async_trait::async_trait;
+
+/// A database, or a catalog of lake tables.
+#[async_trait]
+pub trait SourceCatalog: Send + Sync {
+    /// All tables and views, without partitions and the system's own. A listing is complete, or an error.
+    async fn tables(&self) -> Result<Listing>;
+
+    /// Everything in the server's settings and the user's privileges that prevents a change stream.
+    async fn check(&self) -> Result<Vec<Obstacle>> {
+        Ok(Vec::new())
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Listing {
+    /// The schema of a table that is named without one.
+    pub default_schema: String,
+    /// Whether tables are listed regardless of privileges. Only then does a missing one count as dropped.
+    pub is_exhaustive: bool,
+    pub tables: Vec<ListedTable>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct ListedTable {
+    pub schema: String,
+    pub name: String,
+    /// The `from` of its dataset.
+    pub from: String,
+    /// Views are stored only if `include` names them without a wildcard.
+    pub is_view: bool,
+    pub unreadable: Option<Obstacle>,
+    /// Why it can be read, but has no change stream.
+    pub unstreamable: Option<Obstacle>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Obstacle {
+    pub problem: String,
+    /// The statement or step that removes it; empty if there is none.
+    pub remedy: String,
+}
+
+impl Obstacle {
+    pub fn new(problem: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { problem: problem.into(), remedy: remedy.into() }
+    }
+}

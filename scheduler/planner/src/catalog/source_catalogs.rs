@@ -1,0 +1,46 @@
+//! `system.catalogs`: the tables of each entry of the spec's `catalogs`.
+use std::sync::Arc;
+
+use ancho_common::redact::urls_in;
+use ancho_control::state::{
+    ClusterState,
+    source_catalogs::{SourceCatalog, TableStatus},
+};
+use arrow::array::{ArrayRef, StringArray, UInt64Array};
+
+/// A catalog has a row of its own while it has an error or no table.
+type Row<'a> = (&'a SourceCatalog, Option<TableStatus<'a>>);
+
+/// The columns of the table, with their names.
+pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+    let mut all: Vec<Row<'_>> = Vec::new();
+    for catalog in state.source_catalogs().values() {
+        if catalog.error.is_some() || catalog.tables.is_empty() {
+            all.push((catalog.as_ref(), None));
+        }
+        all.extend(catalog.table_statuses(state).into_iter().map(|table| (catalog.as_ref(), Some(table))));
+    }
+    let text = |of: &dyn Fn(&Row<'_>) -> Option<String>| -> ArrayRef {
+        Arc::new(all.iter().map(|row| of(row).map(urls_in)).collect::<StringArray>())
+    };
+    let rows: ArrayRef = Arc::new(all.iter().map(|(_, table)| table.as_ref()?.rows).collect::<UInt64Array>());
+    vec![
+        ("catalog_name", text(&|(catalog, _)| Some(catalog.spec.name.clone()))),
+        ("source_table", text(&|(_, table)| Some(table.as_ref()?.entry.source.clone()))),
+        ("table_name", text(&|(_, table)| Some(table.as_ref()?.entry.dataset.clone()))),
+        (
+            "status",
+            text(&|(catalog, table)| Some(table.as_ref().map_or_else(|| catalog.status(), |it| it.status).into())),
+        ),
+        ("refresh_mode", text(&|(_, table)| table.as_ref()?.refresh_mode.map(String::from))),
+        ("rows", rows),
+        (
+            "problem",
+            text(&|(catalog, table)| {
+                table.as_ref().map_or(catalog.error.as_deref(), |it| it.problem).map(String::from)
+            }),
+        ),
+        ("remedy", text(&|(_, table)| table.as_ref()?.entry.remedy.clone())),
+        ("warnings", text(&|(_, table)| Some(table.as_ref()?.entry.warnings.join("\n")).filter(|it| !it.is_empty()))),
+    ]
+}
