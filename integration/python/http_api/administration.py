@@ -9,6 +9,7 @@ def executors(api: Api) -> None:
     equal(api.call("getConsole").headers.get_content_type(), "text/html")
     equal(api.call("getConsoleFile", file="app.js").headers.get_content_type(), "text/javascript")
     equal(api.call("getReadiness", expect=503).json["ready"], False)
+    api.call("getUsage")
     cluster = api.call("getCluster").json
     [down] = [{"executor": executor["id"]} for executor in cluster["executors"] if executor["state"] != "up"]
     equal(api.call("drainExecutor", down).json["draining"], True)
@@ -26,6 +27,7 @@ def executors(api: Api) -> None:
 def datasets(api: Api) -> None:
     api.call("refreshDataset", expect=201, name="items")
     api.call("refreshDataset", expect=404, name="unknown")
+    equal(api.call("sendChanges", {"op": "c", "after": {"id": 1}}, name="sent").json["applied"], 1)
     api.call("cancelRefresh", name="items")
     refresh_sql = "SELECT * FROM items WHERE id = 1"
     api.call("setRefreshSql", {"refresh_sql": refresh_sql}, name="items")

@@ -94,7 +94,7 @@ class Api:
             parameter = known[key]
             self._validate(value, parameter["schema"])
             if parameter["in"] == "path":
-                path = path.replace(f"{{{key}}}", quote(value, safe=""))
+                path = path.replace(f"{{{key}}}", quote(str(value), safe=""))
             elif parameter["in"] == "query":
                 query[key] = value
             else:

@@ -25,6 +25,17 @@ def statements(api: Api) -> None:
     api.call("submitQuery", "SELECT * FROM unknown", expect=404)
 
 
+def for_spice(apis: list[Api], stranger: Api) -> None:
+    request = {"sql": "SELECT 1 + :n AS n", "parameters": {"n": 2}}
+    query = apis[0].call("submitQuery", request, expect=202, wait_ms=WAIT_MS).json["id"]
+    equal(apis[1].call("getSpiceQueryStatus", id=query).json["status"], "SUCCEEDED")
+    stranger.call("getChunk", id=query, offset=0, expect=404)
+    equal(apis[1].call("getChunk", id=query, offset=0).json["data_array"], [{"n": 3}])
+    equal(apis[1].call("cancelStatement", id=query).json["status"], "finished")
+    equal(stranger.call("listActiveStatements").json["queries"], [])
+    equal([port["name"] for port in stranger.call("getSpiceStatus").json], ["http", "flight"])
+
+
 def pages(apis: list[Api], stranger: Api) -> None:
     submitted = apis[0].call("submitQuery", "SELECT k FROM n ORDER BY k", expect=202)
     query = submitted.json["id"]

@@ -21,6 +21,8 @@
 pub mod auth;
 pub mod binding;
 mod block;
+#[doc(hidden)]
+pub mod cache_control;
 pub mod caller;
 mod compat;
 pub mod connection;
@@ -33,6 +35,7 @@ pub mod ingest_options;
 pub mod jobs;
 mod message_size;
 pub mod metrics;
+mod named;
 #[doc(hidden)]
 pub mod parts;
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 pub use crate::session::Settings;
 use crate::{
+    cache_control::CacheControl,
     connection::Connection,
     parts::ResultPart,
     session::{Lease, Session, Sessions},
@@ -97,6 +98,11 @@ pub struct RequestContext {
     /// The part of a query's result that is asked for, if not all.
     #[doc(hidden)]
     pub part: Option<ResultPart>,
+    /// The front end only tries whether a statement can be planned; the client does not learn of a failure.
+    #[doc(hidden)]
+    pub is_probe: bool,
+    #[doc(hidden)]
+    pub cache_control: CacheControl,
 }
 
 impl RequestContext {
@@ -128,6 +134,7 @@ impl RequestContext {
             peer: connection.map(Connection::peer),
             query_id,
             trace: TraceContext::from_headers(headers),
+            cache_control: CacheControl::of(headers),
             ..Self::default()
         };
         Ok((context, lease))

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     notice::Notices,
+    source::remote::cdc::Push,
     sql_text::Text,
 };
 use arrow::{
@@ -23,6 +24,7 @@ use super::{
     caller::{Caller, RequestId},
     edge::{announced_schema, edge_stream, keeping_origins},
     handle::StatementHandle,
+    named,
     parts::LocatedPart,
     request::RequestContext,
     returned::ReturnedRows,
@@ -91,6 +93,10 @@ impl Statements {
         (caller.with_context(self.context.clone()), here)
     }
 
+    pub(crate) async fn push_changes(&self, dataset: String, push: Push) -> Result<usize> {
+        self.service.push_changes(&self.context, dataset, push).await
+    }
+
     pub(crate) async fn action(&self, name: &str, body: Bytes) -> Result<Bytes> {
         self.service.action(&self.context, name, body).await
     }
@@ -124,7 +130,11 @@ impl Statements {
     /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
         let sql = &*expanded(sql, self.context.session.as_ref())?;
-        let sql = if self.is_for_postgres { Text::new(sql) } else { Text::new(sql).numbered()? };
+        let (sql, names) = if self.is_for_postgres {
+            (Text::new(sql), Vec::new())
+        } else {
+            named::numbered(Text::new(sql).numbered()?)?
+        };
         if transaction.is_none()
             && let Some(script) = Script::of_several(&sql)?
         {
@@ -143,7 +153,7 @@ impl Statements {
         let schema = if self.is_for_postgres { keeping_origins(schema, &prepared.schema) } else { schema };
         let plain = StatementHandle::plain(sql.as_str().to_owned(), prepared.kind);
         let wanted = parameters_without_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
-        let handle = StatementHandle { wanted, transaction, ..plain };
+        let handle = StatementHandle { wanted: named::with_names(wanted, &names), transaction, ..plain };
         Ok(Prepared { schema, parameters: announced_parameters(&self.wanted_in_session(&handle)), handle })
     }
 
@@ -173,7 +183,8 @@ impl Statements {
         zone: Option<&str>,
     ) -> Result<StatementHandle> {
         if parameters.num_columns() > 0 {
-            handle.parameters = Some(fit_in_zone(parameters, &handle.wanted, handle.kind, zone)?);
+            let parameters = named::in_order(parameters, &handle.wanted)?;
+            handle.parameters = Some(fit_in_zone(&parameters, &handle.wanted, handle.kind, zone)?);
         }
         Ok(handle)
     }
@@ -230,7 +241,8 @@ impl Statements {
     /// The columns of a script's last statement, if it gives rows and can be planned before the others have run.
     async fn script_schema(&self, script: &Script) -> Option<SchemaRef> {
         let last = Text::new(script.statements.last()?);
-        let prepared = self.plan(&last, None, None).await.ok()?;
+        let probe = self.for_request(RequestContext { is_probe: true, ..self.context.clone() });
+        let prepared = probe.plan(&last, None, None).await.ok()?;
         let gives_rows = prepared.kind == StatementKind::Query || last.may_return();
         (gives_rows && !prepared.schema.fields().is_empty()).then(|| announced_schema(&prepared.schema, true))
     }

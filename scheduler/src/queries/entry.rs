@@ -9,7 +9,8 @@ use std::{
 use ancho_common::{
     clock::now_ms,
     error::{Error, ErrorKind},
-    plan::profile::{PlanProfile, Profile},
+    plan::profile::{PlanProfile, Profile, TaskProfile},
+    usage::StatementTotals,
 };
 use ancho_frontend::request::{Principal, RequestContext};
 use ancho_sql::redact::redacted;
@@ -72,6 +73,8 @@ pub(crate) struct QueryInfo {
     /// In the answer to a request for the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) plans: Option<Vec<PlanProfile>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) tasks: Option<Vec<TaskProfile>>,
 }
 
 /// Who looks at statements.
@@ -160,6 +163,16 @@ impl Entry {
         }
     }
 
+    /// The entry under which a prepare is listed once it has failed.
+    pub(crate) fn with_id(&self, id: Arc<str>, context: &RequestContext) -> Self {
+        Self {
+            text: self.text.clone(),
+            started_ms: self.started_ms,
+            started: self.started,
+            ..Self::new(id, context, "")
+        }
+    }
+
     pub(crate) fn state(&self) -> State {
         self.status.lock().state
     }
@@ -214,6 +227,14 @@ impl Entry {
         status.queued
     }
 
+    /// Counts a statement that has ended.
+    pub(super) fn add_to(&self, totals: &mut StatementTotals) {
+        let status = self.status.lock();
+        totals.ended += 1;
+        totals.failed += u64::from(status.state == State::Failed);
+        totals.elapsed_micros += (status.since - self.started).as_micros() as u64;
+    }
+
     /// About how much memory it takes.
     pub(super) fn bytes(&self) -> usize {
         size_of::<Self>() + 2 * self.text.len() + self.profile().map_or(0, |profile| profile.bytes())
@@ -251,6 +272,7 @@ impl Entry {
             error: error.filter(|_| *sql == self.text).map(|error| error.message),
             killed: None,
             plans: None,
+            tasks: None,
         }
     }
 }

@@ -38,6 +38,7 @@ pub(crate) fn describe_metrics() {
     describe_counter!(ENDED, "Statements by the state that they ended in");
     describe_histogram!(WAIT, "Time that queued statements waited for a slot");
     crate::admission::describe_metrics();
+    crate::results_cache::describe_metrics();
 }
 
 /// Decides how a statement is listed, admitted and stopped.
@@ -58,7 +59,7 @@ pub(super) struct Run {
     pub(super) span: Span,
     /// The span that is exported; `span` is the log's.
     pub(super) trace: trace::Span,
-    /// Its place in the registry. Prepares are not listed.
+    /// Its place in the registry. Prepares are listed only when they fail.
     number: Option<u64>,
 }
 
@@ -147,6 +148,7 @@ impl Run {
         let Some(number) = self.number else {
             if let Some(error) = error {
                 self.trace.fail_with(error);
+                self.list_failed_prepare(error);
             }
             return;
         };
@@ -160,6 +162,19 @@ impl Run {
         if !queued.is_zero() {
             histogram!(WAIT).record(queued.as_secs_f64());
         }
+    }
+
+    fn list_failed_prepare(&self, error: &Error) {
+        let context = &self.statement.request;
+        // A storm of refusals would push all other statements out of the list.
+        if context.is_probe || error.condition == Some(Condition::Overloaded) {
+            return;
+        }
+        let id = context.query_id.as_deref().map_or_else(|| Uuid::now_v7().to_string().into(), Arc::from);
+        let (entry, registry) = (self.entry.with_id(id, context), &self.statement.registry.local);
+        entry.end(Some(error));
+        entry.ended.cancel();
+        registry.retire(registry.add(Arc::new(entry)));
     }
 
     /// Leaves no record of a statement that was not run after all.

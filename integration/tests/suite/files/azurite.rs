@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_integration::{ports::free_port, turns::scratch_dir, wait_until};
+use ancho_integration::{ports::free_port, wait_until};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use object_store::{
@@ -92,17 +92,5 @@ impl Drop for Azurite {
 
 /// The server's script, installed (about 200 MB) if it is not there yet. Blocks.
 fn install() -> anyhow::Result<PathBuf> {
-    let dir = scratch_dir()?.join(PACKAGE.replace('@', "-"));
-    fs::create_dir_all(&dir)?;
-    let lock = File::create(dir.join("lock"))?;
-    lock.lock()?;
-    let (script, stamp) = (dir.join("node_modules/azurite/dist/src/blob/main.js"), dir.join("installed"));
-    if !(stamp.is_file() && script.is_file()) {
-        let mut npm = Command::new("npm");
-        npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", PACKAGE, "--prefix"]).arg(&dir);
-        let output = npm.output().context("run npm: Azurite needs Node.js and npm (Debian: apt-get install npm)")?;
-        ensure!(output.status.success(), "npm cannot install {PACKAGE}: {}", String::from_utf8_lossy(&output.stderr));
-        fs::write(stamp, PACKAGE)?;
-    }
-    Ok(script)
+    crate::npm::install(PACKAGE, "azurite/dist/src/blob/main.js")
 }

@@ -7,8 +7,8 @@ use futures::{StreamExt, stream};
 use prost::Message;
 
 use super::{
-    call::Call, decode_command, encode::schema_bytes, metadata::metadata_batch, refused, ticket::StatementTicket,
-    transaction,
+    call::Call, decode_command, decode_descriptor, encode::schema_bytes, metadata::metadata_batch, refused,
+    ticket::StatementTicket, transaction,
 };
 use crate::{
     handle::StatementHandle,
@@ -61,7 +61,7 @@ impl Call {
 
     /// Schema and ticket of what a descriptor asks for. Applies it if it is an update.
     pub(super) async fn info(&self, descriptor: FlightDescriptor, meter: &mut StatementMeter) -> Result<FlightInfo> {
-        let command = decode_command(&descriptor.cmd)?;
+        let command = decode_descriptor(&descriptor.cmd)?;
         let planned = match &command {
             Command::CommandPreparedStatementQuery(query) => {
                 let (handle, encoded) = self.prepared(&query.prepared_statement_handle)?;

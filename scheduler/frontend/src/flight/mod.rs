@@ -31,12 +31,15 @@ mod type_info;
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    sql_text::Verb,
+};
 use arrow_flight::{
     Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse,
     PollInfo, PutResult, SchemaResult, Ticket,
     flight_service_server::{FlightService, FlightServiceServer},
-    sql::{Any, Command},
+    sql::{Any, Command, CommandStatementQuery},
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
@@ -121,6 +124,23 @@ fn decode_command(bytes: &[u8]) -> Result<Command> {
         .map_err(|e| Error::invalid(format!("this is not a Flight SQL command: {e}")))
 }
 
+/// The same in a descriptor, where Spice's SDKs send the text of a statement instead.
+fn decode_descriptor(bytes: &[u8]) -> Result<Command> {
+    let decoded = decode_command(bytes);
+    // Text that begins with a line break can pass for a message of an unknown type.
+    if matches!(decoded, Err(_) | Ok(Command::Unknown(_)))
+        && let Ok(sql) = std::str::from_utf8(bytes)
+        && (Verb::of(sql) != Verb::Unknown
+            || (decoded.is_err() && sql.contains(' ') && !sql.contains("type.googleapis.com")))
+    {
+        return Ok(Command::CommandStatementQuery(CommandStatementQuery {
+            query: sql.to_owned(),
+            transaction_id: None,
+        }));
+    }
+    decoded
+}
+
 fn refused(command: &Command) -> Error {
     let name = command.type_url().rsplit('.').next().unwrap_or_default();
     match command {
@@ -184,7 +204,7 @@ impl FlightService for FlightFrontend {
         let call = self.call(&request)?;
         let meter = StatementMeter::start(FRONTEND, Measured::Prepare);
         let described = async {
-            let schema = call.schema(&decode_command(&request.into_inner().cmd)?).await?;
+            let schema = call.schema(&decode_descriptor(&request.into_inner().cmd)?).await?;
             Ok(SchemaResult { schema: schema_bytes(&schema)? })
         };
         meter.finish(described.await).map(|schema| call.respond(schema)).map_err(to_status)

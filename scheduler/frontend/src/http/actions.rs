@@ -18,11 +18,18 @@ use super::{
 };
 use crate::{service::DATASET_REASON, statements::Statements};
 
-pub(super) async fn ready(Extension(statements): Extension<Arc<Statements>>, uri: Uri) -> Response {
+pub(super) async fn ready(
+    Extension(statements): Extension<Arc<Statements>>,
+    uri: Uri,
+    headers: http::HeaderMap,
+) -> Response {
     let mut readiness = statements.service.ready();
     if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
         readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
         readiness.ready = readiness.reasons.is_empty();
+    }
+    if readiness.ready && super::spice::is_sdk(&headers) {
+        return "ready".into_response();
     }
     let status = if readiness.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(readiness)).into_response()

@@ -1,13 +1,14 @@
 //! HTTP: SQL for scripts, asynchronous queries, health and administration. `openapi.yaml` describes every route.
 //!
 //! * `routes` – the handler of each row of [`HTTP_ROUTES`](crate::auth::rules::HTTP_ROUTES)
-//! * `sql`, `queries`, `actions`, `openapi` – the handlers
+//! * `sql`, `queries`, `actions`, `cdc`, `openapi`, `spice` – the handlers
 //! * `context`, `extract`, [`parameters`] – what they read from a request
 //! * `encoding`, [`render`], `typed`, `cell` – rows in the format that `Accept` asks for
 //!
 //! Errors are `{"code", "sqlstate", "message", "retryable"}` with the status of their kind. An error after the first
 //! rows went out breaks the connection off, so that a short answer is never taken for a whole one.
 mod actions;
+mod cdc;
 mod cell;
 mod context;
 mod encoding;
@@ -18,6 +19,7 @@ pub mod parameters;
 mod queries;
 pub mod render;
 mod routes;
+mod spice;
 mod sql;
 mod typed;
 

@@ -275,6 +275,7 @@ paths:
                 required: [plans]
                 properties:
                   plans: { type: array, items: { $ref: "#/components/schemas/Plan" } }
+                  tasks: { type: array, items: { $ref: "#/components/schemas/Task" } }
         "404": { $ref: "#/components/responses/NotFound" }
   /v1/queries/{id}/kill:
     parameters:
@@ -295,6 +296,68 @@ paths:
                   killed: { type: boolean, description: False if it had ended or ended by itself. }
         "404": { $ref: "#/components/responses/NotFound" }
 
+  /v1/status:
+    get:
+      operationId: getSpiceStatus
+      tags: [queries]
+      summary: Tells whether the HTTP and Flight ports are ready
+      responses:
+        "200":
+          description: The form that Spice's SDKs read.
+          content:
+            application/json:
+              schema: { type: array, items: { type: object, required: [name, status] } }
+  /v1/sql/active:
+    get:
+      operationId: listActiveStatements
+      tags: [queries]
+      summary: Lists the queued and running statements that the user may see
+      responses:
+        "200":
+          description: The form that Spice's SDKs read.
+          content:
+            application/json:
+              schema: { type: object, required: [queries, total_count] }
+  /v1/sql/{id}/cancel:
+    parameters:
+      - $ref: "#/components/parameters/Statement"
+    post:
+      operationId: cancelStatement
+      tags: [queries]
+      summary: Stops any statement, as KILL QUERY does
+      responses:
+        "200":
+          description: The form that Spice's SDKs read.
+          content:
+            application/json:
+              schema: { type: object, required: [query_id, status] }
+  /v1/queries/{id}/status:
+    parameters:
+      - $ref: "#/components/parameters/Query"
+    get:
+      operationId: getSpiceQueryStatus
+      tags: [queries]
+      summary: Tells the status of a query
+      responses:
+        "200":
+          description: The form that Spice's SDKs read.
+          content:
+            application/json:
+              schema: { type: object, required: [query_id, status] }
+  /v1/queries/{id}/results/chunks/{offset}:
+    parameters:
+      - $ref: "#/components/parameters/Query"
+      - { name: offset, in: path, required: true, schema: { type: integer, minimum: 0 } }
+    get:
+      operationId: getChunk
+      tags: [queries]
+      summary: Gives a page of a result; next_chunk_index is the offset of the next one
+      responses:
+        "200":
+          description: The form that Spice's SDKs read.
+          content:
+            application/json:
+              schema: { type: object, required: [row_count, data_array] }
   /v1/cluster:
     get:
       operationId: getCluster
@@ -307,6 +370,36 @@ paths:
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Cluster" }
+  /v1/cluster/usage:
+    get:
+      operationId: getUsage
+      tags: [cluster]
+      summary: Returns the memory, CPU and statements of each node over the last hour
+      description: Needs the role read. Each scheduler samples all nodes every 15 s, and forgets that when it restarts.
+      responses:
+        "200":
+          description: Series with one value for each entry of at_ms. Only schedulers have those of statements.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [at_ms, nodes]
+                properties:
+                  at_ms: { type: array, items: { type: integer } }
+                  nodes:
+                    type: array
+                    items:
+                      type: object
+                      required: [role, id, url, resident_bytes, cpu_cores]
+                      properties:
+                        role: { type: string, enum: [scheduler, executor] }
+                        id: { type: string }
+                        url: { type: string }
+                        resident_bytes: { $ref: "#/components/schemas/Series" }
+                        cpu_cores: { $ref: "#/components/schemas/Series" }
+                        statements_per_second: { $ref: "#/components/schemas/Series" }
+                        failures_per_second: { $ref: "#/components/schemas/Series" }
+                        mean_statement_ms: { $ref: "#/components/schemas/Series" }
   /v1/cluster/drain:
     post:
       operationId: drainExecutor
@@ -444,6 +537,42 @@ paths:
         "404": { $ref: "#/components/responses/NotFound" }
         "409": { $ref: "#/components/responses/Conflict" }
 
+  /v1/catalogs:
+    get:
+      operationId: listCatalogs
+      tags: [datasets]
+      summary: Lists the catalogs, with the status of each of their tables
+      description: Needs the role read.
+      responses:
+        "200":
+          description: The catalogs.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [name, from, status, tables]
+                  properties:
+                    name: { type: string }
+                    from: { type: string }
+                    description: { type: [string, "null"] }
+                    status: { type: string, enum: [Initializing, Ready, Error, Stopped] }
+                    error_message: { type: [string, "null"] }
+                    tables:
+                      type: array
+                      items:
+                        type: object
+                        required: [source_table, name, status]
+                        properties:
+                          source_table: { type: string }
+                          name: { type: string }
+                          status: { type: string, enum: [Initializing, Ready, Error, Skipped, Missing, Stopped] }
+                          refresh_mode: { type: [string, "null"] }
+                          rows: { type: [integer, "null"] }
+                          problem: { type: [string, "null"] }
+                          remedy: { type: [string, "null"] }
+                          warnings: { type: array, items: { type: string } }
   /v1/datasets:
     get:
       operationId: listDatasets
@@ -474,6 +603,36 @@ paths:
                 refresh_sql: { type: string, description: An empty string loads everything. }
       responses:
         "200": { $ref: "#/components/responses/Refresh" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+  /v1/datasets/{name}/cdc:
+    parameters:
+      - $ref: "#/components/parameters/Table"
+    post:
+      operationId: sendChanges
+      tags: [datasets]
+      summary: Applies Debezium's change events to a dataset, all or none, and answers after the commit
+      description: Needs the role write, or INSERT, UPDATE and DELETE on the table.
+      parameters:
+        - { name: X-Avro-Schema, in: header, description: The schema of an Avro body without framing., schema: { type: string } }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { description: "One event, an array of events, or one on each line.", type: [object, array] }
+          application/avro:
+            schema: { description: One event., type: string, format: binary }
+      responses:
+        "200":
+          description: The events are committed.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [applied, dataset]
+                properties:
+                  applied: { type: integer }
+                  dataset: { type: string }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/NotFound" }
   /v1/datasets/{name}/acceleration/refresh:
@@ -675,8 +834,9 @@ components:
             properties:
               sql: { type: string }
               parameters:
-                description: The values of `?` or `$1`, cast to the types that the statement needs.
-                type: array
+                description: The values of `?` or `$1`, or by name of `$name` or `:name`, cast to the types that the statement needs.
+                type: [array, object]
+                additionalProperties: { type: [string, number, boolean, "null"] }
                 items: { type: [string, number, boolean, "null"] }
     Executor:
       required: true
@@ -947,6 +1107,7 @@ components:
               role: { type: string, enum: [leader, follower, learner, unknown] }
               term: { type: integer }
               applied_index: { type: integer }
+              memory: { $ref: "#/components/schemas/Memory" }
               disk: { $ref: "#/components/schemas/Disk" }
         executors:
           type: array
@@ -964,6 +1125,7 @@ components:
               partitions: { type: integer }
               bytes: { type: integer }
               problem: { type: string }
+              memory: { $ref: "#/components/schemas/Memory" }
               disk: { $ref: "#/components/schemas/Disk" }
         moves: { type: array, items: { $ref: "#/components/schemas/Move" } }
         unserved:
@@ -1002,6 +1164,28 @@ components:
                   at_risk: { type: boolean, description: One lost disk would lose rows. }
                   advice: { type: [string, "null"] }
               version: { type: integer }
+    Series: { type: array, items: { type: [number, "null"] } }
+    Task:
+      type: object
+      description: One node's share of a stage.
+      required: [plan, stage, compute_ms, read_bytes, received_bytes, spilled_bytes]
+      properties:
+        plan: { type: integer, description: An index into plans. }
+        stage: { type: integer }
+        node: { type: [string, "null"], description: The executor's URL; null for the scheduler. }
+        rows: { type: [integer, "null"] }
+        compute_ms: { type: number }
+        peak_memory_bytes: { type: [integer, "null"], description: The most that its operators reserved at once. }
+        read_bytes: { type: integer, description: From data files. }
+        received_bytes: { type: integer, description: From other nodes. }
+        spilled_bytes: { type: integer }
+    Memory:
+      type: object
+      description: Of a node's process. It is missing if the node does not answer.
+      required: [resident_bytes, budget_bytes]
+      properties:
+        resident_bytes: { type: [integer, "null"] }
+        budget_bytes: { type: integer, description: Its --memory. }
     Disk:
       type: object
       description: The file system of a node's data directory. It is missing if the node does not answer.
@@ -1040,7 +1224,10 @@ components:
         refresh_mode: { type: [string, "null"] }
         refreshing: { type: boolean }
         lag_ms: { type: [integer, "null"] }
+        commits_apart: { type: boolean }
+        source_log_bytes: { type: [integer, "null"] }
         refresh_sql_override: { type: [string, "null"] }
+        warning: { type: [string, "null"] }
     Snapshot:
       type: object
       required: [snapshot_id, version, rows, bytes, published_ms]

@@ -2,7 +2,7 @@
 //!
 //! Text and numbers are read by the rules of SQL casts, and numbers from their own digits, so that a decimal keeps all
 //! of them. A value that does not fit its parameter is an error, never NULL and never rounded to a whole number.
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::{
     calendar::infinity,
@@ -12,9 +12,67 @@ use arrow::{
     array::{Array, ArrayRef, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray, new_null_array},
     datatypes::{DataType, Field, Schema},
 };
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
-use crate::binding::{fit, without_loss};
+use crate::{
+    binding::{fit, without_loss},
+    named,
+};
+
+/// The `parameters` of a request.
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+pub(super) enum Parameters {
+    Positional(Vec<Value>),
+    Named(Map<String, Value>),
+}
+
+impl Default for Parameters {
+    fn default() -> Self {
+        Self::Positional(Vec::new())
+    }
+}
+
+impl TryFrom<Value> for Parameters {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<Self, &'static str> {
+        match value {
+            Value::Array(values) => Ok(Self::Positional(values)),
+            Value::Object(values) => Ok(Self::Named(values)),
+            _ => Err("`parameters` must be an array or an object"),
+        }
+    }
+}
+
+impl Parameters {
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Self::Positional(values) => values.is_empty(),
+            Self::Named(values) => values.is_empty(),
+        }
+    }
+
+    /// The statement with `$name` for each `:name` that has a value.
+    pub(super) fn with_dollars<'a>(&self, sql: &'a str) -> Cow<'a, str> {
+        let Self::Named(values) = self else { return Cow::Borrowed(sql) };
+        Cow::Owned(named::replaced(sql, ":", |name| values.contains_key(name).then(|| format!("${name}"))))
+    }
+
+    pub(super) fn in_order(self, wanted: &Schema) -> Result<Vec<Value>> {
+        match self {
+            Self::Positional(values) => Ok(values),
+            Self::Named(_) if wanted.fields().is_empty() => Err(Error::invalid("the statement has no parameters")),
+            Self::Named(values) => {
+                let fields = wanted.fields().iter();
+                fields
+                    .map(|field| values.get(named::name_of(field)).cloned().ok_or_else(|| named::unbound(field)))
+                    .collect()
+            }
+        }
+    }
+}
 
 /// One row with one column per value. `types` are the statement's parameters in order.
 ///

@@ -8,9 +8,10 @@ use axum::{
 
 use super::{
     actions::{self, act, of_statement, show},
+    cdc,
     error::HttpError,
     extract::Name,
-    openapi, queries, sql,
+    openapi, queries, spice, sql,
 };
 use crate::{auth::rules::HTTP_ROUTES, console};
 
@@ -35,7 +36,13 @@ fn handler(method: &str, path: &str) -> Option<MethodRouter> {
         ("POST", "/v1/queries/{id}/cancel") => post(queries::cancel),
         ("GET", "/v1/queries/{id}/profile") => of_statement(MethodFilter::GET, "ancho.query_profile"),
         ("POST", "/v1/queries/{id}/kill") => of_statement(MethodFilter::POST, "ancho.kill_query"),
+        ("GET", "/v1/status") => get(spice::status),
+        ("GET", "/v1/sql/active") => get(spice::active),
+        ("POST", "/v1/sql/{id}/cancel") => post(spice::cancel),
+        ("GET", "/v1/queries/{id}/status") => get(queries::spice::status),
+        ("GET", "/v1/queries/{id}/results/chunks/{offset}") => get(queries::spice::chunk),
         ("GET", "/v1/cluster") => show("ancho.cluster_status"),
+        ("GET", "/v1/cluster/usage") => show("ancho.cluster_usage"),
         ("POST", "/v1/cluster/drain") => act("ancho.drain"),
         ("POST", "/v1/cluster/undrain") => act("ancho.undrain"),
         ("POST", "/v1/cluster/remove") => act("ancho.remove_executor"),
@@ -43,7 +50,9 @@ fn handler(method: &str, path: &str) -> Option<MethodRouter> {
         ("POST", "/v1/cluster/remove-scheduler") => act("ancho.remove_scheduler"),
         ("POST", "/v1/cluster/rebalance") => act("ancho.rebalance"),
         ("POST", "/v1/partitions/recover") => act("ancho.recover"),
+        ("GET", "/v1/catalogs") => show("ancho.catalogs"),
         ("GET", "/v1/datasets") => show("ancho.datasets"),
+        ("POST", "/v1/datasets/{name}/cdc") => post(cdc::receive),
         ("PATCH", "/v1/datasets/{name}/acceleration") => patch(actions::set_refresh_sql),
         ("POST", "/v1/datasets/{name}/acceleration/refresh") => post(actions::refresh),
         ("DELETE", "/v1/datasets/{name}/acceleration/refresh") => delete(actions::cancel_refresh),

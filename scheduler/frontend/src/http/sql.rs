@@ -13,14 +13,15 @@ use axum::{
 use futures::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, header};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     FRONTEND,
     encoding::{Encoder, Encoding, not_acceptable},
     error::HttpError,
     extract::WholeBody,
-    parameters,
+    parameters::{self, Parameters},
+    spice::{self, SpiceRenderer},
 };
 use crate::{
     caller::{REQUEST_ID_HEADER, RequestId},
@@ -36,7 +37,7 @@ use crate::{
 pub(super) struct SqlRequest {
     pub(super) sql: String,
     #[serde(default)]
-    parameters: Vec<Value>,
+    parameters: Parameters,
 }
 
 impl SqlRequest {
@@ -47,7 +48,7 @@ impl SqlRequest {
                 .map_err(|e| Error::invalid(format!("the body is no SQL request: {e}")));
         }
         let sql = std::str::from_utf8(body).map_err(|_| Error::invalid("the statement is not UTF-8 text"))?;
-        Ok(Self { sql: sql.to_string(), parameters: Vec::new() })
+        Ok(Self { sql: sql.to_string(), parameters: Parameters::default() })
     }
 
     /// Whether it may change a setting or create something temporary.
@@ -67,9 +68,10 @@ impl SqlRequest {
             }
             return Ok(Planned { work: Work::Script(script), id });
         }
-        let mut prepared = statements.prepare(&self.sql, None).await?;
+        let mut prepared = statements.prepare(&self.parameters.with_dollars(&self.sql), None).await?;
         if !self.parameters.is_empty() {
-            let parameters = parameters::to_row(&self.parameters, &prepared.parameters)?;
+            let parameters =
+                parameters::to_row(&self.parameters.in_order(&prepared.parameters)?, &prepared.parameters)?;
             prepared.handle = statements.bind_in_session(prepared.handle, &parameters)?;
         }
         let work = match prepared.handle.kind {
@@ -136,7 +138,9 @@ pub(super) async fn sql(
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
     let mut meter = StatementMeter::start(FRONTEND, Measured::Query);
-    let Some(encoding) = Encoding::accepted(&headers) else {
+    let Some(encoding) =
+        spice::wants_schema(&headers).then_some(Encoding::Json).or_else(|| Encoding::accepted(&headers))
+    else {
         meter.fail(ErrorKind::Invalid);
         return Ok(not_acceptable());
     };
@@ -146,7 +150,7 @@ pub(super) async fn sql(
     }
     .await;
     match result {
-        Ok(ScriptResult::Rows(rows)) => Ok(streamed(rows, encoding, meter)?),
+        Ok(ScriptResult::Rows(rows)) => Ok(streamed(rows, encoding, &headers, meter)?),
         Ok(ScriptResult::Changed(changed)) => Ok(match statements.context().notices.all() {
             notices if notices.is_empty() => rows_affected(changed),
             // Users of curl see no headers.
@@ -164,8 +168,12 @@ pub(super) fn rows_affected(changed: i64) -> Response {
 }
 
 /// The body is made part by part as the client reads it.
-fn streamed(rows: EdgeRows, encoding: Encoding, meter: StatementMeter) -> Result<Response> {
-    let renderer = Encoder::new(encoding, &rows.schema)?;
+fn streamed(rows: EdgeRows, encoding: Encoding, headers: &HeaderMap, meter: StatementMeter) -> Result<Response> {
+    let with_schema = spice::wants_schema(headers);
+    let renderer = match with_schema || (encoding == Encoding::Json && spice::is_sdk(headers)) {
+        true => Encoder::Spice(SpiceRenderer::new(&rows.schema, with_schema)?),
+        false => Encoder::new(encoding, &rows.schema)?,
+    };
     let state = Some((rows.rows, renderer, meter));
     let parts = stream::unfold(state, |state| async move {
         let (mut rows, mut renderer, mut meter) = state?;

@@ -5,6 +5,7 @@
 mod directory;
 mod local;
 mod page;
+pub(super) mod spice;
 
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
@@ -33,6 +34,7 @@ use super::{
     encoding::{Encoding, not_acceptable},
     error::HttpError,
     extract::{Name, WholeBody, options},
+    spice::is_sdk,
     sql::{Planned, SqlRequest, rows_affected},
 };
 use crate::{
@@ -100,7 +102,7 @@ pub(super) async fn submit(
     }
     let status = Status::for_client(&job, &state);
     let location = format!("/v1/queries/{}", job.id());
-    Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(status)).into_response())
+    Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], spice::respond(&headers, &status)).into_response())
 }
 
 async fn run(planned: Planned, statements: Statements) -> Result<ScriptResult> {
@@ -129,8 +131,14 @@ fn metered(EdgeRows { schema, mut rows }: EdgeRows, mut meter: StatementMeter) -
 pub(super) async fn list(
     Extension(statements): Extension<Arc<Statements>>,
     Extension(directory): Extension<Directory>,
+    uri: Uri,
+    headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let (queries, complete) = directory.list(owner(&statements)).await?;
+    if is_sdk(&headers) {
+        let queries = spice::listed(&statements, &queries, &uri).await?;
+        return Ok(Json(json!({ "queries": queries, "complete": complete })).into_response());
+    }
     Ok(Json(json!({ "queries": queries, "complete": complete })).into_response())
 }
 
@@ -139,6 +147,7 @@ pub(super) async fn status(
     Extension(directory): Extension<Directory>,
     Name(id): Name,
     uri: Uri,
+    headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let ask = Ask::Status { wait_ms: wait_ms(&uri)? };
     let mut status = directory.ask(owner(&statements), &id, ask).await?.status;
@@ -150,6 +159,9 @@ pub(super) async fn status(
             // The last rows are on their way, or it is between two statements.
             State::Finished | State::Failed | State::Cancelled => {}
         }
+    }
+    if is_sdk(&headers) {
+        return Ok(Json(spice::with_result(&statements, &directory, &status).await?).into_response());
     }
     Ok(Json(status).into_response())
 }
@@ -196,8 +208,9 @@ pub(super) async fn cancel(
     Extension(statements): Extension<Arc<Statements>>,
     Extension(directory): Extension<Directory>,
     Name(id): Name,
+    headers: HeaderMap,
 ) -> Result<Response, HttpError> {
-    Ok(Json(stop(&statements, &directory, &id).await?).into_response())
+    Ok(spice::respond(&headers, &stop(&statements, &directory, &id).await?))
 }
 
 pub(super) async fn remove(

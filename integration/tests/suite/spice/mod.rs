@@ -1,0 +1,45 @@
+//! Spice's SDKs, and the record of statements that such clients get wrong.
+use ancho_integration::{client::sorted_rows, cluster::in_process::ClusterBuilder, run, turns};
+use anyhow::ensure;
+
+#[test]
+fn a_statement_that_cannot_be_planned_is_listed_once_as_failed() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        // The last statement of a script is also planned ahead, for its columns.
+        for sql in ["BEGIN; SELECT * FROM nowhere; COMMIT", "SELEC 1", "CREATE USER u PASSWORD 'sesame' ODD"] {
+            ensure!(client.query(sql).await.is_err(), "{sql}");
+        }
+        let failed = sorted_rows(&client.query("SELECT sql, error FROM system.queries WHERE state = 'failed'").await?)?;
+        ensure!(failed.len() == 3 && failed.iter().any(|row| row[1].contains("nowhere")), "{failed:?}");
+        ensure!(!format!("{failed:?}").contains("sesame"), "{failed:?}");
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use std::process::Command;
+
+    use anyhow::Context;
+
+    use super::*;
+
+    #[test]
+    fn the_javascript_sdk_works_over_flight_and_http() {
+        run(async {
+            let install = || crate::npm::install("@spiceai/spice@3.2.0", "@spiceai/spice/dist/node/index.node.js");
+            let sdk = tokio::task::spawn_blocking(install).await??;
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(1).start().await?;
+            let mut node = Command::new("node");
+            node.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/spice/sdk.js")).arg(sdk);
+            node.arg(cluster.flight_url().trim_start_matches("grpc://"));
+            node.arg(format!("http://{}", cluster.http_address().context("no HTTP port")?));
+            let output = tokio::task::spawn_blocking(move || node.output()).await??;
+            ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            cluster.stop().await
+        });
+    }
+}
