@@ -56,7 +56,7 @@ pub(super) async fn describe(connection: &mut Connection, remote: &Remote) -> Re
         };
         differences.extend(types::differences(declared, text_at(&row, 2)).into_iter().map(|d| (column.to_owned(), d)));
         let nullable = text_at(&row, 3) != Some("NO");
-        match MysqlType::parse(declared, text_at(&row, 2)) {
+        match MysqlType::parse(declared, text_at(&row, 2)).or_else(|| MysqlType::fallback(remote)) {
             Some(mysql_type) => columns.push(Column { name: column.to_owned(), mysql_type, nullable }),
             None => unsupported.push(UnsupportedColumn { name: column.to_owned(), source_type: declared.to_owned() }),
         }

@@ -13,6 +13,8 @@ use arrow::{
 use chrono::NaiveDate;
 use mysql_async::Value;
 
+use crate::unsupported::UnsupportedValues;
+
 const MICROS_PER_DAY: i64 = 86_400_000_000;
 
 /// Why a value has no exact Arrow form.
@@ -29,6 +31,7 @@ enum BadValue {
 pub(super) struct ColumnBuilder {
     field: FieldRef,
     zero_dates: ZeroDates,
+    unsupported: UnsupportedValues,
     /// The bytes of a value; `None` for the types that have offsets.
     width: Option<usize>,
     nulls: NullBufferBuilder,
@@ -40,7 +43,11 @@ impl ColumnBuilder {
     pub(super) fn new(field: FieldRef, zero_dates: ZeroDates) -> Self {
         let width = field.data_type().primitive_width();
         let (nulls, values) = (NullBufferBuilder::new(0), MutableBuffer::new(0));
-        Self { field, zero_dates, width, nulls, values, offsets: vec![0] }
+        Self { field, zero_dates, unsupported: UnsupportedValues::default(), width, nulls, values, offsets: vec![0] }
+    }
+
+    pub(super) fn with(self, unsupported: UnsupportedValues) -> Self {
+        Self { unsupported, ..self }
     }
 
     /// # Errors
@@ -48,9 +55,17 @@ impl ColumnBuilder {
     pub(super) fn append(&mut self, value: &Value) -> Result<()> {
         let present = match value {
             Value::NULL => false,
+            Value::Bytes(text)
+                if self.unsupported.sets_null()
+                    && self.field.data_type().is_string()
+                    && std::str::from_utf8(text).is_err() =>
+            {
+                false
+            }
             _ => match decode(self.field.data_type(), value, &mut self.values) {
                 Ok(()) => true,
                 Err(BadValue::ZeroDate) if self.zero_dates == ZeroDates::Null => false,
+                Err(BadValue::ZeroDate | BadValue::NoTimeOfDay) if self.unsupported.sets_null() => false,
                 Err(cause) => return Err(self.refused(cause)),
             },
         };
@@ -84,7 +99,8 @@ impl ColumnBuilder {
 
     #[cold]
     fn refused(&self, cause: BadValue) -> Error {
-        const CONVERT: &str = "leave the column out with `refresh_sql`, or convert it in a view of the source";
+        const CONVERT: &str = "set `unsupported_value_action: set_null`, leave the column out with `refresh_sql`, or \
+            convert it in a view of the source";
         let name = self.field.name();
         Error::out_of_range(match cause {
             BadValue::Mismatch => format!("column `{name}` has a value that is not a {}", self.field.data_type()),

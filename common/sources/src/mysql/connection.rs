@@ -1,18 +1,24 @@
 //! Connections to the server: over TCP only, read-only, and with a session that does not depend on its settings.
-use std::{panic::AssertUnwindSafe, path::PathBuf, time::Duration};
+use std::{net::IpAddr, ops::Deref, panic::AssertUnwindSafe, path::PathBuf, time::Duration};
 
 use ancho_common::{
     compute::on_network,
     error::{Error, Result, panic_text},
-    source::remote::mysql::{ConnectOptions, SslMode},
+    source::remote::{
+        Remote,
+        mysql::{ConnectOptions, SslMode, ZeroDates, is_verify_ca},
+    },
 };
 use futures::FutureExt;
 use mysql_async::{Conn, DriverError, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
 use rustls::RootCertStore;
 use tokio::time::timeout;
 
-use super::error::of_client;
-use crate::tls::{Verify, client_config};
+use super::error::{is_other_host, of_client};
+use crate::{
+    tls::{Verify, client_config},
+    unsupported::UnsupportedValues,
+};
 
 /// For the connection, TLS and authentication together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,12 +35,40 @@ const SETTINGS: &str = "SET NAMES utf8mb4, sql_mode = 'NO_ENGINE_SUBSTITUTION', 
     /*!50708 , max_execution_time = 0 */ /*M!100101 , max_statement_time = 0 */";
 const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY";
 
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
+
+/// The options of a source, with what the released type has no field for.
+#[derive(Debug, Clone)]
+pub(super) struct Server {
+    options: ConnectOptions,
+    accepts_any_host: bool,
+}
+
+impl Server {
+    pub(super) fn resolve(remote: &Remote) -> Result<Self> {
+        let mut options = ConnectOptions::resolve(remote)?;
+        if UnsupportedValues::of(remote).sets_null() {
+            options.zero_dates = ZeroDates::Null;
+        }
+        // The system's authorities sign for anybody, so they prove nothing without the host.
+        Ok(Self { accepts_any_host: options.root_certificate.is_some() && is_verify_ca(remote)?, options })
+    }
+}
+
+impl Deref for Server {
+    type Target = ConnectOptions;
+
+    fn deref(&self) -> &ConnectOptions {
+        &self.options
+    }
+}
+
 /// An open connection. Dropping it closes it at once.
 pub(super) struct Connection(Option<Conn>);
 
 impl Connection {
     /// Connects, authenticates and sets up the session.
-    pub(super) async fn open(options: &ConnectOptions) -> Result<Self> {
+    pub(super) async fn open(options: &Server) -> Result<Self> {
         // The driver panics if an account needs an authentication plugin that it was built without.
         let connecting = AssertUnwindSafe(on_network(Box::pin(establish(options)))).catch_unwind();
         let connected = match timeout(CONNECT_TIMEOUT, connecting).await {
@@ -51,6 +85,15 @@ impl Connection {
 
     pub(super) fn conn(&mut self) -> Result<&mut Conn> {
         self.0.as_mut().ok_or_else(|| Error::internal("a closed connection was used"))
+    }
+
+    pub(super) fn into_conn(mut self) -> Result<Conn> {
+        self.0.take().ok_or_else(|| Error::internal("a closed connection was used"))
+    }
+
+    pub(super) async fn times_out_on_lock(&mut self, sql: String) -> bool {
+        let Some(conn) = &mut self.0 else { return false };
+        matches!(conn.query_drop(sql).await, Err(mysql_async::Error::Server(error)) if error.code == LOCK_WAIT_TIMEOUT)
     }
 
     /// The rows of a short statement. Read them with [`text_at`].
@@ -87,7 +130,7 @@ fn no_reply(limit: Duration) -> Error {
 }
 
 /// No handler for `LOCAL INFILE` is set, so the server cannot ask for files.
-async fn establish(options: &ConnectOptions) -> Result<Conn> {
+async fn establish(options: &Server) -> Result<Conn> {
     let plain = OptsBuilder::default()
         .ip_or_hostname(options.host.clone())
         .tcp_port(options.port)
@@ -98,8 +141,19 @@ async fn establish(options: &ConnectOptions) -> Result<Conn> {
         .tcp_keepalive(Some(Duration::from_secs(30)))
         .max_allowed_packet(Some(MAX_PACKET));
     if options.ssl_mode != SslMode::Disabled {
-        let encrypted = plain.clone().ssl_opts(ssl_options(options)?);
-        match Conn::new(encrypted).await {
+        let ssl = ssl_options(options)?;
+        // The driver skips the host only if the error's text has this word. rustls now words it otherwise, but quotes
+        // the host. A real host name is tried first, since a proxy may route by it.
+        let any_host = ssl
+            .clone()
+            .with_danger_skip_domain_validation(true)
+            .with_danger_tls_hostname_override(Some("NotValidForName"));
+        let first =
+            if options.accepts_any_host && options.host.parse::<IpAddr>().is_ok() { any_host.clone() } else { ssl };
+        match Conn::new(plain.clone().ssl_opts(first)).await {
+            Err(error) if options.accepts_any_host && is_other_host(&error) => {
+                return Conn::new(plain.ssl_opts(any_host)).await.map_err(of_client);
+            }
             Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))
                 if options.ssl_mode == SslMode::Preferred => {}
             connected => return connected.map_err(of_client),

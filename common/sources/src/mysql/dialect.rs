@@ -30,8 +30,12 @@ impl Dialect for MysqlDialect<'_> {
     fn column(&self, name: &str) -> Option<String> {
         let (column, name) = (self.find(name)?, quote::identifier(name));
         let has_date = matches!(column.mysql_type, MysqlType::Date | MysqlType::DateTime(_) | MysqlType::Timestamp(_));
+        let has_odd_values = matches!(
+            column.mysql_type,
+            MysqlType::Time | MysqlType::Text(Charset::Legacy) | MysqlType::Label(Charset::Legacy)
+        );
         match self.zero_dates {
-            ZeroDates::Null if has_date => None,
+            ZeroDates::Null if has_date || has_odd_values => None,
             // On a bare NOT NULL column, `IS NULL` matches the zero date.
             ZeroDates::Error if has_date && !column.nullable => Some(format!("COALESCE({name})")),
             _ => Some(name),
@@ -52,7 +56,7 @@ impl Dialect for MysqlDialect<'_> {
             MysqlType::Date | MysqlType::DateTime(_) | MysqlType::Timestamp(_) => {
                 times(name, mysql_type, comparison, values)
             }
-            MysqlType::Float | MysqlType::Double | MysqlType::Binary | MysqlType::Time => None,
+            MysqlType::Float | MysqlType::Double | MysqlType::Binary | MysqlType::Hex | MysqlType::Time => None,
         }
     }
 }

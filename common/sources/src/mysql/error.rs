@@ -3,6 +3,7 @@ use std::io;
 
 use ancho_common::error::{Error, ErrorKind};
 use mysql_async::{DriverError, Error as ClientError, IoError};
+use rustls::CertificateError;
 
 const CHECK_TLS: &str = "check `mysql_sslmode` (required by default), `mysql_sslrootcert` and `mysql_host`";
 
@@ -18,6 +19,17 @@ pub(super) fn of_client(error: ClientError) -> Error {
         ClientError::Driver(DriverError::ConnectionClosed) => Error::unavailable("MySQL: the connection is closed"),
         other => Error::invalid(format!("MySQL: {other}")),
     }
+}
+
+/// Whether a trusted authority signed the server's certificate, but for another host.
+pub(super) fn is_other_host(error: &ClientError) -> bool {
+    let ClientError::Io(IoError::Io(cause)) = error else { return false };
+    matches!(
+        cause.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()),
+        Some(rustls::Error::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
+        ))
+    )
 }
 
 fn of_io(cause: &io::Error) -> Error {
@@ -39,6 +51,8 @@ fn of_code(code: u16, message: &str) -> Error {
         // Locks, concurrent DDL, kills and time limits.
         1205 | 1213 | 1317 | 1412 | 1615 | 1927 | 1969 | 3024 | 3169 => (ErrorKind::Unavailable, ""),
         1235 | 1251 => (ErrorKind::Unsupported, ""),
+        // The binary log cannot be sent from the position on.
+        1236 => (ErrorKind::Corrupt, ""),
         1690 => (ErrorKind::OutOfRange, ""),
         1045 | 1698 => (ErrorKind::Invalid, "; check `mysql_user` and `mysql_pass`"),
         1046 => (ErrorKind::Invalid, "; set `mysql_db`, or write `mysql:database.table`"),

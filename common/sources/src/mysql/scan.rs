@@ -15,9 +15,9 @@ use mysql_async::{BinaryProtocol, QueryResult, Value, prelude::Queryable};
 
 use super::{
     column::ColumnBuilder,
-    connection::{Connection, within},
+    connection::{Connection, Server, within},
 };
-use crate::Batches;
+use crate::{Batches, unsupported::UnsupportedValues};
 
 /// A batch ends early once its texts and blobs take this many bytes.
 const BATCH_BYTES: usize = 8 << 20;
@@ -25,11 +25,25 @@ const BATCH_BYTES: usize = 8 << 20;
 const ROW_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    let options = ConnectOptions::resolve(remote)?;
-    let mut connection = Box::pin(Connection::open(&options)).await?;
+    let connection = Box::pin(Connection::open(&Server::resolve(remote)?)).await?;
+    run(connection, remote, split, schema, batch_rows).await
+}
+
+pub(super) async fn run(
+    mut connection: Connection,
+    remote: &Remote,
+    split: Bytes,
+    schema: SchemaRef,
+    batch_rows: usize,
+) -> Result<Batches> {
+    let (options, unsupported) = (ConnectOptions::resolve(remote)?, UnsupportedValues::of(remote));
     // The result is only a handle: its rows stay pending on the connection.
     within(ROW_TIMEOUT, connection.conn()?.exec_iter(split.to_vec(), ())).await?;
-    let columns = schema.fields().iter().map(|field| ColumnBuilder::new(field.clone(), options.zero_dates)).collect();
+    let columns = schema
+        .fields()
+        .iter()
+        .map(|field| ColumnBuilder::new(field.clone(), options.zero_dates).with(unsupported.clone()))
+        .collect();
     let reader = Reader { connection: Some(connection), schema, columns, batch_rows: batch_rows.max(1) };
     let batches = stream::try_unfold(reader, |mut reader| async move {
         let batch = reader.next_batch().await?;

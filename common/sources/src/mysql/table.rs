@@ -3,7 +3,8 @@ use std::ops::RangeInclusive;
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, mysql::ConnectOptions},
+    plan::source_scan::provider::Aggregation,
+    source::remote::Remote,
 };
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -12,7 +13,7 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 
 use super::{
     catalog::{Description, describe, indexes},
-    connection::{Connection, text_at},
+    connection::{Connection, Server, text_at},
     dialect::MysqlDialect,
     quote,
     types::MysqlType,
@@ -25,7 +26,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct MysqlTable {
-    options: ConnectOptions,
+    options: Server,
     description: Description,
     schema: SchemaRef,
     /// `None` unless the user has asked for parallel reads and the table has rows.
@@ -41,7 +42,7 @@ struct Keys {
 
 impl MysqlTable {
     pub(super) async fn open(remote: &Remote) -> Result<Self> {
-        let options = ConnectOptions::resolve(remote)?;
+        let options = Server::resolve(remote)?;
         let mut connection = Box::pin(Connection::open(&options)).await?;
         let description = describe(&mut connection, remote).await?;
         let keys = if options.parallel_reads > 1 { Keys::read(&mut connection, &description).await? } else { None };
@@ -94,6 +95,10 @@ impl SourceTable for MysqlTable {
     fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
         let dialect = self.dialect();
         Translator { dialect: &dialect, schema: &self.schema }.pushdown(filter)
+    }
+
+    fn aggregate(&self, aggregation: &Aggregation) -> Option<Bytes> {
+        super::aggregate::query(&self.dialect(), &self.description.name, &self.schema, aggregation).map(Bytes::from)
     }
 
     async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {

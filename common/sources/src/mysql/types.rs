@@ -1,4 +1,5 @@
 //! The MySQL types that can be read, their Arrow types, and the expressions that read them.
+use ancho_common::source::remote::{Remote, mapping::reads_unsupported_as_text};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 
 use super::quote;
@@ -20,6 +21,8 @@ pub(super) enum MysqlType {
     /// `ENUM`, `SET`, MySQL's `JSON`, MariaDB's `UUID` and `INET6`: sent as text, but with comparisons of their own.
     Label(Charset),
     Binary,
+    /// Another type, such as a geometry or a vector: its stored bytes in hexadecimal.
+    Hex,
     Date,
     Time,
     /// With this many decimal places of seconds.
@@ -82,6 +85,11 @@ impl MysqlType {
         })
     }
 
+    /// What the types that are not supported are read as.
+    pub(super) fn fallback(remote: &Remote) -> Option<Self> {
+        reads_unsupported_as_text(remote).then_some(Self::Hex)
+    }
+
     pub(super) fn data_type(&self) -> DataType {
         match self {
             Self::Integer(data_type) => data_type.clone(),
@@ -93,7 +101,7 @@ impl MysqlType {
                 DataType::Decimal128(*precision, scale.cast_signed())
             }
             Self::Decimal { precision, scale } => DataType::Decimal256(*precision, scale.cast_signed()),
-            Self::Text(_) | Self::Label(_) => DataType::Utf8,
+            Self::Text(_) | Self::Label(_) | Self::Hex => DataType::Utf8,
             Self::Binary => DataType::Binary,
             Self::Date => DataType::Date32,
             Self::Time => DataType::Time64(TimeUnit::Microsecond),
@@ -114,6 +122,7 @@ impl MysqlType {
                  CHAR_LENGTH(REPLACE(CONVERT({name} USING utf8mb4), '?', '')), X'FF', {})",
                 quote::utf8_bytes(&name)
             ),
+            Self::Hex => format!("HEX({name})"),
             _ => name,
         }
     }

@@ -37,6 +37,7 @@ const FORMATS: &[(&str, &[&str])] = &[
         &[
             "common/core/src/store/cold_tier",
             "common/core/src/runtime/disk.rs",
+            "common/core/src/runtime/usage.rs",
             "scheduler/control/src/placement/failover.rs",
             "common/core/src/store/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
@@ -61,7 +62,17 @@ const FORMATS: &[(&str, &[&str])] = &[
             "scheduler/src/authentication",
         ],
     ),
-    ("source_positions", &["scheduler/src/datasets", "common/sources/src/debezium/position.rs"]),
+    (
+        "source_positions",
+        &[
+            "scheduler/src/datasets",
+            "common/sources/src/debezium/position.rs",
+            "common/sources/src/dynamodb/shards.rs",
+            "common/sources/src/mysql/binlog/position.rs",
+            "common/sources/src/mongo/stream/position.rs",
+            "common/sources/src/debezium/pushed.rs",
+        ],
+    ),
 ];
 
 /// The types that derive `Serialize` or `Message` and the constants that number a format, without comments and visibility.

@@ -1,4 +1,5 @@
 //! A string literal that meets a boolean is a boolean, as in `flag = 'true'` or `flag IN ('t', 'no')`.
+//! A `TINYINT`, which is MySQL's `BOOLEAN`, is a condition that holds unless it is 0, and compares with `true` as with 1.
 //!
 //! DataFusion refuses such operands while it plans, and offers a hook only for binary operators. So [`mark`] makes each other
 //! form the operand of an operator, which the hook takes away again. The literals of [`array_strings`] are found in the
@@ -15,10 +16,11 @@ use datafusion::{
     common::DFSchema,
     error::Result,
     logical_expr::{
-        Expr as Planned, ExprSchemable, lit,
+        Expr as Planned, ExprSchemable, cast, lit,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
         sqlparser::ast::{
-            BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, Value, VisitorMut,
+            BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, Select, UnaryOperator, Value,
+            VisitorMut,
         },
     },
 };
@@ -27,6 +29,7 @@ use super::array_strings;
 use crate::syntax::function_name;
 
 const MARK: &str = "__ancho_booleans";
+const CONDITION: &str = "__ancho_condition";
 /// Functions whose arguments have one type.
 const CHOICES: [&str; 7] = ["array_cat", "coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
 
@@ -59,14 +62,41 @@ impl VisitorMut for Marker {
         ControlFlow::Continue(())
     }
 
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        select.selection.iter_mut().chain(&mut select.having).for_each(mark_condition);
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if self.queries > 0 && has_candidate(expr) {
-            let left = Box::new(std::mem::replace(expr, Expr::value(Value::Null)));
-            let right = Box::new(Expr::value(Value::Null));
-            *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(MARK.to_owned()), right };
+        match expr {
+            _ if self.queries == 0 => return ControlFlow::Continue(()),
+            Expr::UnaryOp { op: UnaryOperator::Not, expr: operand }
+            | Expr::IsTrue(operand)
+            | Expr::IsNotTrue(operand)
+            | Expr::IsFalse(operand)
+            | Expr::IsNotFalse(operand) => mark_condition(operand),
+            Expr::Function(call) => call.filter.as_deref_mut().into_iter().for_each(mark_condition),
+            _ => {}
+        }
+        if has_candidate(expr) {
+            wrap(expr, MARK);
         }
         ControlFlow::Continue(())
     }
+}
+
+fn mark_condition(expr: &mut Expr) {
+    match expr {
+        Expr::Nested(inner) => mark_condition(inner),
+        Expr::Identifier(_) | Expr::CompoundIdentifier(_) => wrap(expr, CONDITION),
+        _ => {}
+    }
+}
+
+fn wrap(expr: &mut Expr, mark: &str) {
+    let left = Box::new(std::mem::replace(expr, Expr::value(Value::Null)));
+    let right = Box::new(Expr::value(Value::Null));
+    *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(mark.to_owned()), right };
 }
 
 fn has_candidate(expr: &Expr) -> bool {
@@ -110,13 +140,36 @@ impl ExprPlanner for Booleans {
                 adapt(&mut raw.left, schema)?;
                 return Ok(PlannerResult::Planned(raw.left));
             }
-            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship | And | Or => {
+            Custom(name) if name == CONDITION => return Ok(PlannerResult::Planned(condition(raw.left, schema))),
+            And | Or => {
+                raw.left = condition(raw.left, schema);
+                raw.right = condition(raw.right, schema);
+                unify(vec![&mut raw.left, &mut raw.right], schema)?;
+            }
+            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => {
+                raw.left = compared_with(raw.left, &raw.right, schema);
+                raw.right = compared_with(raw.right, &raw.left, schema);
                 unify(vec![&mut raw.left, &mut raw.right], schema)?;
             }
             _ => {}
         }
         Ok(PlannerResult::Original(raw))
     }
+}
+
+/// Only columns are looked at: the type of each operand of a long chain would take quadratic time.
+fn is_tinyint(expr: &Planned, schema: &DFSchema) -> bool {
+    matches!(expr, Planned::Column(_) | Planned::OuterReferenceColumn(..))
+        && matches!(expr.get_type(schema), Ok(DataType::Int8 | DataType::UInt8))
+}
+
+fn condition(expr: Planned, schema: &DFSchema) -> Planned {
+    if is_tinyint(&expr, schema) { expr.not_eq(lit(0_i8)) } else { expr }
+}
+
+fn compared_with(expr: Planned, other: &Planned, schema: &DFSchema) -> Planned {
+    let is_number = is_tinyint(other, schema) && matches!(expr.get_type(schema), Ok(DataType::Boolean));
+    if is_number { cast(expr, DataType::Int8) } else { expr }
 }
 
 fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {

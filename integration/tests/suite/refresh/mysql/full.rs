@@ -49,6 +49,13 @@ fn datasets_are_loaded_appended_and_queried_at_the_source() {
 
         appends_follow_soft_deletes(&client, &mysql).await?;
 
+        let followed =
+            client.try_apply(&spec(&mysql, "followed", "events", "acceleration: {refresh_mode: changes}")).await?;
+        ensure!(
+            followed[0].detail.as_ref().is_some_and(|why| why.contains("MariaDB") && why.contains("debezium:")),
+            "{followed:?}"
+        );
+
         let direct = spec(&mysql, "direct", "test.events", "acceleration: {enabled: false}");
         let reply = String::from_utf8(client.action("ancho.apply", direct).await?.to_vec())?;
         ensure!(reply.contains("`status`") && reply.contains("the source ignores case"), "{reply}");

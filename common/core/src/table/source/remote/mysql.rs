@@ -70,7 +70,7 @@ impl ConnectOptions {
     /// # Errors
     /// A variable is not set, or has a bad value. The value is not quoted.
     pub fn resolve(remote: &Remote) -> Result<Self> {
-        Self::resolve_with(remote, &|name| std::env::var(name).ok())
+        Self::resolve_with(remote, &crate::table::source::secret::lookup)
     }
 
     fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
@@ -124,7 +124,7 @@ impl ConnectOptions {
             (PASSWORD, _) => self.password = unless_empty(),
             ("mysql_sslmode", "disabled") => self.ssl_mode = SslMode::Disabled,
             ("mysql_sslmode", "preferred") => self.ssl_mode = SslMode::Preferred,
-            // The driver cannot verify the authority without the host name.
+            // `is_verify_ca` tells them apart.
             ("mysql_sslmode", "required" | "verify_ca" | "verify_identity") => self.ssl_mode = SslMode::Required,
             ("mysql_sslmode", _) => {
                 return Err("the SSL mode must be disabled, preferred, required, verify_ca or verify_identity".into());
@@ -149,6 +149,36 @@ impl fmt::Debug for ConnectOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectOptions").field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
     }
+}
+
+/// Whether the SSL mode is `verify_ca`, for which the released [`SslMode`] has no variant.
+///
+/// # Errors
+/// A variable is not set.
+#[doc(hidden)]
+pub fn is_verify_ca(remote: &Remote) -> Result<bool> {
+    let param = |key: &str| remote.params.get(key).map(Secret::resolve).transpose();
+    let in_url = param(CONNECTION_STRING)?.and_then(|text| url_settings(&text).ok()).unwrap_or_default();
+    let in_url = in_url.into_iter().rfind(|(key, _)| *key == "mysql_sslmode").map(|(_, mode)| mode);
+    Ok(param("mysql_sslmode")?.or(in_url).is_some_and(|mode| mode.eq_ignore_ascii_case("verify_ca")))
+}
+
+pub(super) fn needs_version_3(remote: &Remote, refresh_mode: &str) -> bool {
+    refresh_mode == "changes" || remote.params.keys().any(|key| tunes_replication(key))
+}
+
+fn tunes_replication(key: &str) -> bool {
+    matches!(
+        key.strip_prefix("mysql_replication_"),
+        Some(
+            "server_id"
+                | "initial_snapshot"
+                | "checkpoint_interval"
+                | "bootstrap_batch_size"
+                | "invalid_checkpoint_behavior"
+                | "ready_lag"
+        )
+    )
 }
 
 /// The keys of `params` that a connection string sets. No error quotes the string, which holds a password.
@@ -207,10 +237,11 @@ pub fn table_name(remote: &Remote) -> Result<(Option<String>, String)> {
     if quote.is_some() || part.is_empty() { Err(malformed()) } else { Ok((database, part)) }
 }
 
-/// Whether `key` tunes a connection pool, which Ancho does not keep. It is accepted with a warning.
+/// Whether `key` tunes a connection pool or replication in a way that Ancho does not need. It is accepted with a warning.
 #[must_use]
 pub fn is_ignored(key: &str) -> bool {
     matches!(key, "mysql_pool_min" | "mysql_pool_max" | "connection_pool_size" | "connection_pool_min_idle")
+        || tunes_replication(key)
 }
 
 /// What is wrong with the declaration.

@@ -1,0 +1,280 @@
+//! Turns the events of the log into the transactions of the followed tables. It does no I/O.
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    mem,
+};
+
+use ancho_common::error::{Error, Result};
+use mysql_async::binlog::events::{Event as LogEvent, EventData, RowsEventData};
+
+use super::{
+    follower::{End, Table},
+    gtid::GtidSet,
+    images::{self, Logged},
+    position::BinlogToken,
+    statement::{Name, Statement},
+};
+use crate::changes::Event;
+
+/// The most that is kept of all prepared XA transactions. The commit of one that was not kept makes all tables outdated.
+const XA_BYTES: usize = 64 << 20;
+
+#[derive(Default)]
+pub(super) struct Decoder {
+    ignores_case: bool,
+    pub(super) tables: BTreeMap<usize, Table>,
+    /// The whole transactions before this point.
+    executed: GtidSet,
+    /// Those of them that prepare XA transactions which are still open.
+    undecided: GtidSet,
+    /// The open transaction; empty between two.
+    gtid: GtidSet,
+    /// It lasts until a commit, instead of being one statement.
+    has_begun: bool,
+    time_ms: Option<i64>,
+    /// The watched tables that it has named, by their numbers.
+    maps: HashMap<u64, (Name, Vec<Logged>)>,
+    involved: BTreeSet<usize>,
+    preparing: Option<Xa>,
+    prepared: Vec<Xa>,
+    /// The last events of the tables that have ended.
+    ended: Vec<(usize, Result<Vec<Event>>)>,
+}
+
+/// The rows of an XA transaction are logged when it is prepared, and its outcome under a later GTID.
+struct Xa {
+    xid: String,
+    gtid: GtidSet,
+    /// `None` if there are too many.
+    events: Option<Vec<LogEvent>>,
+    bytes: usize,
+}
+
+impl Decoder {
+    pub(super) fn new(ignores_case: bool) -> Self {
+        Self { ignores_case, ..Self::default() }
+    }
+
+    /// Begins at the oldest of the tables' positions. Returns the transactions that need not be sent.
+    pub(super) fn start(&mut self) -> GtidSet {
+        let executed = self.tables.values().map(|table| table.token.executed.clone());
+        self.executed = executed.reduce(|common, next| common.without(&common.without(&next))).unwrap_or_default();
+        self.tables.values().fold(self.executed.clone(), |known, table| known.without(&table.token.prepared))
+    }
+
+    pub(super) fn executed(&self) -> &GtidSet {
+        &self.executed
+    }
+
+    /// Whether a table at this position may need what has been read already.
+    pub(super) fn is_past(&self, token: &BinlogToken) -> bool {
+        !(token.executed.contains(&self.executed) && token.executed.contains(&self.gtid) && token.prepared.is_empty())
+    }
+
+    /// The events since the last call. With `idle`, tables without changes are told how far the log has come.
+    pub(super) fn take(&mut self, idle: bool) -> Vec<(usize, Result<Vec<Event>>)> {
+        self.each(|table| Ok(table.flush()?));
+        let mut taken = mem::take(&mut self.ended);
+        for (id, table) in &mut self.tables {
+            if idle {
+                table.advance(&self.executed, &self.undecided);
+            }
+            if !table.events.is_empty() {
+                taken.push((*id, Ok(mem::take(&mut table.events))));
+            }
+        }
+        taken
+    }
+
+    pub(super) fn push(&mut self, event: &LogEvent) -> Result<()> {
+        let Some(data) = event.read_data().map_err(|error| unusable(&format!("a malformed event: {error}")))? else {
+            return Ok(());
+        };
+        match data {
+            EventData::GtidEvent(_) if !self.gtid.is_empty() => return Err(unusable("a transaction without an end")),
+            EventData::AnonymousGtidEvent(_) => return Err(unusable("a transaction without a GTID")),
+            EventData::IncidentEvent(_) => return Err(unusable("a gap, since the server could not write a change")),
+            EventData::GtidEvent(start) => {
+                self.gtid = GtidSet::of(&start);
+                self.time_ms = i64::try_from(start.immediate_commit_timestamp() / 1000).ok().filter(|ms| *ms > 0);
+            }
+            EventData::XaPrepareLogEvent(body) => {
+                let (xa, is_one_phase) =
+                    (self.preparing.take().filter(|xa| xa.events.is_some()), body.first() == Some(&1));
+                if is_one_phase {
+                    self.replay(xa)?;
+                } else {
+                    self.prepared.extend(xa);
+                }
+                self.commit();
+            }
+            _ if self.preparing.is_some() => self.keep(event),
+            EventData::XidEvent(_) => self.commit(),
+            EventData::QueryEvent(query) => self.statement(Statement::parse(&query.query(), &query.schema()))?,
+            EventData::ExecuteLoadQueryEvent(load) => {
+                self.statement(Statement::parse(&load.query(), &load.schema()))?
+            }
+            EventData::TableMapEvent(map) => {
+                let name = Name { database: map.database_name().into_owned(), table: map.table_name().into_owned() };
+                let name = name.folded(self.ignores_case);
+                if self.involve(|watched| *watched == name) {
+                    self.maps.insert(map.table_id(), (name, images::columns(&map).unwrap_or_default()));
+                }
+            }
+            EventData::RowsEvent(rows) => self.rows(&rows),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn rows(&mut self, event: &RowsEventData<'_>) {
+        let maps = mem::take(&mut self.maps);
+        if let Some((name, logged)) = maps.get(&event.table_id()) {
+            match images::changes(event, logged) {
+                Some(changes) => self.each(|table| {
+                    let is_watched = table.watched().any(|watched| watched == name);
+                    changes.iter().take_while(|_| is_watched).try_for_each(|change| table.apply(name, logged, change))
+                }),
+                None => self.outdate("the log has rows that cannot be read", |watched| watched == name),
+            }
+        }
+        self.maps = maps;
+    }
+
+    fn statement(&mut self, statement: Statement) -> Result<()> {
+        let ignores_case = self.ignores_case;
+        let is_in = |name: &Name, database: &str| name.database.to_lowercase() == database.to_lowercase();
+        match statement {
+            Statement::Harmless => {}
+            Statement::Begin => self.has_begun = true,
+            Statement::Commit => self.has_begun = false,
+            Statement::Rollback { ends } => {
+                self.has_begun = !ends;
+                self.each(|table| match table.is_touched {
+                    true => Err(End::Outdated(
+                        "a transaction that wrote a table outside of InnoDB was rolled back".to_owned(),
+                    )),
+                    false => Ok(()),
+                });
+            }
+            Statement::XaStart(xid) => {
+                self.has_begun = true;
+                self.preparing = Some(Xa { xid, gtid: self.gtid.clone(), events: Some(Vec::new()), bytes: 0 });
+            }
+            Statement::XaEnd { xid, commits } => {
+                let xa = self.prepared.iter().position(|xa| xa.xid == xid).map(|at| self.prepared.swap_remove(at));
+                if commits {
+                    self.replay(xa)?;
+                }
+            }
+            Statement::Truncate(name) => {
+                let name = name.folded(ignores_case);
+                self.involve(|watched| *watched == name);
+                self.each(|table| {
+                    if table.definition.name == name {
+                        table.truncate();
+                    }
+                    Ok(())
+                });
+            }
+            Statement::AddColumns(name, columns) => {
+                let name = name.folded(ignores_case);
+                self.involve(|watched| *watched == name);
+                let moves_columns = columns.iter().any(|(_, after)| after.is_some());
+                self.each(|table| match table.definition.name == name {
+                    true => columns.iter().try_for_each(|(column, after)| table.add_column(column, after.as_deref())),
+                    false if moves_columns && table.watched().any(|parent| *parent == name) => {
+                        Err(End::Outdated(format!("{name} was altered")))
+                    }
+                    false => Ok(()),
+                });
+            }
+            Statement::Redefine(names) => {
+                for name in names.into_iter().map(|name| name.folded(ignores_case)) {
+                    self.outdate(&format!("{name} was altered, renamed or dropped"), |watched| *watched == name);
+                }
+            }
+            Statement::DropDatabase(database) => {
+                self.outdate("its database was dropped", |name| is_in(name, &database))
+            }
+            Statement::Unknown(databases) => self
+                .outdate("the log has a statement without its rows; every session needs binlog_format = ROW", |name| {
+                    databases.iter().any(|database| is_in(name, database))
+                }),
+        }
+        if !self.has_begun {
+            self.commit();
+        }
+        Ok(())
+    }
+
+    fn keep(&mut self, event: &LogEvent) {
+        let Some(xa) = &mut self.preparing else { return };
+        xa.bytes += size_of::<LogEvent>() + event.data().len();
+        let fits = self.prepared.iter().map(|other| other.bytes).sum::<usize>() + xa.bytes <= XA_BYTES;
+        match &mut xa.events {
+            Some(events) if fits => events.push(event.clone()),
+            events => *events = None,
+        }
+    }
+
+    fn replay(&mut self, xa: Option<Xa>) -> Result<()> {
+        self.has_begun = true;
+        match xa.and_then(|xa| xa.events) {
+            Some(events) => events.iter().try_for_each(|event| self.push(event))?,
+            None => self
+                .outdate("an XA transaction has committed that is very large, or was prepared before the copy", |_| {
+                    true
+                }),
+        }
+        self.has_begun = false;
+        Ok(())
+    }
+
+    fn commit(&mut self) {
+        let (mut executed, mut undecided, time_ms) = (mem::take(&mut self.executed), GtidSet::default(), self.time_ms);
+        executed.add(&self.gtid);
+        self.prepared.iter().for_each(|xa| undecided.add(&xa.gtid));
+        self.each(|table| Ok(table.commit(&executed, &undecided, time_ms)?));
+        (self.executed, self.undecided, self.gtid, self.has_begun) = (executed, undecided, GtidSet::default(), false);
+        self.maps.clear();
+        self.involved.clear();
+    }
+
+    /// Adds the tables that watch one of these names, and do not have the open transaction yet. Says whether there are any.
+    fn involve(&mut self, is_affected: impl Fn(&Name) -> bool) -> bool {
+        let mut found = false;
+        for (id, table) in &mut self.tables {
+            if table.watched().any(&is_affected) && !table.token.executed.contains(&self.gtid) {
+                // The others must be able to commit what came before, however long this transaction is.
+                table.advance(&self.executed, &self.undecided);
+                self.involved.insert(*id);
+                found = true;
+            }
+        }
+        found
+    }
+
+    fn outdate(&mut self, cause: &str, is_affected: impl Fn(&Name) -> bool) {
+        self.involve(&is_affected);
+        self.each(
+            |table| if table.watched().any(&is_affected) { Err(End::Outdated(cause.to_owned())) } else { Ok(()) },
+        );
+    }
+
+    /// Visits the involved tables, and ends those for which that fails.
+    fn each(&mut self, mut visit: impl FnMut(&mut Table) -> Result<(), End>) {
+        for id in &self.involved {
+            let Some(Err(end)) = self.tables.get_mut(id).map(&mut visit) else { continue };
+            self.ended.extend(self.tables.remove(id).map(|table| (*id, Ok(table.events))));
+            self.ended.push(match end {
+                End::Outdated(detail) => (*id, Ok(vec![Event::SchemaChanged { detail }])),
+                End::Failed(error) => (*id, Err(error)),
+            });
+        }
+    }
+}
+
+fn unusable(what: &str) -> Error {
+    Error::corrupt(format!("the binary log has {what}"))
+}

@@ -1,0 +1,151 @@
+//! What decoding a table's rows needs from the catalog: by default the log has no names of columns, and no labels.
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{
+        Remote,
+        mysql::{ConnectOptions, table_name},
+    },
+};
+use mysql_async::Row;
+
+use super::{
+    cascades::{Parent, parents},
+    charset::Encoding,
+    server::Settings,
+    statement::Name,
+};
+use crate::mysql::{
+    connection::{Connection, text_at},
+    quote,
+    types::MysqlType,
+};
+
+pub(super) struct Definition {
+    pub(super) name: Name,
+    /// All of them, in the order of the log.
+    pub(super) columns: Vec<Column>,
+    pub(super) parents: Vec<Parent>,
+}
+
+pub(super) struct Column {
+    pub(super) name: String,
+    /// `None` if it is not supported.
+    pub(super) mysql_type: Option<MysqlType>,
+    pub(super) encoding: Option<Encoding>,
+    /// Of an `ENUM` or `SET`, as a scan reads them.
+    pub(super) labels: Vec<Vec<u8>>,
+    /// Whether adding it as it is now leaves NULL in the existing rows.
+    pub(super) starts_null: bool,
+    /// Of the columns up to this one.
+    pub(super) hash: u32,
+}
+
+pub(super) fn name_of(remote: &Remote) -> Result<Name> {
+    let (database, table) = table_name(remote)?;
+    let database = database.or(ConnectOptions::resolve(remote)?.database);
+    Ok(Name {
+        database: database.ok_or_else(|| Error::invalid("set `mysql_db`, or write `mysql:database.table`"))?,
+        table,
+    })
+}
+
+impl Definition {
+    pub(super) async fn read(connection: &mut Connection, settings: &Settings, remote: &Remote) -> Result<Self> {
+        let name = name_of(remote)?.folded(settings.ignores_case());
+        // This fails for a user who sees only some columns, and thus would not know their places.
+        let created = connection.rows(format!("SHOW CREATE TABLE {name}")).await?;
+        let created = created.first().and_then(|row| row.get_opt::<Vec<u8>, usize>(1)?.ok()).unwrap_or_default();
+        let created = String::from_utf8_lossy(&created);
+        if !created.lines().any(|line| line.starts_with(')') && line.contains(" ENGINE=InnoDB")) {
+            return Err(Error::unsupported(format!(
+                "`refresh_mode: changes` needs an InnoDB table, and {name} is none; use `full`"
+            )));
+        }
+        let mut columns: Vec<Column> = Vec::new();
+        for row in connection.rows(format!("SHOW FULL COLUMNS FROM {name}")).await? {
+            let hash = columns.last().map_or(0, |last| last.hash);
+            let column = Column::read(connection, &name, &row, hash).await?;
+            columns.push(Column { mysql_type: column.mysql_type.or_else(|| MysqlType::fallback(remote)), ..column });
+        }
+        let has_parents = !settings.logs_cascades() && created.contains("FOREIGN KEY");
+        let mut parents = if has_parents { parents(connection, &name).await? } else { Vec::new() };
+        for parent in &mut parents {
+            parent.name = parent.name.clone().folded(settings.ignores_case());
+        }
+        Ok(Self { name, columns, parents })
+    }
+
+    pub(super) fn hash(&self) -> u32 {
+        self.columns.last().map_or(0, |last| last.hash)
+    }
+
+    /// Whether it is the definition with this hash, and further columns that are NULL in the rows of that one.
+    pub(super) fn extends(&self, hash: u32) -> bool {
+        let last = self.columns.iter().position(|column| column.hash == hash);
+        self.hash() != hash && last.is_some_and(|last| self.columns[last + 1..].iter().all(|column| column.starts_null))
+    }
+}
+
+impl Column {
+    async fn read(connection: &mut Connection, table: &Name, row: &Row, hash: u32) -> Result<Self> {
+        let (name, declared) = (text_at(row, 0).unwrap_or_default(), text_at(row, 1).unwrap_or_default());
+        let collation = text_at(row, 2);
+        let mysql_type = MysqlType::parse(declared, collation);
+        let mut labels = labels(declared);
+        // The catalog shows emoji as `?`, and garbles bytes. A recursive query converts numbers to its column's type.
+        if let Some(mysql_type) =
+            mysql_type.as_ref().filter(|_| !labels.is_empty() && (declared.contains('?') || collation.is_none()))
+        {
+            let (column, count) = (quote::identifier(name), labels.len());
+            let number = if declared.starts_with("set") { "1 << n" } else { "n + 1" };
+            let sql = format!(
+                "WITH RECURSIVE labels (n, label) AS (SELECT 0, t.{column} FROM (SELECT 1) one LEFT JOIN {table} t ON FALSE \
+                 UNION ALL SELECT n + 1, {number} FROM labels WHERE n < {count}) \
+                 SELECT /*+ SET_VAR(cte_max_recursion_depth = 70000) */ {} FROM labels WHERE n > 0 ORDER BY n",
+                mysql_type.select("label")
+            );
+            let rows = connection.rows(sql).await?;
+            labels = rows.iter().map_while(|row| row.get_opt::<Vec<u8>, usize>(0)?.ok()).collect();
+        }
+        let is_text = matches!(mysql_type, Some(MysqlType::Text(_)));
+        Ok(Self {
+            name: name.to_owned(),
+            encoding: Encoding::of(connection, collation.filter(|_| is_text)).await?,
+            mysql_type,
+            labels,
+            starts_null: text_at(row, 3) == Some("YES")
+                && text_at(row, 5).is_none()
+                && text_at(row, 6).is_none_or(str::is_empty),
+            hash: extend_hash(hash, name, declared, collation),
+        })
+    }
+}
+
+/// Positions store it, so it must not change.
+pub(super) fn extend_hash(hash: u32, name: &str, declared: &str, collation: Option<&str>) -> u32 {
+    let mut hasher = crc32fast::Hasher::new_with_initial(hash);
+    hasher.update(format!("{name}\0{declared}\0{}\0", collation.unwrap_or_default()).as_bytes());
+    hasher.finalize()
+}
+
+/// The strings in a type such as `enum('a','b''s')`.
+fn labels(declared: &str) -> Vec<Vec<u8>> {
+    let (mut labels, mut bytes) = (Vec::new(), declared.bytes().peekable());
+    while bytes.any(|byte| byte == b'\'') {
+        let mut label = Vec::new();
+        while let Some(byte) = bytes.next() {
+            label.push(match byte {
+                b'\'' if bytes.next_if_eq(&b'\'').is_none() => break,
+                b'\\' => match bytes.next() {
+                    Some(b'0') => 0,
+                    Some(b'n') => b'\n',
+                    Some(b'r') => b'\r',
+                    other => other.unwrap_or(byte),
+                },
+                _ => byte,
+            });
+        }
+        labels.push(label);
+    }
+    labels
+}

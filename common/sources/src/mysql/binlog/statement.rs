@@ -1,0 +1,224 @@
+//! What a statement of the log means for followed tables. What is not known to be harmless makes them outdated.
+//!
+//! A parser would refuse much that the server takes, so this looks only at keywords and names.
+use std::fmt;
+
+use crate::mysql::quote;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Name {
+    pub(super) database: String,
+    pub(super) table: String,
+}
+
+impl Name {
+    pub(super) fn folded(self, ignores_case: bool) -> Self {
+        if ignores_case {
+            Self { database: self.database.to_lowercase(), table: self.table.to_lowercase() }
+        } else {
+            self
+        }
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", quote::identifier(&self.database), quote::identifier(&self.table))
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Statement {
+    Begin,
+    Commit,
+    /// It is logged only if a table without transactions was written.
+    Rollback {
+        ends: bool,
+    },
+    /// With the transaction's ID, which the server always spells alike.
+    XaStart(String),
+    XaEnd {
+        xid: String,
+        commits: bool,
+    },
+    Harmless,
+    Truncate(Name),
+    /// Columns that are NULL in the existing rows, each with its `AFTER`.
+    AddColumns(Name, Vec<(String, Option<String>)>),
+    Redefine(Vec<Name>),
+    DropDatabase(String),
+    /// It may write to any table of these databases, through views, triggers and functions.
+    Unknown(Vec<String>),
+}
+
+/// A keyword, a name, a symbol, or a string without its text.
+struct Token {
+    /// In lower case; empty if it is quoted.
+    keyword: String,
+    text: String,
+}
+
+impl Statement {
+    /// `database` is the session's default.
+    pub(super) fn parse(sql: &str, database: &str) -> Self {
+        let tokens = tokens(sql);
+        Self::known(sql, &tokens, database).unwrap_or_else(|| {
+            let qualifiers = tokens.windows(2).filter(|pair| pair[1].keyword == ".").map(|pair| pair[0].text.clone());
+            Self::Unknown(qualifiers.chain([database.to_owned()]).collect())
+        })
+    }
+
+    fn known(sql: &str, tokens: &[Token], database: &str) -> Option<Self> {
+        let words = keywords(tokens);
+        let xid = || sql.splitn(3, ' ').nth(2).map(str::to_owned);
+        let names_after = |marks: &[&str]| {
+            let starts = (1..words.len()).filter(|at| marks.contains(&words[at - 1]));
+            starts.map(|at| Some(name(&tokens[at..], database)?.0)).collect::<Option<Vec<Name>>>()
+        };
+        Some(match words[..] {
+            ["begin"] | ["create", "table", .., "start", "transaction"] => Self::Begin,
+            ["commit"] => Self::Commit,
+            ["rollback", ..] => Self::Rollback { ends: words.len() == 1 },
+            ["xa", "start", ..] => Self::XaStart(xid()?),
+            ["xa", verb @ ("commit" | "rollback"), ..] => Self::XaEnd { xid: xid()?, commits: verb == "commit" },
+            ["truncate", next, ..] => Self::Truncate(name(&tokens[1 + usize::from(next == "table")..], database)?.0),
+            ["alter", "table", ..] => {
+                let (table, clauses) = name(&tokens[2..], database)?;
+                match added_columns(clauses) {
+                    Some(columns) if columns.is_empty() => Self::Harmless,
+                    Some(columns) => Self::AddColumns(table, columns),
+                    // `EXCHANGE PARTITION` names a second table.
+                    None => Self::Redefine(names_after(&["table"])?),
+                }
+            }
+            ["drop" | "rename" | "repair", "table" | "tables", ..] => {
+                Self::Redefine(names_after(&["table", "tables", "exists", ",", "to"])?)
+            }
+            ["drop", "index", _, ..] if tokens[2].text.eq_ignore_ascii_case("primary") => {
+                Self::Redefine(names_after(&["on"])?)
+            }
+            ["drop", "database" | "schema", next, ..] => {
+                Self::DropDatabase(name(tokens.get(if next == "if" { 4 } else { 2 }..)?, "")?.0.table)
+            }
+            [
+                "create" | "alter" | "drop" | "rename" | "grant" | "revoke" | "set" | "flush" | "analyze" | "optimize",
+                ..,
+            ]
+            | ["savepoint" | "release" | "xa" | "install" | "uninstall", ..]
+            | [] => Self::Harmless,
+            _ => return None,
+        })
+    }
+}
+
+fn keywords(tokens: &[Token]) -> Vec<&str> {
+    tokens.iter().map(|token| token.keyword.as_str()).collect()
+}
+
+/// The table that the tokens start with, and the rest. `None` also if the client did not write it in UTF-8.
+fn name<'a>(tokens: &'a [Token], default: &str) -> Option<(Name, &'a [Token])> {
+    let (database, table, rest) = match tokens {
+        [database, dot, table, rest @ ..] if dot.keyword == "." => (database.text.as_str(), table, rest),
+        [table, rest @ ..] => (default, table, rest),
+        [] => return None,
+    };
+    let name = Name { database: database.to_owned(), table: table.text.clone() };
+    (!name.table.contains(char::REPLACEMENT_CHARACTER)).then_some((name, rest))
+}
+
+/// `None` if the clauses of an `ALTER TABLE` may change rows, columns or the key in another way.
+fn added_columns(clauses: &[Token]) -> Option<Vec<(String, Option<String>)>> {
+    let (mut added, mut depth) = (Vec::new(), 0);
+    for clause in clauses.split(|token| {
+        depth += i32::from(token.keyword == "(") - i32::from(token.keyword == ")");
+        depth == 0 && token.keyword == ","
+    }) {
+        let words = keywords(clause);
+        let has = |any: &[&str]| words.iter().any(|word| any.contains(word));
+        match words[..] {
+            _ if clause.iter().any(|token| token.text.eq_ignore_ascii_case("primary")) => return None,
+            _ if has(&["engine"]) || (has(&["references"]) && has(&["cascade", "set"])) => return None,
+            ["add" | "drop" | "rename", "index" | "key" | "foreign" | "check" | "constraint", ..]
+            | ["add", "unique" | "fulltext" | "spatial" | "partition", ..]
+            | ["alter" | "algorithm" | "lock" | "enable" | "disable" | "comment" | "auto_increment" | "force", ..] => {}
+            _ if has(&["not", "as", "auto_increment", "serial", "key", "first"]) => return None,
+            _ if words.windows(2).any(|pair| pair[0] == "default" && pair[1] != "null") => return None,
+            ["add", next, ..] => {
+                let column = clause.get(1 + usize::from(next == "column")).filter(|token| token.keyword != "(")?;
+                let after = clause.windows(2).find(|pair| pair[0].keyword == "after").map(|pair| pair[1].text.clone());
+                added.push((column.text.clone(), after));
+            }
+            _ => return None,
+        }
+    }
+    Some(added)
+}
+
+fn tokens(mut sql: &str) -> Vec<Token> {
+    let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
+    let mut tokens = Vec::new();
+    while let Some(first) = sql.chars().next() {
+        sql = match sql.as_bytes() {
+            [..=b' ' | b';', ..] => &sql[1..],
+            // The server has taken the `!` out of the comments that it did not run.
+            [b'/', b'*', b'!', ..] => sql[3..].trim_start_matches(|c: char| c.is_ascii_digit()),
+            [b'*', b'/', ..] => &sql[2..],
+            [b'/', b'*', ..] => sql[2..].split_once("*/").map_or("", |(_, rest)| rest),
+            [b'#', ..] | [b'-', b'-', ..=b' ', ..] => sql.split_once('\n').map_or("", |(_, rest)| rest),
+            [b'`' | b'"' | b'\'', ..] => {
+                let (text, rest) = quoted(&sql[1..], first);
+                tokens.push(Token { keyword: String::new(), text: if first == '\'' { String::new() } else { text } });
+                rest
+            }
+            _ => {
+                let (text, rest) = sql.split_at(sql.find(|c: char| !is_word(c)).unwrap_or(sql.len()).max(1));
+                tokens.push(Token { keyword: text.to_ascii_lowercase(), text: text.to_owned() });
+                rest
+            }
+        };
+    }
+    tokens
+}
+
+/// The text up to the closing quote, and what follows that.
+fn quoted(sql: &str, quote: char) -> (String, &str) {
+    let (mut text, mut characters) = (String::new(), sql.chars());
+    while let Some(character) = characters.next() {
+        if (character == '\\' && quote != '`') || (character == quote && characters.as_str().starts_with(quote)) {
+            text.extend(characters.next());
+        } else if character == quote {
+            break;
+        } else {
+            text.push(character);
+        }
+    }
+    (text, characters.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Statement::*, *};
+
+    #[test]
+    fn statements_are_classified() {
+        let name = |database: &str, table: &str| Name { database: database.to_owned(), table: table.to_owned() };
+        let t = || name("d", "t");
+        for (sql, expected) in [
+            ("/* a */ truncate -- b\n `o`.`a``b`", Truncate(name("o", "a`b"))),
+            ("/*!40000 ALTER TABLE t DISABLE KEYS */", Harmless),
+            ("CREATE TABLE u (a int REFERENCES t (id))", Harmless),
+            (
+                "ALTER TABLE t ADD KEY (a, b), ADD c decimal(5, 2) COMMENT 'not, '",
+                AddColumns(t(), vec![("c".to_owned(), None)]),
+            ),
+            ("ALTER TABLE t ADD c int DEFAULT 5", Redefine(vec![t()])),
+            ("ALTER TABLE t /*!50100 DROP PARTITION p */", Redefine(vec![t()])),
+            ("ALTER TABLE u EXCHANGE PARTITION p WITH TABLE t", Redefine(vec![name("d", "u"), t()])),
+            ("RENAME TABLE t TO o.t", Redefine(vec![t(), name("o", "t")])),
+            ("DROP SCHEMA IF EXISTS o", DropDatabase("o".to_owned())),
+            ("UPDATE o.v SET a = 'x.y'", Unknown(vec!["o".to_owned(), "d".to_owned()])),
+        ] {
+            assert_eq!(Statement::parse(sql, "d"), expected, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,2 @@
+//! Datasets of real MySQL and MongoDB servers from conda-forge.
+mod full;
