@@ -208,6 +208,39 @@ fn statements_typed_ahead_and_pasted_all_run() {
 }
 
 #[test]
+fn the_shell_explains_and_helps() {
+    let cluster = Cluster::up("1");
+    let script =
+        "create table customers (customer_id int, s text);\ninsert into customers values (1, 'a'), (3, null), (5, 'a')";
+    let script = write(cluster.dir.path(), "in.sql", script);
+    let mut command = ancho(&["sql", "--url", &cluster.url()]);
+    command.env("XDG_STATE_HOME", cluster.path()).env("VISUAL", "sed -i s/500/7/");
+    let mut shell = terminal::Terminal::start(command);
+    shell.wait_for("ancho> ", 1);
+    for (keys, expected) in [
+        (format!("\\i {}", script.display()).as_str(), "OK, 3 rows"),
+        ("select sum(customer_id) * 111 from cus\t;", "999"),
+        ("select * from custmers;", "did you mean customers?"),
+        ("select frobnicate(1);", "frobnicate does not exist ["),
+        ("select 1 2;", "line 1: select 1 2\r\n                 ^"),
+        ("explain select 1;", "─── logical_plan ───\r\nProjection"),
+        ("select * from generate_series(1, 500);", "500 rows, 100 shown"),
+        ("\\e\r", "7 rows"),
+        ("\\dn", "public"),
+        ("begin; select 1 / (customer_id - 1) from customers;", "ancho!> "),
+    ] {
+        shell.send(&format!("{keys}\r"));
+        shell.wait_for(expected, 1);
+    }
+    assert_eq!(
+        cluster.sql("csv", "describe select s from customers"),
+        "column_name,data_type,is_nullable\ns,VARCHAR,YES\n"
+    );
+    let summary = cluster.sql("csv", "summarize customers");
+    assert!(summary.ends_with(",1,5,3,3.0,2.0,3,0.0\ns,VARCHAR,a,a,1,,,3,33.33\n"), "{summary}");
+}
+
+#[test]
 fn the_shell_prints_notices() {
     let cluster = Cluster::up("1");
     let told = |code: i32, sql: &str| bad(code, &["sql", "--url", &cluster.url(), "-c", sql]);

@@ -91,7 +91,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     } else {
         writeln!(out, "the cluster in {shown} is up")?;
     }
-    print_addresses(&started.cluster, &mut out)?;
+    print_addresses(&started.cluster, &args.data_dir, &mut out)?;
     print_how_to_connect(&started.cluster, &mut out)?;
     writeln!(out, "stop      {} down --data-dir {shown}", program())?;
     Ok(())
@@ -102,7 +102,7 @@ pub(super) fn absolute_binary(path: &Path) -> anyhow::Result<PathBuf> {
     fs::canonicalize(path).with_context(|| format!("--binary {}", path.display()))
 }
 
-fn print_addresses(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print_addresses(cluster: &ClusterFile, dir: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     for s in &cluster.schedulers {
         writeln!(
             out,
@@ -117,7 +117,11 @@ fn print_addresses(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result
         }
     }
     for e in &cluster.executors {
-        writeln!(out, "{:<12} http://{}", e.name, e.address)?;
+        // The cluster knows an executor by its ID.
+        let identity = fs::read(dir.join(&e.name).join("executor.json")).unwrap_or_default();
+        let identity: serde_json::Value = serde_json::from_slice(&identity).unwrap_or_default();
+        let id = identity["executor_id"].as_str().map(|id| format!("   ID {id}")).unwrap_or_default();
+        writeln!(out, "{:<12} http://{}{id}", e.name, e.address)?;
     }
     Ok(())
 }

@@ -16,34 +16,47 @@ const KEYWORDS: &str = "\
     order outer over partition password primary privileges query recursive replace reset returning revoke right \
     role rollback rollup row_number schema search_path select set show snapshot statement_timeout sum table tables \
     temporary then time timestamp timezone to true truncate union unique update use user using uuid values varchar \
-    view when where with year zone";
+    summarize view when where with year zone";
+
+/// The words that a table follows.
+const BEFORE_TABLE: [&str; 10] =
+    ["from", "join", "into", "update", "table", "truncate", "copy", "describe", "summarize", "\\d"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Table,
+    Column,
+}
 
 /// Names that completion offers besides keywords. Shared between the prompt and whoever refreshes them.
 #[derive(Debug, Clone, Default)]
-pub struct Names(Arc<Mutex<Vec<String>>>);
+pub struct Names(Arc<Mutex<Vec<(String, Kind)>>>);
 
 impl Names {
     /// Replaces the names with those of these tables and of their columns.
     pub fn set(&self, tables: &[TableEntry]) {
-        let mut names: Vec<String> = Vec::new();
+        let mut names = Vec::new();
         for table in tables {
             let name = quoted(&table.name);
             if table.schema != "public" {
-                names.push(format!("{}.{name}", quoted(&table.schema)));
+                names.push((format!("{}.{name}", quoted(&table.schema)), Kind::Table));
             }
             if !table.is_system() {
-                names.push(name);
-                names.extend(table.columns.fields().iter().map(|f| quoted(f.name())));
+                names.push((name, Kind::Table));
+                names.extend(table.columns.fields().iter().map(|f| (quoted(f.name()), Kind::Column)));
             }
         }
         names.sort_unstable();
-        names.dedup();
+        names.dedup_by(|a, b| a.0 == b.0);
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    fn with_prefix(&self, prefix: &str) -> Vec<String> {
+    fn with_prefix(&self, prefix: &str, only: Option<Kind>) -> Vec<String> {
         let names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        names.iter().filter(|name| starts_with_folded(name, prefix)).cloned().collect()
+        let found = names
+            .iter()
+            .filter(|(name, kind)| only.is_none_or(|only| only == *kind) && starts_with_folded(name, prefix));
+        found.map(|(name, _)| name.clone()).collect()
     }
 }
 
@@ -84,16 +97,21 @@ fn complete(names: &Names, line: &str, position: usize) -> (usize, Vec<String>) 
         .map_or(position, |(at, _)| at);
     let word = &before[start..];
     if word.starts_with('\\') {
-        let commands = super::repl::COMMANDS.iter().map(|(name, _, _)| (*name).to_owned());
+        let commands = super::repl::commands().map(|(name, _, _)| name.to_owned());
         return (start, commands.filter(|name| name.starts_with(word)).collect());
+    }
+    let previous = before[..start].split_whitespace().next_back().unwrap_or_default().to_lowercase();
+    let tables = names.with_prefix(word, Some(Kind::Table));
+    if BEFORE_TABLE.contains(&previous.as_str()) && !tables.is_empty() {
+        return (start, tables);
     }
     let after_command = before.trim_start().starts_with('\\');
     // A column after its table's name: `orders.o_`.
     let (start, word) = match word.rsplit_once('.') {
-        Some((_, column)) if names.with_prefix(word).is_empty() => (position - column.len(), column),
+        Some((_, column)) if names.with_prefix(word, None).is_empty() => (position - column.len(), column),
         _ => (start, word),
     };
-    let mut found = names.with_prefix(word);
+    let mut found = names.with_prefix(word, None);
     if !word.is_empty() && !after_command {
         let upper = word.chars().all(|c| !c.is_lowercase());
         let keywords = KEYWORDS.split(' ').filter(|keyword| starts_with_folded(keyword, word));
@@ -145,7 +163,8 @@ mod tests {
     fn tables_columns_and_keywords_are_offered() {
         let names = names();
         let at_end = |line: &str| complete(&names, line, line.len());
-        assert_eq!(at_end("select * from ord"), (14, vec!["orders".to_owned(), "order".to_owned()]));
+        assert_eq!(at_end("select * from o"), (14, vec!["orders".to_owned()]));
+        assert_eq!(at_end("select * from t ord").1, ["orders", "order"]);
         assert_eq!(at_end("SEL"), (0, vec!["SELECT".to_owned()]));
         assert_eq!(at_end("select orders.o_"), (14, vec!["o_orderkey".to_owned()]));
         assert_eq!(at_end("select * from information_schema.ta").1, ["information_schema.tables"]);

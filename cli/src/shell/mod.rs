@@ -8,6 +8,8 @@
 //! * [`repl`] – the interactive loop
 pub mod catalog;
 pub mod complete;
+pub(crate) mod hints;
+mod inspect;
 pub mod render;
 pub mod repl;
 pub mod runner;

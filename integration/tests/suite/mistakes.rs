@@ -25,6 +25,9 @@ const QUERIES: &[(&str, &str, &str)] = &[
     ("SELECT id FROM m a, m b", "42702", "column id is ambiguous"),
     ("SELECT 1 FROM m, m", "42712", "called"),
     ("WITH a AS (SELECT 1), a AS (SELECT 2) SELECT * FROM a", "42712", "a"),
+    ("SELECT len('a')", "42883", "function len does not exist; did you mean length?"),
+    ("SELECT lenght('a')", "42883", "function lenght does not exist; did you mean length?"),
+    ("SELECT group_concat('a')", "42883", "function group_concat does not exist; did you mean string_agg?"),
     ("SELECT flor(1.5)", "42883", "function flor does not exist; did you mean floor?"),
     ("SELECT sum(name) FROM m", "42883", "sum"),
     ("SELECT abs(1, 2)", "42883", "abs"),
@@ -109,7 +112,7 @@ const UPDATES: &[(&str, &str, &str)] = &[
     ("DROP TABLE nope", "42P01", "table nope does not exist"),
     ("ALTER TABLE nope RENAME TO n", "42P01", "table nope does not exist"),
     ("ALTER TABLE m RENAME TO k", "42P07", "table k"),
-    ("CREATE MATERIALIZED VIEW v AS SELECT 1", "0A000", "TABLE … AS"),
+    ("ALTER MATERIALIZED VIEW v OWNER TO x", "0A000", "RENAME TO"),
     ("SET nope = 1", "42000", "nope"),
 ];
 

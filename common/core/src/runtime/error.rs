@@ -10,6 +10,7 @@ mod condition;
 mod engine;
 mod panics;
 mod refinement;
+mod spelling;
 mod stores;
 mod texts;
 mod variant;
@@ -26,6 +27,8 @@ pub use condition::Condition;
 pub use panics::panic_text;
 #[doc(hidden)]
 pub use refinement::Refinement;
+#[doc(hidden)]
+pub use spelling::is_misspelling;
 pub use stores::store_kind;
 #[doc(hidden)]
 pub use texts::culprit::Culprit;

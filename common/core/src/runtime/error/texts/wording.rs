@@ -1,6 +1,18 @@
 //! Rewords library messages for whoever sent the statement. Where a meaning depends on more than the start of a
 //! message, it is read from the fixed end; searching inside only changes the wording.
-use crate::runtime::error::{Condition, Error, beyond_nanoseconds};
+use crate::runtime::error::{Condition, Error, Refinement, beyond_nanoseconds, is_misspelling};
+
+/// Functions, each with its names in other systems.
+const EQUIVALENTS: [(&str, &[&str]); 8] = [
+    ("length", &["len", "strlen"]),
+    ("string_agg", &["group_concat", "listagg"]),
+    ("array_agg", &["list", "collect_list"]),
+    ("now", &["getdate", "sysdate"]),
+    ("random", &["rand"]),
+    ("upper", &["ucase"]),
+    ("lower", &["lcase"]),
+    ("strpos", &["charindex", "locate"]),
+];
 
 /// A message on one line, without DataFusion's request to report a bug.
 fn one_line(message: &str) -> String {
@@ -110,12 +122,13 @@ pub(super) fn unknown_table(message: &str) -> Error {
 
 /// `Invalid function 'flor'.\nDid you mean 'floor'?`
 pub(super) fn unknown_function(message: &str) -> Error {
-    let (called, advice) = match message.rsplit_once("\nDid you mean '") {
-        Some((called, nearest)) => (called, format!("; did you mean {}?", nearest.trim_end_matches(['\'', '?']))),
-        None => (message, String::new()),
-    };
-    Error::invalid(format!("function {} does not exist{advice}", one_line(between(called, "'", "'"))))
-        .with(Condition::UnknownFunction)
+    // DataFusion names the nearest function, however far that is.
+    let (called, nearest) = message.rsplit_once("\nDid you mean '").unwrap_or((message, ""));
+    let (called, nearest) = (one_line(between(called, "'", "'")), nearest.trim_end_matches(['\'', '?']));
+    let equivalent = EQUIVALENTS.iter().find(|(_, others)| others.contains(&called.as_str())).map(|(name, _)| *name);
+    let meant = equivalent.or(is_misspelling(&called, nearest).then_some(nearest));
+    let advice = meant.map(|name| format!("; did you mean {name}?")).unwrap_or_default();
+    Error::invalid(format!("function {called} does not exist{advice}")).with(Condition::UnknownFunction)
 }
 
 /// DataFusion lists every signature of the function; what was given says more.
@@ -160,7 +173,12 @@ pub(super) fn no_arguments(message: &str) -> Error {
 
 pub(super) fn unknown_type(message: &str) -> Error {
     let name = one_line(message.trim_start_matches("Unsupported SQL type "));
-    Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownType)
+    let error = Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownType);
+    if name.split(['(', ' ']).next() == Some("INTERVAL") {
+        error.in_postgresql(Refinement::NotSupported)
+    } else {
+        error
+    }
 }
 
 pub(super) fn substring_without_position(_: &str) -> Error {
