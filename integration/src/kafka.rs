@@ -4,7 +4,7 @@
 use std::{path::Path, process::Stdio, time::Duration};
 
 use ancho_benchmarks::python::PythonEnv;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::{
@@ -15,7 +15,7 @@ use tokio::{
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A message to produce.
+/// A message to produce. Each character of its key and value is one byte.
 #[derive(Debug, Clone, Serialize)]
 pub struct Message {
     pub topic: String,
@@ -88,14 +88,54 @@ impl Kafka {
 
     /// Sends messages in a Kafka transaction, and aborts it.
     pub async fn produce_aborted(&mut self, messages: &[Message]) -> Result<()> {
-        self.run(json!({"command": "produce", "messages": messages, "abort": true})).await
+        self.begin(messages).await?;
+        self.end(false).await
+    }
+
+    /// Sends messages in a Kafka transaction, which stays open.
+    #[doc(hidden)]
+    pub async fn begin(&mut self, messages: &[Message]) -> Result<()> {
+        self.run(json!({"command": "begin", "messages": messages})).await
+    }
+
+    /// Commits or aborts that transaction.
+    #[doc(hidden)]
+    pub async fn end(&mut self, commits: bool) -> Result<()> {
+        self.run(json!({"command": if commits { "commit" } else { "abort" }})).await
+    }
+
+    /// Ancho's `logins`, `fetched_bytes`, or `other_requests` than those that read a topic.
+    #[doc(hidden)]
+    pub async fn count(&mut self, name: &str) -> Result<u64> {
+        Ok(self.ask(json!({"command": "count", "name": name})).await?.parse()?)
+    }
+
+    /// Ends later SASL sessions after this time.
+    #[doc(hidden)]
+    pub async fn limit_sessions(&mut self, ms: u64) -> Result<()> {
+        self.run(json!({"command": "limit_sessions", "ms": ms})).await
+    }
+
+    /// The URL of an OAuth endpoint for the scope `read`. The broker takes its tokens with the extension `cluster=one`.
+    #[doc(hidden)]
+    pub async fn serve_tokens(&mut self) -> Result<String> {
+        self.ask(json!({"command": "serve_tokens"})).await
+    }
+
+    /// From now on, clients have to present the broker's own certificate. Its key has the extension `key`.
+    #[doc(hidden)]
+    pub async fn require_certificates(&mut self) -> Result<()> {
+        self.run(json!({"command": "require_certificates"})).await
     }
 
     async fn run(&mut self, command: Value) -> Result<()> {
+        self.ask(command).await.map(drop)
+    }
+
+    async fn ask(&mut self, command: Value) -> Result<String> {
         self.commands.write_all(format!("{command}\n").as_bytes()).await?;
         self.commands.flush().await?;
         let reply = timeout(DEADLINE, self.replies.next_line()).await??;
-        ensure!(reply.as_deref() == Some("ok"), "the broker failed at {}", command["command"]);
-        Ok(())
+        reply.with_context(|| format!("the broker failed at {}", command["command"]))
     }
 }

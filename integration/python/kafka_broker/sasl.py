@@ -1,13 +1,13 @@
-"""The server's side of SASL PLAIN and SCRAM (RFC 5802), for one user."""
+"""The server's side of SASL PLAIN, SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628), for one user."""
 
 import hashlib
 import hmac
 import secrets
 from base64 import b64decode, b64encode
 
-USER, PASSWORD = "ancho", "open-sesame"
+USER, PASSWORD, TOKEN = "ancho", "open-sesame", "granted"
 DIGESTS = {b"SCRAM-SHA-256": "sha256", b"SCRAM-SHA-512": "sha512"}
-MECHANISMS = [b"PLAIN", *DIGESTS]
+MECHANISMS = [b"PLAIN", b"OAUTHBEARER", *DIGESTS]
 ITERATIONS = 4096
 
 
@@ -16,6 +16,7 @@ class Exchange:
 
     def __init__(self, mechanism: bytes) -> None:
         self.authenticated = False
+        self.is_oauth = mechanism == b"OAUTHBEARER"
         self.digest = DIGESTS.get(mechanism)
         self.salt = secrets.token_bytes(16)
         self.transcript = b""
@@ -23,7 +24,8 @@ class Exchange:
     def answer(self, message: bytes) -> bytes | None:
         """None rejects the client."""
         if self.digest is None:
-            self.authenticated = message.endswith(f"\0{USER}\0{PASSWORD}".encode())
+            expected = f"\1auth=Bearer {TOKEN}\1cluster=one\1\1" if self.is_oauth else f"\0{USER}\0{PASSWORD}"
+            self.authenticated = message.endswith(expected.encode())
             return b"" if self.authenticated else None
         return self.verify(self.digest, message) if self.transcript else self.challenge(message)
 

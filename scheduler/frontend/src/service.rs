@@ -6,6 +6,7 @@ use std::{any::Any, fmt};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
+    source::remote::cdc::Push,
     sql_text::Text,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
@@ -239,6 +240,11 @@ pub trait Service: Any + Send + Sync {
     /// The columns of a table that `COPY` takes: all that are not generated.
     fn copied_columns<'a>(&'a self, _: &'a RequestContext, _: CopiedTable<'a>) -> BoxFuture<'a, Result<SchemaRef>> {
         Box::pin(async { Err(Error::unsupported("this service does not support COPY FROM STDIN")) })
+    }
+
+    /// Commits change events to a `cdc:` dataset, and returns their number.
+    fn push_changes<'a>(&'a self, _: &'a RequestContext, _dataset: String, _: Push) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(async { Err(Error::unsupported("this service takes no change events")) })
     }
 
     /// Runs a management action such as `ancho.apply`, and answers with JSON. `NotFound` if there is no such action.

@@ -120,6 +120,14 @@ impl StatementContext {
         self.check(&statements::to_append(name), state)
     }
 
+    /// Authorizes change events for a `cdc:` dataset, and audits a denial.
+    pub(crate) fn admit_changes(&self, name: &TableName, state: &ClusterState) -> Result<()> {
+        let needs =
+            [Privilege::Insert, Privilege::Update, Privilege::Delete].map(|need| Need::Table(need, name.clone()));
+        self.check(&needs, state)
+            .inspect_err(|error| self.audit.record(&self.request, "cdc", &name.to_string(), Err(error)))
+    }
+
     /// Authorizes bulk ingestion that creates a table.
     pub(crate) async fn admit_load(&self, name: &TableName, may_replace: bool) -> Result<()> {
         self.permit.lock().event = Some(statements::DDL);

@@ -2,16 +2,13 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use ancho_common::error::{Error, Result};
-use rskafka::record::RecordAndOffset;
+use krafka::ConsumerRecord;
 
-use super::{kafka::Partition, message::Message, position::Offset};
-
-/// What a topic holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
-    Changes,
-    Transactions,
-}
+use super::{
+    kafka::{Content, Partition},
+    message::Message,
+    position::Offset,
+};
 
 /// See the module.
 pub(super) struct Cursor {
@@ -21,7 +18,8 @@ pub(super) struct Cursor {
     pub(super) offset: Offset,
     /// The next message and its offset.
     head: Option<(i64, Message)>,
-    fetched: VecDeque<RecordAndOffset>,
+    /// They may go beyond `end`.
+    fetched: VecDeque<ConsumerRecord>,
     fetch_from: i64,
     end: i64,
     /// The end at the poll before the last. What was sent before these messages has had time to arrive in other partitions.
@@ -57,11 +55,13 @@ impl Cursor {
         };
         cursor.poll().await?;
         cursor.first_end = cursor.end;
-        if let Some(last_ms) = offset.last_ms.filter(|_| next > start)
-            && let Some(last) = cursor.partition.record_at(next - 1).await?
-            && last.record.timestamp.timestamp_millis() != last_ms
-        {
-            return Err(cursor.recreated());
+        if let Some(last_ms) = offset.last_ms.filter(|_| next > start) {
+            let (records, fetch_from) = cursor.partition.read(next - 1).await?;
+            (cursor.fetched, cursor.fetch_from) = (records.into(), fetch_from);
+            // Compaction may have removed that message.
+            if cursor.fetched.pop_front_if(|last| last.offset < next).is_some_and(|last| last.timestamp != last_ms) {
+                return Err(cursor.recreated());
+            }
         }
         Ok(cursor)
     }
@@ -72,37 +72,17 @@ impl Cursor {
         if end < self.end {
             return Err(self.recreated());
         }
-        self.look_ahead(end).await.map_err(|error| self.of_topic(error))?;
         (self.settled, self.end) = (self.end, end);
         Ok(())
-    }
-
-    /// Fetches all new records before any of them is read. Only the marker after them tells that they belong to a Kafka
-    /// transaction, which may have been aborted, and the client fails at a marker.
-    async fn look_ahead(&mut self, end: i64) -> Result<()> {
-        let mut from = self.end;
-        while from < end {
-            let (records, next) = self.partition.read(from, end).await?;
-            // The others are fetched again.
-            if self.fetched.is_empty() && self.fetch_from == from {
-                (self.fetched, self.fetch_from) = (records.into(), next);
-            }
-            from = next;
-        }
-        if end > self.end { self.partition.check_no_open_transaction(end).await } else { Ok(()) }
     }
 
     /// Reads the next message, if there is one.
     pub(super) async fn fill(&mut self) -> Result<()> {
         while self.head.is_none() {
-            if let Some(RecordAndOffset { record, offset }) = self.fetched.pop_front() {
-                let message = match self.content {
-                    Content::Changes => Message::of_table(record),
-                    Content::Transactions => Message::of_transactions(record),
-                };
-                self.head = Some((offset, message.map_err(|error| self.partition.at(offset, error))?));
+            if let Some(record) = self.fetched.pop_front_if(|record| record.offset < self.end) {
+                self.head = Some((record.offset, self.partition.message(record, self.content).await?));
             } else if self.fetch_from < self.end {
-                let read = self.partition.read(self.fetch_from, self.end).await;
+                let read = self.partition.read(self.fetch_from).await;
                 let (records, next) = read.map_err(|error| self.of_topic(error))?;
                 (self.fetched, self.fetch_from) = (records.into(), next);
             } else {
@@ -147,4 +127,13 @@ impl Cursor {
             Content::Transactions => Error::unavailable(error.message),
         }
     }
+}
+
+/// The cursor whose head is the earliest message.
+pub(super) async fn earliest(cursors: &mut [Cursor]) -> Result<Option<usize>> {
+    for cursor in cursors.iter_mut() {
+        cursor.fill().await?;
+    }
+    let heads = cursors.iter().enumerate().filter_map(|(index, cursor)| Some((cursor.head()?.rank(), index)));
+    Ok(heads.min().map(|(_, index)| index))
 }

@@ -1,81 +1,96 @@
 //! The Kafka client, with bounded retries, timeouts and Ancho's errors.
-use std::{
-    fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::debezium::{KafkaOptions, SaslMechanism},
+    source::remote::{Remote, debezium::TopicOptions},
 };
 use futures::{FutureExt, future::BoxFuture};
-use rskafka::{
-    BackoffConfig,
-    client::{
-        Client, ClientBuilder, Credentials, SaslConfig,
-        error::{Error as KafkaError, ProtocolError, RequestError},
-        partition::{OffsetAt, PartitionClient, UnknownTopicHandling},
-    },
-    record::RecordAndOffset,
+use krafka::{
+    ConsumerRecord, KrafkaError,
+    admin::ListTopicsOptions,
+    consumer::{AutoOffsetReset, Consumer, IsolationLevel},
+    error::ErrorCode,
 };
-use tokio::time::{Instant, timeout};
+use tokio::{
+    runtime::Handle,
+    time::{Instant, sleep, timeout},
+};
 
-use crate::tls::{Verify, client_config};
+use super::{
+    message::{Message, Record},
+    registry::Registry,
+    relay::Relay,
+    security,
+};
 
-/// Each partition has a connection, a buffer and an entry in the position.
+/// Each partition has a buffer and an entry in the position.
 const MAX_PARTITIONS: usize = 256;
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// Small, since batches that repeat a schema grow many times over when they are decompressed. A larger batch comes alone.
 const FETCH_BYTES: i32 = 256 << 10;
-const FETCH_WAIT_MS: i32 = 500;
-/// A reply within this time has not run into the broker's wait.
-const PROMPT_REPLY: Duration = Duration::from_millis(400);
-/// For one call with its retries.
+/// For one try.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-const NO_TRANSACTIONS: &str = "topics that are written in Kafka transactions are not supported, so run the connector without exactly-once support";
-const BACKOFF: BackoffConfig = BackoffConfig {
-    init_backoff: Duration::from_millis(50),
-    max_backoff: Duration::from_millis(400),
-    base: 2.0,
-    deadline: Some(Duration::from_secs(1)),
-};
+const RETRY_FOR: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The timestamps by which Kafka is asked for the ends of a partition.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
 
-/// A connection to a Kafka cluster.
-pub(super) struct Kafka(Client);
+/// What a topic holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Changes,
+    Transactions,
+}
+
+/// The connections to a Kafka cluster.
+pub(super) struct Kafka {
+    pub(super) options: TopicOptions,
+    client: krafka::Kafka,
+    registry: Registry,
+    _relay: Option<Relay>,
+}
 
 impl Kafka {
-    pub(super) async fn connect(options: &KafkaOptions) -> Result<Self> {
-        let mut builder = ClientBuilder::new(options.servers.clone())
-            .client_id("ancho")
-            .max_message_size(MAX_RESPONSE_BYTES)
-            .backoff_config(BACKOFF);
-        if options.tls {
-            let verify = match (options.verifies_certificate, options.verifies_host) {
-                (false, _) => Verify::None,
-                (true, false) => Verify::Ca,
-                (true, true) => Verify::Full,
-            };
-            builder = builder.tls_config(Arc::new(client_config(verify, options.root_certificate.as_deref())?));
-        }
-        if options.sasl {
-            let credentials = Credentials::new(options.username.clone(), options.password.clone());
-            builder = builder.sasl_config(match options.mechanism {
-                SaslMechanism::Plain => SaslConfig::Plain(credentials),
-                SaslMechanism::ScramSha256 => SaslConfig::ScramSha256(credentials),
-                SaslMechanism::ScramSha512 => SaslConfig::ScramSha512(credentials),
-            });
-        }
-        let client = call(builder.build().boxed()).await;
-        client.map(Self).map_err(|error| error.context("connecting to Kafka"))
+    pub(super) async fn connect(remote: &Remote) -> Result<Arc<Self>> {
+        let (options, registry) = (TopicOptions::resolve(remote)?, Registry::of(remote)?);
+        let (security, relay) = security::of(&options).await?;
+        let connected = call(|| {
+            let mut builder = krafka::Kafka::builder(options.kafka.servers.join(","))
+                .client_id("ancho")
+                .max_response_size(MAX_RESPONSE_BYTES)
+                .security(security.clone());
+            if let Some(relay) = &relay {
+                builder = builder.proxy(relay.proxy.clone());
+            }
+            builder.connect().boxed()
+        });
+        let client = connected.await.map_err(|error| {
+            relay.as_ref().and_then(Relay::take_failure).unwrap_or(error).context("connecting to Kafka")
+        })?;
+        Ok(Arc::new(Self { options, client, registry, _relay: relay }))
+    }
+
+    async fn consumer(&self) -> Result<OpenConsumer> {
+        let consumer = self
+            .client
+            .consumer_without_group()
+            .enable_auto_commit(false)
+            .metrics_push(false)
+            .auto_offset_reset(AutoOffsetReset::None)
+            .isolation_level(IsolationLevel::ReadCommitted)
+            .max_partition_fetch_bytes(FETCH_BYTES)
+            // With a limit, the rest of a response would be fetched again.
+            .max_poll_records(-1);
+        Ok(OpenConsumer(Arc::new(consumer.build().await.map_err(|error| classify(&error))?)))
     }
 
     /// It lists all topics, since asking for one by name can create it.
     pub(super) async fn partition_count(&self, topic: &str) -> Result<usize> {
-        let topics = call(self.0.list_topics().boxed()).await?;
+        let (admin, consumer) = (self.client.admin(), self.consumer().await?);
+        call(|| admin.list_topics(ListTopicsOptions::default()).boxed()).await?;
+        let topics = call(|| consumer.0.fetch_metadata(None).boxed()).await?.topics;
         match topics.iter().find(|found| found.name == topic).map(|found| found.partitions.len()) {
             None => Err(Error::not_found(format!("topic {topic} does not exist, or this user may not see it"))),
             Some(0) => Err(Error::unavailable(format!("topic {topic} has no partitions yet"))),
@@ -87,70 +102,93 @@ impl Kafka {
     }
 
     /// The partitions of a topic from number `first` on.
-    pub(super) async fn partitions(&self, topic: &str, first: usize) -> Result<Vec<Arc<Partition>>> {
+    pub(super) async fn partitions(self: &Arc<Self>, topic: &str, first: usize) -> Result<Vec<Arc<Partition>>> {
         let count = self.partition_count(topic).await?;
         let mut partitions = Vec::new();
         for number in (0_i32..).take(count).skip(first) {
-            let client = self.0.partition_client(topic.to_owned(), number, UnknownTopicHandling::Error).boxed();
-            let client = call(client).await.map_err(|e| e.context(&format!("topic {topic}, partition {number}")))?;
-            partitions.push(Arc::new(Partition { client, high_watermark: AtomicI64::new(0) }));
+            let consumer = self.consumer().await?;
+            call(|| consumer.0.assign(topic, vec![number]).boxed()).await?;
+            partitions.push(Arc::new(Partition { kafka: Arc::clone(self), consumer, topic: topic.to_owned(), number }));
         }
         Ok(partitions)
     }
 }
 
-/// A connection to the leader of a partition.
+/// Dropping it frees the broker's fetch session.
+struct OpenConsumer(Arc<Consumer>);
+
+impl Drop for OpenConsumer {
+    fn drop(&mut self) {
+        if let Ok(runtime) = Handle::try_current() {
+            let consumer = Arc::clone(&self.0);
+            runtime.spawn(async move { consumer.close().await });
+        }
+    }
+}
+
+/// One partition. It serves one read at a time.
 pub(super) struct Partition {
-    client: PartitionClient,
-    /// As of the last fetch.
-    high_watermark: AtomicI64,
+    kafka: Arc<Kafka>,
+    consumer: OpenConsumer,
+    topic: String,
+    number: i32,
 }
 
 impl Partition {
     /// The first offset that retention has left.
     pub(super) async fn start(&self) -> Result<i64> {
-        call(self.client.get_offset(OffsetAt::Earliest).boxed()).await.map_err(|e| e.context(&self.to_string()))
+        call(|| self.offset_at(EARLIEST).boxed()).await.map_err(|error| error.context(&self.to_string()))
     }
 
     /// The offset after the last message, or the first one of an open Kafka transaction.
     pub(super) async fn end(&self) -> Result<i64> {
-        call(self.client.get_offset(OffsetAt::Latest).boxed()).await.map_err(|e| e.context(&self.to_string()))
+        call(|| self.offset_at(LATEST).boxed()).await.map_err(|error| error.context(&self.to_string()))
     }
 
-    /// An open transaction holds the end back, and so hides the markers of others that began before `end`.
-    pub(super) async fn check_no_open_transaction(&self, end: i64) -> Result<()> {
-        let high_watermark = self.high_watermark.load(Ordering::Relaxed);
-        if high_watermark > end && self.end().await? < high_watermark {
-            return Err(self.at(end, Error::unsupported(format!("a transaction is open; {NO_TRANSACTIONS}"))));
+    async fn offset_at(&self, timestamp: i64) -> Result<i64, KrafkaError> {
+        let offsets = self.consumer.0.offsets_for_times(&[(self.topic.as_str(), self.number)], timestamp).await;
+        let offset = offsets.into_values().next().transpose()?.filter(|offset| *offset >= 0);
+        offset.ok_or_else(|| KrafkaError::broker(ErrorCode::LeaderNotAvailable, "it has no offset"))
+    }
+
+    /// The first committed records from an offset before the end, and the later offset to go on from.
+    pub(super) async fn read(&self, from: i64) -> Result<(Vec<ConsumerRecord>, i64)> {
+        let (records, next) = call(|| self.fetch(from).boxed()).await.map_err(|error| self.at(from, error))?;
+        // The client goes back by itself when a new leader has a shorter log.
+        if next < from || records.first().is_some_and(|record| record.offset < from) {
+            return Err(self.at(from, Error::corrupt("the topic has lost messages that were read")));
         }
-        Ok(())
-    }
-
-    /// The record at an offset, unless compaction has removed it.
-    pub(super) async fn record_at(&self, offset: i64) -> Result<Option<RecordAndOffset>> {
-        let (records, _) = self.fetch(offset, 2).await?;
-        Ok(records.into_iter().find(|record| record.offset == offset))
-    }
-
-    /// The first records in `from..end`, and the offset to go on from.
-    pub(super) async fn read(&self, from: i64, end: i64) -> Result<(Vec<RecordAndOffset>, i64)> {
-        let started = Instant::now();
-        let (mut records, high_watermark) = self.fetch(from, FETCH_BYTES).await?;
-        let next = match records.last() {
-            Some(last) => end.min(last.offset + 1),
-            // Compaction has removed the rest of a batch, and the client does not tell where that batch ends.
-            None if high_watermark > from && started.elapsed() < PROMPT_REPLY => from + 1,
-            None => return Err(self.at(from, Error::unavailable("the broker did not return the message"))),
-        };
-        records.retain(|record| record.offset < end);
         Ok((records, next))
     }
 
-    async fn fetch(&self, from: i64, bytes: i32) -> Result<(Vec<RecordAndOffset>, i64)> {
-        let fetched = call(self.client.fetch_records(from, 1..bytes, FETCH_WAIT_MS).boxed()).await;
-        let (records, high_watermark) = fetched.map_err(|error| self.at(from, error))?;
-        self.high_watermark.store(high_watermark, Ordering::Relaxed);
-        Ok((records, high_watermark))
+    async fn fetch(&self, from: i64) -> Result<(Vec<ConsumerRecord>, i64), KrafkaError> {
+        let consumer = &self.consumer.0;
+        if consumer.fetch_position(&self.topic, self.number).await != Some(from) {
+            consumer.seek(&self.topic, self.number, from).await?;
+        }
+        let records = consumer.poll(Duration::ZERO).await?;
+        match consumer.fetch_position(&self.topic, self.number).await {
+            Some(next) if next != from || !records.is_empty() => Ok((records, next)),
+            // The client only logs why a fetch has failed.
+            _ => Err(KrafkaError::timeout(
+                "the broker did not return the message; check that this user may read the topic, and see the log",
+            )),
+        }
+    }
+
+    /// Decodes one of its records.
+    pub(super) async fn message(&self, record: ConsumerRecord, content: Content) -> Result<Message> {
+        let (registry, offset) = (&self.kafka.registry, record.offset);
+        let at = |error: Error| self.at(offset, error);
+        let changes_key =
+            record.headers.iter().any(|(name, _)| name == "__debezium.newkey" || name == "__debezium.oldkey");
+        let key = registry.as_json(record.key.filter(|_| content == Content::Changes)).await.map_err(at)?;
+        let value = registry.as_json(record.value).await.map_err(at)?;
+        let record = Record { time_ms: record.timestamp, key, value, changes_key };
+        match content {
+            Content::Changes => Message::of_table(record).map_err(at),
+            Content::Transactions => Message::of_transactions(record).map_err(at),
+        }
     }
 
     /// Adds the place of a message to an error.
@@ -161,41 +199,55 @@ impl Partition {
 
 impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "topic {}, partition {}", self.client.topic(), self.client.partition())
+        write!(f, "topic {}, partition {}", self.topic, self.number)
     }
 }
 
-async fn call<T>(request: BoxFuture<'_, Result<T, KafkaError>>) -> Result<T> {
-    match timeout(CALL_TIMEOUT, request).await {
-        Ok(reply) => reply.map_err(|error| classify(&error)),
-        Err(_) => Err(Error::unavailable(format!("Kafka did not answer within {} s", CALL_TIMEOUT.as_secs()))),
+/// Reading a topic again loses the rows whose messages are gone.
+pub(super) async fn check_history(partitions: &[Arc<Partition>]) -> Result<()> {
+    for partition in partitions {
+        if partition.start().await? > 0 {
+            return Err(Error::corrupt("the topic has lost its first messages, so a new copy may lack rows"));
+        }
     }
+    Ok(())
 }
 
-fn classify(error: &KafkaError) -> Error {
-    match error {
-        KafkaError::ServerError { protocol_error, .. } => match protocol_error {
-            ProtocolError::OffsetOutOfRange => {
-                Error::corrupt("retention has removed the message, or the topic was created anew")
+fn call<'a, T: Send + 'a>(
+    request: impl Fn() -> BoxFuture<'a, Result<T, KrafkaError>> + Send + 'a,
+) -> BoxFuture<'a, Result<T>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        loop {
+            let attempt = request();
+            match timeout(CALL_TIMEOUT, attempt).await {
+                Ok(Err(error)) if error.is_retriable() && started.elapsed() < RETRY_FOR => {}
+                Ok(reply) => return reply.map_err(|error| classify(&error)),
+                Err(_) => {
+                    return Err(Error::unavailable(format!(
+                        "Kafka did not answer within {} s",
+                        CALL_TIMEOUT.as_secs()
+                    )));
+                }
             }
-            ProtocolError::TopicAuthorizationFailed => Error::invalid("this user may not read the topic"),
-            other => Error::unavailable(format!("the broker answered {other}")),
-        },
-        // The client ignores which transactions were aborted, and fails at the marker that ends one.
-        KafkaError::Request(RequestError::ReadVersionedError(cause)) => {
-            Error::unsupported(format!("cannot read a record batch ({cause}); {NO_TRANSACTIONS}"))
+            sleep(RETRY_PAUSE).await;
         }
-        _ => {
-            // The client keeps only the text of why it could not connect to each broker.
-            let text = error.to_string();
-            let refusals = [
-                "Sasl handshake failed: API error",
-                "Sasl session error",
-                "unsupported sasl mechanism",
-                "invalid peer certificate",
-            ];
-            let is_refusal = refusals.iter().any(|refusal| text.contains(refusal));
-            if is_refusal { Error::invalid(text) } else { Error::unavailable(text) }
+    })
+}
+
+fn classify(error: &KrafkaError) -> Error {
+    let text = error.to_string();
+    match error {
+        KrafkaError::NoOffset { .. } => {
+            Error::corrupt("retention has removed the message, or the topic was created anew")
         }
+        KrafkaError::Broker { code: ErrorCode::TopicAuthorizationFailed, .. } => {
+            Error::invalid("this user may not read the topic")
+        }
+        KrafkaError::Auth { .. } | KrafkaError::Config { .. } => Error::invalid(text),
+        // TLS 1.3 rejects a client's certificate after the handshake, and the client keeps only the text of that.
+        KrafkaError::Network(_) if text.contains("received fatal alert") => Error::invalid(text),
+        KrafkaError::Protocol { .. } | KrafkaError::Compression { .. } => Error::unsupported(text),
+        _ => Error::unavailable(text),
     }
 }

@@ -2,8 +2,8 @@
 use std::collections::HashMap;
 
 use ancho_common::error::{Error, Result};
-use rskafka::record::Record;
-use serde::{Deserialize, de::DeserializeOwned};
+use bytes::Bytes;
+use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 
 /// Values by column. They stay text until their type is known, so that no digit is lost.
@@ -11,6 +11,32 @@ pub(super) type Row = HashMap<String, Box<RawValue>>;
 
 /// Orders the changes of one millisecond: the place in the database's log.
 pub(super) type LogPosition = (u64, u64);
+
+/// A message's place among those of other partitions.
+pub(super) type Rank = (i64, LogPosition, bool);
+
+/// The key of MongoDB's documents.
+pub(super) const DOCUMENT_ID: &str = "_id";
+
+/// A message as it arrives, in JSON.
+#[derive(Default)]
+pub(super) struct Record {
+    pub(super) time_ms: i64,
+    pub(super) key: Option<Bytes>,
+    pub(super) value: Option<Bytes>,
+    /// See [`Change::changes_key`].
+    pub(super) changes_key: bool,
+}
+
+/// The kind of database, as far as events differ by it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Database {
+    Postgres,
+    /// The values of rows are extended JSON.
+    MongoDb,
+    #[default]
+    Other,
+}
 
 #[derive(Debug)]
 pub(super) struct Message {
@@ -45,8 +71,9 @@ pub(super) enum Op {
 /// A change event.
 #[derive(Debug)]
 pub(super) struct Change {
-    /// The Connect schema of the envelope.
+    /// The Connect schema of the envelope, or `null`.
     pub(super) schema: Box<RawValue>,
+    pub(super) database: Database,
     pub(super) key: Option<Vec<u8>>,
     pub(super) op: Op,
     pub(super) before: Option<Row>,
@@ -60,6 +87,12 @@ pub(super) struct Change {
     pub(super) transaction: Option<String>,
     /// Its number among the table's changes in the transaction, if the connector provides transaction metadata.
     pub(super) ordinal: Option<u64>,
+}
+
+impl Change {
+    pub(super) fn tells_columns(&self) -> bool {
+        self.op != Op::Truncate && (self.after.is_some() || self.schema.get() != "null")
+    }
 }
 
 /// A message of the transaction metadata topic.
@@ -78,16 +111,20 @@ pub(super) struct Collection {
 
 /// What Kafka Connect's JSON converter writes.
 #[derive(Deserialize)]
-struct Wrapped<T> {
-    schema: Option<Box<RawValue>>,
-    payload: Option<T>,
+struct Wrapped<'a> {
+    #[serde(borrow)]
+    schema: Option<&'a RawValue>,
+    #[serde(borrow)]
+    payload: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
-struct Envelope {
+struct Envelope<'a> {
     op: Op,
-    before: Option<Row>,
-    after: Option<Row>,
+    #[serde(borrow)]
+    before: Option<&'a RawValue>,
+    #[serde(borrow)]
+    after: Option<&'a RawValue>,
     #[serde(default)]
     source: Value,
     transaction: Option<Transaction>,
@@ -102,40 +139,52 @@ struct Transaction {
 impl Message {
     /// Reads a message of a table's topic.
     pub(super) fn of_table(record: Record) -> Result<Self> {
-        let time_ms = record.timestamp.timestamp_millis();
+        let (time_ms, mut key) = (record.time_ms, record.key.map(Vec::from));
         let Some(value) = record.value else {
-            return Ok(Self { time_ms, body: record.key.map_or(Body::Other, Body::Tombstone) });
+            return Ok(Self { time_ms, body: key.map_or(Body::Other, Body::Tombstone) });
         };
-        let (schema, envelope) = with_schema::<Envelope>(&value, "a Debezium change event")?;
+        let (schema, envelope) = with_schema::<Envelope<'_>>(&value, "a Debezium change event")?;
         let (source, transaction) = (&envelope.source, envelope.transaction.as_ref());
         let namespace = source["schema"].as_str().or(source["db"].as_str()).unwrap_or_default();
+        let table = source["table"].as_str().or(source["collection"].as_str()).unwrap_or_default();
+        let database = match source["connector"].as_str() {
+            Some("postgresql") => Database::Postgres,
+            Some("mongodb") => Database::MongoDb,
+            _ => Database::Other,
+        };
+        let row = |json: Option<&RawValue>| json.map(|json| row_of(json, database)).transpose();
+        let (mut before, after) = (row(envelope.before)?, row(envelope.after)?);
+        if let Some(key) = key.take_if(|_| database == Database::MongoDb) {
+            before = before.or(document_key(&self::key(&key)?.1));
+        }
         let change = Change {
             schema,
-            key: record.key,
+            database,
+            key,
             op: envelope.op,
-            changes_key: ["__debezium.newkey", "__debezium.oldkey"].iter().any(|h| record.headers.contains_key(*h)),
+            changes_key: record.changes_key,
             log_position: log_position(source),
             source_time_ms: source["ts_ms"].as_i64().filter(|ms| *ms > 0),
-            collection: format!("{namespace}.{}", source["table"].as_str().unwrap_or_default()),
+            collection: format!("{namespace}.{table}"),
             transaction: transaction.map(|t| transaction_id(&t.id).to_owned()).or_else(|| source_transaction(source)),
             ordinal: transaction.and_then(|transaction| transaction.data_collection_order),
-            before: envelope.before,
-            after: envelope.after,
+            before,
+            after,
         };
         Ok(Self { time_ms, body: Body::Change(Box::new(change)) })
     }
 
     /// Reads a message of the transaction metadata topic.
     pub(super) fn of_transactions(record: Record) -> Result<Self> {
-        let time_ms = record.timestamp.timestamp_millis();
+        let time_ms = record.time_ms;
         let Some(value) = record.value else { return Ok(Self { time_ms, body: Body::Other }) };
         let (_, mut end) = with_schema::<End>(&value, "Debezium's transaction metadata")?;
         end.id = transaction_id(&end.id).to_owned();
         Ok(Self { time_ms, body: if end.status == "END" { Body::End(end) } else { Body::Other } })
     }
 
-    /// Its place among the messages of other partitions. The connector sends them in the source's order.
-    pub(super) fn rank(&self) -> (i64, LogPosition, bool) {
+    /// The connector sends messages in the source's order.
+    pub(super) fn rank(&self) -> Rank {
         match &self.body {
             Body::Change(change) => (self.time_ms, change.log_position, change.op != Op::Delete),
             Body::End(_) => (self.time_ms, (u64::MAX, u64::MAX), true),
@@ -149,20 +198,29 @@ pub(super) fn key(bytes: &[u8]) -> Result<(Box<RawValue>, Row)> {
     with_schema(bytes, "the key of a Debezium change event")
 }
 
-fn with_schema<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<(Box<RawValue>, T)> {
-    // The first byte of a schema registry's wire format.
-    if bytes.first() == Some(&0) {
-        return Err(Error::unsupported(
-            "Avro and other formats of a schema registry are not supported; use Kafka Connect's JsonConverter",
-        ));
-    }
-    match serde_json::from_slice::<Wrapped<T>>(bytes) {
-        Ok(Wrapped { schema: Some(schema), payload: Some(payload) }) => Ok((schema, payload)),
-        Ok(_) => Err(Error::unsupported(format!(
-            "expected {what} with its schema; set `schemas.enable=true` for the connector's converters"
-        ))),
-        Err(error) => Err(Error::invalid(format!("expected {what}: {error}"))),
-    }
+/// The key of a MongoDB event has the document's ID as JSON in a string.
+pub(super) fn document_key(key: &Row) -> Option<Row> {
+    let id = RawValue::from_string(serde_json::from_str(key.get("id")?.get()).ok()?).ok()?;
+    Some(Row::from([(DOCUMENT_ID.to_owned(), id)]))
+}
+
+fn row_of(json: &RawValue, database: Database) -> Result<Row> {
+    let row = match database {
+        Database::MongoDb => serde_json::from_str::<String>(json.get()).and_then(|text| serde_json::from_str(&text)),
+        _ => serde_json::from_str(json.get()),
+    };
+    row.map_err(|_| Error::invalid("expected an object in `before` and `after`; from MongoDB, one within a string"))
+}
+
+/// The schema, which is `null` if the converter writes none, and the payload.
+pub(super) fn with_schema<'a, T: Deserialize<'a>>(bytes: &'a [u8], what: &str) -> Result<(Box<RawValue>, T)> {
+    let invalid = |error: serde_json::Error| Error::invalid(format!("expected {what}: {error}"));
+    let Wrapped { schema, payload } = serde_json::from_slice(bytes).map_err(invalid)?;
+    let (schema, payload) = match payload.filter(|payload| payload.get().starts_with('{')) {
+        Some(payload) => (schema, payload.get().as_bytes()),
+        None => (None, bytes),
+    };
+    Ok((schema.map(RawValue::to_owned).unwrap_or_default(), serde_json::from_slice(payload).map_err(invalid)?))
 }
 
 /// PostgreSQL's IDs are `xid:lsn`, with another LSN in each message.
@@ -171,9 +229,13 @@ fn transaction_id(id: &str) -> &str {
     id.split_once(':').filter(|(xid, lsn)| is_number(xid) && is_number(lsn)).map_or(id, |(xid, _)| xid)
 }
 
-/// The fields are those of PostgreSQL and Oracle, of MySQL, and of SQL Server.
+/// The fields are those of PostgreSQL and Oracle, of MySQL, of SQL Server, and of MongoDB.
 fn source_transaction(source: &Value) -> Option<String> {
-    ["txId", "gtid", "commit_lsn"].iter().map(|field| &source[*field]).find(|id| !id.is_null()).map(Value::to_string)
+    ["txId", "gtid", "commit_lsn", "txnNumber"]
+        .iter()
+        .map(|field| &source[*field])
+        .find(|id| !id.is_null())
+        .map(Value::to_string)
 }
 
 fn log_position(source: &Value) -> LogPosition {
@@ -182,6 +244,9 @@ fn log_position(source: &Value) -> LogPosition {
     if let Some(sequence) = sequence {
         let [commit, change] = sequence.map(|lsn| lsn.and_then(|lsn| lsn.parse::<u64>().ok()).unwrap_or(0));
         return (commit, change);
+    }
+    if let Some(ordinal) = source["ord"].as_u64() {
+        return (source["ts_ms"].as_u64().unwrap_or(0), ordinal);
     }
     (source["lsn"].as_u64().or(source["pos"].as_u64()).unwrap_or(0), source["row"].as_u64().unwrap_or(0))
 }

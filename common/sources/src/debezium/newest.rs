@@ -1,35 +1,47 @@
-//! The table of a topic, as its newest change event describes it.
+//! The table of a topic, as its newest change event describes it. Types without a schema are inferred.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, mapping},
+};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
-use rskafka::record::RecordAndOffset;
 
 use super::{
-    kafka::Partition,
-    message::{self, Body, Message, Op},
-    schema::Columns,
+    extended_json,
+    kafka::{Content, Partition},
+    message::{self, Body, Change, DOCUMENT_ID, Database, Message},
+    schema::{Columns, Encoding},
+    value,
 };
 use crate::{
     comparison::Difference,
+    documents::Inference,
     table::{ScanRequest, SourceTable, UnsupportedColumn},
 };
+
+/// The messages from which types are inferred, at each end of the topic.
+const SAMPLE: usize = 1000;
 
 /// A table without rows: they come from the stream.
 #[derive(Debug)]
 pub(super) struct TopicTable {
-    pub(super) columns: Columns,
+    columns: Columns,
+    schema: SchemaRef,
     key: Vec<String>,
 }
 
 #[async_trait]
 impl SourceTable for TopicTable {
     fn schema(&self) -> SchemaRef {
-        let fields = self.columns.supported.iter().map(|(name, encoding)| Field::new(name, encoding.data_type(), true));
-        Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+        Arc::clone(&self.schema)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.columns.warnings()
     }
 
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
@@ -53,8 +65,25 @@ impl SourceTable for TopicTable {
     }
 }
 
+/// Inferred types stay as they are `stored`, since the sample changes with the topic.
+pub(super) async fn table(
+    remote: &Remote,
+    partitions: &[Arc<Partition>],
+    stored: Option<&Schema>,
+) -> Result<TopicTable> {
+    let (columns, key) = columns_and_key(remote, partitions).await?;
+    let typed = |(name, encoding): &(String, Encoding)| Field::new(name, encoding.data_type(), true);
+    let fields = match (&columns.untyped, stored) {
+        (None, _) => columns.supported.iter().map(typed).collect(),
+        (_, Some(stored)) => untyped_fields(remote, &columns, &key, stored),
+        (_, None) => untyped_fields(remote, &columns, &key, &Box::pin(sample(partitions)).await?.schema(&[])),
+    };
+    Ok(TopicTable { columns, schema: Arc::new(Schema::new(fields)), key })
+}
+
 /// Reads the end of each partition.
-pub(super) async fn table(topic: &str, partitions: &[Arc<Partition>]) -> Result<TopicTable> {
+pub(super) async fn columns_and_key(remote: &Remote, partitions: &[Arc<Partition>]) -> Result<(Columns, Vec<String>)> {
+    let topic = remote.target();
     let mut events = Vec::new();
     for partition in partitions {
         if let Some((offset, message)) = last_event(partition).await? {
@@ -65,19 +94,59 @@ pub(super) async fn table(topic: &str, partitions: &[Arc<Partition>]) -> Result<
     let Some((partition, offset, Message { body: Body::Change(change), .. })) = newest else {
         return Err(Error::unavailable(format!("topic {topic} has no change event yet, so its columns are not known")));
     };
-    let described = Columns::of_envelope(&change.schema).and_then(|columns| {
-        let mut key = match &change.key {
-            Some(key) => Columns::of_key(&message::key(key)?.0)?.names(),
-            None => Vec::new(),
-        };
-        // Routing several tables to one topic adds a field that is no column, and the others are then not unique.
-        let names = columns.names();
-        if !key.iter().all(|name| names.contains(name)) {
-            key.clear();
-        }
-        Ok(TopicTable { columns, key })
-    });
+    let columns = Columns::of_change(&change, mapping::reads_unsupported_as_text(remote));
+    let described = columns.and_then(|columns| key_of(&change, &columns).map(|key| (columns, key)));
     described.map_err(|error| partition.at(offset, error))
+}
+
+fn key_of(change: &Change, columns: &Columns) -> Result<Vec<String>> {
+    if change.database == Database::MongoDb {
+        return Ok(vec![DOCUMENT_ID.to_owned()]);
+    }
+    let Some((schema, row)) = change.key.as_deref().map(message::key).transpose()? else { return Ok(Vec::new()) };
+    let mut key = Columns::of_key(&schema)?.names;
+    if key.is_empty() {
+        key.extend(row.into_keys());
+        key.sort_unstable();
+    }
+    // Routing several tables to one topic adds a field that is no column, and the others are then not unique.
+    Ok(if key.iter().all(|name| columns.has(name)) { key } else { Vec::new() })
+}
+
+/// The key, the declared columns, and the others by name.
+fn untyped_fields(remote: &Remote, columns: &Columns, key: &[String], inferred: &Schema) -> Vec<Field> {
+    let declared = mapping::declared_types(remote);
+    let sampled = inferred.fields().iter().map(|field| field.name());
+    let mut fields: Vec<Field> = Vec::new();
+    for name in key.iter().chain(declared.iter().map(|(name, _)| name)).chain(&columns.names).chain(sampled) {
+        if columns.has(name) && fields.iter().all(|field| field.name() != name) {
+            let own = declared.iter().find(|(column, _)| column == name).map(|(_, data_type)| data_type);
+            let found = own.or_else(|| inferred.field_with_name(name).ok().map(Field::data_type));
+            fields.push(Field::new(name, found.cloned().unwrap_or(DataType::Utf8), true));
+        }
+    }
+    fields
+}
+
+async fn sample(partitions: &[Arc<Partition>]) -> Result<Inference> {
+    let (mut inference, each) = (Inference::default(), SAMPLE.div_ceil(partitions.len().max(1)));
+    for partition in partitions {
+        let (mut from, end, mut read) = (partition.start().await?, partition.end().await?, 0);
+        while from < end {
+            let (records, next) = partition.read(from).await?;
+            read += records.len();
+            for record in records {
+                if let Body::Change(change) = partition.message(record, Content::Changes).await?.body
+                    && let Some(row) = &change.after
+                {
+                    let is_real = |_: &str, json: &str| !value::is_placeholder(&Encoding::Schemaless, json);
+                    inference.add(&extended_json::document(row, change.database == Database::MongoDb, is_real));
+                }
+            }
+            from = if read < each { next } else { next.max(end - each as i64) };
+        }
+    }
+    Ok(inference)
 }
 
 /// The last event with a row, and its offset. It searches backwards in growing steps.
@@ -88,24 +157,21 @@ async fn last_event(partition: &Partition) -> Result<Option<(i64, Message)>> {
         let first = start.max(end.saturating_sub(step));
         let (mut from, mut last) = (first, None);
         while from < end {
-            let (records, next) = partition.read(from, end).await?;
-            last = last_of(partition, records)?.or(last);
+            let (mut records, next) = partition.read(from).await?;
+            records.retain(|record| record.offset < end);
+            while let Some(record) = records.pop() {
+                let (offset, message) = (record.offset, partition.message(record, Content::Changes).await?);
+                if matches!(&message.body, Body::Change(change) if change.tells_columns()) {
+                    last = Some((offset, message));
+                    break;
+                }
+            }
             from = next;
         }
         if last.is_some() {
             return Ok(last);
         }
         (end, step) = (first, step.saturating_mul(4));
-    }
-    Ok(None)
-}
-
-fn last_of(partition: &Partition, records: Vec<RecordAndOffset>) -> Result<Option<(i64, Message)>> {
-    for RecordAndOffset { record, offset } in records.into_iter().rev() {
-        let message = Message::of_table(record).map_err(|error| partition.at(offset, error))?;
-        if matches!(&message.body, Body::Change(change) if change.op != Op::Truncate) {
-            return Ok(Some((offset, message)));
-        }
     }
     Ok(None)
 }

@@ -27,6 +27,9 @@ pub(super) struct Offsets {
     pub(super) is_new: bool,
     pub(super) changes: Vec<Offset>,
     pub(super) transactions: Vec<Offset>,
+    /// Retention had removed messages before the initial copy.
+    #[serde(rename = "partial", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_partial: bool,
 }
 
 impl Offsets {

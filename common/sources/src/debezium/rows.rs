@@ -13,21 +13,27 @@ use datafusion::common::ScalarValue;
 
 use super::{
     before::may_lack_key,
-    message::{self, Change, LogPosition, Op, Row},
-    schema::Columns,
+    cells::{Cells, extra, null},
+    message::{self, Change, DOCUMENT_ID, Database, LogPosition, Op, Row},
+    poison::{Poison, Poisoned},
+    schema::{Columns, Encoding},
     value,
 };
-use crate::changes::{Changes, Followed, Operation, Unchanged};
+use crate::{
+    changes::{Changes, Followed, Operation, Unchanged},
+    documents::EXTRA,
+};
 
 const BATCH_BYTES: usize = 2 << 20;
 /// At least so many of the last deletes are remembered.
 const REMEMBERED_DELETES: usize = 32_768;
 
 /// A delete whose row may go on under another key.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Moved {
     row: usize,
     is_repeat: bool,
+    poison: Vec<Poison>,
 }
 
 /// The keys that were deleted last, and have no row since. A connector that restarts repeats its last events, and an
@@ -58,6 +64,8 @@ impl Deleted {
 
 /// See the module.
 pub(super) struct Rows {
+    pub(super) cells: Cells,
+    pub(super) poisoned: Poisoned,
     schema: SchemaRef,
     key: Vec<usize>,
     values: Vec<Vec<ScalarValue>>,
@@ -76,6 +84,8 @@ impl Rows {
         let index = |name: &String| followed.schema.index_of(name).map_err(|e| Error::internal(e.to_string()));
         let fields = followed.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
         Ok(Self {
+            cells: Cells::default(),
+            poisoned: Poisoned::default(),
             schema: Arc::new(Schema::new(fields.collect::<Vec<Field>>())),
             key: followed.primary_key.iter().map(index).collect::<Result<_>>()?,
             values: vec![Vec::new(); followed.schema.fields().len()],
@@ -89,30 +99,56 @@ impl Rows {
 
     /// Adds a create, an update or a delete. `columns` are those of its schema.
     pub(super) fn change(&mut self, change: &Change, columns: &Columns) -> Result<()> {
+        let is_document = change.database == Database::MongoDb;
+        if is_document && !self.has_document_key() {
+            return Err(Error::invalid(format!("the `primary_key` of MongoDB's documents must be {DOCUMENT_ID}")));
+        }
         if change.op == Op::Delete {
             return self.delete(change, columns);
         }
-        let after = change.after.as_ref().ok_or_else(|| Error::invalid("the event has no row `after`"))?;
+        let Some(after) = &change.after else {
+            return if is_document {
+                self.lacks_document(change, columns)
+            } else {
+                Err(Error::invalid("the event has no row `after`"))
+            };
+        };
         let key = self.key_of(after, columns)?.ok_or_else(|| Error::invalid("the row's primary key has a NULL"))?;
         let moved = match change.op {
-            Op::Update => self.old_key(change, columns)?.filter(|old| *old != key).map(|old| self.push_delete(old)),
+            Op::Update => {
+                self.old_key(change, columns)?.filter(|old| *old != key).and_then(|old| self.push_delete(old))
+            }
             _ if change.changes_key => self.moved.remove(&change.log_position),
             _ => None,
         };
         let continues = change.op == Op::Update || change.changes_key;
-        let (mut cells, mut kept) = (Vec::with_capacity(self.values.len()), Vec::new());
+        let (mut cells, mut kept, mut poison) = (Vec::with_capacity(self.values.len()), Vec::new(), Vec::new());
         for (index, field) in self.schema.fields().iter().enumerate() {
-            let sent = columns.encoding(field.name()).zip(after.get(field.name()));
+            let (sent, is_key) = (self.cells.sent(field, after, columns), self.key.contains(&index));
             let is_kept = continues
-                && !self.key.contains(&index)
-                && sent.is_some_and(|(encoding, json)| value::is_placeholder(encoding, json.get()));
+                && !is_key
+                && sent.is_some_and(|(json, encoding)| encoding.is_some_and(|own| value::is_placeholder(own, json)));
             kept.extend(is_kept.then_some(index));
-            cells.push(if is_kept { null(field)? } else { cell(field, after, columns)? });
+            let cell = match is_kept {
+                true => null(field),
+                false if is_document && field.name() == EXTRA => extra(field, after, &self.schema),
+                false => self.cells.read(field, after, columns, is_key),
+            };
+            cells.push(cell.or_else(|error| {
+                poison.push(self.poisoned.poison(index, error));
+                null(field)
+            })?);
+        }
+        let inherited = self.poisoned.remove(&key).into_iter().chain(moved.iter().flat_map(|old| old.poison.clone()));
+        poison.extend(inherited.filter(|old| kept.contains(&old.column)));
+        if !is_storable(&key) {
+            self.poisoned.insert(key, poison);
+            return Ok(());
         }
         if let Some(first) = kept.first() {
             if moved.is_none() && change.op != Op::Update {
                 return Err(Error::invalid(format!(
-                    "the event leaves out the unchanged value of column {}, and the topic has no earlier one; set \
+                    "the event leaves out the unchanged value of column {}, and there is no earlier one; set \
                      REPLICA IDENTITY FULL on the table and take a new snapshot",
                     self.schema.field(*first).name()
                 )));
@@ -127,7 +163,24 @@ impl Rows {
         if let Some(deleted) = &mut self.deleted {
             deleted.remove(&key);
         }
+        self.poisoned.insert(key, poison);
         self.push(Operation::Upsert, cells);
+        Ok(())
+    }
+
+    fn has_document_key(&self) -> bool {
+        matches!(self.key[..], [index] if self.schema.field(index).name() == DOCUMENT_ID)
+    }
+
+    /// MongoDB looks the document up after its update, and may find it deleted. That delete then follows.
+    fn lacks_document(&mut self, change: &Change, columns: &Columns) -> Result<()> {
+        let error = Error::invalid(
+            "the update has no document; set the connector's `capture.mode=change_streams_update_full`, and for `cdc:` \
+             also `capture.mode.full.update.type=post_image`",
+        );
+        let Some(key) = self.key_before(change, columns)? else { return Err(error) };
+        let poison = self.poisoned.poison(0, error);
+        self.poisoned.insert(key, vec![poison]);
         Ok(())
     }
 
@@ -145,14 +198,17 @@ impl Rows {
             (None, Some(key)) => self.message_key(key)?,
             (None, None) => None,
         };
-        let lacking = || {
-            Error::invalid(
+        let lacking = || match change.database {
+            Database::MongoDb => Error::invalid(
+                "the delete has no key; set the connector's `capture.mode=change_streams_update_full_with_pre_image`",
+            ),
+            _ => Error::invalid(
                 "the delete lacks the primary key, or has only zeros and defaults for it; remove `primary_key`, or \
                  set REPLICA IDENTITY FULL on the table and take a new snapshot",
-            )
+            ),
         };
         let moved = self.push_delete(key.ok_or_else(lacking)?);
-        if change.changes_key {
+        if let Some(moved) = moved.filter(|_| change.changes_key) {
             self.moved.entry(change.log_position).or_insert(moved);
         }
         Ok(())
@@ -176,7 +232,7 @@ impl Rows {
 
     /// The key in `before`; `None` unless that has real values for it.
     fn key_before(&self, change: &Change, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
-        let names: Vec<&str> = self.key.iter().map(|index| self.schema.field(*index).name().as_str()).collect();
+        let names: Vec<&str> = self.key.iter().filter_map(|index| self.cells.name(self.schema.field(*index))).collect();
         match &change.before {
             Some(before) if !may_lack_key(change, &names) => self.key_of(before, columns),
             _ => Ok(None),
@@ -185,12 +241,24 @@ impl Rows {
 
     fn message_key(&self, key: &[u8]) -> Result<Option<Vec<ScalarValue>>> {
         let (schema, row) = message::key(key)?;
+        if self.has_document_key()
+            && !row.contains_key(DOCUMENT_ID)
+            && let Some(id) = message::document_key(&row)
+        {
+            return self.key_of(&id, &Columns::without_schema(Encoding::Extended));
+        }
         self.key_of(&row, &Columns::of_key(&schema)?)
     }
 
-    /// `None` if a part of the key is missing.
+    /// `None` if a part of the key is missing. See also [`is_storable`].
     fn key_of(&self, row: &Row, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
-        let key = self.key.iter().map(|index| cell(self.schema.field(*index), row, columns));
+        let key = self.key.iter().map(|index| {
+            let field = self.schema.field(*index);
+            self.cells.read(field, row, columns, true).or_else(|error| {
+                let (json, _) = self.cells.sent(field, row, columns).ok_or(error)?;
+                Ok(ScalarValue::FixedSizeBinary(0, Some(json.into())))
+            })
+        });
         let key = key.collect::<Result<Vec<_>>>()?;
         Ok((!key.iter().any(ScalarValue::is_null)).then_some(key))
     }
@@ -199,8 +267,12 @@ impl Rows {
         self.deleted.as_ref().is_some_and(|deleted| deleted.contains(key))
     }
 
-    fn push_delete(&mut self, key: Vec<ScalarValue>) -> Moved {
-        let moved = Moved { row: self.operations.len(), is_repeat: self.is_deleted(&key) };
+    fn push_delete(&mut self, key: Vec<ScalarValue>) -> Option<Moved> {
+        let poison = self.poisoned.remove(&key);
+        if !is_storable(&key) {
+            return None;
+        }
+        let moved = Moved { row: self.operations.len(), is_repeat: self.is_deleted(&key), poison };
         if let Some(deleted) = &mut self.deleted {
             deleted.insert(key.clone());
         }
@@ -209,7 +281,7 @@ impl Rows {
             cells[*index] = value;
         }
         self.push(Operation::Delete, cells);
-        moved
+        Some(moved)
     }
 
     fn push(&mut self, operation: Operation, cells: Vec<ScalarValue>) {
@@ -218,6 +290,11 @@ impl Rows {
             column.push(cell);
         }
         self.operations.push(operation);
+    }
+
+    /// The number of changes so far, and their size.
+    pub(super) fn size(&self) -> (usize, usize) {
+        (self.operations.len(), self.bytes)
     }
 
     /// Both halves of a key change belong in one batch, so it grows for a while to wait for the second.
@@ -248,16 +325,7 @@ impl Rows {
     }
 }
 
-fn null(field: &Field) -> Result<ScalarValue> {
-    ScalarValue::try_new_null(field.data_type()).map_err(|e| Error::internal(e.to_string()))
-}
-
-/// The value of a column; NULL in a message from before the column was added.
-fn cell(field: &Field, row: &Row, columns: &Columns) -> Result<ScalarValue> {
-    let Some(json) = row.get(field.name()).filter(|json| json.get() != "null") else { return null(field) };
-    let decoded = columns.encoding(field.name()).and_then(|encoding| value::decode(encoding, json.get()));
-    decoded.and_then(|decoded| value::convert(decoded, field.data_type())).ok_or_else(|| {
-        let (name, to) = (field.name(), field.data_type());
-        Error::invalid(format!("column {name}: the value is malformed, or {to} cannot hold it exactly"))
-    })
+/// A key that does not fit its columns still has to be told from others. It has its JSON in a type that no column has.
+fn is_storable(key: &[ScalarValue]) -> bool {
+    !key.iter().any(|value| matches!(value, ScalarValue::FixedSizeBinary(0, _)))
 }

@@ -4,7 +4,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use ancho_common::{
     clock::now_ms,
     error::{Error, Result},
-    source::remote::debezium::KafkaOptions,
+    source::remote::{Remote, mapping::reads_unsupported_as_text},
 };
 use async_trait::async_trait;
 use futures::future::try_join_all;
@@ -15,17 +15,21 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    check_history,
-    cursor::{Content, Cursor},
-    kafka::{Kafka, Partition},
+    cursor::{self, Cursor},
+    history::{History, Place},
+    kafka::{Content, Kafka, Partition, check_history},
     message::{Body, Change, Message, Op},
     newest,
+    poison::Poisoned,
     position::{Offset, Offsets},
     rows::Rows,
     schema::Columns,
     transactions::Transactions,
 };
-use crate::changes::{ChangeStream, Event, Followed, Position};
+use crate::{
+    changes::{ChangeStream, Event, Followed, Position},
+    unsupported::UnsupportedValues,
+};
 
 /// Also the least time that a message waits for earlier ones in other partitions.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,24 +41,20 @@ const COMMIT_INTERVAL: Duration = Duration::from_millis(50);
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Starts to read after `offsets`.
-pub(super) async fn follow(
-    options: &KafkaOptions,
-    topic: &str,
-    offsets: Offsets,
-    followed: &Followed,
-) -> Result<Box<dyn ChangeStream>> {
+pub(super) async fn follow(remote: &Remote, offsets: Offsets, followed: &Followed) -> Result<Box<dyn ChangeStream>> {
     let (sender, events) = mpsc::channel(2);
-    let now = Instant::now();
+    let (topic, kafka) = (remote.target(), Kafka::connect(remote).await?);
+    let (now, transaction_topic) = (Instant::now(), kafka.options.kafka.transaction_topic.clone());
     let mut reader = Reader {
-        kafka: Kafka::connect(options).await?,
-        topic: topic.to_owned(),
-        transaction_topic: options.transaction_topic.clone(),
+        kafka,
+        remote: remote.clone(),
         followed: followed.clone(),
         cursors: Vec::new(),
-        schema: String::new(),
+        history: History::default(),
         columns: Columns::default(),
         rows: Rows::new(followed, offsets.is_new)?,
-        transactions: Transactions::new(topic, options.transaction_topic.is_some()),
+        transactions: Transactions::new(topic, transaction_topic.is_some()),
+        transaction_topic,
         committed: offsets,
         committed_at: now,
         changed_at: now,
@@ -63,6 +63,7 @@ pub(super) async fn follow(
         truncated_ms: i64::MIN,
         sender: sender.clone(),
     };
+    reader.rows.cells.unsupported = UnsupportedValues::of(remote);
     reader.discover().await?;
     if reader.of(Content::Changes).count() < reader.committed.changes.len() {
         return Err(Error::corrupt(format!("topic {topic} has fewer partitions than before, so it was created anew")));
@@ -108,14 +109,14 @@ impl From<Error> for Stop {
 }
 
 struct Reader {
-    kafka: Kafka,
-    topic: String,
+    kafka: Arc<Kafka>,
+    remote: Remote,
     transaction_topic: Option<String>,
     followed: Followed,
     /// Those of one topic are in the order of their partitions.
     cursors: Vec<Cursor>,
-    /// The schema of the last event, and its columns.
-    schema: String,
+    history: History,
+    /// Those of the last event.
     columns: Columns,
     rows: Rows,
     transactions: Transactions,
@@ -149,12 +150,21 @@ impl Reader {
             while let Some(index) = self.next_cursor().await? {
                 self.take(index).await?;
             }
+            // The next attempt reads further, and may find the correction.
+            if !self.is_catching_up() {
+                self.check_values()?;
+            }
             let is_at_end = self.of(Content::Changes).all(|cursor| cursor.head().is_none());
             let now = i64::try_from(now_ms()).unwrap_or(i64::MAX);
             if is_at_end && self.transactions.ends_now(now, quiet_since == Some(self.changed_at)) {
                 self.commit().await?;
             }
         }
+    }
+
+    fn check_values(&self) -> Result<()> {
+        let Some(((index, offset), error)) = self.rows.poisoned.first() else { return Ok(()) };
+        Err(self.cursors[index].partition.at(offset, error))
     }
 
     fn of(&self, content: Content) -> impl Iterator<Item = &Cursor> {
@@ -167,7 +177,7 @@ impl Reader {
 
     /// Opens the partitions that have no cursor yet.
     async fn discover(&mut self) -> Result<()> {
-        let mut topics = vec![(Content::Changes, self.topic.clone(), self.committed.changes.clone())];
+        let mut topics = vec![(Content::Changes, self.remote.target().to_owned(), self.committed.changes.clone())];
         if let Some(topic) = &self.transaction_topic {
             topics.push((Content::Transactions, topic.clone(), self.committed.transactions.clone()));
         }
@@ -184,14 +194,8 @@ impl Reader {
 
     /// The cursor with the earliest message, unless all messages are too new to know that.
     async fn next_cursor(&mut self) -> Result<Option<usize>> {
-        for cursor in &mut self.cursors {
-            cursor.fill().await?;
-        }
-        if !self.cursors.iter().any(Cursor::has_settled_head) {
-            return Ok(None);
-        }
-        let heads = self.cursors.iter().enumerate().filter_map(|(index, cursor)| Some((cursor.head()?.rank(), index)));
-        Ok(heads.min().map(|(_, index)| index))
+        let earliest = cursor::earliest(&mut self.cursors).await?;
+        Ok(earliest.filter(|_| self.cursors.iter().any(Cursor::has_settled_head)))
     }
 
     async fn take(&mut self, index: usize) -> Result<(), Stop> {
@@ -206,14 +210,16 @@ impl Reader {
             self.commit().await?;
         }
         let partition = Arc::clone(&self.cursors[index].partition);
-        let Some((offset, Message { time_ms, body })) = self.cursors[index].take() else { return Ok(()) };
-        let applied = match body {
+        let Some((offset, message)) = self.cursors[index].take() else { return Ok(()) };
+        let (place, time_ms) = ((message.rank(), offset), message.time_ms);
+        self.rows.poisoned.address = (index, offset);
+        let applied = match message.body {
             Body::Change(change) => {
                 if self.overtakes_truncation(&change, time_ms) && !is_catching_up {
                     let detail = "a truncation and changes in other partitions arrived out of order";
                     return Err(self.outdated(detail.to_owned()).await);
                 }
-                self.change(&change, time_ms).await
+                self.change(&change, time_ms, place).await
             }
             Body::Tombstone(key) => self.rows.tombstone(&key).map_err(Stop::Failed),
             Body::End(end) => {
@@ -224,6 +230,7 @@ impl Reader {
         };
         match applied {
             Err(Stop::Failed(error)) => Err(Stop::Failed(partition.at(offset, error))),
+            Ok(()) if self.rows.poisoned.is_full() => self.check_values().map_err(Stop::Failed),
             Ok(()) if self.rows.is_full() => self.flush().await.map_err(Stop::Failed),
             other => other,
         }
@@ -239,13 +246,12 @@ impl Reader {
         is_late && self.of(Content::Changes).count() > 1
     }
 
-    async fn change(&mut self, change: &Change, time_ms: i64) -> Result<(), Stop> {
+    async fn change(&mut self, change: &Change, time_ms: i64, place: Place) -> Result<(), Stop> {
         if change.op == Op::Truncate {
-            self.flush().await?;
-            self.send(Event::Truncate).await?;
+            self.truncate().await?;
         } else {
-            if change.schema.get() != self.schema {
-                Box::pin(self.use_schema(change)).await?;
+            if !self.columns.describe(change) && !Box::pin(self.use_schema(change, place)).await? {
+                return Box::pin(self.start_over()).await.map_err(Stop::Failed);
             }
             self.rows.change(change, &self.columns)?;
         }
@@ -256,17 +262,45 @@ impl Reader {
     }
 
     /// Only the newest schema of the topic counts. Events with an older one are converted, so that a replay gets past them.
-    async fn use_schema(&mut self, change: &Change) -> Result<(), Stop> {
-        let columns = Columns::of_envelope(&change.schema)?;
-        if columns.difference(&self.followed).is_some() {
+    /// Returns whether the events before this one were read right.
+    async fn use_schema(&mut self, change: &Change, place: Place) -> Result<bool, Stop> {
+        let as_text = reads_unsupported_as_text(&self.remote);
+        let columns = Columns::of_change(change, as_text)?;
+        if !change.tells_columns() {
+            self.columns = columns;
+            return Ok(true);
+        }
+        if columns.difference(&self.followed, &self.columns).is_some() {
             let partitions = self.partitions();
-            let newest = newest::table(&self.topic, &partitions).await?;
-            if let Some(detail) = newest.columns.difference(&self.followed) {
+            let (newest, _) = newest::columns_and_key(&self.remote, &partitions).await?;
+            if let Some(detail) = newest.difference(&self.followed, &self.columns) {
                 return Err(self.outdated(detail).await);
             }
+            let lacks_column = self.followed.schema.fields().iter().any(|field| !columns.has(field.name()));
+            if lacks_column && !self.history.covers(place) {
+                self.history = History::read(partitions, &self.committed.changes, as_text).await?;
+                // Earlier events have values of a column that was dropped, and later added again.
+                if self.committed.is_new && !self.columns.names.is_empty() {
+                    return Ok(false);
+                }
+            }
         }
-        (self.schema, self.columns) = (change.schema.get().to_owned(), columns);
-        Ok(())
+        self.rows.cells.origins = self.history.origins(place, &columns, &self.kafka.options.renamed_columns);
+        self.columns = columns;
+        Ok(true)
+    }
+
+    async fn start_over(&mut self) -> Result<()> {
+        self.truncate().await?;
+        self.transactions = Transactions::new(self.remote.target(), self.transaction_topic.is_some());
+        (self.columns, self.cursors) = (Columns::default(), Vec::new());
+        self.discover().await
+    }
+
+    async fn truncate(&mut self) -> Result<()> {
+        self.rows.poisoned = Poisoned::default();
+        self.flush().await?;
+        self.send(Event::Truncate).await
     }
 
     fn partitions(&self) -> Vec<Arc<Partition>> {
@@ -292,8 +326,8 @@ impl Reader {
     async fn commit(&mut self) -> Result<()> {
         let offsets = |content: Content| -> Vec<Offset> { self.of(content).map(|cursor| cursor.offset).collect() };
         let (changes, transactions) = (offsets(Content::Changes), offsets(Content::Transactions));
-        let reached = Offsets { is_new: false, changes, transactions };
-        if reached == self.committed {
+        let reached = Offsets { is_new: false, changes, transactions, is_partial: self.committed.is_partial };
+        if reached == self.committed || !self.rows.poisoned.is_empty() {
             return Ok(());
         }
         self.flush().await?;

@@ -1,16 +1,14 @@
 //! Decoding and transaction boundaries, without a broker.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     datatypes::{DataType, Field, Schema},
     util::display::array_value_to_string,
 };
-use chrono::DateTime;
-use rskafka::record::Record;
 use serde_json::{Value, json, value::to_raw_value};
 
 use super::{
-    message::{Body, Change, End, Message},
+    message::{Body, Change, End, Message, Record},
     position::{Offset, Offsets},
     rows::Rows,
     schema::Columns,
@@ -22,7 +20,7 @@ use crate::changes::{Followed, Unchanged};
 const KEPT: &str = "__debezium_unavailable_value";
 
 fn record(value: &[u8]) -> Record {
-    Record { key: None, value: Some(value.to_vec()), headers: BTreeMap::new(), timestamp: DateTime::UNIX_EPOCH }
+    Record { value: Some(value.to_vec().into()), ..Record::default() }
 }
 
 /// An event of a table with the columns `id` and `v`.
@@ -44,7 +42,8 @@ fn followed() -> Followed {
 }
 
 fn add(rows: &mut Rows, change: &Change) -> Result<(), String> {
-    rows.change(change, &Columns::of_envelope(&change.schema).unwrap()).map_err(|error| error.message)
+    rows.change(change, &Columns::of_change(change, false).unwrap()).map_err(|error| error.message)?;
+    rows.poisoned.first().map_or(Ok(()), |(_, error)| Err(error.message))
 }
 
 /// The value as text; `None` if its column or itself is refused.
@@ -89,7 +88,7 @@ fn values_arrive_exactly_or_not_at_all() {
         (time("int64", "Timestamp"), "1", Some("1970-01-01T00:00:00.001")),
         (time("int64", "MicroTimestamp"), "9223372036825200000", None),
         (time("int64", "NanoTimestamp"), "-1", Some("1969-12-31T23:59:59.999999999")),
-        (time("int64", "MicroDuration"), "1", None),
+        (time("int64", "MicroDuration"), "1", Some("1")),
         (
             time("string", "ZonedTimestamp"),
             r#""2024-01-01T01:00:00.000001+02:00""#,
@@ -98,6 +97,25 @@ fn values_arrive_exactly_or_not_at_all() {
         (time("string", "ZonedTimestamp"), r#""2024-01-01T01:00:00.0000001Z""#, None),
     ] {
         assert_eq!(shown(&column, json).as_deref(), expected, "{column} {json}");
+    }
+}
+
+#[test]
+fn without_a_schema_the_column_tells_the_encoding() {
+    use arrow::datatypes::TimeUnit::{Microsecond, Millisecond};
+    for (to, json, expected) in [
+        (DataType::Time64(Microsecond), r#""12:00:00.5""#, Some("12:00:00.500")),
+        (DataType::Time64(Microsecond), "3600000000", Some("01:00:00")),
+        (DataType::Timestamp(Microsecond, None), "1700000000000000", Some("2023-11-14T22:13:20")),
+        (DataType::Timestamp(Millisecond, None), "1700000000000000", None),
+        (DataType::Decimal128(5, 2), r#""1.5""#, Some("1.50")),
+        (DataType::Decimal128(5, 2), "1.555", None),
+        (DataType::Binary, r#""AP8=""#, Some("00ff")),
+        (DataType::new_list(DataType::Int16, true), "[1, null]", Some("[1, ]")),
+    ] {
+        let read = value::read(&super::schema::Encoding::Schemaless, json, &to);
+        let found = read.map(|value| array_value_to_string(&value.to_array().unwrap(), 0).unwrap());
+        assert_eq!(found.as_deref(), expected, "{to} {json}");
     }
 }
 
@@ -138,7 +156,7 @@ fn events_become_changes_of_the_followed_columns() {
     assert!(rows.take().unwrap().is_none());
 
     for (payload, cause) in [
-        (json!({"op": "c", "after": {"id": 4, "v": 5}}), "column v"),
+        (json!({"op": "c", "after": {"id": 4, "v": 5}}), "column `v`"),
         (json!({"op": "c", "after": {"v": "a"}}), "primary key"),
         (json!({"op": "d"}), "primary key"),
     ] {
@@ -218,8 +236,7 @@ fn repeated_events_take_no_values_from_deleted_rows() {
 #[test]
 fn other_formats_are_refused_by_name() {
     for (value, cause) in [
-        ("\0\0\0\0\x01\x02", "Avro"),
-        (r#"{"op": "c", "after": {"id": 1}}"#, "schemas.enable=true"),
+        (r#"{"op": "c", "after": 1}"#, "expected an object"),
         (r#"{"schema": {}, "payload": {"id": 1}}"#, "missing field `op`"),
         ("{", "expected a Debezium change event"),
     ] {
@@ -276,9 +293,11 @@ fn without_metadata_a_transaction_ends_with_the_next_or_with_silence() {
 #[test]
 fn the_stored_position_is_stable() {
     let changes = vec![Offset { next: 3, last_ms: Some(9) }, Offset::at(4)];
-    let offsets = Offsets { is_new: false, changes, transactions: vec![Offset::at(5)] };
+    let offsets = Offsets { is_new: false, changes, transactions: vec![Offset::at(5)], is_partial: false };
     let position = offsets.position().unwrap();
     let token = r#"{"new":false,"changes":[{"next":3,"last_ms":9},{"next":4}],"transactions":[{"next":5}]}"#;
     assert_eq!((position.token.as_str(), position.order), (token, Some(7)));
     assert_eq!(Offsets::of(&position).unwrap(), offsets);
+    let partial = Offsets { is_partial: true, ..offsets }.position().unwrap();
+    assert!(partial.token.ends_with(r#"[{"next":5}],"partial":true}"#), "{partial:?}");
 }

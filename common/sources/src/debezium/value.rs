@@ -1,12 +1,16 @@
 //! JSON values as Arrow values: exactly, or not at all.
-use arrow::datatypes::{DataType, TimeUnit, i256};
+use arrow::{
+    compute::kernels::cast_utils::string_to_time_nanoseconds,
+    datatypes::{DataType, TimeUnit, i256},
+};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use chrono::DateTime;
 use datafusion::common::ScalarValue;
 use serde::Deserialize;
 use serde_json::{Value, value::RawValue};
 
-use super::schema::Encoding;
+use super::{extended_json, schema::Encoding};
+use crate::documents;
 
 /// What Debezium sends for a large value that an update did not change.
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
@@ -14,6 +18,8 @@ const PLACEHOLDER: &str = "__debezium_unavailable_value";
 const PLACEHOLDERS: [&str; 3] =
     [PLACEHOLDER, "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==", "b68a35a7-17ad-35b3-af2a-ae46edb4545a"];
 const MICROS_PER_DAY: i64 = 86_400_000_000;
+/// The end of the year 9999. A later time without a schema is more likely in another unit.
+const LAST_SECOND: u64 = 253_402_300_799;
 
 #[derive(Deserialize)]
 struct VariableScale {
@@ -25,15 +31,69 @@ struct VariableScale {
 pub(super) fn is_placeholder(encoding: &Encoding, json: &str) -> bool {
     let text = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     match encoding {
-        Encoding::Text => text == Some(PLACEHOLDER),
+        _ if json.len() >= 256 => false,
+        Encoding::Text | Encoding::Json => {
+            // That of an hstore is an object with the placeholder as key and value, perhaps within a string.
+            let bare = || json.replace(['"', '\\', ' '], "");
+            text == Some(PLACEHOLDER)
+                || (json.contains(PLACEHOLDER) && bare() == format!("{{{PLACEHOLDER}:{PLACEHOLDER}}}"))
+        }
         Encoding::Bytes => text == Some(PLACEHOLDERS[1]),
-        Encoding::Array(_) if json.len() < 256 => match serde_json::from_str::<Vec<Value>>(json).as_deref() {
+        Encoding::Schemaless if !json.starts_with('[') => {
+            is_placeholder(&Encoding::Text, json) || is_placeholder(&Encoding::Bytes, json)
+        }
+        Encoding::Array(_) | Encoding::Schemaless => match serde_json::from_str::<Vec<Value>>(json).as_deref() {
             Ok([Value::String(text)]) => PLACEHOLDERS.contains(&text.as_str()),
             Ok(items) => items.iter().map(Value::as_u64).eq(PLACEHOLDER.bytes().map(|byte| Some(u64::from(byte)))),
             Err(_) => false,
         },
         _ => false,
     }
+}
+
+/// A value in the type of its column; `None` if it is malformed or does not fit.
+pub(super) fn read(encoding: &Encoding, json: &str, to: &DataType) -> Option<ScalarValue> {
+    match encoding {
+        Encoding::Schemaless => schemaless(json, to),
+        Encoding::Extended => documents::convert(&extended_json::parse(json, true)?, to),
+        Encoding::Text if to.is_numeric() || to.is_temporal() => schemaless(json, to),
+        _ => convert(decode(encoding, json)?, to),
+    }
+}
+
+/// The column's type tells which of Debezium's encodings the value has.
+fn schemaless(json: &str, to: &DataType) -> Option<ScalarValue> {
+    let encoding = match (to, json.parse::<i64>().ok()) {
+        _ if json == "null" => return ScalarValue::try_new_null(to).ok(),
+        (DataType::Float32, None) => Encoding::Float32,
+        (DataType::Float64, None) => Encoding::Float64,
+        (DataType::Binary | DataType::LargeBinary | DataType::BinaryView, _) => Encoding::Bytes,
+        (DataType::Date32, Some(_)) => Encoding::Date,
+        (DataType::Time32(_) | DataType::Time64(_), Some(_)) => Encoding::Time(TimeUnit::Microsecond),
+        (DataType::Time32(_) | DataType::Time64(_), None) => {
+            let nanos = string_to_time_nanoseconds(&serde_json::from_str::<String>(json).ok()?).ok()?;
+            return convert(time(TimeUnit::Nanosecond, nanos)?, to);
+        }
+        (DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, _), Some(count)) => {
+            (count.unsigned_abs() / 1000 <= LAST_SECOND).then_some(Encoding::Timestamp(TimeUnit::Millisecond))?
+        }
+        (DataType::Timestamp(TimeUnit::Microsecond, _), Some(count)) => {
+            (count.unsigned_abs() / 1_000_000 <= LAST_SECOND).then_some(Encoding::Timestamp(TimeUnit::Microsecond))?
+        }
+        (DataType::Timestamp(unit, _), Some(_)) => Encoding::Timestamp(*unit),
+        (DataType::List(item), _) => {
+            let items: Vec<&RawValue> = serde_json::from_str(json).ok()?;
+            let values: Option<Vec<_>> = items.iter().map(|value| schemaless(value.get(), item.data_type())).collect();
+            return convert(ScalarValue::List(ScalarValue::new_list_nullable(&values?, item.data_type())), to);
+        }
+        _ if to.is_string() => Encoding::Json,
+        _ if to.is_numeric() && json.starts_with('{') => Encoding::VariableScaleDecimal,
+        _ if to.is_numeric() => {
+            return documents::convert(&documents::Value::number(json.trim_matches('"')), to);
+        }
+        _ => return documents::convert(&extended_json::parse(json, false)?, to),
+    };
+    convert(decode(&encoding, json)?, to)
 }
 
 /// A value of the encoding's own type; `None` if it is malformed or does not fit.
@@ -47,11 +107,14 @@ pub(super) fn decode(encoding: &Encoding, json: &str) -> Option<ScalarValue> {
         Encoding::Int8 => ScalarValue::Int8(Some(json.parse().ok()?)),
         Encoding::Int16 => ScalarValue::Int16(Some(json.parse().ok()?)),
         Encoding::Int32 => ScalarValue::Int32(Some(json.parse().ok()?)),
-        Encoding::Int64 => ScalarValue::Int64(Some(json.parse().ok()?)),
+        Encoding::Int64 | Encoding::Duration => ScalarValue::Int64(Some(json.parse().ok()?)),
         // NaN and the infinities are strings.
         Encoding::Float32 => ScalarValue::Float32(Some(json.trim_matches('"').parse().ok()?)),
         Encoding::Float64 => ScalarValue::Float64(Some(json.trim_matches('"').parse().ok()?)),
         Encoding::Text => ScalarValue::Utf8(Some(text()?)),
+        Encoding::Json | Encoding::Schemaless | Encoding::Extended => {
+            ScalarValue::Utf8(Some(text().unwrap_or_else(|| json.to_owned())))
+        }
         Encoding::Bytes => ScalarValue::Binary(Some(STANDARD.decode(text()?).ok()?)),
         Encoding::Date => {
             let days: i32 = json.parse().ok()?;
@@ -78,7 +141,7 @@ pub(super) fn decode(encoding: &Encoding, json: &str) -> Option<ScalarValue> {
 }
 
 /// A value of a message with an older schema, in the type that its column has now.
-pub(super) fn convert(value: ScalarValue, to: &DataType) -> Option<ScalarValue> {
+fn convert(value: ScalarValue, to: &DataType) -> Option<ScalarValue> {
     if value.is_null() {
         return ScalarValue::try_new_null(to).ok();
     }

@@ -1,13 +1,13 @@
 //! An API as a table: filters on the request columns choose the requests, and their responses are the rows.
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use ancho_common::{
     clock::now_ms,
-    error::Result,
+    error::{Error, Result},
     plan::source_scan::source_error,
     source::remote::{
         Remote,
-        http::{Options, Request},
+        http::{Options, Request, max_pages},
     },
 };
 use arrow::{
@@ -18,12 +18,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use url::Url;
 
 use super::{
     Split,
     body::Limits,
     client::{Call, Client, Response},
-    filters, rows,
+    filters, links, rows,
 };
 use crate::{
     Batches,
@@ -32,12 +33,15 @@ use crate::{
 
 const DEFAULT_MAX_BYTES: u64 = 16 << 20;
 
-/// A response is held in memory, whatever `max_response_bytes` says.
+/// A response is held in memory with all its pages, whatever `max_response_bytes` says.
 const MAX_BYTES: u64 = 256 << 20;
 
 /// See the module.
 #[derive(Debug, Clone)]
-pub struct Api(Arc<Options>);
+pub struct Api(Arc<Options>, MaxPages);
+
+/// `None` if links to a next page are ignored.
+type MaxPages = Option<usize>;
 
 impl Api {
     /// It does not contact the server.
@@ -45,7 +49,7 @@ impl Api {
     /// # Errors
     /// `Invalid` if the parameters are wrong.
     pub fn of(remote: &Remote) -> Result<Self> {
-        Ok(Self(Arc::new(Options::of(remote)?)))
+        Ok(Self(Arc::new(Options::of(remote)?), max_pages(remote)))
     }
 
     /// How many requests of one scan may run at once.
@@ -64,23 +68,64 @@ impl Api {
         Ok(requests)
     }
 
-    /// The rows for one of [`requests`](Self::requests), with all columns. Only a status of 2xx gives rows.
+    /// The rows for one of [`requests`](Self::requests), with all columns, from all pages of the response.
     #[must_use]
     pub fn fetch(&self, request: Request, batch_rows: usize) -> BoxFuture<'static, Result<Vec<RecordBatch>>> {
         let api = self.clone();
         Box::pin(async move {
-            let Response { status, body, .. } = api.send(&request).await?;
-            let (body, now) = (body.into_bytes()?, now_ms());
-            let contents = rows::contents(&body, api.0.is_text).map_err(|error| error.context(&api.name(&request)))?;
-            let batches = contents.chunks(batch_rows.max(1));
-            batches.map(|contents| rows::batch(&request, contents, status.as_u16(), now)).collect()
+            api.pages(&request, batch_rows).await.map_err(|error| source_error(error.context(&api.name(&request))))
         })
+    }
+
+    async fn pages(&self, request: &Request, batch_rows: usize) -> Result<Vec<RecordBatch>> {
+        let mut client = Client::new(&self.0)?;
+        let (mut url, mut body) = (request.url(&client.base)?, request.body.as_str());
+        let (mut batches, mut seen, mut bytes, mut count) = (Vec::new(), HashSet::new(), 0, 0);
+        loop {
+            let response = self.send(&client, &url, body).await?;
+            let next = if self.1.is_some() { client.next_page(&response)? } else { None };
+            bytes += response.body.size();
+            let (status, content, now) = (response.status, response.body.into_bytes()?, now_ms());
+            let is_past_end = !seen.is_empty() && content.is_empty();
+            let contents = if is_past_end { Vec::new() } else { rows::contents(&content, self.0.is_text)? };
+            count += contents.len();
+            if bytes > MAX_BYTES || count > rows::MAX_ROWS {
+                let (mib, most) = (MAX_BYTES >> 20, rows::MAX_ROWS);
+                return Err(Error::invalid(format!("the pages have more than {mib} MiB or {most} rows together")));
+            }
+            for contents in contents.chunks(batch_rows.max(1)) {
+                batches.push(rows::batch(request, contents, status.as_u16(), now)?);
+            }
+            let Some(next) = next.filter(|next| !seen.is_empty() || !links::overrides(next, &request.query)) else {
+                return Ok(batches);
+            };
+            seen.insert(url);
+            if seen.contains(&next) {
+                return Err(Error::invalid("the link to the next page leads back to an earlier page"));
+            }
+            if Some(seen.len()) == self.1 {
+                return Err(Error::invalid(format!(
+                    "the response has more than {} pages; raise `pagination_max_pages`, or set `pagination: disabled`",
+                    seen.len()
+                )));
+            }
+            if next.origin() != client.base.origin() {
+                body = "";
+            }
+            url = next;
+        }
+    }
+
+    /// The body at a path below the URL.
+    pub(crate) async fn get(&self, path: String) -> Result<Bytes> {
+        let (client, request) = (Client::new(&self.0)?, Request { path, ..Request::default() });
+        let response = self.send(&client, &request.url(&client.base)?, "").await;
+        response.map_err(|error| source_error(error.context(&self.name(&request))))?.body.into_bytes()
     }
 
     pub(super) async fn probe(&self) -> Result<()> {
         let Some(path) = &self.0.health_probe else { return Ok(()) };
-        let request = Request { path: path.clone(), ..Request::default() };
-        self.send(&request).await.map(drop).map_err(|error| error.context("health_probe"))
+        self.get(path.clone()).await.map(drop).map_err(|error| error.context("health_probe"))
     }
 
     /// The rows in the order of the requests.
@@ -91,13 +136,10 @@ impl Api {
         batches.try_flatten().map(move |batch: Result<RecordBatch>| projected(&batch?, &schema)).boxed()
     }
 
-    async fn send(&self, request: &Request) -> Result<Response> {
-        let client = Client::new(&self.0)?;
-        let url = request.url(&client.base)?;
+    async fn send(&self, client: &Client, url: &Url, body: &str) -> Result<Response> {
         let total = self.0.max_response_bytes.unwrap_or(DEFAULT_MAX_BYTES).min(MAX_BYTES);
         let limits = Limits { in_memory: total, total };
-        let call = Call { url: &url, body: &request.body, range: None, version: None, limits };
-        client.fetch(&call).await.map_err(|error| source_error(error.context(&self.name(request))))
+        client.fetch(&Call { url, body, range: None, version: None, limits }).await
     }
 
     /// The URL without its query.

@@ -23,6 +23,7 @@ use url::Url;
 use super::{
     body::{self, Body, Limits, timed_out},
     connections::{pool, request_error},
+    links,
 };
 
 const MAX_REDIRECTS: usize = 10;
@@ -54,6 +55,10 @@ pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Body,
+    /// After redirects.
+    url: Url,
+    /// No other origin had a say in it.
+    is_trusted: bool,
 }
 
 struct Failure {
@@ -103,27 +108,37 @@ impl Client {
         }
     }
 
+    /// The page that a response links to. Once another origin has answered, no later page gets the credentials.
+    pub(super) fn next_page(&mut self, response: &Response) -> Result<Option<Url>> {
+        if !response.is_trusted {
+            self.credentials.clear();
+        }
+        let next = links::next(&response.headers).map(|link| redirect(&response.url, Some(link)));
+        next.transpose().map_err(|error| error.context("the link to the next page"))
+    }
+
     async fn attempt(&self, call: &Call<'_>) -> Result<Response, Failure> {
         let deadline = Instant::now() + self.timeout;
-        let response = timeout_at(deadline, self.send(call)).await.map_err(|_| timed_out(self.timeout))??;
-        let (status, headers) = (response.status(), response.headers().clone());
+        let (response, is_trusted) =
+            timeout_at(deadline, self.send(call)).await.map_err(|_| timed_out(self.timeout))??;
+        let (status, headers, url) = (response.status(), response.headers().clone(), response.url().clone());
         match (call.version, status.as_u16()) {
             (Some(_), 200 | 412 | 416) => return Err(Error::conflict("the file has changed").into()),
             (None, 416) if call.range.is_some() => {
-                return Ok(Response { status, headers, body: Body::Memory(bytes::Bytes::new()) });
+                return Ok(Response { status, headers, body: Body::Memory(bytes::Bytes::new()), url, is_trusted });
             }
-            (_, 200..=299) => {}
+            (_, 200 | 201 | 203..=299) => {}
             _ => {
                 let seconds = text(&headers, &RETRY_AFTER).and_then(|seconds| seconds.parse::<u64>().ok());
                 return Err(Failure { error: refusal(status), retry_after: Duration::from_secs(seconds.unwrap_or(0)) });
             }
         }
         let body = body::receive(response, call.limits, deadline, self.timeout).await?;
-        Ok(Response { status, headers, body })
+        Ok(Response { status, headers, body, url, is_trusted })
     }
 
-    /// The first response that is no redirect.
-    async fn send(&self, call: &Call<'_>) -> Result<reqwest::Response> {
+    /// The first response that is no redirect, and whether all requests stayed within the origin.
+    async fn send(&self, call: &Call<'_>) -> Result<(reqwest::Response, bool)> {
         let (mut url, mut body, mut is_trusted) = (call.url.clone(), call.body, true);
         for _ in 0..=MAX_REDIRECTS {
             // Another origin must not get the credentials, nor choose a request that has them.
@@ -146,7 +161,7 @@ impl Client {
             match response.status().as_u16() {
                 301..=303 => body = "",
                 307 | 308 => {}
-                _ => return Ok(response),
+                _ => return Ok((response, is_trusted)),
             }
             url = redirect(&url, text(response.headers(), &LOCATION))?;
         }
@@ -171,6 +186,7 @@ fn refusal(status: StatusCode) -> Error {
     let (kind, advice) = match status.as_u16() {
         401 | 403 => (ErrorKind::Invalid, "; check `http_username`, `http_password` and `http_headers`"),
         404 | 410 => (ErrorKind::NotFound, ""),
+        202 => (ErrorKind::Unavailable, ", so its result is not ready"),
         408 | 429 | 500.. => (ErrorKind::Unavailable, ""),
         _ => (ErrorKind::Invalid, ""),
     };

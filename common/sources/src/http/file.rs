@@ -13,7 +13,10 @@ use ancho_common::{
     },
     source::{
         ReadOptions,
-        remote::{Remote, http::Options},
+        remote::{
+            Remote,
+            http::{Options, max_pages},
+        },
     },
 };
 use arrow::datatypes::SchemaRef;
@@ -41,7 +44,9 @@ pub struct Part {
 /// `Unavailable` if trying again may help; `NotFound`; `Invalid` if the server refuses the request.
 pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)> {
     let options = Options::of(remote)?;
-    let store = Box::pin(FileStore::open(&options)).await.map_err(|error| source_error(error.context(&remote.from)))?;
+    let store = Box::pin(FileStore::open(&options, max_pages(remote).is_some()))
+        .await
+        .map_err(|error| source_error(error.context(&remote.from)))?;
     let meta = store.meta.clone();
     Ok((Arc::new(store) as Arc<dyn ObjectStore>, meta))
 }

@@ -6,6 +6,7 @@ mod client;
 pub(crate) mod connections;
 pub mod file;
 mod filters;
+mod links;
 mod rows;
 mod store;
 #[cfg(test)]

@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 pub(super) const REQUEST_COLUMNS: [&str; 3] = ["request_path", "request_query", "request_body"];
 
 /// A row takes about 80 bytes besides its content, so the size of a response does not bound its memory.
-const MAX_ROWS: usize = 1_000_000;
+pub(super) const MAX_ROWS: usize = 1_000_000;
 
 const UTC: &str = "+00:00";
 

@@ -25,6 +25,7 @@ use reqwest::{
 use super::{
     body::{Body, Limits},
     client::{Call, Client, Response, text},
+    links,
 };
 
 /// A file of at most this size is fetched once, and travels with the plan.
@@ -55,9 +56,15 @@ fn max_bytes(options: &Options) -> u64 {
 
 impl FileStore {
     /// The current version. It is downloaded, unless it is large and can be read in ranges.
-    pub(super) async fn open(options: &Options) -> Result<Self> {
+    pub(super) async fn open(options: &Options, refuses_pages: bool) -> Result<Self> {
         let client = Client::new(options)?;
         let first = get(&client, options, Some(0..SMALL_BYTES)).await?;
+        if refuses_pages && links::next(&first.headers).is_some() {
+            return Err(Error::invalid(
+                "the response links to a next page, and a file has only one; read it as an API with \
+                 `request_query_filters: enabled`, or load just this page with `pagination: disabled`",
+            ));
+        }
         let size = content_range(&first.headers).map(|(_, size)| size);
         let tag = text(&first.headers, &ETAG).map(str::to_owned);
         match (first.status, size) {

@@ -1,5 +1,7 @@
 //! Debezium topics in a mock Kafka broker: the change source alone, and clusters that follow it.
 mod full {
+    mod tables;
+
     use std::{sync::Arc, time::Duration};
 
     use ancho_common::{
@@ -205,10 +207,37 @@ mod full {
             let mut renewed = Subscription::new(remote(&kafka, "t", &[])).await?;
             stream = renewed.follow().await?;
             ensure!(renewed.read(&mut stream).await?.len() == 20);
+            // The broker hides a transaction only once its messages are acknowledged.
+            drop(stream);
             kafka.produce_aborted(&[t.event("c", 20, "f")]).await?;
-            check(failure(&mut stream).await?, ErrorKind::Unsupported, "Kafka transactions")?;
-            kafka.produce(&[t.event("c", 22, "g")]).await?;
-            check(renewed.follow().await, ErrorKind::Unsupported, "Kafka transactions")
+            kafka.begin(&[t.event("c", 22, "g")]).await?;
+            kafka.produce(&[t.event("c", 21, "h")]).await?;
+            stream = renewed.follow().await?;
+            assert_eq!(renewed.read(&mut stream).await?, ["Upsert 21"]);
+            kafka.end(true).await?;
+            assert_eq!(renewed.read(&mut stream).await?, ["Upsert 22"]);
+            assert_eq!(renewed.position.order, renewed.source.end_order().await?);
+            assert_eq!(kafka.count("other_requests").await?, 0);
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn a_backlog_is_fetched_once() {
+        run(async {
+            let mut kafka = Kafka::start(None).await?;
+            let mut t = Connector::new(&mut kafka, "t", 1).await?;
+            // Transactions are not compressed.
+            for id in 0..4 {
+                kafka.begin(&[t.event("c", id, &"x".repeat(300_000))]).await?;
+                kafka.end(true).await?;
+            }
+            let mut subscription = Subscription::new(remote(&kafka, "t", &[])).await?;
+            let before = kafka.count("fetched_bytes").await?;
+            let mut stream = subscription.follow().await?;
+            assert_eq!(subscription.read(&mut stream).await?.len(), 4);
+            assert_eq!((kafka.count("fetched_bytes").await? - before) / 100_000, 12);
+            Ok(())
         });
     }
 
@@ -253,12 +282,28 @@ mod full {
                 ("kafka_sasl_username", Kafka::USER),
                 ("kafka_sasl_password", Kafka::PASSWORD),
             ];
+            let (tokens, any_host) =
+                (kafka.serve_tokens().await?, ("kafka_ssl_endpoint_identification_algorithm", "none"));
+            let oauth = |secret| {
+                vec![
+                    trusted,
+                    ("kafka_sasl_mechanism", "OAUTHBEARER"),
+                    ("kafka_sasl_oauthbearer_token_endpoint_url", tokens.as_str()),
+                    ("kafka_sasl_oauthbearer_client_id", Kafka::USER),
+                    ("kafka_sasl_oauthbearer_client_secret", secret),
+                    ("kafka_sasl_oauthbearer_scope", "read"),
+                    ("kafka_sasl_oauthbearer_extensions", "cluster=one"),
+                ]
+            };
             for (params, refusal) in [
+                (oauth(Kafka::PASSWORD), None),
+                (oauth("wrong"), Some("401")),
+                (vec![any_host], Some("certificate")),
                 (vec![trusted], None),
                 (vec![], Some("certificate")),
                 (vec![("kafka_enable_ssl_certificate_verification", "false")], None),
                 (vec![trusted, by_name], Some("certificate")),
-                (vec![trusted, by_name, ("kafka_ssl_endpoint_identification_algorithm", "none")], None),
+                (vec![trusted, by_name, any_host], None),
                 (vec![trusted, ("kafka_sasl_password", "wrong")], Some("SaslAuthenticationFailed")),
                 (vec![trusted, ("kafka_sasl_mechanism", "SCRAM-SHA-256")], None),
                 (vec![trusted, scram], None),
@@ -270,6 +315,30 @@ mod full {
                     Some(cause) => check(opened, ErrorKind::Invalid, cause)?,
                     None => ensure!(opened?.primary_key() == ["id"]),
                 }
+            }
+
+            kafka.limit_sessions(500).await?;
+            let source = remote(&kafka, "t", &[&login[..], &[trusted][..]].concat());
+            let mut subscription = Subscription::new(source.clone()).await?;
+            let (mut stream, logins) = (subscription.follow().await?, kafka.count("logins").await?);
+            subscription.read(&mut stream).await?;
+            for _ in 0..2 {
+                kafka.produce(&[t.event("c", 2, "b")]).await?;
+                assert_eq!(subscription.read(&mut stream).await?, ["Upsert 2"]);
+            }
+            ensure!(kafka.count("logins").await? >= logins + 2);
+
+            kafka.require_certificates().await?;
+            ensure!(ancho_sources::open(&source).await.is_err());
+            let key = certificate.with_extension("key").display().to_string();
+            let own = [
+                trusted,
+                ("kafka_ssl_certificate_location", trusted.1),
+                ("kafka_ssl_key_location", key.as_str()),
+                any_host,
+            ];
+            for params in [&own[..3], &own[..]] {
+                ancho_sources::open(&remote(&kafka, "t", &[&login[..], params].concat())).await?;
             }
             Ok(())
         });

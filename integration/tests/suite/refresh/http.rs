@@ -1,6 +1,6 @@
 //! Files at URLs, APIs and `refresh_mode: caching`, against a local server.
 mod full;
-mod server;
+pub(super) mod server;
 
 use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::{Context, ensure};
@@ -72,6 +72,35 @@ fn files_are_loaded_and_responses_are_cached() {
             check_fails(&client, &format!("SELECT * FROM api WHERE {filter}"), reason).await?;
         }
         ensure!(server.total() == sent);
+        only_whole_answers_are_loaded(&client, &server).await?;
         cluster.stop().await
     });
+}
+
+async fn only_whole_answers_are_loaded(client: &Client, server: &Server) -> anyhow::Result<()> {
+    let (other, page) = (Server::start().await?, |content, next: &str| Reply::Page(content, next.to_owned()));
+    server.set("/p/1", &[page("[1]", "2?page=2")]);
+    server.set("/p/2", &[page("[2]", &format!("{}/3", other.url))]);
+    other.set("/3", &[page("[3]", &format!("{}/p/4", server.url))]);
+    server.set("/p/4", &[plain("[4]")]);
+    let options = "params: {http_username: me, max_retries: 0, pagination_max_pages: 4}, acceleration: {refresh_retry_enabled: false}";
+    let url = format!("{}/p/1", server.url);
+    client.apply(&dataset("paged", &url, options)).await?;
+    let pages = [server.requests("/p/2"), other.requests("/3"), server.requests("/p/4")];
+    assert_eq!(pages.map(|requests| requests[0].contains_key("authorization")), [true, false, false]);
+    for (last, cause) in
+        [(Reply::Status(202), "202"), (page("[]", "1"), "leads back"), (page("[]", "5"), "more than 4 pages")]
+    {
+        server.set("/p/4", &[last]);
+        let error = refresh(client, "paged").await.err().context(cause)?;
+        ensure!(format!("{error:#}").contains(cause), "{error:#}");
+    }
+    check(client, "SELECT content FROM paged ORDER BY 1", &["1", "2", "3", "4"]).await?;
+
+    client.apply(&dataset("chosen", &url, "params: {request_query_filters: enabled}")).await?;
+    check(client, "SELECT content FROM chosen WHERE request_query = 'page=1'", &["1"]).await?;
+    let refused = client.apply(&dataset("one", &url, "params: {file_format: csv}")).await.err();
+    ensure!(refused.as_ref().is_some_and(|failure| failure.error.message.contains("next page")), "{refused:?}");
+    client.apply(&dataset("one", &url, "params: {pagination: disabled}")).await?;
+    check(client, "SELECT content FROM one", &["1"]).await
 }

@@ -24,7 +24,9 @@ mod full {
             fs::write(server.files.join("items.csv"), "id\n1\n2\n")?;
             let dataset =
                 format!("{{ name: items, from: 'file://{files}/items.csv', acceleration: {{ enabled: true }} }}");
-            admin.apply(&format!("datasets: [{dataset}]")).await?;
+            let sent =
+                "{name: sent, from: 'cdc:sent', columns: [{name: id, type: INT}], acceleration: {primary_key: id}}";
+            admin.apply(&format!("datasets: [{dataset}, {sent}]")).await?;
 
             let mut command = Command::new(env.python);
             command.args(["-B", "-m", "http_api", files.as_str()]).args((0..3).map(|at| server.http_url(at)));

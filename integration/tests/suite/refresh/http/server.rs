@@ -38,6 +38,8 @@ pub enum Reply {
     Tagged(Bytes, &'static str),
     Status(u16),
     Redirect(String),
+    /// With the link to the next one.
+    Page(&'static str, String),
     /// The query and the body of the request.
     Echo,
     /// `1`, after a pause in which other requests can arrive.
@@ -150,6 +152,9 @@ async fn answer(State(site): State<Arc<Mutex<Site>>>, uri: Uri, headers: HeaderM
         }
         (Reply::Status(status), _) => response.status(status).body(Body::empty()),
         (Reply::Redirect(to), _) => response.status(307).header("location", to).body(Body::empty()),
+        (Reply::Page(content, next), _) => {
+            response.header("link", format!("<{next}>; rel=\"next\"")).body(Body::from(content))
+        }
         (Reply::Echo, _) => response.body(Body::from(format!("{} {body}", uri.query().unwrap_or_default()))),
         (Reply::Slow, _) => {
             pause(&site).await;

@@ -1,23 +1,41 @@
 //! The parameters of a Debezium source: a Kafka topic with change events.
 use std::fmt;
 
-use super::{Problem, Remote};
-use crate::runtime::error::{Error, Result};
+use super::{Problem, Remote, RemoteKind, schema_registry};
+use crate::{
+    runtime::error::{Error, Result},
+    table::source::secret,
+};
 
 const SERVERS: &str = "kafka_bootstrap_servers";
 const PASSWORD: &str = "kafka_sasl_password";
+const MECHANISM: &str = "kafka_sasl_mechanism";
+const FORMAT: &str = "debezium_message_format";
+const CERTIFICATE: &str = "kafka_ssl_certificate_location";
+const KEY: &str = "kafka_ssl_key_location";
+const TOKEN_URL: &str = "kafka_sasl_oauthbearer_token_endpoint_url";
+const CLIENT_ID: &str = "kafka_sasl_oauthbearer_client_id";
+const CLIENT_SECRET: &str = "kafka_sasl_oauthbearer_client_secret";
+const SCOPE: &str = "kafka_sasl_oauthbearer_scope";
+const EXTENSIONS: &str = "kafka_sasl_oauthbearer_extensions";
+#[doc(hidden)]
+pub const RENAMED_COLUMNS: &str = "debezium_renamed_columns";
+
+/// Those that need cluster version 3.
+const NEWER_PARAMS: [&str; 8] =
+    [CERTIFICATE, KEY, TOKEN_URL, CLIENT_ID, CLIENT_SECRET, SCOPE, EXTENSIONS, RENAMED_COLUMNS];
 
 const PARAMS: [&str; 11] = [
     SERVERS,
     "kafka_security_protocol",
-    "kafka_sasl_mechanism",
+    MECHANISM,
     "kafka_sasl_username",
     PASSWORD,
     "kafka_ssl_ca_location",
     "kafka_enable_ssl_certificate_verification",
     "kafka_ssl_endpoint_identification_algorithm",
     "debezium_transport",
-    "debezium_message_format",
+    FORMAT,
     "debezium_transaction_topic",
 ];
 
@@ -53,25 +71,7 @@ impl KafkaOptions {
     /// # Errors
     /// A variable is not set or has a bad value, which is not quoted; or SASL lacks its credentials.
     pub fn resolve(remote: &Remote) -> Result<Self> {
-        Self::resolve_with(remote, &|name| std::env::var(name).ok())
-    }
-
-    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
-        let mut options = Self::defaults();
-        for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key)) {
-            let set = options.set(key, &value.resolve_with(lookup)?);
-            set.map_err(|message| Error::invalid(format!("`{key}`: {message}")))?;
-        }
-        if options.servers.is_empty() {
-            return Err(Error::invalid(format!("`{SERVERS}` is required")));
-        }
-        if options.sasl && (options.username.is_empty() || options.password.is_empty()) {
-            return Err(Error::invalid(
-                "SASL needs `kafka_sasl_username` and `kafka_sasl_password`; for a broker without authentication, set \
-                 `kafka_security_protocol` to PLAINTEXT or SSL",
-            ));
-        }
-        Ok(options)
+        TopicOptions::resolve(remote).map(|options| options.kafka)
     }
 
     fn defaults() -> Self {
@@ -101,13 +101,13 @@ impl KafkaOptions {
                 ];
                 (self.sasl, self.tls) = one_of(value, &protocols)?;
             }
-            "kafka_sasl_mechanism" => {
+            MECHANISM => {
                 let mechanisms = [
                     ("PLAIN", SaslMechanism::Plain),
                     ("SCRAM-SHA-256", SaslMechanism::ScramSha256),
                     ("SCRAM-SHA-512", SaslMechanism::ScramSha512),
                 ];
-                self.mechanism = one_of(value, &mechanisms)?;
+                self.mechanism = one_of(value, &mechanisms).map_err(|expected| format!("{expected} or OAUTHBEARER"))?;
             }
             "kafka_sasl_username" => self.username = value.to_owned(),
             PASSWORD => self.password = value.to_owned(),
@@ -119,18 +119,123 @@ impl KafkaOptions {
                 self.verifies_host = one_of(value, &[("https", true), ("none", false)])?;
             }
             "debezium_transport" => one_of(value, &[("kafka", ())])?,
-            "debezium_message_format" if value.eq_ignore_ascii_case("avro") => {
-                return Err("Avro is not supported; use Kafka Connect's JsonConverter".to_owned());
-            }
-            "debezium_message_format" => one_of(value, &[("json", ())])?,
+            FORMAT => one_of(value, &[("json", ()), ("avro", ())])?,
             "debezium_transaction_topic" => {
                 check_topic(value)?;
                 self.transaction_topic = Some(value.to_owned());
             }
-            _ => return Err(format!("unknown key; expected {}", PARAMS.join(", "))),
+            _ => return Err(format!("unknown key; expected {}, {}", PARAMS.join(", "), NEWER_PARAMS.join(", "))),
         }
         Ok(())
     }
+}
+
+/// OAuth's client credentials grant.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct OAuth {
+    pub is_used: bool,
+    pub token_url: String,
+    pub client_id: String,
+    pub client_secret: String,
+    pub scope: Option<String>,
+    pub extensions: Vec<(String, String)>,
+}
+
+/// [`KafkaOptions`], whose fields are released, and the later options.
+#[doc(hidden)]
+pub struct TopicOptions {
+    pub kafka: KafkaOptions,
+    /// The paths of the client's PEM files; both or neither.
+    pub certificate: Option<String>,
+    pub key: Option<String>,
+    pub oauth: OAuth,
+    /// Old and new names. The new name of a dropped column is empty.
+    pub renamed_columns: Vec<(String, String)>,
+}
+
+impl TopicOptions {
+    /// As [`KafkaOptions::resolve`].
+    pub fn resolve(remote: &Remote) -> Result<Self> {
+        Self::resolve_with(remote, &secret::lookup)
+    }
+
+    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+        let mut options = Self::defaults();
+        for (key, value) in remote.params.iter().filter(|(key, _)| is_known(key)) {
+            let set = options.set(key, &value.resolve_with(lookup)?);
+            set.map_err(|message| Error::invalid(format!("`{key}`: {message}")))?;
+        }
+        options.conflict().map_or(Ok(options), |message| Err(Error::invalid(message)))
+    }
+
+    fn defaults() -> Self {
+        let (kafka, oauth) = (KafkaOptions::defaults(), OAuth::default());
+        Self { kafka, certificate: None, key: None, oauth, renamed_columns: Vec::new() }
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        match key {
+            MECHANISM if value.eq_ignore_ascii_case("OAUTHBEARER") => self.oauth.is_used = true,
+            CERTIFICATE => self.certificate = Some(value.to_owned()),
+            KEY => self.key = Some(value.to_owned()),
+            TOKEN_URL if !value.starts_with("https://") || value.contains('@') => {
+                return Err("expected an https:// URL without credentials".to_owned());
+            }
+            TOKEN_URL => self.oauth.token_url = value.to_owned(),
+            CLIENT_ID => self.oauth.client_id = value.to_owned(),
+            CLIENT_SECRET => self.oauth.client_secret = value.to_owned(),
+            SCOPE => self.oauth.scope = Some(value.to_owned()),
+            EXTENSIONS => self.oauth.extensions = pairs(value)?,
+            RENAMED_COLUMNS => self.renamed_columns = pairs(value)?,
+            _ => self.kafka.set(key, value)?,
+        }
+        Ok(())
+    }
+
+    /// What is missing, or would have no effect.
+    fn conflict(&self) -> Option<String> {
+        let Self { kafka, oauth, .. } = self;
+        let has_grant = [&oauth.token_url, &oauth.client_id, &oauth.client_secret].map(|value| !value.is_empty());
+        let uses_oauth = kafka.sasl && oauth.is_used;
+        Some(if kafka.servers.is_empty() {
+            format!("`{SERVERS}` is required")
+        } else if self.certificate.is_some() != self.key.is_some() || (self.key.is_some() && !kafka.tls) {
+            format!("a client certificate needs `{CERTIFICATE}`, `{KEY}`, and the protocol SSL or SASL_SSL")
+        } else if has_grant != [uses_oauth; 3] {
+            format!("OAuth needs SASL, `{MECHANISM}: OAUTHBEARER`, `{TOKEN_URL}`, `{CLIENT_ID}` and `{CLIENT_SECRET}`")
+        } else if kafka.sasl && !uses_oauth && (kafka.username.is_empty() || kafka.password.is_empty()) {
+            "SASL needs `kafka_sasl_username` and `kafka_sasl_password`; for a broker without authentication, set \
+             `kafka_security_protocol` to PLAINTEXT or SSL"
+                .to_owned()
+        } else {
+            return None;
+        })
+    }
+}
+
+fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
+    let pair = |pair: &str| pair.split_once('=').map(|(a, b)| (a.trim().to_owned(), b.trim().to_owned()));
+    let pairs: Option<Vec<_>> = text.split(',').map(pair).collect();
+    pairs.ok_or_else(|| "expected `a=b`, or several with commas between them".to_owned())
+}
+
+fn is_known(key: &str) -> bool {
+    PARAMS.contains(&key) || NEWER_PARAMS.contains(&key)
+}
+
+fn is_registry_key(key: &str) -> bool {
+    schema_registry::is_key(RemoteKind::Debezium, key)
+}
+
+pub(super) fn needs_version_3(remote: &Remote) -> bool {
+    remote.params.keys().any(|key| NEWER_PARAMS.contains(&key.as_str()) || is_registry_key(key))
+}
+
+pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
+    let TopicOptions { kafka, certificate, key, .. } = TopicOptions::resolve(remote)?;
+    let own = [kafka.root_certificate, certificate, key].into_iter().flatten();
+    Ok(own.chain(schema_registry::local_paths(remote)?).collect())
 }
 
 impl fmt::Debug for KafkaOptions {
@@ -170,7 +275,8 @@ pub fn is_ignored(key: &str) -> bool {
 /// What is wrong with the declaration.
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
-    let mut problems = Vec::new();
+    let mut problems = schema_registry::problems(remote);
+    let registry = schema_registry::key(remote.kind, "url");
     if let Err(message) = check_topic(remote.target()) {
         problems.push(Problem { param: None, message });
     }
@@ -178,14 +284,19 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
         problems
             .push(Problem { param: Some(SERVERS.to_owned()), message: "name the brokers, as host:port".to_owned() });
     }
-    for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key)) {
+    for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key) && !is_registry_key(key)) {
         let checked = value.check().and_then(|()| match value.resolve_with(|_| None) {
-            _ if key == PASSWORD && !value.is_reference() => {
+            _ if (key == PASSWORD || key == CLIENT_SECRET) && !value.is_reference() => {
                 Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
             }
             // A value with references is checked when it is resolved.
-            Err(_) if PARAMS.contains(&key.as_str()) => Ok(()),
-            text => KafkaOptions::defaults().set(key, &text.unwrap_or_default()),
+            Err(_) if is_known(key) => Ok(()),
+            Ok(text)
+                if key == FORMAT && text.eq_ignore_ascii_case("avro") && !remote.params.contains_key(&registry) =>
+            {
+                Err(format!("Avro needs `{registry}`"))
+            }
+            text => TopicOptions::defaults().set(key, &text.unwrap_or_default()),
         });
         problems.extend(checked.err().map(|message| Problem { param: Some(key.clone()), message }));
     }
@@ -194,7 +305,7 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::RemoteKind, *};
+    use super::*;
     use crate::table::source::Secret;
 
     fn remote(params: &[(&str, &str)]) -> Remote {
@@ -204,7 +315,11 @@ mod tests {
 
     #[test]
     fn the_default_is_scram_over_verified_tls() {
-        let resolve = |params: &[(&str, &str)]| KafkaOptions::resolve_with(&remote(params), &|_| Some("s3".to_owned()));
+        let resolve = |params: &[(&str, &str)]| {
+            TopicOptions::resolve_with(&remote(params), &|_| Some("s3".to_owned())).map(|options| options.kafka)
+        };
+        assert!(resolve(&[(KEY, "k.pem")]).unwrap_err().message.contains(CERTIFICATE));
+        assert!(resolve(&[(MECHANISM, "oauthbearer")]).unwrap_err().message.contains(TOKEN_URL));
         assert!(resolve(&[]).unwrap_err().message.contains("kafka_sasl_username"));
         let options = resolve(&[("kafka_sasl_username", "u"), (PASSWORD, "${env:P}")]).unwrap();
         assert_eq!(options.servers, ["a:1", "b:9092"]);
@@ -225,6 +340,10 @@ mod tests {
             ("debezium_transport", "nats", "expected kafka"),
             ("debezium_message_format", "avro", "Avro"),
             ("debezium_transaction_topic", "a b", "name of a topic"),
+            (CLIENT_SECRET, "hunter2", "reference"),
+            (TOKEN_URL, "http://localhost/token", "https://"),
+            ("debezium_schema_registry_url", "https://a:b@localhost", "without a password"),
+            ("debezium_schema_registry_password", "hunter2", "reference"),
             ("kafka_typo", "${env:X}", "unknown key"),
         ] {
             let found = problems(&remote(&[(key, value)]));

@@ -40,6 +40,7 @@ const CLIENT_KEYS: &[&str] = &[
     "retry_max_duration",
     "retry_jitter",
     "max_response_bytes",
+    PAGINATION,
 ];
 
 /// The parameters that only an API has.
@@ -52,7 +53,12 @@ const API_KEYS: &[&str] = &[
     "max_requests_per_scan",
     "max_concurrent_requests",
     "health_probe",
+    MAX_PAGES,
 ];
+
+const PAGINATION: &str = "pagination";
+const MAX_PAGES: &str = "pagination_max_pages";
+const DEFAULT_MAX_PAGES: usize = 100;
 
 const LONGEST_TIME: Duration = Duration::from_secs(86_400);
 
@@ -101,7 +107,7 @@ impl Options {
         let mut options = Self::at(&remote.from).map_err(|message| vec![Problem { param: None, message }])?;
         let mut problems = Vec::new();
         let mut refuse = |key: &str, message: String| problems.push(Problem { param: Some(key.to_owned()), message });
-        for (key, value) in &remote.params {
+        for (key, value) in remote.own_params() {
             if let Err(message) = value.check().and_then(|()| options.set(key, value)) {
                 refuse(key, message);
             }
@@ -183,6 +189,10 @@ impl Options {
             "health_probe" => self.health_probe = Some(requests::decoded_path(text).map(|_| text.to_owned())?),
             "file_format" if ["auto", "json", "text"].contains(&text) => self.is_text = text == "text",
             "file_format" => return Err("with request filters, write `json` or `text`".to_owned()),
+            // `max_pages` reads these, since the fields of this struct are released.
+            PAGINATION if text == "auto" => {}
+            PAGINATION => switch(text).map(drop)?,
+            MAX_PAGES => number(text, 1..=100_000).map(drop)?,
             "auth_token_url" => return Err("OAuth 2.0 is not supported: give a token in `http_headers`".to_owned()),
             _ => return Err("unknown parameter for an HTTP API".to_owned()),
         }
@@ -194,6 +204,15 @@ impl Options {
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
     Options::read(remote).err().unwrap_or_default()
+}
+
+/// The most pages that a response may have; `None` if links to a next page are ignored.
+#[doc(hidden)]
+#[must_use]
+pub fn max_pages(remote: &Remote) -> Option<usize> {
+    let param = |key: &str| remote.params.get(key).map(as_written).unwrap_or_default();
+    let is_enabled = switch(param(PAGINATION).trim()) != Ok(false);
+    is_enabled.then(|| param(MAX_PAGES).trim().parse().unwrap_or(DEFAULT_MAX_PAGES))
 }
 
 /// The path of the URL, if the source is a file and not an API.

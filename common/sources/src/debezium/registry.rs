@@ -1,0 +1,82 @@
+//! Confluent's schema registry and its framing: a zero byte, the ID of the schema, and an Avro datum.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    source::remote::{Remote, schema_registry},
+};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::avro::AvroSchema;
+use crate::http::Api;
+
+const CACHED_SCHEMAS: usize = 256;
+
+/// See the module.
+pub(super) struct Registry {
+    api: Option<Api>,
+    url_key: String,
+    schemas: Mutex<HashMap<u32, Arc<AvroSchema>>>,
+}
+
+#[derive(Deserialize)]
+struct Registered {
+    schema: String,
+    #[serde(rename = "schemaType")]
+    format: Option<String>,
+    references: Option<Vec<Value>>,
+}
+
+impl Registry {
+    pub(super) fn of(remote: &Remote) -> Result<Self> {
+        let api = schema_registry::api(remote)?.as_ref().map(Api::of).transpose()?;
+        Ok(Self { api, url_key: schema_registry::key(remote.kind, "url"), schemas: Mutex::default() })
+    }
+
+    /// Rewrites a framed key or value as JSON with a Connect schema. JSON stays as it is.
+    pub(super) async fn as_json(&self, bytes: Option<Bytes>) -> Result<Option<Bytes>> {
+        match bytes {
+            Some(bytes) if bytes.first() == Some(&0) => self.decode(&bytes).await.map(Some),
+            other => Ok(other),
+        }
+    }
+
+    pub(super) async fn decode(&self, framed: &[u8]) -> Result<Bytes> {
+        let api = self.api.as_ref().ok_or_else(|| Error::invalid(format!("Avro needs `{}`", self.url_key)))?;
+        let Some((&[0, a, b, c, d], datum)) = framed.split_first_chunk::<5>() else {
+            return Err(Error::invalid("expected a zero byte and the ID of a schema before the Avro data"));
+        };
+        let id = u32::from_be_bytes([a, b, c, d]);
+        let known = self.schemas.lock().get(&id).cloned();
+        if let Some(schema) = known {
+            return schema.to_json(datum);
+        }
+        let fetched = Box::pin(fetch(api, id)).await;
+        let schema = Arc::new(fetched.map_err(|error| error.context(&format!("schema {id} of the registry")))?);
+        let json = schema.to_json(datum);
+        let mut schemas = self.schemas.lock();
+        if schemas.len() >= CACHED_SCHEMAS {
+            schemas.clear();
+        }
+        schemas.insert(id, schema);
+        json
+    }
+}
+
+async fn fetch(api: &Api, id: u32) -> Result<AvroSchema> {
+    let body = api.get(format!("/schemas/ids/{id}")).await.map_err(|error| match error.kind {
+        // The client's advice names the parameters of HTTP sources.
+        ErrorKind::NotFound | ErrorKind::Invalid => {
+            Error::invalid(error.message.split("; check").next().unwrap_or_default())
+        }
+        _ => error,
+    })?;
+    let found: Registered = serde_json::from_slice(&body).map_err(|_| Error::invalid("the response has no schema"))?;
+    if found.format.is_some_and(|format| format != "AVRO") || found.references.is_some_and(|all| !all.is_empty()) {
+        return Err(Error::invalid("only Avro schemas without references to others are supported"));
+    }
+    AvroSchema::parse(&found.schema)
+}

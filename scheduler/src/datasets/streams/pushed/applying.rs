@@ -1,0 +1,112 @@
+//! What `apply` and `refresh` do to a `cdc:` dataset. Neither discards rows.
+use std::sync::Arc;
+
+use ancho_common::{
+    alter::ColumnChange,
+    clock::now_ms,
+    durability::DURABILITY,
+    error::{Error, Result},
+    source::remote::mapping,
+    spec::DatasetSpec,
+};
+use ancho_control::state::{ClusterState, Command, Dataset, Table, TableName, fixed_difference};
+use ancho_frontend::caller::Caller;
+use ancho_sources::changes::Position;
+use arrow::datatypes::{Field, Schema};
+use serde_json::Value;
+
+use super::{
+    super::{checkpoint::Checkpoint, columns, evolution, remote_of},
+    decoder,
+};
+use crate::{
+    context::StatementContext,
+    datasets::{
+        aggregates,
+        apply::{Applier, dataset_of, declared, done, loadable, table_of},
+        column_types, retention,
+    },
+};
+
+/// Refuses to give a dataset the source `cdc:` instead of another one, or the reverse.
+pub(crate) fn check_source(state: &ClusterState, spec: &DatasetSpec) -> Result<()> {
+    match state.table(&TableName::of_dataset(&spec.name)).filter(|table| table.dataset.is_some()) {
+        Some(table) if table.is_pushed() != spec.is_pushed() => Err(would_discard(table, "another kind of source")),
+        _ => Ok(()),
+    }
+}
+
+/// Creates the table, or changes what can change in place.
+pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+    let (state, name) = (engine.node().linearizable().await?, TableName::of_dataset(&spec.name));
+    check_source(&state, spec)?;
+    if let Some(table) = state.table(&name).filter(|_| refresh) {
+        return Ok(done(spec, "followed", table.rows()));
+    }
+    let fields: Vec<Field> =
+        mapping::declared_types(remote_of(spec)?).into_iter().map(|(name, own)| Field::new(name, own, true)).collect();
+    let schema =
+        columns::stored(column_types::stored(spec, &Schema::new(fields))?.as_ref(), &spec.acceleration.primary_key);
+    decoder(spec, &schema)?;
+    aggregates::check(engine, spec, &schema)?;
+    retention::check(engine, spec, &schema)?;
+    let Some(table) = state.table(&name) else {
+        let table = table_of(spec, name, schema, Dataset { refreshed_at_ms: Some(now_ms()), ..dataset_of(spec) })?;
+        engine.define(Command::CreateTable(Box::new(table)), &Caller::default()).await?;
+        return Ok(done(spec, "created", 0));
+    };
+    if declared(table)?.definition == spec.definition() {
+        return Ok(done(spec, "unchanged", table.rows()));
+    }
+    Box::pin(adjust(engine, (&state, table), spec, &schema)).await?;
+    Ok(done(spec, "adjusted", table.rows()))
+}
+
+async fn adjust(
+    engine: &StatementContext,
+    (state, table): (&ClusterState, &Arc<Table>),
+    spec: &DatasetSpec,
+    schema: &Schema,
+) -> Result<()> {
+    let (former, mut kept) = (declared(table)?.spec()?.acceleration, spec.clone());
+    // The cluster may have given it a journal, as it does an ordinary table.
+    if let Some(durability) = table.params.get(DURABILITY) {
+        kept.acceleration.params.entry(DURABILITY.to_owned()).or_insert_with(|| durability.clone());
+    }
+    if former.primary_key != spec.acceleration.primary_key
+        || former.partition_by != spec.acceleration.partition_by
+        || fixed_difference(&table.params, &kept.table_params_for(schema)).is_some()
+    {
+        return Err(would_discard(table, "another key, partitioning or fixed parameter"));
+    }
+    let changes = column_changes(table, schema)?;
+    if !changes.is_empty() {
+        // Another text for the same position fences requests that were decoded with the former columns.
+        let token = Checkpoint::of(state, table.id).map(|stored| stored.position().token).unwrap_or_default() + " ";
+        let fence = Checkpoint::at(&Position { token, order: None });
+        let position = fence.replacing(table.id, state.position(table.id).map(str::to_owned))?;
+        Box::pin(evolution::alter(engine, table, changes, position)).await?;
+    }
+    let table = loadable(&*engine.node().linearizable().await?, table.id)?;
+    Applier::new(engine).adjust(&table, &kept, Some(spec.definition())).await
+}
+
+fn column_changes(table: &Table, wanted: &Schema) -> Result<Vec<ColumnChange>> {
+    let stored = &table.schema.0;
+    if let Some(gone) = stored.fields().iter().find(|field| wanted.fields().find(field.name()).is_none()) {
+        return Err(would_discard(table, &format!("leaving out column {}", gone.name())));
+    }
+    let changes = wanted.fields().iter().filter_map(|field| match stored.fields().find(field.name()) {
+        None => Some(ColumnChange::Add { column: field.as_ref().clone() }),
+        Some((_, old)) if old.data_type() == field.data_type() => None,
+        Some(_) => Some(ColumnChange::Widen { column: field.as_ref().clone() }),
+    });
+    Ok(changes.collect())
+}
+
+fn would_discard(table: &Table, what: &str) -> Error {
+    let name = &table.name;
+    Error::invalid(format!(
+        "{what} would discard data of dataset {name} that `cdc:` cannot load again; to start over, DROP TABLE {name} first"
+    ))
+}
