@@ -1,11 +1,16 @@
 //! `ancho import`: files on this machine into a table, as one write.
 //!
 //! The files are read here by the cluster's own connector, and their rows are sent by Flight SQL bulk ingestion.
+mod bad_rows;
 mod options;
 mod paths;
 mod read;
+mod report;
+mod scratch;
 pub(super) mod send;
 mod table;
+mod unpack;
+mod workbook;
 
 use std::{
     io::{self, Write},
@@ -13,14 +18,25 @@ use std::{
     time::Instant,
 };
 
-use ancho_connectors::{Columns, file::Splits};
-use anyhow::{Context, ensure};
+use ancho_common::error::Error;
+use ancho_connectors::{
+    Columns,
+    file::{Sieve, Splits},
+};
+use anyhow::{Context, bail, ensure};
+use arrow::datatypes::Schema;
 use arrow_flight::sql::{CommandStatementIngest, TableDefinitionOptions, TableExistsOption, TableNotExistOption};
 use datafusion::common::TableReference;
+use tokio::sync::oneshot;
 
-use self::options::FileOptions;
+use self::{
+    options::FileOptions,
+    scratch::Scratch,
+    unpack::{UnpackOptions, Unpacked},
+};
 use crate::{
     commands::connect_args::ConnectArgs,
+    connection::Connection,
     names,
     output::{counted, escaped, time},
     progress::Progress,
@@ -29,7 +45,7 @@ use crate::{
 /// What to import, and into which table.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Files, directories or quoted patterns, all of one format. They are loaded together or not at all
+    /// Files, directories or quoted patterns, all of one format; `-` is standard input. They are loaded together or not at all
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// The table; by default named after the first file. It is created if it is missing, else the rows are appended
@@ -50,10 +66,18 @@ pub struct Args {
     /// Append only to these columns of an existing table, and skip the other columns of the files
     #[arg(long, value_name = "LIST", value_delimiter = ',', conflicts_with = "replace")]
     columns: Vec<String>,
+    /// Show the columns, the notes and the first rows, check all rows, and load nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Load the good rows of CSV or JSON, and write the others to this new file, as JSON Lines with file, line and reason
+    #[arg(long, value_name = "FILE")]
+    bad_rows: Option<PathBuf>,
     #[command(flatten)]
     target: ConnectArgs,
     #[command(flatten)]
     options: FileOptions,
+    #[command(flatten)]
+    unpack: UnpackOptions,
 }
 
 /// Loads the files and says how many rows they had.
@@ -61,62 +85,160 @@ pub struct Args {
 /// # Errors
 /// A file cannot be read or does not fit the table, or the cluster refuses the rows. No table has changed then.
 pub async fn run(args: Args) -> anyhow::Result<()> {
-    let start = Instant::now();
     let files = args.files.iter().map(|path| paths::absolute(path)).collect::<anyhow::Result<Vec<_>>>()?;
-    let sources = paths::sources(&files, &args.options)?;
-    let mut connection = args.target.connect().await?;
-    let name = match &args.table {
-        Some(written) => names::table(&mut connection, written).await?,
-        None => {
-            let name = files.first().and_then(|path| table::default_name(path));
-            TableReference::bare(name.context("the file's name gives no table name: use --table")?)
-        }
-    };
-    let shown = name.table();
-    let declared = table::declared(&mut connection, &args.types).await?;
-    let existing = if args.replace { None } else { table::columns(&mut connection, &name).await? };
-    let (columns, if_exists, if_missing, done) = match &existing {
-        Some(schema) => {
-            let fields = table::targets(shown, schema, &args.columns, &declared)?;
-            let strict = args.columns.is_empty() || args.options.no_header;
-            let exact = Some(table::exact(schema, &declared));
-            let columns = Columns::Given { fields, strict, skip_empty_rows: true, exact };
-            (columns, TableExistsOption::Append, TableNotExistOption::Fail, "appended to")
-        }
-        None => {
-            ensure!(args.columns.is_empty(), "--columns needs an existing table, and there is no table {shown}");
-            let (if_exists, done) = if args.replace {
-                (TableExistsOption::Replace, "replaced")
-            } else {
-                (TableExistsOption::Fail, "created")
-            };
-            (Columns::Inferred { declared, stored: None }, if_exists, TableNotExistOption::Create, done)
-        }
-    };
+    if args.bad_rows.is_none() && !files.iter().any(|path| unpack::is_stream(path) || unpack::is_packed(path)) {
+        return Box::pin(import(args, files, PathBuf::new())).await;
+    }
+    let dir = tempfile::Builder::new().prefix("ancho-import-").tempdir().context("create a directory in TMPDIR")?;
+    // The signal's default would leave the directory behind.
+    tokio::select! {
+        ended = Box::pin(import(args, files, dir.path().canonicalize()?)) => ended,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
+    }
+}
 
+async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> anyhow::Result<()> {
+    let start = Instant::now();
+    let mut connection = args.target.connect().await?;
+    let target = Target::of(&mut connection, &args, &files).await?;
+    let (options, (sender, receiver)) = (args.unpack.clone(), oneshot::channel());
+    // Not a task of the runtime, which would wait for standard input at its end.
+    std::thread::spawn(move || {
+        let mut scratch = Scratch::new(scratch_dir, options.max_unpacked_mb);
+        let _ = sender.send(Unpacked::of(&files, &options, &mut scratch).map(|unpacked| (unpacked, scratch)));
+    });
+    let (unpacked, mut scratch) = receiver.await.context("the input cannot be unpacked")??;
+    if unpacked.sheets > 0 {
+        args.options.read_sheets()?;
+    }
     let progress = Progress::new();
+    let loaded = load(&mut connection, &args, target, (unpacked, &mut scratch), &progress).await;
+    progress.clear();
+    let summary = loaded.map_err(|mut error| {
+        if let Some(own) = error.downcast_mut::<Error>() {
+            own.message = args.options.with_flags(&scratch.with_names(&own.message));
+        }
+        error
+    })?;
+    Ok(writeln!(io::stdout().lock(), "{summary} in {}", time(start.elapsed()))?)
+}
+
+/// The table, and what it needs of the files.
+struct Target {
+    name: TableReference,
+    /// Of a table that the rows are appended to.
+    existing: Option<Schema>,
+    key: Vec<String>,
+    columns: Columns,
+}
+
+impl Target {
+    async fn of(connection: &mut Connection, args: &Args, files: &[PathBuf]) -> anyhow::Result<Self> {
+        let name = match &args.table {
+            Some(written) => names::table(connection, written).await?,
+            None => {
+                let name =
+                    files.first().filter(|path| !unpack::is_stream(path)).and_then(|path| table::default_name(path));
+                TableReference::bare(name.context("the file's name gives no table name: use --table")?)
+            }
+        };
+        let (shown, declared) = (name.table(), table::declared(connection, &args.types).await?);
+        let existing = if args.replace { None } else { table::columns(connection, &name).await? };
+        let (key, columns) = match &existing {
+            Some(schema) => {
+                let fields = table::targets(shown, schema, &args.columns, &declared)?;
+                let strict = args.columns.is_empty() || args.options.no_header;
+                let exact = Some(table::exact(schema, &declared));
+                (table::key(connection, &name).await?, Columns::Given { fields, strict, skip_empty_rows: true, exact })
+            }
+            None => {
+                ensure!(args.columns.is_empty(), "--columns needs an existing table, and there is no table {shown}");
+                (table::key_names(&args.primary_key), Columns::Inferred { declared, stored: None })
+            }
+        };
+        Ok(Self { name, existing, key, columns })
+    }
+
+    /// The columns that take no NULL.
+    fn required(&self) -> Vec<String> {
+        let fields =
+            self.existing.iter().flat_map(|schema| schema.fields().iter()).filter(|field| !field.is_nullable());
+        fields.map(|field| field.name()).chain(&self.key).cloned().collect()
+    }
+}
+
+/// Says what it decides, and returns the summary.
+async fn load(
+    connection: &mut Connection,
+    args: &Args,
+    mut target: Target,
+    (Unpacked { paths, mut notes, .. }, scratch): (Unpacked, &mut Scratch),
+    progress: &Progress,
+) -> anyhow::Result<String> {
+    let shown = &target.name.table().to_owned();
     progress.phase("inspecting files for", shown, None);
-    let opened = Splits::open(&sources.spec, &sources.locations, columns).await;
-    let Splits { schema, files, splits } = opened.map_err(|e| args.options.with_flags(e))?;
+    let mut sources = paths::sources(&paths, &args.options)?;
+    if let Some(report) = &args.bad_rows {
+        let sieve = Sieve { columns: target.columns.clone(), required: target.required() };
+        if let Some(note) = Box::pin(bad_rows::set_aside(&mut sources, &sieve, report, scratch)).await? {
+            sources.spec.format = paths::sources(&paths, &args.options.for_plain_text())?.spec.format;
+            notes.push(note);
+        }
+    }
+    let (Splits { schema, files, splits }, found) =
+        Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone()).await?;
+    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.with_names(note))));
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {
-        anyhow::bail!("--columns: the files have no column `{missing}`");
+        bail!("--columns: the files have no column `{missing}`");
     }
-    let layout = table::layout(&args.partition_by, &args.primary_key, existing.as_ref().unwrap_or(schema.as_ref()))?;
+    let layout =
+        table::layout(&args.partition_by, &args.primary_key, target.existing.as_ref().unwrap_or(schema.as_ref()))?;
+    if target.existing.is_none() {
+        target.key.clone_from(&layout.primary_key);
+    }
+    let (if_exists, if_missing, done) = match (&target.existing, args.replace) {
+        (Some(_), _) => (TableExistsOption::Append, TableNotExistOption::Fail, "appended to"),
+        (None, true) => (TableExistsOption::Replace, TableNotExistOption::Create, "replaced"),
+        (None, false) => (TableExistsOption::Fail, TableNotExistOption::Create, "created"),
+    };
+    let summary = |rows: u64| {
+        format!("{done} {}: {} from {}", escaped(shown), counted(rows, "row"), counted(files as u64, "file"))
+    };
+    let batches = read::in_order(splits, target.required().into(), shown, progress.clone());
+    if args.dry_run {
+        let preview = report::preview(&schema, batches).await;
+        progress.clear();
+        report::decisions(io::stdout().lock(), &schema, &notes)?;
+        let (first, rows) = preview?;
+        return Ok(format!("{first}\nnothing is loaded; it would have {}", summary(rows)));
+    }
     let command = CommandStatementIngest {
         table_definition_options: Some(TableDefinitionOptions {
             if_not_exist: if_missing.into(),
             if_exists: if_exists.into(),
         }),
-        catalog: name.catalog().map(str::to_owned),
-        schema: name.schema().map(str::to_owned),
-        table: shown.to_owned(),
+        catalog: target.name.catalog().map(str::to_owned),
+        schema: target.name.schema().map(str::to_owned),
+        table: shown.clone(),
         options: layout.options(),
         ..CommandStatementIngest::default()
     };
-    let written = send::ingest(&mut connection, command, schema, read::in_order(splits, shown, progress.clone())).await;
+    let before = match &target.existing {
+        _ if target.key.is_empty() => None,
+        Some(_) => table::rows(connection, &target.name).await,
+        None => Some(0),
+    };
+    let rows = send::ingest(connection, command, schema.clone(), batches).await?;
+    if let Some(before) = before
+        && let Some(after) =
+            table::rows(connection, &target.name).await.filter(|after| (before..before + rows).contains(after))
+    {
+        let (replaced, all) = (counted(before + rows - after, "row"), counted(after, "row"));
+        notes.push(format!("{replaced} replaced by another with the same key, so the table has {all}"));
+    }
     progress.clear();
-    let rows = counted(written.map_err(|e| args.options.with_flags(e))?, "row");
-    let (files, took) = (counted(files as u64, "file"), time(start.elapsed()));
-    Ok(writeln!(io::stdout().lock(), "{done} {}: {rows} from {files} in {took}", escaped(shown))?)
+    // The rows are committed, so a closed standard error must not fail the command.
+    let _ = report::decisions(io::stderr().lock(), &schema, &notes);
+    Ok(summary(rows))
 }

@@ -7,7 +7,7 @@ use ancho_common::{
 };
 
 /// Each flag has an alias named after the dataset parameter.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "File options")]
 pub(super) struct FileOptions {
     /// Format of the files; by default their extension decides (`file_format` in messages)
@@ -25,7 +25,7 @@ pub(super) struct FileOptions {
     /// Character between CSV fields, `\t` for a tab; detected by default (`csv_delimiter`)
     #[arg(long, alias = "csv-delimiter", value_name = "CHAR")]
     delimiter: Option<String>,
-    /// Character around CSV fields; a double quote by default (`csv_quote`)
+    /// Character around CSV fields; a double quote by default, and `''` for none (`csv_quote`)
     #[arg(long, alias = "csv-quote", value_name = "CHAR")]
     quote: Option<String>,
     /// Character before a quote inside quotes; by default the quote is doubled (`csv_escape`)
@@ -34,7 +34,7 @@ pub(super) struct FileOptions {
     /// Character that starts a CSV line to skip (`csv_comment`)
     #[arg(long, alias = "csv-comment", value_name = "CHAR")]
     comment: Option<String>,
-    /// The first CSV line holds values, not column names (`csv_has_header`)
+    /// The first CSV line holds values, not column names; detected by default (`csv_has_header`)
     #[arg(long)]
     pub(super) no_header: bool,
     /// CSV field that means NULL (`csv_null`)
@@ -43,6 +43,12 @@ pub(super) struct FileOptions {
     /// Lines to skip above the CSV header; by default a title is detected (`csv_skip_rows`)
     #[arg(long, alias = "csv-skip-rows", value_name = "N")]
     skip: Option<usize>,
+    /// Lines to skip at the end of a CSV file (`csv_skip_footer`)
+    #[arg(long, alias = "csv-skip-footer", value_name = "N")]
+    skip_footer: Option<usize>,
+    /// The fields that a CSV row lacks at its end are NULL (`csv_null_padding`)
+    #[arg(long, alias = "csv-null-padding")]
+    null_padding: bool,
     /// Format of dates, such as %d.%m.%Y (`csv_date_format`)
     #[arg(long, alias = "csv-date-format", value_name = "FORMAT")]
     date_format: Option<String>,
@@ -59,7 +65,7 @@ pub(super) struct FileOptions {
 
 impl FileOptions {
     /// The dataset parameter, the flag and its value.
-    fn settings(&self) -> [(&'static str, &'static str, Option<String>); 15] {
+    fn settings(&self) -> [(&'static str, &'static str, Option<String>); 17] {
         let off = |flag: bool| flag.then(|| "false".to_owned());
         [
             ("file_format", "--format", self.format.clone()),
@@ -70,7 +76,9 @@ impl FileOptions {
             ("csv_quote", "--quote", self.quote.clone()),
             ("csv_escape", "--escape", self.escape.clone()),
             ("csv_comment", "--comment", self.comment.clone()),
-            ("csv_has_header", "--no-header", off(self.no_header)),
+            ("csv_has_header", "--no-header", off(self.no_header).or_else(|| Some("auto".to_owned()))),
+            ("csv_null_padding", "--null-padding", self.null_padding.then(|| "true".to_owned())),
+            ("csv_skip_footer", "--skip-footer", self.skip_footer.map(|lines| lines.to_string())),
             ("csv_null", "--null", self.null.clone()),
             ("csv_skip_rows", "--skip", self.skip.map(|lines| lines.to_string())),
             ("csv_date_format", "--date-format", self.date_format.clone()),
@@ -78,6 +86,23 @@ impl FileOptions {
             ("csv_decimal_separator", "--decimal-separator", self.decimal_separator.clone()),
             ("hive_partitioning_enabled", "--no-hive-partitioning", off(self.no_hive_partitioning)),
         ]
+    }
+
+    /// Sets the dialect in which the sheets of workbooks are unpacked.
+    pub(super) fn read_sheets(&mut self) -> Result<()> {
+        let dialect = [&self.format, &self.compression, &self.encoding, &self.delimiter, &self.quote, &self.escape];
+        if dialect.iter().any(|flag| flag.is_some()) || self.decimal_separator.as_deref() == Some(",") {
+            return Err(Error::invalid(
+                "a workbook has no format, compression, encoding, delimiter, quote, escape or decimal comma to state",
+            ));
+        }
+        self.delimiter = Some(",".to_owned());
+        Ok(())
+    }
+
+    /// For copies of the files in uncompressed UTF-8, without their footers.
+    pub(super) fn for_plain_text(&self) -> Self {
+        Self { compression: None, encoding: None, skip_footer: None, ..self.clone() }
     }
 
     /// Whether the flags settle the format.
@@ -93,17 +118,14 @@ impl FileOptions {
     }
 
     /// Adds the flags for the parameters that a message names.
-    pub(super) fn with_flags(&self, mut error: Error) -> Error {
-        let words: Vec<&str> = error.message.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+    pub(super) fn with_flags(&self, message: &str) -> String {
+        let words: Vec<&str> = message.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
         let named = self.settings().into_iter().filter(|(key, ..)| words.contains(key));
         let mut hints: Vec<String> = named.map(|(key, flag, _)| format!("{flag} for {key}")).collect();
         if words.contains(&"COPY") {
             hints.push("--columns for the column list of COPY".to_owned());
         }
-        if !hints.is_empty() {
-            error.message = format!("{} (use {})", error.message, hints.join(", "));
-        }
-        error
+        if hints.is_empty() { message.to_owned() } else { format!("{message} (use {})", hints.join(", ")) }
     }
 }
 
@@ -121,7 +143,7 @@ mod tests {
 
     #[test]
     fn errors_lead_to_flags() {
-        let told = |message: &str| FileOptions::default().with_flags(Error::invalid(message)).message;
+        let told = |message: &str| FileOptions::default().with_flags(message);
         assert_eq!(told("set `csv_skip_rows`"), "set `csv_skip_rows` (use --skip for csv_skip_rows)");
         assert_eq!(told("no csv_nulls"), "no csv_nulls");
     }

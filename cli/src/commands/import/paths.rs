@@ -22,6 +22,9 @@ pub(super) fn is_pattern(path: &Path) -> bool {
 
 /// An absolute path without `..`. Other symbolic links stay, since their names may tell the format.
 pub(super) fn absolute(written: &Path) -> anyhow::Result<PathBuf> {
+    if written == Path::new("-") {
+        return Ok(written.to_owned());
+    }
     let name = written.display();
     ensure!(
         !written.to_string_lossy().contains("://"),
@@ -35,8 +38,7 @@ pub(super) fn absolute(written: &Path) -> anyhow::Result<PathBuf> {
         }
     }
     if !is_pattern(&path) {
-        let found = fs::metadata(&path).with_context(|| format!("read {name}"))?;
-        ensure!(found.is_file() || found.is_dir(), "{name} is a pipe or a device: save its content as a file first");
+        fs::metadata(&path).with_context(|| format!("read {name}"))?;
     }
     Ok(path)
 }
@@ -48,7 +50,7 @@ pub(super) fn sources(paths: &[PathBuf], options: &FileOptions) -> anyhow::Resul
         let is_directory = path.is_dir();
         let example = if is_directory && !options.states_format() { example_file(path)? } else { None };
         let spec = options.source(example.as_deref().unwrap_or(path));
-        let spec = spec.map_err(|e| options.with_flags(e)).with_context(|| path.display().to_string())?;
+        let spec = spec.map_err(|error| error.context(&path.display().to_string()))?;
         // Joining nothing adds the slash that marks a directory.
         let location = if is_directory { path.join("") } else { path.clone() };
         specs.push(SourceSpec { from: Location::File(location.display().to_string()), ..spec });

@@ -1,4 +1,6 @@
 //! Reads splits in parallel, and returns their rows in the order of the files.
+use std::sync::Arc;
+
 use ancho_common::error::{Error, Result};
 use ancho_connectors::file::SplitReader;
 use arrow::array::RecordBatch;
@@ -19,8 +21,10 @@ const READ_AHEAD: usize = 8;
 type Counted = Result<(RecordBatch, u64)>;
 
 /// All rows, in batches that fit a message. Progress is counted in rows if all splits know theirs, else in bytes.
+/// A NULL in a `required` column is an error.
 pub(super) fn in_order(
     splits: Vec<SplitReader>,
+    required: Arc<[String]>,
     table: &str,
     progress: Progress,
 ) -> BoxStream<'static, Result<RecordBatch>> {
@@ -29,7 +33,8 @@ pub(super) fn in_order(
     // A compressed file is one split, of which nothing is known until its end.
     progress.phase("loading", table, total_rows.or((splits.len() > 1).then_some(total_bytes)));
     let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(2, MAX_READERS);
-    let started = stream::iter(splits).map(|split| future::ready(start(split))).buffered(readers);
+    let started =
+        stream::iter(splits).map(move |split| future::ready(start(split, Arc::clone(&required)))).buffered(readers);
     let (mut rows, mut bytes) = (0_u64, 0_u64);
     let counted = started.flatten().map_ok(move |(batch, completed)| {
         rows += batch.num_rows() as u64;
@@ -41,9 +46,9 @@ pub(super) fn in_order(
 }
 
 /// Reads a split in a task, which ends when the stream is dropped.
-fn start(split: SplitReader) -> BoxStream<'static, Counted> {
+fn start(split: SplitReader, required: Arc<[String]>) -> BoxStream<'static, Counted> {
     let (sender, receiver) = mpsc::channel(READ_AHEAD);
-    let task = SpawnedTask::spawn(produce(split, sender));
+    let task = SpawnedTask::spawn(produce(split, required, sender));
     let batches = stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
         match receiver.recv().await {
             Some(batch) => Ok(Some((batch, (receiver, task)))),
@@ -57,9 +62,9 @@ fn start(split: SplitReader) -> BoxStream<'static, Counted> {
     batches.boxed()
 }
 
-async fn produce(split: SplitReader, sender: mpsc::Sender<(RecordBatch, u64)>) -> Result<()> {
+async fn produce(split: SplitReader, required: Arc<[String]>, sender: mpsc::Sender<(RecordBatch, u64)>) -> Result<()> {
     let mut bytes = split.bytes();
-    let mut batches = split.read()?;
+    let mut batches = split.read_without_nulls(&required)?;
     while let Some(batch) = batches.try_next().await? {
         for piece in pieces(&batch)? {
             if sender.send((piece, std::mem::take(&mut bytes))).await.is_err() {

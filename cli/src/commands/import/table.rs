@@ -8,7 +8,11 @@ use ancho_common::{
     sql_text::{Scanner, quoted_identifier},
 };
 use ancho_scheduler::frontend::{edge::edge_type, ingest_options::TableLayout};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use arrow::{
+    array::AsArray,
+    datatypes::{DataType, Field, FieldRef, Int64Type, Schema},
+};
+use arrow_flight::sql::CommandGetPrimaryKeys;
 use datafusion::{
     common::TableReference,
     sql::sqlparser::{dialect::GenericDialect, parser::Parser, tokenizer::Token},
@@ -16,15 +20,18 @@ use datafusion::{
 
 use super::paths::is_pattern;
 use crate::{
-    connection::{Connection, error},
-    shell::{catalog::sql_type, complete::quoted},
+    connection::{Connection, Outcome, error},
+    shell::{
+        catalog::{key_columns, sql_type},
+        complete::quoted,
+    },
 };
 
-/// A plain identifier from the name of a file or directory; for a pattern, from the directory above it.
+/// An identifier from the name of a file or directory; for a pattern, from the directory above it.
 pub(super) fn default_name(path: &Path) -> Option<String> {
     let literal = path.ancestors().find(|path| !is_pattern(path))?;
     let name = literal.file_name()?.to_str()?;
-    let mut stem = name;
+    let mut stem = name.strip_suffix(".zip").unwrap_or(name);
     // Twice for `a.csv.gz`.
     while Format::of_path(stem).is_some() {
         stem = stem.rsplit_once('.')?.0;
@@ -32,18 +39,41 @@ pub(super) fn default_name(path: &Path) -> Option<String> {
     if stem == name && !literal.is_dir() {
         stem = Path::new(name).file_stem()?.to_str()?;
     }
-    let words: Vec<&str> = stem.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    // Combining marks are not alphanumeric, and belong to their letters.
+    let is_punctuation = |c: char| matches!(c, '\0'..='\u{ff}' | '\u{2000}'..='\u{206f}' | '\u{3000}'..='\u{303f}' | '\u{ff00}'..='\u{ff65}');
+    let words: Vec<&str> =
+        stem.split(|c: char| is_punctuation(c) && !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
     let prefix = if words.first()?.starts_with(|c: char| c.is_ascii_digit()) { "t_" } else { "" };
-    Some(format!("{prefix}{}", words.join("_").to_ascii_lowercase()))
+    Some(format!("{prefix}{}", words.join("_").to_lowercase()))
 }
 
 /// The columns of a table, if it exists.
 pub(super) async fn columns(connection: &mut Connection, table: &TableReference) -> Result<Option<Schema>> {
-    let parts: Vec<String> = table.to_vec().iter().map(|part| quoted_identifier(part)).collect();
-    match result_columns(connection, format!("SELECT * FROM {}", parts.join("."))).await {
+    match result_columns(connection, format!("SELECT * FROM {}", in_sql(table))).await {
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
     }
+}
+
+fn in_sql(table: &TableReference) -> String {
+    table.to_vec().iter().map(|part| quoted_identifier(part)).collect::<Vec<_>>().join(".")
+}
+
+/// The primary key of a table that exists.
+pub(super) async fn key(connection: &mut Connection, table: &TableReference) -> Result<Vec<String>> {
+    let (catalog, schema) = (table.catalog().map(str::to_owned), table.schema().unwrap_or("public").to_owned());
+    let request = CommandGetPrimaryKeys { catalog, db_schema: Some(schema), table: table.table().to_owned() };
+    key_columns(connection, request).await
+}
+
+/// The number of its rows, if the user may count them.
+pub(super) async fn rows(connection: &mut Connection, table: &TableReference) -> Option<u64> {
+    let Outcome::Rows(rows) = connection.run(&format!("SELECT count(*) FROM {}", in_sql(table))).await.ok()? else {
+        return None;
+    };
+    let batches = rows.collect().await.ok()?;
+    let count = batches.iter().find_map(|batch| batch.column(0).as_primitive_opt::<Int64Type>()?.iter().next()?)?;
+    count.try_into().ok()
 }
 
 async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {
@@ -149,6 +179,12 @@ pub(super) fn layout(partition_by: &[String], primary_key: &[String], schema: &S
     })
 }
 
+/// The names that `--primary-key` may stand for, before the columns are known.
+pub(super) fn key_names(primary_key: &[String]) -> Vec<String> {
+    let items = primary_key.iter().flat_map(|value| list(value).into_iter().chain([value.as_str()]));
+    items.map(|item| item.trim_matches('"').to_owned()).collect()
+}
+
 /// The items of `a, f(b, c)`, which may be in parentheses as in `CREATE TABLE`.
 fn list(text: &str) -> Vec<&str> {
     let text = text.trim();
@@ -186,6 +222,9 @@ mod tests {
             ("/nonexistent/2024-01.parquet", Some("t_2024_01")),
             ("/nonexistent/notes.txt", Some("notes")),
             ("/nonexistent/trips/*/*.parquet", Some("trips")),
+            ("/nonexistent/東京_2024.csv", Some("東京_2024")),
+            ("/nonexistent/Москва – 2024.xlsx", Some("москва_2024")),
+            ("/nonexistent/Umsätze.csv.zip", Some("umsätze")),
             ("/nonexistent/--.csv", None),
             ("/", None),
         ] {

@@ -3,7 +3,7 @@ use ancho_core::convert::match_names;
 
 /// As [`match_names`]. The names left over then match without the spaces around them, and an empty one matches the
 /// name that a reader made up for it.
-pub(super) fn match_columns(given: &[&str], wanted: &[&str]) -> Vec<Option<usize>> {
+pub(crate) fn match_columns(given: &[&str], wanted: &[&str]) -> Vec<Option<usize>> {
     let mut matches = match_names(given, wanted);
     let mut used = vec![false; given.len()];
     for index in matches.iter().flatten() {

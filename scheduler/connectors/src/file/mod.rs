@@ -11,9 +11,11 @@ use std::{collections::HashSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result, is_corrupt_parquet, is_file_changed},
-    object_stores::open_store,
+    object_stores::{SourceFile, open_store},
     source::{Location, ReadOptions, SourceSpec},
 };
+#[doc(hidden)]
+pub use ancho_files::{BadRow, Sieve};
 use ancho_files::{Columns, Survey, is_text, lacks_header, listing, scan::FileOrigin, survey};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -27,6 +29,8 @@ use futures::future::BoxFuture;
 use object_store::{ObjectMeta, ObjectStore};
 
 use self::provider::FileTable;
+#[doc(hidden)]
+pub use self::splits::first_null;
 pub use self::{
     listed::{Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
@@ -149,15 +153,33 @@ async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
     open_all(source, std::slice::from_ref(&source.from), columns).await
 }
 
-/// The files of several locations in the store of `source`, each once.
 async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
+    let (store, found) = list_all(source, locations).await?;
+    inspect_files(source, store, found, locations.len() == 1, columns).await
+}
+
+/// The text files at `locations`, and how they are read.
+#[doc(hidden)]
+pub async fn text_files(source: &SourceSpec, locations: &[Location]) -> Result<(ReadOptions, Vec<SourceFile>)> {
+    let origin = FileOrigin { from: source.from.clone(), s3: Default::default(), options: read_options(source)? };
+    if !is_text(&origin.options) {
+        return Err(Error::unsupported("it needs CSV or JSON"));
+    }
+    let (store, found) = list_all(source, locations).await?;
+    let named = found.into_iter().map(|meta| (origin.name_of(meta.location.as_ref()), meta));
+    let files = named.map(|(name, meta)| SourceFile::new(Arc::clone(&store), meta, name)).collect();
+    Ok((origin.options, files))
+}
+
+/// The files of several locations in the store of `source`, each once.
+async fn list_all(source: &SourceSpec, locations: &[Location]) -> Result<(Arc<dyn ObjectStore>, Vec<ObjectMeta>)> {
     let (options, store) = (read_options(source)?, open_store(source)?);
     let (mut found, mut seen) = (Vec::new(), HashSet::new());
     for location in locations {
         let files = listing::list(store.as_ref(), location, &options).await?;
         found.extend(files.into_iter().filter(|meta| seen.insert(meta.location.clone())));
     }
-    inspect_files(source, store, found, locations.len() == 1, columns).await
+    Ok((store, found))
 }
 
 fn read_options(source: &SourceSpec) -> Result<ReadOptions> {
@@ -174,9 +196,10 @@ async fn inspect_files(
 ) -> Result<FileTable> {
     let s3 = source.s3.clone().unwrap_or_default();
     let origin = FileOrigin { from: source.from.clone(), s3, options: read_options(source)? };
-    let Survey { schema, order, mappings, files, unsupported, exact } =
+    let Survey { schema, order, mappings, files, unsupported, exact, notes } =
         survey(&origin, &store, found, one_location, columns).await?;
-    let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported };
+    let unordered =
+        FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported, notes: Vec::new() };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());
     table.check_constants()?;
     if let Err(inexact) = exact {
@@ -184,5 +207,5 @@ async fn inspect_files(
         Splits::of(table).check().await?;
         return Err(inexact);
     }
-    Ok(table)
+    Ok(FileTable { notes, ..table })
 }

@@ -2,13 +2,16 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     plan::file_scan::{FileScanExec, ScanFile},
     source::{Location, SourceSpec},
 };
-use ancho_files::Columns;
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use datafusion::{execution::TaskContext, physical_plan::ExecutionPlan};
+use ancho_files::{Columns, NULL_REFUSED, is_text, refused_null};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema, SchemaRef},
+};
+use datafusion::{catalog::TableProvider, execution::TaskContext, physical_plan::ExecutionPlan};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 
 use super::{FileTable, open_all};
@@ -40,6 +43,18 @@ impl Splits {
     /// As [`Connector::open`](crate::Connector::open).
     pub async fn open(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<Self> {
         Ok(Self::of(open_all(source, locations, columns).await?))
+    }
+
+    /// The same, with sentences on what was decided about the files without being stated.
+    #[doc(hidden)]
+    pub async fn open_with_notes(
+        source: &SourceSpec,
+        locations: &[Location],
+        columns: Columns,
+    ) -> Result<(Self, Vec<String>)> {
+        let mut table = open_all(source, locations, columns).await?;
+        let notes = std::mem::take(&mut table.notes);
+        Ok((Self::of(table), notes))
     }
 
     pub(super) fn of(mut table: FileTable) -> Self {
@@ -83,6 +98,40 @@ impl SplitReader {
         self.file.rows()
     }
 
+    /// As [`read`](Self::read), but a NULL in one of these columns is an error that names its place.
+    #[doc(hidden)]
+    pub fn read_without_nulls(mut self, required: &[String]) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        if required.is_empty() {
+            return self.read();
+        }
+        let fields = self
+            .table
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.as_ref().clone().with_nullable(!required.contains(field.name())));
+        let (fields, (file, mut first)): (Vec<Field>, _) = (fields.collect(), self.start());
+        let schema = Arc::clone(&self.table.schema);
+        // Only the readers of text know lines.
+        if is_text(&self.table.origin.options) {
+            self.table =
+                Arc::new(FileTable { schema: Arc::new(Schema::new(fields.clone())), ..FileTable::clone(&self.table) });
+        }
+        let checked = move |batch: Result<RecordBatch>| {
+            let batch = batch?;
+            for (field, values) in fields.iter().zip(batch.columns()) {
+                if let Some(row) = refused_null(field, values.as_ref()) {
+                    let (row, column) = (first + row as u64, field.name());
+                    return Err(Error::invalid(format!("file {file} at row {row}, column {column}: {NULL_REFUSED}"))
+                        .with(Condition::NotNull));
+                }
+            }
+            first += batch.num_rows() as u64;
+            Ok(RecordBatch::try_new(Arc::clone(&schema), batch.columns().to_vec())?)
+        };
+        Ok(self.read()?.map(checked).boxed())
+    }
+
     /// Its rows, through the scan that executors run.
     ///
     /// # Errors
@@ -92,4 +141,18 @@ impl SplitReader {
         let scan = FileScanExec::new(origin.clone(), Arc::clone(schema), mappings.clone(), &[self.file], 1, None);
         Ok(scan.execute(0, self.context)?.map_err(Error::from).boxed())
     }
+}
+
+/// After a write has refused a NULL: an error with the place of the first one in these columns of the files.
+#[doc(hidden)]
+pub async fn first_null(files: &dyn TableProvider, required: &[String]) -> Option<Error> {
+    for split in Splits::of(files.downcast_ref::<FileTable>()?.clone()).splits {
+        let mut batches = split.read_without_nulls(required).ok()?;
+        while let Some(batch) = batches.next().await {
+            if let Err(error) = batch {
+                return Some(error).filter(|error| error.condition == Some(Condition::NotNull));
+            }
+        }
+    }
+    None
 }

@@ -9,7 +9,7 @@ use ancho_common::{
     spec::Writes,
     spec::source::SourceSpec,
 };
-use ancho_connectors::Columns;
+use ancho_connectors::{Columns, file::first_null};
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::writable, object_name};
@@ -62,6 +62,13 @@ impl StatementContext {
                 }
             };
             let written = self.write_rows(&attempt, (&state, &table), plan, WriteKind::Append, caller).await;
+            if let Err(failure) = &written
+                && failure.error.condition == Some(Condition::NotNull)
+                && let Ok(files) = Box::pin(open(self, attempt.session(), &copy.files, &table, columns)).await
+                && let Some(found) = Box::pin(first_null(files.as_ref(), &required(&table))).await
+            {
+                return Err(found.context(&format!("copying into table {}", table.name)).into());
+            }
             written.map_err(|e| e.context(&format!("copying from {}", copy.files.from)))
         })
         .await
@@ -79,6 +86,12 @@ async fn open(
     let given = Columns::copied(targets(table, columns)?, columns.is_empty());
     let files = Box::pin(engine.file_guard().read("COPY", source)).await?;
     files.open(session, given).await
+}
+
+/// The columns that take no NULL.
+fn required(table: &Table) -> Vec<String> {
+    let declared = table.schema.0.fields().iter().filter(|field| !field.is_nullable()).map(|field| field.name());
+    declared.chain(&table.primary_key).cloned().collect()
 }
 
 /// The columns that the statement names, or else all.

@@ -1,0 +1,130 @@
+//! Writes a sheet of an `.xlsx` workbook as CSV, so that titles, headers and types are found as in any other file.
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::{BufReader, Write},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, bail, ensure};
+use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
+
+use super::scratch::Scratch;
+use crate::output::counted;
+
+/// Excel's limits.
+const MAX_ROWS: u32 = 1 << 20;
+const MAX_DAYS: f64 = 2_958_466.0;
+
+type Workbook = Xlsx<BufReader<File>>;
+
+/// What a first pass over a sheet finds.
+#[derive(Default)]
+struct Survey {
+    /// Those that have a value.
+    columns: BTreeSet<u32>,
+    /// Cells with an error, or with a formula whose result was not saved: their number, and the row of the first.
+    without_value: Option<(u64, u32)>,
+}
+
+/// Returns the path of the CSV file. It has a line for each row, unless cells have line breaks.
+pub(super) fn to_csv(
+    path: &Path,
+    shown: &str,
+    wanted: Option<&str>,
+    scratch: &mut Scratch,
+    notes: &mut Vec<String>,
+) -> anyhow::Result<PathBuf> {
+    let mut workbook = Workbook::new(BufReader::new(File::open(path)?))?;
+    let sheets: Vec<_> =
+        workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet).cloned().collect();
+    let names = sheets.iter().map(|sheet| format!("`{}`", sheet.name)).collect::<Vec<_>>().join(", ");
+    for sheet in &sheets {
+        let name = &sheet.name;
+        if !wanted
+            .map_or(sheet.visible == SheetVisible::Visible, |wanted| wanted.trim().eq_ignore_ascii_case(name.trim()))
+        {
+            continue;
+        }
+        let Survey { columns, without_value } = survey(&mut workbook, name)?;
+        if columns.is_empty() {
+            continue;
+        }
+        if wanted.is_none() && sheets.len() > 1 {
+            notes.push(format!("of {shown}, it reads the sheet `{name}`; --sheet chooses among {names}"));
+        }
+        let shown = format!("{shown} (sheet {name})");
+        notes.extend(without_value.map(|(count, row)| {
+            let cells = counted(count, "cell");
+            format!("{shown}: an error such as #N/A, or a formula without a saved result, is NULL in {cells}, first in row {row}")
+        }));
+        let csv = scratch.path(Path::new("sheet.csv"), &shown)?;
+        write(&mut workbook, name, &Vec::from_iter(columns), scratch.create(&csv)?)?;
+        return Ok(csv);
+    }
+    bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
+}
+
+fn survey(workbook: &mut Workbook, sheet: &str) -> anyhow::Result<Survey> {
+    let (mut cells, mut survey, mut last) = (workbook.worksheet_cells_reader(sheet)?, Survey::default(), None);
+    while let Some(cell) = cells.next_cell_with_formula_metadata()? {
+        ensure!(last < Some(cell.pos) && cell.pos.0 < MAX_ROWS, "its cells are out of order; save it again");
+        last = Some(cell.pos);
+        if matches!((&cell.value, &cell.formula), (DataRef::Error(_), _) | (DataRef::Empty, Some(_))) {
+            survey.without_value.get_or_insert((0, cell.pos.0 + 1)).0 += 1;
+        } else if !survey.columns.contains(&cell.pos.1) && field(&cell.value).is_some() {
+            survey.columns.insert(cell.pos.1);
+        }
+    }
+    Ok(survey)
+}
+
+fn write(workbook: &mut Workbook, sheet: &str, columns: &[u32], mut out: impl Write) -> anyhow::Result<()> {
+    let mut cells = workbook.worksheet_cells_reader(sheet)?;
+    let (mut line, mut fields) = (0, vec![String::new(); columns.len()]);
+    while let Some(cell) = cells.next_cell()? {
+        let ((row, column), Some(text)) = (cell.get_position(), field(cell.get_value())) else { continue };
+        for _ in line..row {
+            writeln!(out, "{}", fields.join(","))?;
+            fields.iter_mut().for_each(String::clear);
+        }
+        line = row;
+        fields[columns.binary_search(&column).ok().context("it changed while it was read")?] = text;
+    }
+    writeln!(out, "{}", fields.join(","))?;
+    Ok(out.flush()?)
+}
+
+/// `None` for NULL.
+fn field(value: &DataRef<'_>) -> Option<String> {
+    let text = match value {
+        DataRef::Int(number) => return Some(number.to_string()),
+        DataRef::Float(number) => return Some(shown_digits(*number)),
+        DataRef::Bool(value) => return Some(value.to_string()),
+        DataRef::DateTime(value) => return Some(time(value).unwrap_or_else(|| value.as_f64().to_string())),
+        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => text.as_str(),
+        DataRef::SharedString(text) => text,
+        DataRef::Error(_) | DataRef::Empty => "",
+    };
+    // Others stay bare, so that they can be the text for NULL.
+    let needs_quotes = text.contains([',', '"', '\n', '\r']) || text.starts_with(' ');
+    (!text.is_empty())
+        .then(|| if needs_quotes { format!("\"{}\"", text.replace('"', "\"\"")) } else { text.to_owned() })
+}
+
+/// The shortest text that reads as the same number.
+fn shown_digits(number: f64) -> String {
+    if number.fract() == 0.0 && number.abs() < 1e16 { format!("{number}") } else { format!("{number:?}") }
+}
+
+fn time(value: &ExcelDateTime) -> Option<String> {
+    let days = Some(value.as_f64()).filter(|days| (0.0..MAX_DAYS).contains(days))?;
+    let moment = value.as_datetime()?;
+    Some(if value.is_duration() || days < 1.0 {
+        format!("{:02}{}", value.as_duration()?.num_hours(), moment.format(":%M:%S%.f"))
+    } else if days.fract() == 0.0 {
+        moment.date().to_string()
+    } else {
+        moment.to_string()
+    })
+}

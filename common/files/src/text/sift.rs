@@ -1,0 +1,134 @@
+//! Finds all records of a text that fail a check, and copies the text without them.
+use std::{io::Write, ops::Range};
+
+use ancho_core::{
+    error::{Error, Result},
+    object_stores::SourceFile,
+    source::ReadOptions,
+};
+
+use super::{Chunks, Cut, Cutter, Fault, count_lines, line_end};
+
+const WINDOW_BYTES: usize = 1 << 20;
+/// Checked at once while they are good.
+const MAX_ROWS: usize = 512;
+
+/// A row that would fail a load.
+#[derive(Debug)]
+pub struct BadRow {
+    pub line: u64,
+    pub column: Option<String>,
+    pub reason: String,
+    pub text: String,
+}
+
+/// Is told of each bad row.
+pub type OnBadRow<'a> = dyn FnMut(BadRow) -> Result<()> + Send + 'a;
+
+/// The result for one file.
+#[derive(Debug, Default)]
+pub struct Sifted {
+    pub good_rows: u64,
+    pub bad_rows: u64,
+    /// Offsets in the decoded text, ascending.
+    removed: Vec<Range<u64>>,
+}
+
+/// The records of a format.
+pub trait Siftable: Cutter + Clone {
+    /// Whether the next line can be taken for the next record when the end of one is not found.
+    const RESUMES: bool;
+
+    /// Where the first record of the last cut starts, and the separator before it.
+    fn first(&self, bytes: &[u8]) -> (usize, Option<usize>);
+}
+
+/// `check` gets the cutter after a cut, with the text and the number of its rows.
+pub async fn sift<C: Siftable>(
+    mut chunks: Chunks,
+    mut cutter: C,
+    check: impl Fn(&C, &str, usize) -> Result<(), Fault>,
+    on_bad_row: &mut OnBadRow<'_>,
+) -> Result<Sifted> {
+    let (mut sifted, mut rows, mut window) = (Sifted::default(), 1, WINDOW_BYTES);
+    loop {
+        let (bytes, last) = chunks.window(window).await?;
+        let mut tried = cutter.clone();
+        let (cut, checked) = match tried.cut(bytes, last, rows) {
+            // An error of the encoding concerns the whole file, and is reported below.
+            Ok(cut) => {
+                let text = str::from_utf8(&bytes[..cut.len]).ok().filter(|_| cut.rows > 0);
+                let checked = text.map_or(Ok(()), |text| check(&tried, text, cut.rows));
+                (cut, checked)
+            }
+            Err(fault) if C::RESUMES => {
+                (Cut { len: line_end(bytes, fault.at, last).map_or(0, |(_, next)| next), rows: 1 }, Err(fault))
+            }
+            Err(fault) => return Err(chunks.error(fault)),
+        };
+        if cut.len == 0 || (cut.rows == 0 && !last) {
+            if last {
+                return Ok(sifted);
+            }
+            window = chunks.widen(window, C::ADVICE)?;
+            continue;
+        }
+        // A cut with fewer rows than were asked for has what follows them too, such as a separator.
+        let exact = if checked.is_err() { 1 } else { cut.rows };
+        if (1..rows).contains(&exact) {
+            rows = exact;
+            continue;
+        }
+        let (offset, chunk) = (chunks.offset(), chunks.take(cut.len));
+        let (text, at) = (chunk.text()?, |at: usize| offset + at as u64);
+        let (start, separator) = tried.first(text.as_bytes());
+        if let Err(Fault { column, message, .. }) = checked {
+            let line = chunk.line() + count_lines(&text.as_bytes()[..start]);
+            on_bad_row(BadRow {
+                line,
+                column,
+                reason: message,
+                text: text[start..].trim_end_matches(['\r', '\n']).to_owned(),
+            })?;
+            sifted.removed.push(at(separator.unwrap_or(start))..at(cut.len));
+            sifted.bad_rows += 1;
+        } else {
+            // The first row that stays has none before it.
+            let needless = separator.filter(|_| sifted.good_rows == 0);
+            sifted.removed.extend(needless.map(|separator| at(separator)..at(separator + 1)));
+            sifted.good_rows += cut.rows as u64;
+            rows = MAX_ROWS.min(rows * 2);
+        }
+        cutter = tried;
+    }
+}
+
+impl Sifted {
+    /// Writes the file in plain UTF-8, without its footer and its bad rows.
+    pub async fn copy_good_rows(
+        &self,
+        file: &SourceFile,
+        options: &ReadOptions,
+        out: &mut (dyn Write + Send),
+    ) -> Result<()> {
+        let failed = |error: std::io::Error| Error::invalid(format!("file {} cannot be copied: {error}", file.name()));
+        let (mut chunks, mut removed) = (Chunks::open(file, options).await?, self.removed.as_slice());
+        loop {
+            let offset = chunks.offset();
+            removed = &removed[removed.partition_point(|range| range.end <= offset)..];
+            let (end, is_kept) = match removed.first() {
+                Some(range) if range.start <= offset => (range.end, false),
+                next => (next.map_or(u64::MAX, |range| range.start), true),
+            };
+            let bytes = chunks.window((end - offset).min(WINDOW_BYTES as u64) as usize).await?.0;
+            let len = bytes.len();
+            if len == 0 {
+                return out.flush().map_err(failed);
+            }
+            if is_kept {
+                out.write_all(bytes).map_err(failed)?;
+            }
+            chunks.take(len);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! `ancho import`: what it says, workbooks, archives, standard input and bad rows.
+use std::{
+    fs,
+    io::{Cursor, Write},
+    path::PathBuf,
+    process::Stdio,
+};
+
+use ancho_integration::{
+    Client,
+    client::sorted_rows,
+    cluster::{in_process::ClusterBuilder, processes::binary},
+    run, turns,
+};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use tokio::process::Command;
+use zip::{ZipWriter, write::SimpleFileOptions};
+
+struct User {
+    client: Client,
+    dir: PathBuf,
+}
+
+impl User {
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) -> Result<()> {
+        Ok(fs::write(self.dir.join(name), content)?)
+    }
+
+    /// Its standard input is the file `stdin`.
+    async fn import(&self, arguments: &str, succeeds: bool, words: &[&str]) -> Result<()> {
+        let (dir, scratch) = (&self.dir, tempfile::tempdir()?);
+        let mut command = Command::new(binary()?);
+        command.arg("import").args(arguments.split(' ')).current_dir(dir);
+        command.env("ANCHO_URL", self.client.url()).env("TMPDIR", scratch.path());
+        let output =
+            command.stdin(fs::File::open(dir.join("stdin")).map_or(Stdio::null(), Stdio::from)).output().await?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(
+            output.status.success() == succeeds && words.iter().all(|word| said.contains(word)),
+            "{arguments}: {said}"
+        );
+        ensure!(!said.contains("ancho-import-") && fs::read_dir(scratch.path())?.count() == 0, "{arguments}: {said}");
+        Ok(())
+    }
+
+    async fn rows(&self, sql: &str) -> Result<Vec<String>> {
+        Ok(sorted_rows(&self.client.query(sql).await?)?.iter().map(|row| row.join("|")).collect())
+    }
+}
+
+fn zipped(files: &[(&str, &str)]) -> Result<Vec<u8>> {
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, content) in files {
+        archive.start_file(*name, SimpleFileOptions::default())?;
+        archive.write_all(content.as_bytes())?;
+    }
+    Ok(archive.finish()?.into_inner())
+}
+
+#[test]
+fn an_import_takes_files_as_people_have_them() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let user = User { client: cluster.client()?, dir: cluster.dir().join("files") };
+        fs::create_dir_all(&user.dir)?;
+        says_what_it_decided(&user).await?;
+        unpacks(&user).await?;
+        sets_bad_rows_aside(&user).await?;
+        cluster.stop().await
+    });
+}
+
+async fn says_what_it_decided(user: &User) -> Result<()> {
+    user.write("東京.csv", "Sales\n\nk,x\n1,a\n1,b\n2,c\n")?;
+    user.import("東京.csv --dry-run", true, &["k BIGINT", "skipped 2 lines", "┆ c", "would have created 東京: 3 rows"])
+        .await?;
+    ensure!(user.rows("SELECT * FROM 東京").await.is_err());
+    user.import("東京.csv --primary-key k", true, &["k BIGINT", "1 row replaced", "has 2 rows"]).await?;
+    user.write("null.csv", "k,x\n3,\"a\nb\"\n,b\n")?;
+    user.import("null.csv --table 東京", false, &["null.csv at line 4, column k"]).await?;
+    let copied = user.client.update(&format!("COPY 東京 FROM '{}/null.csv'", user.dir.display())).await;
+    let failure = copied.err().context("a NULL key was copied")?;
+    ensure!(
+        failure.error.message.contains("null.csv at line 4, column k") && failure.error.sqlstate() == "23502",
+        "{failure:?}"
+    );
+    assert_eq!(user.rows("SELECT * FROM 東京").await?, ["1|b", "2|c"]);
+    Ok(())
+}
+
+async fn unpacks(user: &User) -> Result<()> {
+    // Written by openpyxl: a title, a table from B3 on with a cell #N/A, and the sheet `Other`.
+    user.write("book.xlsx", include_bytes!("book.xlsx"))?;
+    user.import("book.xlsx", true, &["day DATE", "seen TIMESTAMP", "`Other`", "first in row 5"]).await?;
+    let sql = "SELECT zip, day, hour(seen), coalesce(amount, -1.5), note FROM book";
+    assert_eq!(user.rows(sql).await?, ["01234|2024-02-29|13|1200.5|a, \"b\"", "80331|1999-12-31|0|-1.5|c"]);
+    user.import("book.xlsx --sheet other --dry-run --table other", true, &["n BIGINT", "1 row"]).await?;
+
+    let large = "1\n".repeat(1 << 20);
+    let files =
+        [("d/a.csv", "n\n1\n"), ("d/b.csv", "n\nx\n"), ("__MACOSX/d/._a.csv", "?"), ("large.txt", large.as_str())];
+    user.write("two.zip", zipped(&files)?)?;
+    user.import("two.zip", false, &["--member", "d/a.csv, d/b.csv"]).await?;
+    user.import("two.zip --member *.csv --type n=INT", false, &["two.zip/d/b.csv at line 2"]).await?;
+    user.import("two.zip --member large.txt --max-unpacked-mb 1", false, &["more than 1 MiB"]).await?;
+    user.import("two.zip --member a.csv", true, &["created two: 1 row"]).await?;
+    user.write("stdin", r#"{"n": 2}"#)?;
+    user.import("- --table two", true, &["appended to two: 1 row"]).await?;
+    assert_eq!(user.rows("SELECT * FROM two").await?, ["1", "2"]);
+    Ok(())
+}
+
+async fn sets_bad_rows_aside(user: &User) -> Result<()> {
+    user.client.update("CREATE TABLE t (k INT NOT NULL, v TEXT)").await?;
+    for (name, content, lines) in [
+        ("bad.csv", "k,v\n1,a\nx,b\n\n2,c,d\n,e\n3,\"f\"g\n4,\"h\ni\"\n", &[3_u64, 5, 6, 7][..]),
+        ("bad.jsonl", "{\"k\": 5}\n{\"k\":\n{\"v\": \"a\"}\n{\"k\": 6}", &[2, 3][..]),
+        ("bad.json", "[{\"k\": \"x\"},\n{\"k\": 7},\n{\"k\": 0.5}]", &[1, 3][..]),
+    ] {
+        user.write(name, content)?;
+        user.import(&format!("{name} --table t --bad-rows {name}.out"), true, &["set aside"]).await?;
+        let report = fs::read_to_string(user.dir.join(format!("{name}.out")))?;
+        let rows = report.lines().map(serde_json::from_str).collect::<Result<Vec<Value>, _>>()?;
+        assert_eq!(rows.iter().filter_map(|row| row["line"].as_u64()).collect::<Vec<_>>(), lines, "{report}");
+        ensure!(rows.iter().all(|row| row["reason"].is_string() && row["file"].to_string().contains(name)), "{report}");
+    }
+    user.import("bad.csv --table t --bad-rows bad.csv", false, &["exists"]).await?;
+    user.import("bad.csv --table t --replace --type v=INT --bad-rows all.out", false, &["all rows are bad"]).await?;
+    assert_eq!(user.rows("SELECT k FROM t").await?, ["1", "4", "5", "6", "7"]);
+    Ok(())
+}
