@@ -1,11 +1,22 @@
 //! Change streams: the committed transactions of a source table, in order, from a stored position on.
+#[doc(hidden)]
+pub mod shared_log;
+
 use std::fmt::Debug;
 
-use ancho_common::error::Result;
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use ancho_common::{error::Result, source::remote::Remote};
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::SchemaRef,
+};
 use async_trait::async_trait;
 
+use self::shared_log::SharedLog;
 use crate::table::SourceTableRef;
+
+/// Gives the sources of the other subscriptions to a log, as they are at the time of the call.
+#[doc(hidden)]
+pub type Others<'a> = dyn Fn() -> Vec<Remote> + Send + Sync + 'a;
 
 /// A place in a change stream. It commits with the rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,6 +107,21 @@ pub struct Followed {
     pub all_columns: bool,
 }
 
+/// How a table goes on after a change of its columns.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Evolution {
+    pub position: Position,
+    /// The new columns in which the stored rows are not NULL, each with its one value.
+    pub defaults: Vec<(String, ArrayRef)>,
+}
+
+impl From<Position> for Evolution {
+    fn from(position: Position) -> Self {
+        Self { position, defaults: Vec::new() }
+    }
+}
+
 /// The change log of one source table. Errors of kind `Unavailable` are transient.
 #[async_trait]
 pub trait ChangeSource: Debug + Send + Sync {
@@ -104,6 +130,13 @@ pub trait ChangeSource: Debug + Send + Sync {
 
     /// The table as it is now, with the columns that the stream can deliver.
     async fn describe(&self) -> Result<SourceTableRef>;
+
+    /// As [`describe`](Self::describe), for a stored table. A source without a schema gives the columns that it has, and
+    /// those that its stream has met since, instead of inferring them again.
+    #[doc(hidden)]
+    async fn describe_at(&self, _position: &Position, _stored: &SchemaRef) -> Result<SourceTableRef> {
+        self.describe().await
+    }
 
     /// Has the source keep its changes from now on for `subscriber`, and discards an earlier subscription of that name.
     /// A subscriber is a name of at most 48 lower-case letters, digits and underscores.
@@ -139,8 +172,76 @@ pub trait ChangeSource: Debug + Send + Sync {
         Ok(())
     }
 
+    /// What the user should know about the rows at `position`. It does not contact the source.
+    #[doc(hidden)]
+    fn warning(&self, _position: &Position) -> Option<String> {
+        None
+    }
+
     /// Frees what the source keeps for `subscriber`, if anything.
     async fn unsubscribe(&self, subscriber: &str) -> Result<()>;
+
+    /// Equal for subscriptions that one [`SharedLog`] can serve. Those of one cluster differ only after the last
+    /// underscore of their subscribers.
+    #[doc(hidden)]
+    fn log(&self, _subscriber: &str) -> Option<String> {
+        None
+    }
+
+    /// As [`subscribe`](Self::subscribe), to the shared log.
+    #[doc(hidden)]
+    async fn join(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy> {
+        self.subscribe(subscriber, primary_key).await
+    }
+
+    /// As [`follow`](Self::follow), through the shared log. The position has to be durable.
+    #[doc(hidden)]
+    async fn follow_shared(
+        &self,
+        _log: &SharedLog,
+        subscriber: &str,
+        position: &Position,
+        columns: &Followed,
+    ) -> Result<Box<dyn ChangeStream>> {
+        self.follow(subscriber, position, columns).await
+    }
+
+    /// As [`unsubscribe`](Self::unsubscribe). It also frees the parts of the shared log that the others do not need.
+    #[doc(hidden)]
+    async fn leave(&self, subscriber: &str, _others: &Others<'_>) -> Result<()> {
+        self.unsubscribe(subscriber).await
+    }
+
+    /// As [`guard`](Self::guard), for all subscriptions to the log.
+    #[doc(hidden)]
+    async fn guard_log(&self, subscriber: &str) -> Result<()> {
+        self.guard(subscriber).await
+    }
+
+    /// How much of its log the source keeps for this subscription and those that share it.
+    #[doc(hidden)]
+    async fn held_bytes(&self, _subscriber: &str) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
+    /// After a change of the schema: the position from which to follow the present `columns`, if the rows at `position`
+    /// are right once they are cast to those, with a constant in new ones. `None` calls for a new copy.
+    #[doc(hidden)]
+    async fn evolve(&self, _subscriber: &str, _position: &Position, _columns: &Followed) -> Result<Option<Evolution>> {
+        Ok(None)
+    }
+
+    /// The rows at `position` have no transaction beyond this order. Those of a copy can be ahead of its position.
+    #[doc(hidden)]
+    fn settles_at(&self, position: &Position) -> Option<u64> {
+        position.order
+    }
+
+    /// Whether it takes an empty key. An upsert then adds a row, and a delete has all columns and removes one equal row.
+    #[doc(hidden)]
+    fn follows_without_key(&self) -> bool {
+        false
+    }
 }
 
 /// An open change stream. It buffers a bounded amount, and stays connected while it is not polled.

@@ -12,7 +12,7 @@ use ancho_common::{
 };
 use ancho_integration::{postgres::Postgres, wait::wait_until};
 use ancho_sources::{
-    changes::{ChangeSource, ChangeStream, Event, Followed, Position},
+    changes::{ChangeSource, ChangeStream, Event, Followed, InitialCopy, Position},
     table::ScanRequest,
 };
 use arrow::{array::RecordBatch, util::display::array_value_to_string};
@@ -65,7 +65,11 @@ impl Subscription {
         let (source, name) = (ancho_sources::changes(remote)?, remote.target().to_owned());
         let primary_key = vec!["id".to_owned()];
         let copy = source.subscribe(&name, &primary_key).await?;
-        let schema = copy.table.schema();
+        Self::of(remote, name, primary_key, copy).await
+    }
+
+    async fn of(remote: &Remote, name: String, primary_key: Vec<String>, copy: InitialCopy) -> Result<Self, Error> {
+        let (source, schema) = (ancho_sources::changes(remote)?, copy.table.schema());
         let projection: Vec<usize> = (0..schema.fields().len()).collect();
         let request = ScanRequest { projection: &projection, filters: &[], limit: None, parallelism: 1 };
         let mut copied = Vec::new();

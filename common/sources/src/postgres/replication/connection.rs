@@ -21,14 +21,21 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use super::wire::{Lsn, Reader, malformed};
+use super::{
+    position::History,
+    wire::{Lsn, Reader, malformed},
+};
 use crate::postgres::{
     connection::{no_reply, tls_config},
     error::of_sqlstate,
+    types::OUTPUT_SETTINGS,
 };
 
 /// The largest message, and so the largest change of one row.
-const MAX_MESSAGE_BYTES: usize = 256 << 20;
+pub(super) const MAX_MESSAGE_BYTES: usize = 256 << 20;
+/// The tag of a frame that has only the start of a larger `CopyData` message.
+pub(super) const OVERSIZED: u8 = 0;
+const HEAD_BYTES: usize = 64;
 const READ_BYTES: usize = 128 << 10;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Creating a slot waits for open transactions, each for at most the `lock_timeout` below.
@@ -80,7 +87,9 @@ impl From<ServerError> for Error {
         let error = of_sqlstate(&reported.sqlstate, &reported.message);
         let (kind, advice) = match reported.sqlstate.as_str() {
             "42501" => (error.kind, "the user needs the REPLICATION attribute: ALTER ROLE … REPLICATION"),
-            "53400" => (ErrorKind::Exhausted, "each dataset needs a slot: raise `max_replication_slots` or drop one"),
+            "53400" => {
+                (ErrorKind::Exhausted, "following a database needs a slot: raise `max_replication_slots` or drop one")
+            }
             "55P03" => (error.kind, "a new replication slot waits for all open write transactions to end"),
             "58P01" => (ErrorKind::Corrupt, "the server has removed the log that the replication slot needs"),
             _ => return error,
@@ -92,13 +101,15 @@ impl From<ServerError> for Error {
 pub(super) struct ReplicationConnection {
     socket: Box<dyn Socket>,
     input: BytesMut,
+    /// What is left of a message that is too large.
+    skipping: usize,
 }
 
 impl ReplicationConnection {
     /// Connects and authenticates.
     pub(super) async fn open(options: &ConnectOptions) -> Result<Self> {
         let opening = Box::pin(async {
-            let mut connection = Self { socket: open_socket(options).await?, input: BytesMut::new() };
+            let mut connection = Self { socket: open_socket(options).await?, input: BytesMut::new(), skipping: 0 };
             connection.log_in(options).await?;
             Ok::<_, Error>(connection)
         });
@@ -107,11 +118,22 @@ impl ReplicationConnection {
         opened.map_err(|error| error.context(&format!("connect to {}:{} for replication", options.host, options.port)))
     }
 
-    /// The identifier of the database system, and the end of its flushed log.
-    pub(super) async fn identify_system(&mut self) -> Result<(u64, Lsn)> {
+    pub(super) async fn identify_system(&mut self) -> Result<History> {
         let row = self.command("IDENTIFY_SYSTEM").await?;
         let system = row.first().and_then(|text| text.parse::<u64>().ok());
-        system.zip(row.get(2).and_then(|text| Lsn::parse(text))).ok_or_else(|| malformed("no system identifier"))
+        let timeline = row.get(1).and_then(|text| text.parse::<u32>().ok());
+        let (system, timeline) = system.zip(timeline).ok_or_else(|| malformed("no system identifier"))?;
+        Ok(History { system, timeline, forks: Vec::new() })
+    }
+
+    /// The earlier timelines of one, and where it leaves each.
+    pub(super) async fn forks(&mut self, timeline: u32) -> Result<Vec<(u32, Lsn)>> {
+        let row = self.command(&format!("TIMELINE_HISTORY {timeline}")).await?;
+        let fork = |line: &str| -> Option<(u32, Lsn)> {
+            let mut fields = line.split_whitespace();
+            Some((fields.next()?.parse().ok()?, Lsn::parse(fields.next()?)?))
+        };
+        Ok(row.get(1).map(|file| file.lines().filter_map(fork).collect()).unwrap_or_default())
     }
 
     /// Runs a replication command until it has ended or streams. Returns its row, with NULL as an empty text.
@@ -126,6 +148,9 @@ impl ReplicationConnection {
 
     /// The next message, if all of it has been read.
     pub(super) fn buffered(&mut self) -> Result<Option<Frame>> {
+        let skipped = self.skipping.min(self.input.len());
+        self.input.advance(skipped);
+        self.skipping -= skipped;
         let Some(&[tag, a, b, c, d]) = self.input.first_chunk::<5>() else { return Ok(None) };
         let length = u32::from_be_bytes([a, b, c, d]) as usize;
         match length {
@@ -133,8 +158,9 @@ impl ReplicationConnection {
             4..=MAX_MESSAGE_BYTES => {}
             _ if tag != b'd' => return Err(malformed("a message is too long")),
             _ => {
-                let limit = MAX_MESSAGE_BYTES >> 20;
-                return Err(Error::exhausted(format!("a changed row has {length} bytes; the limit is {limit} MiB")));
+                let Some(head) = self.input.get(5..HEAD_BYTES) else { return Ok(None) };
+                self.skipping = length + 1;
+                return Ok(Some(Frame { tag: OVERSIZED, body: BytesMut::from(head) }));
             }
         }
         if self.input.len() <= length {
@@ -205,6 +231,7 @@ impl ReplicationConnection {
             ("application_name", options.application_name.as_str()),
         ];
         parameters.extend(SETTINGS);
+        parameters.extend(OUTPUT_SETTINGS);
         let mut startup = BytesMut::new();
         frontend::startup_message(parameters, &mut startup).map_err(of_io)?;
         self.write(&startup).await?;

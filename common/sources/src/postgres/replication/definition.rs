@@ -1,39 +1,36 @@
 //! What the catalog says about a replicated table and its publication, and whether its changes can be followed.
 use ancho_common::error::{Error, Result};
 use serde::Deserialize;
-use tokio_postgres::{Client, types::Type};
+use tokio_postgres::types::Type;
 
+use super::server::Server;
 use crate::postgres::{catalog::get, connection::timed};
 
 /// From PostgreSQL 15 on, a publication can have a table by way of its schema.
 const SCHEMA_ENTRIES: &str = "(SELECT pg_catalog.array_agg(oid ORDER BY oid) FROM pg_catalog.pg_publication_namespace \
     WHERE pnpubid = p.oid AND pnnspid = c.relnamespace)";
+const IN_SCHEMA: &str =
+    "EXISTS (SELECT FROM pg_catalog.pg_publication_namespace WHERE pnpubid = p.oid AND pnnspid = a.relnamespace)";
 
-/// The query for a [`Definition`].
-#[derive(Debug)]
-pub(super) struct Lookup {
-    sql: String,
-    /// Quoted for SQL.
-    pub table: String,
-    pub publication: String,
+/// The definitions of tables, whose names are quoted for SQL; `None` if nothing has the name.
+pub(super) async fn read_all(server: &Server, tables: &[&str], publication: &str) -> Result<Vec<Option<Definition>>> {
+    let mut sql = include_str!("table.sql").to_owned();
+    if server.version >= 150_000 {
+        sql = sql.replace("/* schema entries */ NULL", SCHEMA_ENTRIES).replace("/* in schema */ false", IN_SCHEMA);
+    }
+    let rows =
+        timed(server.client.query_typed(&sql, &[(&tables, Type::TEXT_ARRAY), (&publication, Type::TEXT)])).await?;
+    let parse = |text: &str| {
+        serde_json::from_str::<Definition>(text)
+            .map_err(|error| Error::internal(format!("read a table's definition: {error}")))
+    };
+    rows.iter().map(|row| get::<Option<&str>>(row, 0)?.map(parse).transpose()).collect()
 }
 
-impl Lookup {
-    pub(super) fn new(server_version: i32, table: &str, publication: &str) -> Self {
-        let entries = if server_version >= 150_000 { SCHEMA_ENTRIES } else { "NULL" };
-        let sql = include_str!("table.sql").replace("/* schema entries */ NULL", entries);
-        Self { sql, table: table.to_owned(), publication: publication.to_owned() }
-    }
-
-    /// `None` if nothing has the table's name.
-    pub(super) async fn read(&self, client: &Client) -> Result<Option<Definition>> {
-        let rows =
-            timed(client.query_typed(&self.sql, &[(&self.table, Type::TEXT), (&self.publication, Type::TEXT)])).await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        serde_json::from_str(get::<&str>(row, 0)?)
-            .map(Some)
-            .map_err(|error| Error::internal(format!("read the definition of {}: {error}", self.table)))
-    }
+/// The definition of one table, or `NotFound`.
+pub(super) async fn read(server: &Server, table: &str, publication: &str) -> Result<Definition> {
+    let found = read_all(server, &[table], publication).await?.pop().flatten();
+    found.ok_or_else(|| Error::not_found(format!("PostgreSQL has no table {table}")))
 }
 
 /// The result of `table.sql`.
@@ -42,6 +39,9 @@ pub(super) struct Definition {
     pub oid: u32,
     /// `pg_class.relkind`.
     pub kind: char,
+    pub is_partition: bool,
+    /// The highest number of a column, counting dropped ones.
+    pub last_column: i16,
     /// From PostgreSQL 18 on. Generated columns of the replica identity then have to be published.
     pub can_publish_generated: bool,
     pub readable: bool,
@@ -65,6 +65,8 @@ pub(super) struct Attribute {
     pub generated: bool,
     /// It is generated and not virtual.
     pub stored: bool,
+    /// The OID of the expression of a virtual column.
+    pub expression: Option<u32>,
     /// The transaction that last altered it.
     pub version: String,
 }
@@ -83,6 +85,8 @@ pub(super) struct Heap {
     /// It changes when the rows are truncated or rewritten.
     pub file: u32,
     pub logged: bool,
+    /// The columns that were added with a default, which older rows have without having been written.
+    pub filled: Vec<String>,
     /// The columns of the replica identity; `None` for all.
     pub identity: Option<Vec<String>>,
 }
@@ -102,12 +106,26 @@ pub(super) struct Publication {
 impl Definition {
     /// The numbers of the primary key's columns; none without one.
     pub(super) fn key_numbers(&self) -> Vec<i16> {
-        let primary = self.unique_keys.iter().find(|unique| unique.primary);
-        let is_in_key = |column: &&Attribute| primary.is_some_and(|key| key.columns.contains(&column.name));
+        let is_in_key = |column: &&Attribute| self.primary_key().is_some_and(|key| key.contains(&column.name));
         self.columns.iter().filter(is_in_key).map(|column| column.number).collect()
     }
 
-    /// Checks that the log identifies each changed row by `key`, or by the primary key if that is empty.
+    pub(super) fn primary_key(&self) -> Option<&[String]> {
+        self.unique_keys.iter().find(|unique| unique.primary).map(|unique| unique.columns.as_slice())
+    }
+
+    /// The file of a table without partitions.
+    pub(super) fn file(&self) -> u32 {
+        self.heaps.iter().find(|heap| heap.oid == self.oid).map_or(0, |heap| heap.file)
+    }
+
+    /// Whether its publication, or one that we create, has the values of a column.
+    pub(super) fn sends(&self, column: &Attribute) -> bool {
+        let has_stored = self.publication.as_ref().is_none_or(|publication| publication.has_generated);
+        !column.generated || (self.can_publish_generated && column.stored && has_stored)
+    }
+
+    /// Checks that the log identifies each changed row by `key`, or by all columns if that is empty.
     pub(super) fn check_table(&self, table: &str, key: &[String]) -> Result<()> {
         let unsupported = |why: &str| {
             Err(Error::unsupported(format!("`refresh_mode: changes` is not supported for {table}, which {why}")))
@@ -129,18 +147,17 @@ impl Definition {
         if !self.readable {
             return Err(Error::invalid(format!("the user lacks the SELECT privilege on {table}")));
         }
-        let primary = self.unique_keys.iter().find(|unique| unique.primary);
-        let key = match (key, primary) {
-            ([], Some(primary)) => primary.columns.as_slice(),
-            ([], None) => {
-                return Err(Error::invalid(format!("{table} has no primary key; add one, or set `primary_key`")));
-            }
-            _ => key,
-        };
+        if key.is_empty()
+            && let Some(Heap { name, .. }) = self.heaps.iter().find(|heap| heap.identity.is_some())
+        {
+            return Err(Error::invalid(format!(
+                "{table} has no primary key; add one, set `primary_key`, or run `ALTER TABLE {name} REPLICA IDENTITY FULL`"
+            )));
+        }
         for name in key {
             match self.columns.iter().find(|column| column.name == *name) {
                 None => return Err(Error::invalid(format!("{table} has no column `{name}` for the key"))),
-                Some(column) if column.generated => {
+                Some(column) if !self.sends(column) => {
                     return unsupported(&format!("has the generated column `{name}` in its key"));
                 }
                 Some(_) => {}
@@ -162,9 +179,7 @@ impl Definition {
 
     /// Why the server rejects updates and deletes of the table while its publication, or one that we create, has it.
     pub(super) fn blocked_writes(&self) -> Option<String> {
-        let has_stored = self.publication.as_ref().is_none_or(|publication| publication.has_generated);
-        let is_unpublished =
-            |column: &&Attribute| self.can_publish_generated && column.generated && !(column.stored && has_stored);
+        let is_unpublished = |column: &&Attribute| self.can_publish_generated && !self.sends(column);
         self.heaps.iter().filter(|heap| heap.logged).find_map(|Heap { name, identity, .. }| {
             if identity.as_ref().is_some_and(Vec::is_empty) {
                 return Some(format!("{name} has no replica identity"));

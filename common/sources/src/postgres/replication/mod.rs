@@ -1,16 +1,28 @@
-//! The changes of a table, by logical replication with the built-in `pgoutput` plugin.
+//! The changes of tables, by logical replication with the built-in `pgoutput` plugin.
 //!
-//! A subscriber has a replication slot and a publication ([`slot`]). Creating the slot exports the snapshot of the
-//! initial copy. A task ([`stream`]) then reads the replication [`connection`], and the [`decoder`] turns its messages
-//! ([`pgoutput`]) into events. The log does not carry DDL, so the task also polls the catalog ([`definition`]) and
-//! compares it with the fingerprint in the stored [`position`].
+//! The tables of a database share a replication [`slot`] and a [`publication`]. A table comes to them with a copy
+//! ([`joining`]), or from a slot of its own ([`moving`]). The [`reader`] reads the replication [`connection`], and the
+//! [`router`] hands its messages ([`pgoutput`]) to the [`decoder`] of each table. The log does not carry DDL, so the reader
+//! also polls the catalog ([`versions`], [`watch`], [`definition`]) and compares it with the fingerprint in each stored [`position`].
 mod connection;
 mod decoder;
+mod defaults;
 mod definition;
+mod generated;
+mod joining;
+mod layout;
+mod moving;
 mod pgoutput;
 mod position;
+mod publication;
+mod reader;
+mod router;
+mod server;
 mod slot;
-mod stream;
+mod snapshot;
+mod trading;
+mod versions;
+mod watch;
 mod wire;
 
 use std::sync::Arc;
@@ -24,38 +36,19 @@ use ancho_common::{
 };
 use async_trait::async_trait;
 use postgres_protocol::escape::escape_identifier;
-use tokio_postgres::Client;
 
-use self::{
-    connection::ReplicationConnection,
-    decoder::Decoder,
-    definition::Lookup,
-    position::{Fingerprint, Token},
-    slot::Slot,
-    stream::{CATALOG_INTERVAL, Stream, Watch},
-    wire::{Lsn, malformed},
-};
-use super::{
-    catalog::{describe, get},
-    connection::{connect, timed},
-    table::PostgresTable,
-};
+use self::{joining::Joining, position::Token, reader::CATALOG_INTERVAL, server::Server, slot::Slot, watch::Watch};
+use super::{catalog::describe, pool, table::PostgresTable};
 use crate::{
-    changes::{ChangeSource, ChangeStream, Followed, InitialCopy, Position},
+    changes::{
+        ChangeSource, ChangeStream, Evolution, Followed, InitialCopy, Others, Position,
+        shared_log::{Follower, SharedLog},
+    },
     table::SourceTableRef,
 };
 
-/// The first version whose `pgoutput` sends binary values.
-const OLDEST_VERSION: i32 = 140_000;
-
-/// The end of the log. If that is not flushed yet, taking a transaction ID adds a commit record, which the server
-/// flushes soon; otherwise an idle server's streams might not get there.
-const END_OF_LOG: &str = "SELECT lsn::text, CASE WHEN lsn > pg_current_wal_flush_lsn() THEN txid_current() END \
-    FROM pg_current_wal_insert_lsn() lsn";
-
 pub(crate) fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
-    let table = table_name(remote)?.iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".");
-    Ok(Arc::new(Replication { remote: remote.clone(), table }))
+    Ok(Arc::new(Replication::new(remote)?))
 }
 
 /// Why a stream ends.
@@ -71,7 +64,7 @@ impl From<Error> for Stop {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Replication {
     remote: Remote,
     /// Quoted for SQL.
@@ -85,145 +78,184 @@ impl ChangeSource for Replication {
         Some(format!("postgres://{}:{}/{}", options.host, options.port, options.database))
     }
 
+    fn log(&self, subscriber: &str) -> Option<String> {
+        Some(slot::shared_name(subscriber, &self.remote))
+    }
+
+    fn follows_without_key(&self) -> bool {
+        true
+    }
+
+    fn settles_at(&self, position: &Position) -> Option<u64> {
+        Token::parse(&position.token).map_or(position.order, |token| Some(token.furthest().0))
+    }
+
     async fn describe(&self) -> Result<SourceTableRef> {
-        Ok(Arc::new(Box::pin(PostgresTable::open(&self.remote)).await?.without_generated_columns()))
+        let table = Box::pin(PostgresTable::open(&self.remote)).await?;
+        if !table.description().columns.iter().any(|column| column.generated) {
+            return Ok(Arc::new(table));
+        }
+        let options = ConnectOptions::resolve(&self.remote)?;
+        let server = Server::checked(&options).await?;
+        let definition =
+            definition::read(&server, &self.table, options.publication.as_deref().unwrap_or_default()).await?;
+        Ok(Arc::new(
+            table.without_generated_columns(&generated::unavailable(&server, &self.remote, &definition).await?),
+        ))
     }
 
     async fn subscribe(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy> {
-        let options = ConnectOptions::resolve(&self.remote)?;
-        let slot = Slot::new(subscriber, &options)?;
-        let client = Box::pin(connect(&options)).await?;
-        slot.remove(&client).await?;
-        let created = Box::pin(self.create(&client, &options, &slot, primary_key)).await;
-        if created.is_err()
-            && let Err(error) = slot.remove(&client).await
-        {
-            tracing::warn!(%error, slot = %slot.name, "could not remove the slot of a failed subscription");
-        }
-        created
+        Joining::new(self, subscriber, primary_key).await?.alone().await
+    }
+
+    async fn join(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy> {
+        Joining::new(self, subscriber, primary_key).await?.together().await
     }
 
     async fn follow(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Box<dyn ChangeStream>> {
-        match Box::pin(self.resume(subscriber, position, columns)).await {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(Stop::SchemaChanged(detail)) => Ok(Box::new(Stream::schema_changed(detail))),
-            Err(Stop::Failed(error)) => Err(error),
+        if Token::parse(&position.token)?.is_shared() {
+            return Err(Error::unavailable("the position is in a slot that other tables share"));
         }
+        SharedLog::follow_alone(reader::open, self.follower(subscriber, position, columns)).await
+    }
+
+    async fn follow_shared(
+        &self,
+        log: &SharedLog,
+        subscriber: &str,
+        position: &Position,
+        columns: &Followed,
+    ) -> Result<Box<dyn ChangeStream>> {
+        moving::follow(self, log, self.follower(subscriber, position, columns)).await
     }
 
     async fn end_order(&self) -> Result<Option<u64>> {
-        let client = Box::pin(connect(&ConnectOptions::resolve(&self.remote)?)).await?;
-        let row = timed(client.query_typed_one(END_OF_LOG, &[])).await?;
-        Ok(Some(Lsn::parse(get::<&str>(&row, 0)?).ok_or_else(|| malformed("the end of the log is no position"))?.0))
+        let client = pool::get(&ConnectOptions::resolve(&self.remote)?).await?;
+        Ok(Some(server::end_of_log(&client).await?.0))
+    }
+
+    async fn held_bytes(&self, subscriber: &str) -> Result<Option<u64>> {
+        let options = ConnectOptions::resolve(&self.remote)?;
+        let client = pool::get(&options).await?;
+        let own = Slot::own(subscriber, &options)?.held_bytes(&client).await?;
+        Ok(own.max(Slot::shared(subscriber, &self.remote, &options)?.held_bytes(&client).await?))
     }
 
     async fn is_outdated(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<bool> {
-        let options = ConnectOptions::resolve(&self.remote)?;
-        let slot = Slot::new(subscriber, &options)?;
-        let client = Box::pin(connect(&options)).await?;
-        let lookup = Lookup::new(check_server(&client).await?, &self.table, &slot.publication);
-        let fingerprint = Token::parse(&position.token)?.fingerprint;
-        let mut watch = Watch { client, slot, lookup, followed: columns.clone(), fingerprint };
-        match watch.check().await {
+        let (server, slot, token) = self.resolve(subscriber, position).await?;
+        match self.watch(&token, columns).check(&server, &slot).await {
             Ok(_) => Ok(false),
             Err(Stop::SchemaChanged(_)) => Ok(true),
             Err(Stop::Failed(error)) => Err(error),
         }
     }
 
-    async fn guard(&self, subscriber: &str) -> Result<()> {
-        let options = ConnectOptions::resolve(&self.remote)?;
-        let slot = Slot::new(subscriber, &options)?;
-        let client = Box::pin(connect(&options)).await?;
-        while let Some(table) = slot.published_table(&client).await? {
-            let lookup = Lookup::new(OLDEST_VERSION, &table, &slot.publication);
-            if let Some(definition) = lookup.read(&client).await? {
-                slot.unblock_writes(&client, &definition).await?;
-            }
-            tokio::time::sleep(CATALOG_INTERVAL).await;
+    async fn evolve(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Option<Evolution>> {
+        let (server, slot, token) = self.resolve(subscriber, position).await?;
+        let definition = definition::read(&server, &self.table, &slot.publication).await?;
+        let Some(fingerprint) = self.watch(&token, columns).evolve(&server, &slot, &definition).await? else {
+            return Ok(None);
+        };
+        // The new fingerprint would hide DDL that ran after the caller's look at the table.
+        let described = Box::pin(describe(&server.client, &self.remote)).await?;
+        let now = described.schema();
+        let known = token.fingerprint.layout.as_ref().map_or(0, |layout| layout.last);
+        let is_missed = |name: &str| now.index_of(name).is_ok() && columns.schema.index_of(name).is_err();
+        let mut added = definition.columns.iter().filter(|column| columns.all_columns && column.number > known);
+        let mut fields = columns.schema.fields().iter();
+        if added.any(|column| is_missed(&column.name))
+            || !fields
+                .all(|field| now.field_with_name(field.name()).is_ok_and(|now| now.data_type() == field.data_type()))
+        {
+            return Err(Error::unavailable(format!("the columns of {} have changed again", self.table)));
         }
-        Ok(())
+        let mut defaults = Vec::new();
+        for column in &definition.columns {
+            let is_new = column.number > known && columns.schema.index_of(&column.name).is_ok();
+            if is_new && definition.heaps.iter().any(|heap| heap.filled.contains(&column.name)) {
+                defaults.push((column.name.clone(), defaults::read(&server, &described, &column.name).await?));
+            }
+        }
+        Ok(Some(Evolution { position: Token { fingerprint, ..token }.position(), defaults }))
+    }
+
+    async fn guard(&self, subscriber: &str) -> Result<()> {
+        self.guard_matching(&format!("^{subscriber}$")).await
+    }
+
+    async fn guard_log(&self, subscriber: &str) -> Result<()> {
+        self.guard_matching(&format!("^{}([0-9]+|s[0-9a-f]{{12}})$", slot::cluster_prefix(subscriber))).await
     }
 
     async fn unsubscribe(&self, subscriber: &str) -> Result<()> {
-        let options = ConnectOptions::resolve(&self.remote)?;
-        let slot = Slot::new(subscriber, &options)?;
-        match Box::pin(connect(&options)).await {
-            Ok(client) => slot.remove(&client).await,
-            // A dropped database takes its slots and publications with it.
-            Err(error) if error.kind == ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
+        self.drop_own_slot(subscriber).await.map(drop)
+    }
+
+    async fn leave(&self, subscriber: &str, others: &Others<'_>) -> Result<()> {
+        let Some(server) = self.drop_own_slot(subscriber).await?.filter(|server| !server.is_too_old()) else {
+            return Ok(());
+        };
+        let slot = Slot::shared(subscriber, &self.remote, &ConnectOptions::resolve(&self.remote)?)?;
+        slot.lock(&server).await?;
+        let tables: Vec<String> = others().iter().map(|other| Ok(Self::new(other)?.table)).collect::<Result<_>>()?;
+        if tables.is_empty() {
+            slot.remove(&server.client).await?;
+        } else if slot.owns_publication {
+            publication::retain(&server, &slot.publication, &tables).await?;
         }
+        Slot::unlock(&server).await
     }
 }
 
 impl Replication {
-    async fn create(
-        &self,
-        client: &Client,
-        options: &ConnectOptions,
-        slot: &Slot,
-        primary_key: &[String],
-    ) -> Result<InitialCopy> {
-        let lookup = Lookup::new(check_server(client).await?, &self.table, &slot.publication);
-        let missing = || Error::not_found(format!("PostgreSQL has no table {}", self.table));
-        // Publishing a table without a replica identity would make its owner's updates and deletes fail.
-        let unpublished = lookup.read(client).await?.ok_or_else(missing)?;
-        unpublished.check_table(&self.table, primary_key)?;
-        let mut connection = Box::pin(ReplicationConnection::open(options)).await?;
-        let (system, _) = connection.identify_system().await?;
-        // The slot decodes with the catalog as it was at each change, so the publication has to exist first.
-        slot.create_publication(client, &self.table, &unpublished).await?;
-        let definition = lookup.read(client).await?.ok_or_else(missing)?;
-        definition.check_publication(&self.table, &slot.publication)?;
-        let (lsn, snapshot) = slot.create(&mut connection).await?;
-        // The snapshot lasts as long as the connection; the table exports it again.
-        let table = Box::pin(PostgresTable::at_snapshot(&self.remote, &snapshot)).await?;
-        let position = Token { system, lsn, fingerprint: Fingerprint::of(&definition, None) }.position();
-        Ok(InitialCopy { table: Arc::new(table.without_generated_columns()), position })
+    fn new(remote: &Remote) -> Result<Self> {
+        let table = table_name(remote)?.iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".");
+        Ok(Self { remote: remote.clone(), table })
     }
 
-    async fn resume(&self, subscriber: &str, position: &Position, followed: &Followed) -> Result<Stream, Stop> {
+    fn follower(&self, subscriber: &str, position: &Position, columns: &Followed) -> Follower {
+        let (remote, subscriber) = (self.remote.clone(), subscriber.to_owned());
+        Follower { remote, subscriber, position: position.clone(), columns: columns.clone() }
+    }
+
+    fn watch(&self, token: &Token, followed: &Followed) -> Watch {
+        let (table, fingerprint) = (self.table.clone(), token.fingerprint.clone());
+        Watch { table, followed: followed.clone(), fingerprint, changed_partitions: Vec::new() }
+    }
+
+    async fn resolve(&self, subscriber: &str, position: &Position) -> Result<(Server, Slot, Token)> {
+        let (options, token) = (ConnectOptions::resolve(&self.remote)?, Token::parse(&position.token)?);
+        let slot = Slot::of(&token, subscriber, &self.remote, &options)?;
+        Ok((Server::checked(&options).await?, slot, token))
+    }
+
+    /// Guards the publications whose names match a regular expression.
+    async fn guard_matching(&self, pattern: &str) -> Result<()> {
         let options = ConnectOptions::resolve(&self.remote)?;
-        let slot = Slot::new(subscriber, &options)?;
-        let mut token = Token::parse(&position.token)?;
-        let client = Box::pin(connect(&options)).await?;
-        let lookup = Lookup::new(check_server(&client).await?, &self.table, &slot.publication);
-        let mut connection = Box::pin(ReplicationConnection::open(&options)).await?;
-        let (system, end) = connection.identify_system().await?;
-        token.check_server(system, end)?;
-        slot.check(&client, token.lsn).await?;
+        let server = Server::connect(&options).await?;
+        loop {
+            let names = publication::in_use(&server, pattern).await?;
+            if names.is_empty() || options.publication.is_some() {
+                return Ok(());
+            }
+            for name in names {
+                publication::unblock_writes(&server, &name).await?;
+            }
+            tokio::time::sleep(CATALOG_INTERVAL).await;
+        }
+    }
 
-        let mut watch =
-            Watch { client, slot: slot.clone(), lookup, followed: followed.clone(), fingerprint: token.fingerprint };
-        token.fingerprint = watch.check().await?;
-        let decoder = Decoder::new(&Box::pin(describe(&watch.client, &self.remote)).await?, followed, token)?;
-        slot.take_over(&watch.client).await?;
-        slot.start(&mut connection, token.lsn).await?;
-        // The former holder may have advanced the slot meanwhile, and the server would skip ahead without a word.
-        slot.check(&watch.client, token.lsn).await?;
-        Ok(Stream::start(connection, decoder.with_receipts_of(subscriber), watch))
+    /// Returns the connection, unless the database was dropped, which takes its slots and publications with it.
+    async fn drop_own_slot(&self, subscriber: &str) -> Result<Option<Server>> {
+        let options = ConnectOptions::resolve(&self.remote)?;
+        let slot = Slot::own(subscriber, &options)?;
+        match Server::connect(&options).await {
+            Ok(server) => {
+                slot.remove(&server.client).await?;
+                Ok(Some(server))
+            }
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
     }
-}
-
-/// Checks that the server can replicate logically, and returns its `server_version_num`.
-async fn check_server(client: &Client) -> Result<i32> {
-    let sql = "SELECT current_setting('server_version_num')::int4, current_setting('wal_level'), pg_is_in_recovery()";
-    let row = timed(client.query_typed_one(sql, &[])).await?;
-    let (version, wal_level): (i32, &str) = (get(&row, 0)?, get(&row, 1)?);
-    if version < OLDEST_VERSION {
-        return Err(Error::unsupported("`refresh_mode: changes` needs PostgreSQL 14 or later"));
-    }
-    if get::<bool>(&row, 2)? {
-        return Err(Error::unsupported(
-            "`refresh_mode: changes` is not supported on a standby; connect to the primary",
-        ));
-    }
-    if wal_level != "logical" {
-        return Err(Error::invalid(format!(
-            "`refresh_mode: changes` needs `wal_level = logical`, but the server has `{wal_level}`; run \
-             `ALTER SYSTEM SET wal_level = logical` and restart it"
-        )));
-    }
-    Ok(version)
 }

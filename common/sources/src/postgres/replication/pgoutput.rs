@@ -12,8 +12,6 @@ pub(super) enum Value<'a> {
     Null,
     /// A TOASTed value that the update left as it was.
     Unchanged,
-    Binary(&'a [u8]),
-    /// The type has no binary form.
     Text(&'a [u8]),
 }
 
@@ -26,13 +24,20 @@ pub(super) struct RelationColumn {
     pub type_modifier: i32,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Transaction {
+    /// Where its commit record starts.
+    pub commit: Lsn,
+    pub xid: u32,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Message<'a> {
     /// All transactions that committed up to `end` have been sent.
     Keepalive {
         end: Lsn,
     },
-    Begin,
+    Begin(Transaction),
     Commit {
         end: Lsn,
         time_ms: i64,
@@ -46,8 +51,13 @@ pub(super) enum Message<'a> {
     /// changed or is TOASTed; the columns outside of the identity are NULL in it.
     Row {
         table: u32,
+        is_update: bool,
         old: Option<Vec<Value<'a>>>,
         new: Option<Vec<Value<'a>>>,
+    },
+    /// A change that was too large to read.
+    Oversized {
+        table: u32,
     },
     Truncate {
         tables: Vec<u32>,
@@ -75,9 +85,19 @@ pub(super) fn parse(body: &[u8]) -> Result<Message<'_>> {
     }
 }
 
+/// Parses the start of one that was too large to read.
+pub(super) fn parse_oversized(head: &[u8]) -> Result<Message<'static>> {
+    let mut reader = Reader(head);
+    let (_header, tag) = (reader.bytes(25)?, reader.u8()?);
+    Ok(if b"IUD".contains(&tag) { Message::Oversized { table: reader.u32()? } } else { Message::Other })
+}
+
 fn logical<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>> {
     Ok(match reader.u8()? {
-        b'B' => Message::Begin,
+        b'B' => {
+            let (commit, _time) = (reader.lsn()?, reader.i64()?);
+            Message::Begin(Transaction { commit, xid: reader.u32()? })
+        }
         b'C' => {
             let (_flags, _start, end) = (reader.u8()?, reader.lsn()?, reader.lsn()?);
             Message::Commit { end, time_ms: reader.i64()?.div_euclid(1000) + POSTGRES_EPOCH_MS }
@@ -93,7 +113,9 @@ fn logical<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>> {
             let old = tuple(reader, b"KO")?;
             let new = tuple(reader, b"N")?;
             match (tag, &old, &new) {
-                (b'I', None, Some(_)) | (b'U', _, Some(_)) | (b'D', Some(_), None) => Message::Row { table, old, new },
+                (b'I', None, Some(_)) | (b'U', _, Some(_)) | (b'D', Some(_), None) => {
+                    Message::Row { table, is_update: tag == b'U', old, new }
+                }
                 _ => return Err(malformed("a change lacks its row")),
             }
         }
@@ -132,10 +154,9 @@ fn tuple<'a>(reader: &mut Reader<'a>, tags: &[u8]) -> Result<Option<Vec<Value<'a
         values.push(match reader.u8()? {
             b'n' => Value::Null,
             b'u' => Value::Unchanged,
-            kind @ (b'b' | b't') => {
+            b't' => {
                 let length = reader.u32()?;
-                let bytes = reader.bytes(length as usize)?;
-                if kind == b'b' { Value::Binary(bytes) } else { Value::Text(bytes) }
+                Value::Text(reader.bytes(length as usize)?)
             }
             _ => return Err(malformed("unknown kind of value")),
         });
@@ -164,10 +185,10 @@ mod tests {
 
     #[test]
     fn an_update_has_its_old_key_and_unchanged_values() {
-        let body = data(b"U\0\0\0\x07K\0\x02b\0\0\0\x01anN\0\x02t\0\0\0\x01bu");
-        let old = Some(vec![Value::Binary(b"a"), Value::Null]);
+        let body = data(b"U\0\0\0\x07K\0\x02t\0\0\0\x01anN\0\x02t\0\0\0\x01bu");
+        let old = Some(vec![Value::Text(b"a"), Value::Null]);
         let new = Some(vec![Value::Text(b"b"), Value::Unchanged]);
-        assert_eq!(parse(&body).unwrap(), Message::Row { table: 7, old, new });
+        assert_eq!(parse(&body).unwrap(), Message::Row { table: 7, is_update: true, old, new });
     }
 
     #[test]

@@ -2,28 +2,60 @@
 //!
 //! With the fingerprint, DDL is noticed even if it ran while no stream was open. Tokens are stored, so the text that
 //! is hashed must stay as it is.
+use std::fmt::Write;
+
 use ancho_common::error::{Error, Result};
 
 use super::{
-    definition::{Attribute, Definition},
+    definition::{Attribute, Definition, Heap},
+    layout::Layout,
+    pgoutput::Transaction,
+    snapshot::Snapshot,
     wire::Lsn,
 };
 use crate::changes::{Followed, Position};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Which log a server has.
+#[derive(Debug, Clone)]
+pub(super) struct History {
+    pub system: u64,
+    pub timeline: u32,
+    /// The earlier timelines, and where this log leaves each.
+    pub forks: Vec<(u32, Lsn)>,
+}
+
+/// Its optional parts need cluster version 3.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Token {
     /// The system identifier, which `initdb` chooses.
     pub system: u64,
     pub lsn: Lsn,
     pub fingerprint: Fingerprint,
+    /// `None` for a table with a slot of its own.
+    pub timeline: Option<u32>,
+    /// The rows also have the transactions that this snapshot sees, all of which commit before that place.
+    pub copy: Option<(Lsn, Snapshot)>,
 }
 
 impl Token {
     pub(super) fn position(&self) -> Position {
-        let Fingerprint { table, publication, columns, alterations, file } = self.fingerprint;
-        let token =
-            format!("{} {:x} {table:x} {publication:x} {columns:x} {alterations:x} {file:x}", self.lsn, self.system);
-        Position { token, order: Some(self.lsn.0) }
+        self.position_at(self.lsn)
+    }
+
+    pub(super) fn position_at(&self, lsn: Lsn) -> Position {
+        let Fingerprint { table, publication, columns, alterations, file, layout } = &self.fingerprint;
+        let mut token =
+            format!("{lsn} {:x} {table:x} {publication:x} {columns:x} {alterations:x} {file:x}", self.system);
+        if let Some(timeline) = self.timeline {
+            let _ = write!(token, " t{timeline}");
+        }
+        if let Some(layout) = layout {
+            let _ = write!(token, " l{layout}");
+        }
+        if let Some((end, snapshot)) = self.copy.as_ref().filter(|(end, _)| lsn < *end) {
+            let _ = write!(token, " s{end}:{snapshot}");
+        }
+        Position { token, order: Some(lsn.0) }
     }
 
     pub(super) fn parse(text: &str) -> Result<Self> {
@@ -31,22 +63,59 @@ impl Token {
             let mut fields = text.split(' ');
             let lsn = Lsn::parse(fields.next()?)?;
             let system = u64::from_str_radix(fields.next()?, 16).ok()?;
-            let hashes: Vec<u32> = fields.map(|field| u32::from_str_radix(field, 16).ok()).collect::<Option<_>>()?;
+            let hashes: Vec<u32> =
+                fields.by_ref().take(5).map(|field| u32::from_str_radix(field, 16).ok()).collect::<Option<_>>()?;
             let [table, publication, columns, alterations, file] = <[u32; 5]>::try_from(hashes).ok()?;
-            Some(Self { system, lsn, fingerprint: Fingerprint { table, publication, columns, alterations, file } })
+            let fingerprint = Fingerprint { table, publication, columns, alterations, file, layout: None };
+            let mut token = Self { system, lsn, fingerprint, timeline: None, copy: None };
+            for field in fields {
+                match field.split_at_checked(1)? {
+                    ("t", timeline) => token.timeline = Some(timeline.parse().ok()?),
+                    ("l", layout) => token.fingerprint.layout = Some(Layout::parse(layout)?),
+                    ("s", copy) => {
+                        let (end, snapshot) = copy.split_once(':')?;
+                        token.copy = Some((Lsn::parse(end)?, Snapshot::parse(snapshot)?));
+                    }
+                    _ => return None,
+                }
+            }
+            Some(token)
         };
         parse().ok_or_else(|| Error::corrupt(format!("{text:?} is not a position in PostgreSQL's log")))
     }
 
-    /// Fails with `Corrupt` unless the position is in the log of `system`, which ends at `end`.
-    pub(super) fn check_server(&self, system: u64, end: Lsn) -> Result<()> {
-        if system != self.system {
+    pub(super) fn is_shared(&self) -> bool {
+        self.timeline.is_some()
+    }
+
+    /// The rows have no transaction that commits after it.
+    pub(super) fn furthest(&self) -> Lsn {
+        self.copy.as_ref().map_or(self.lsn, |(end, _)| self.lsn.max(*end))
+    }
+
+    /// Whether the rows have a transaction already.
+    pub(super) fn covers(&self, Transaction { commit, xid }: Transaction) -> bool {
+        commit < self.lsn || self.copy.as_ref().is_some_and(|(end, snapshot)| commit < *end && snapshot.sees(xid))
+    }
+
+    /// Fails with `Corrupt` unless the position is in this log, which ends at `end`.
+    pub(super) fn check_server(&self, history: &History, end: Lsn) -> Result<()> {
+        let position = self.furthest();
+        if history.system != self.system {
             return Err(Error::corrupt("the server is another database system than the one that was copied"));
         }
-        if end < self.lsn {
+        if let Some(timeline) = self.timeline.filter(|timeline| *timeline != history.timeline)
+            && !history.forks.iter().any(|(earlier, fork)| *earlier == timeline && position <= *fork)
+        {
             return Err(Error::corrupt(format!(
-                "the server's log ends at {end}, before the dataset's position {}, as after a restore from a backup",
-                self.lsn
+                "the server's timeline {} lacks the dataset's position {position} of timeline {timeline}, as after the \
+                 promotion of a standby that was behind",
+                history.timeline
+            )));
+        }
+        if end < position {
+            return Err(Error::corrupt(format!(
+                "the server's log ends at {end}, before the dataset's position {position}, as after a restore from a backup"
             )));
         }
         Ok(())
@@ -54,14 +123,15 @@ impl Token {
 }
 
 /// Hashes of the parts of a [`Definition`] whose changes the log does not carry.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     /// Its OID, its primary key, and its partitions with their files: attaching, detaching and truncating one are not published.
     table: u32,
     publication: u32,
     columns: u32,
     alterations: u32,
-    file: u32,
+    pub file: u32,
+    pub layout: Option<Layout>,
 }
 
 impl Fingerprint {
@@ -71,27 +141,45 @@ impl Fingerprint {
             followed.is_none_or(|followed| followed.all_columns || followed.schema.index_of(&column.name).is_ok())
         };
         let columns = definition.columns.iter().filter(is_followed);
-        let partitions = definition.heaps.iter().filter(|heap| heap.oid != definition.oid);
-        let partitions = partitions.map(|heap| format!("{} {}", heap.oid, heap.file));
-        let key: Vec<String> = definition.key_numbers().iter().map(ToString::to_string).collect();
         Self {
-            table: hash(partitions.chain([definition.oid.to_string(), key.join(" ")])),
+            table: table_hash(definition, &definition.heaps),
             publication: hash(definition.publication.iter().map(|publication| publication.version.clone())),
             columns: hash(columns.map(|c| format!("{} {} {} {}", c.number, c.type_oid, c.type_modifier, c.name))),
             alterations: hash(definition.columns.iter().map(|column| column.version.clone())),
-            file: definition.heaps.iter().find(|heap| heap.oid == definition.oid).map_or(0, |heap| heap.file),
+            file: definition.file(),
+            layout: None,
         }
     }
 
-    /// The fingerprint to go on with, or why the table needs a new initial copy.
-    pub(super) fn advance(self, definition: &Definition, followed: &Followed) -> Result<Self, String> {
+    /// The partitions that the table has gained, if it is otherwise the same.
+    pub(super) fn new_partitions<'a>(&self, definition: &'a Definition) -> &'a [Heap] {
+        let heaps = &definition.heaps;
+        let known = (0..=heaps.len()).rev().find(|count| table_hash(definition, &heaps[..*count]) == self.table);
+        &heaps[known.unwrap_or(heaps.len())..]
+    }
+
+    pub(super) fn accept_partitions(&mut self, definition: &Definition) {
+        self.table = table_hash(definition, &definition.heaps);
+    }
+
+    /// The same for the publication of `definition`, if that describes the same table.
+    pub(super) fn republished(&self, definition: &Definition, followed: &Followed) -> Option<Self> {
+        let now = Self::of(definition, Some(followed));
+        let layout = self.layout.clone().unwrap_or_else(|| Layout::of(definition, &followed.schema));
+        (now.columns == self.columns).then(|| Self {
+            publication: now.publication,
+            layout: Some(layout),
+            ..self.clone()
+        })
+    }
+
+    /// The fingerprint to go on with, or why the stream ends.
+    pub(super) fn advance(&self, definition: &Definition, followed: &Followed) -> Result<Self, String> {
         let now = Self::of(definition, Some(followed));
         if now.table != self.table {
-            return Err(
-                "the table was recreated, its primary key changed, or a partition was added, removed, truncated \
-                 or rewritten"
-                    .to_owned(),
-            );
+            return Err("the table was recreated, its primary key changed, or a partition was attached, removed, \
+                truncated or rewritten"
+                .to_owned());
         }
         // The position of an initial copy does not know yet which columns will be followed.
         if now.columns != self.columns && Self::of(definition, None).columns != self.columns {
@@ -105,8 +193,30 @@ impl Fingerprint {
         if now.alterations != self.alterations && now.file != self.file {
             return Err("a column was altered and the table rewritten".to_owned());
         }
-        Ok(now)
+        let layout = self.layout.as_ref().map(|layout| layout.advance(definition, &followed.schema)).transpose()?;
+        Ok(Self { layout, ..now })
     }
+
+    /// The fingerprint after a change of the columns that needs no copy. `was_cast`: the one rewrite since only cast values.
+    pub(super) fn evolve(&self, definition: &Definition, followed: &Followed, was_cast: bool) -> Option<Self> {
+        let now = Self::of(definition, Some(followed));
+        let is_rewritten = now.file != self.file;
+        let has_rows = (now.table, now.publication) == (self.table, self.publication) && (was_cast || !is_rewritten);
+        let layout = self.layout.as_ref()?.evolve(definition, &followed.schema, is_rewritten)?;
+        (has_rows && self.advance(definition, followed).is_err()).then_some(Self { layout: Some(layout), ..now })
+    }
+
+    pub(super) fn with_layout(self, layout: Layout) -> Self {
+        Self { layout: Some(layout), ..self }
+    }
+}
+
+fn table_hash(definition: &Definition, heaps: &[Heap]) -> u32 {
+    let partitions = heaps.iter().filter(|heap| heap.oid != definition.oid);
+    let key: Vec<String> = definition.key_numbers().iter().map(ToString::to_string).collect();
+    hash(
+        partitions.map(|heap| format!("{} {}", heap.oid, heap.file)).chain([definition.oid.to_string(), key.join(" ")]),
+    )
 }
 
 fn changed_columns(definition: &Definition, followed: &Followed) -> String {
@@ -120,7 +230,7 @@ fn changed_columns(definition: &Definition, followed: &Followed) -> String {
     }
 }
 
-fn hash(parts: impl Iterator<Item = String>) -> u32 {
+pub(super) fn hash(parts: impl Iterator<Item = String>) -> u32 {
     crc32fast::hash(parts.collect::<Vec<_>>().join("\0").as_bytes())
 }
 
@@ -131,7 +241,7 @@ mod tests {
     use ancho_common::error::ErrorKind;
     use arrow::datatypes::{DataType, Field, Schema};
 
-    use super::{super::definition::Heap, *};
+    use super::*;
 
     fn column(name: &str, number: i16) -> Attribute {
         Attribute { name: name.into(), number, ..Attribute::default() }
@@ -152,10 +262,34 @@ mod tests {
         let text = "1/A0 ff 1 2 3 4 5";
         let token = Token::parse(text).unwrap();
         assert_eq!(token.position(), Position { token: text.into(), order: Some(0x1_0000_00A0) });
-        assert_eq!(token.check_server(0xff, token.lsn), Ok(()));
-        assert_eq!(token.check_server(0xfe, token.lsn).unwrap_err().kind, ErrorKind::Corrupt);
-        assert_eq!(token.check_server(0xff, Lsn(9)).unwrap_err().kind, ErrorKind::Corrupt);
+        let of = |system: u64| History { system, timeline: 1, forks: Vec::new() };
+        assert_eq!(token.check_server(&of(0xff), token.lsn), Ok(()));
+        assert_eq!(token.check_server(&of(0xfe), token.lsn).unwrap_err().kind, ErrorKind::Corrupt);
+        assert_eq!(token.check_server(&of(0xff), Lsn(9)).unwrap_err().kind, ErrorKind::Corrupt);
         assert_eq!(Token::parse("1/A0 ff 1").unwrap_err().kind, ErrorKind::Corrupt);
+    }
+
+    #[test]
+    fn a_token_of_the_shared_slot_keeps_its_stored_form() {
+        let text = "0/10 ff 1 2 3 4 5 t2 l3.4.ab.0.e. s0/20:3:4294967295,1";
+        let token = Token::parse(text).unwrap();
+        assert_eq!(token.position().token, text);
+        assert_eq!(token.position_at(Lsn(0x20)).token, "0/20 ff 1 2 3 4 5 t2 l3.4.ab.0.e.");
+        let cases = [
+            (0xf, 9, true),
+            (0x10, 2, true),
+            (0x10, u32::MAX - 1, true),
+            (0x10, 1, false),
+            (0x10, 3, false),
+            (0x20, 2, false),
+        ];
+        for (commit, xid, is_covered) in cases {
+            assert_eq!(token.covers(Transaction { commit: Lsn(commit), xid }), is_covered, "{commit} {xid}");
+        }
+        for (fork, is_in_log) in [((2, Lsn(0x20)), true), ((2, Lsn(0x1f)), false), ((1, Lsn(0x30)), false)] {
+            let history = History { system: 0xff, timeline: 3, forks: vec![fork] };
+            assert_eq!(token.check_server(&history, Lsn(0x40)).is_ok(), is_in_log, "{fork:?}");
+        }
     }
 
     #[test]

@@ -1,7 +1,10 @@
--- What logical replication depends on, as JSON. $1 is the quoted table name and $2 the publication's name.
+-- What logical replication depends on, as JSON for each table, or NULL. $1 has their quoted names and $2 the publication's name.
 -- It runs on PostgreSQL 14, where row filters, column lists and schema publications do not exist.
-SELECT pg_catalog.json_build_object(
+-- It takes no lock on a table.
+SELECT (SELECT pg_catalog.json_build_object(
     'oid', c.oid::int8,
+    'last_column', c.relnatts,
+    'is_partition', c.relispartition,
     'kind', c.relkind::text,
     'can_publish_generated', pg_catalog.current_setting('server_version_num')::int4 >= 180000,
     'readable', pg_catalog.has_any_column_privilege(c.oid, 'SELECT'),
@@ -10,7 +13,9 @@ SELECT pg_catalog.json_build_object(
     'columns', ARRAY(
         SELECT pg_catalog.json_build_object(
             'name', attname, 'number', attnum, 'type_oid', atttypid::int8, 'type_modifier', atttypmod,
-            'generated', attgenerated <> '', 'stored', attgenerated = 's', 'version', xmin::text)
+            'generated', attgenerated <> '', 'stored', attgenerated = 's', 'version', xmin::text,
+            'expression', CASE WHEN attgenerated = 'v' THEN
+                (SELECT oid::int8 FROM pg_catalog.pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) END)
         FROM pg_catalog.pg_attribute
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
         ORDER BY attnum),
@@ -26,6 +31,7 @@ SELECT pg_catalog.json_build_object(
         SELECT pg_catalog.json_build_object(
             'name', h.oid::regclass::text, 'oid', h.oid::int8, 'file', h.relfilenode::int8,
             'logged', h.relkind = 'r' AND h.relpersistence = 'p',
+            'filled', ARRAY(SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = h.oid AND attnum > 0 AND atthasmissing),
             'identity', CASE WHEN h.relreplident <> 'f' THEN ARRAY(
                 SELECT a.attname
                 FROM pg_catalog.pg_index i
@@ -45,12 +51,22 @@ SELECT pg_catalog.json_build_object(
             'version', pg_catalog.concat_ws(' ', p.oid, p.xmin, r.oid, /* schema entries */ NULL),
             'all_operations', p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate,
             'has_generated', pg_catalog.to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 's',
-            'has_table', CASE WHEN r.oid IS NOT NULL AND NOT c.relispartition THEN c.relkind = 'r' OR p.pubviaroot
-                ELSE EXISTS (SELECT FROM pg_catalog.pg_get_publication_tables(p.pubname::text) WHERE relid = c.oid) END,
+            'has_table', (
+                SELECT CASE WHEN p.pubviaroot THEN pg_catalog.bool_and(listed = (oid = c.oid))
+                    ELSE c.relkind = 'r' AND pg_catalog.bool_or(listed) END
+                FROM (
+                    SELECT a.oid, p.puballtables OR /* in schema */ false
+                        OR (SELECT true FROM pg_catalog.pg_publication_rel WHERE prpubid = p.oid AND prrelid = a.oid) IS TRUE
+                    FROM pg_catalog.pg_class a
+                    WHERE a.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_catalog.pg_partition_ancestors(c.oid)))
+                ) line (oid, listed)),
             'filtered', COALESCE(pg_catalog.to_jsonb(r) ->> 'prqual', pg_catalog.to_jsonb(r) ->> 'prattrs') IS NOT NULL)
         FROM pg_catalog.pg_publication p
         LEFT JOIN pg_catalog.pg_publication_rel r ON r.prpubid = p.oid AND r.prrelid = c.oid
         WHERE p.pubname::text = $2::text)
 )::text
 FROM pg_catalog.pg_class c
-WHERE c.oid = pg_catalog.to_regclass($1::text)
+WHERE c.oid = wanted.id)
+FROM pg_catalog.unnest(ARRAY(SELECT pg_catalog.to_regclass(name)::oid FROM pg_catalog.unnest($1::text[]) name))
+    WITH ORDINALITY wanted (id, place)
+ORDER BY place

@@ -4,7 +4,7 @@ use std::fmt;
 use ancho_common::error::{Error, Result};
 
 /// A position in the write-ahead log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Lsn(pub u64);
 
 impl Lsn {

@@ -1,4 +1,9 @@
 //! Refusals, DDL, authentication, crashes and slow consumers.
+mod evolution;
+mod failover;
+mod harmless;
+mod shared;
+
 use ancho_integration::postgres::Options;
 
 use super::*;
