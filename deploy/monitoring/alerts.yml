@@ -128,14 +128,30 @@ groups:
             system.refreshes shows whether it is running or waiting. If many wait, raise --refresh-concurrency
             (docs/datasets.md).
       - alert: AnchoChangeStreamLagging
-        expr: max by (job, dataset) (ancho_dataset_cdc_lag_seconds{job=~"ancho.*"}) > 300
+        expr: min by (job, dataset) (ancho_dataset_cdc_lag_seconds{job=~"ancho.*"}) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.dataset }} is {{ $value | humanizeDuration }} behind its source"
           runbook: >-
-            `ancho datasets` shows the error, if any. On PostgreSQL, watch the WAL that the replication slot retains
-            (docs/sources/postgres.md).
+            system.change_streams shows the error, if any, and the log that the source keeps (docs/sources.md).
+      - alert: AnchoChangeStreamApart
+        expr: min by (job, dataset) (ancho_dataset_cdc_commits_apart{job=~"ancho.*"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.dataset }} lacks transactions that other datasets of its source show"
+          runbook: system.change_streams shows the cause, and system.loads the progress of a new copy (docs/sources.md).
+      - alert: AnchoSourceLogGrowing
+        expr: |
+          max by (job) (ancho_dataset_cdc_source_log_bytes{job=~"ancho.*"} / ancho_dataset_cdc_source_log_limit_bytes) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A source keeps {{ $value | humanizePercentage }} of changes_max_log_mb for this cluster
+          runbook: >-
+            system.change_streams names the slot and the datasets that lag. If none does, end the source's oldest open
+            transaction (docs/sources.md).
       - alert: AnchoWriteBackStuck
         expr: |
           max by (job, dataset) (dataset_acceleration_write_back_pending_keys{job=~"ancho.*"}) > 0

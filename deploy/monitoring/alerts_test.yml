@@ -177,6 +177,32 @@ tests:
       - expr: count by (dataset) (ALERTS{alertname="AnchoChangeStreamLagging", alertstate="firing"})
         eval_time: 16m
         exp_samples: [{labels: '{dataset="d"}', value: 1}]
+  - name: AnchoChangeStreamApart
+    interval: 1m
+    input_series:
+      - series: 'ancho_dataset_cdc_commits_apart{job="ancho", instance="a", dataset="d"}'
+        values: 0x4 1x9
+      - series: 'ancho_dataset_cdc_commits_apart{job="ancho", instance="a", dataset="copied"}'
+        values: 0x4 1 0x8
+    alert_rule_test:
+      - {alertname: AnchoChangeStreamApart, eval_time: 6m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (dataset) (ALERTS{alertname="AnchoChangeStreamApart", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{dataset="d"}', value: 1}]
+  - name: AnchoSourceLogGrowing
+    interval: 1m
+    input_series:
+      - series: 'ancho_dataset_cdc_source_log_bytes{job="ancho", instance="a", dataset="d"}'
+        values: 40x9 60x9
+      - series: 'ancho_dataset_cdc_source_log_limit_bytes{job="ancho", instance="a", dataset="d"}'
+        values: 100x19
+    alert_rule_test:
+      - {alertname: AnchoSourceLogGrowing, eval_time: 14m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AnchoSourceLogGrowing", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{job="ancho"}', value: 1}]
   - name: AnchoWriteBackStuck
     interval: 1m
     input_series:

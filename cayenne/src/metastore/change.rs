@@ -43,6 +43,10 @@ pub(crate) struct Expired<'a> {
     pub(crate) vectors: Vec<(&'a str, u64)>,
 }
 
+/// A repeated write or publication is recognized for so many versions after its own has expired.
+const REMEMBERED_WRITES: u64 = 256;
+const FORGET_EVERY: u64 = 64;
+
 impl Metastore {
     /// Records a finished write, its files and its deletes. Once this is durable the write survives a crash, and nobody sees it.
     pub(crate) fn seal(&mut self, write: &NewWrite<'_>) -> Result<Committed> {
@@ -205,6 +209,14 @@ impl Metastore {
         self.commit_durably("expire versions", |tx| {
             for version in expired.versions {
                 run(tx, "DELETE FROM versions WHERE version = ?1", params![signed(*version)])?;
+            }
+            // The table has no index on versions, so it is not searched each time.
+            if let Some(newest) = expired.versions.iter().filter(|version| version.is_multiple_of(FORGET_EVERY)).max() {
+                run(
+                    tx,
+                    "DELETE FROM writes WHERE version < ?1 AND version NOT IN (SELECT version FROM versions)",
+                    params![signed(newest.saturating_sub(REMEMBERED_WRITES))],
+                )?;
             }
             for file in &expired.files {
                 run(tx, "DELETE FROM deletion_vectors WHERE file = ?1", params![file])?;

@@ -17,7 +17,7 @@ use crate::partition::{Inner, Partition};
 use crate::stats::WriteSummary;
 
 /// How long a version waits for the sync of a later write before it gets one of its own.
-const SYNC_DELAY: Duration = Duration::from_millis(100);
+const SYNC_DELAY: Duration = Duration::from_millis(400);
 
 /// Bounds the threads and descriptors of delayed syncs, which a write of many partitions has many of.
 static DELAYED_SYNCS: Semaphore = Semaphore::const_new(4);

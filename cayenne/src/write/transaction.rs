@@ -9,6 +9,7 @@
 //! of two transactions that write one key the first to be committed wins, whatever the key's rule is otherwise.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use futures::StreamExt;
 use roaring::RoaringTreemap;
@@ -22,7 +23,7 @@ use crate::keyed::reader::{KeyReader, StoredKeys};
 use crate::keyed::resolve::{KeyedWrite, collect, hide_repeats, resolve, shares};
 use crate::keyed::rows::{CollectedKeys, KeyedRows, OrderedDeletes};
 use crate::keys::store::KeyStore;
-use crate::keys::write_keys::{KeyRule, KeyShare};
+use crate::keys::write_keys::{KeyRule, KeyShare, WriteKeys};
 use crate::partition::Partition;
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::pin::PinnedVersion;
@@ -31,6 +32,9 @@ use crate::stats::{KeyCounts, WriteSummary};
 
 /// What was staged before has been discarded, or was lost with a restart.
 pub(crate) const EARLIER_GONE: &str = "what the transaction has staged before is not there any more";
+
+/// An upsert keeps up to so many keys in memory, so that publishing it reads no file.
+const KEPT_KEYS: usize = 8192;
 
 /// Where a statement of a transaction stands in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,13 +66,13 @@ impl Partition {
         let inner = &self.inner;
         let mut state = inner.state.lock();
         let Some(write) = state.staged().get(&staged).cloned() else {
-            return Err(Error::UnknownWrite { place: std::sync::Arc::clone(&inner.place), write_id: staged });
+            return Err(Error::UnknownWrite { place: Arc::clone(&inner.place), write_id: staged });
         };
         let view = state.with_staged(pin.view(), &write);
         let view = view.map_err(|detail| inner.conflict(staged, version, detail))?;
         state.pin_again(&view);
         drop(state);
-        Ok(PinnedVersion::new(std::sync::Arc::clone(inner), view))
+        Ok(PinnedVersion::new(Arc::clone(inner), view))
     }
 
     /// Names the writes of a transaction's savepoints, before a statement absorbs `staged`. Discarding a later write
@@ -103,29 +107,30 @@ impl Partition {
         let pin = self.pin(None)?;
         let KeyedRows { rule, collected, deletes, .. } = rows;
         let conflict = |detail: String| Err(self.inner.conflict(write_id, part.snapshot, detail));
-        if deletes.keys.len() > 0 {
-            let detail = "a transaction deletes rows by their names".to_owned();
-            return Err(Error::InvalidDelete { place: std::sync::Arc::clone(&self.inner.place), detail });
+        if deletes.keys.len() > 0 && (part.over.is_some() || rule == KeyRule::Unique) {
+            let detail = "only the first upsert of a transaction can delete rows by key".to_owned();
+            return Err(Error::InvalidDelete { place: Arc::clone(&self.inner.place), detail });
         }
         self.follow_deletes(write_id, staged)?;
         let late = pin.version() > part.snapshot;
         let adds = collected.as_ref().is_none_or(|collected| collected.keys.len() > 0);
         let none = || OrderedDeletes { keys: KeyStore::new(keyed.encoder.encoding()), after: Vec::new() };
-        let hidden = match collected {
-            Some(CollectedKeys { hidden, .. }) if part.over.is_none() => hidden,
+        let (hidden, keys) = match collected {
+            Some(CollectedKeys { hidden, keys }) if part.over.is_none() => (hidden, Some(Arc::new(keys))),
             _ => {
                 let files = staged.visible_files(0, &pin.view().schema);
-                let hidden = hide_repeats(keyed, &pin, rule, &files, &none()).await?;
-                hidden.map_err(|repeated| duplicate(&self.inner, repeated.key, true))?
+                let hidden = hide_repeats(keyed, &pin, rule, &files, &deletes).await?;
+                (hidden.map_err(|repeated| duplicate(&self.inner, repeated.key, true))?, None)
             }
         };
         let hidden: BTreeMap<Uuid, RoaringTreemap> =
             hidden.into_iter().map(|(file, rows)| (staged.files[file as usize].id, rows)).collect();
         staged.hide(&vectors(hidden));
+        let deleted_keys = OrderedDeletes::before_all(deletes.keys);
         // What is found from here on is of the newest version, and stands for the snapshot only if the keys are as they were.
         if late && adds && rule != KeyRule::Unique {
             let before = self.pin(Some(part.snapshot))?;
-            if keys_changed(keyed, &before, &pin, staged, &none()).await? {
+            if keys_changed(keyed, &before, &pin, staged, &deleted_keys).await? {
                 return conflict("a key that it writes has been written since the transaction began".to_owned());
             }
         }
@@ -134,8 +139,8 @@ impl Partition {
             overwrites: false,
             files: staged.files.clone(),
             deletes: staged.deletes.clone(),
-            deleted_keys: none(),
-            keys: None,
+            deleted_keys,
+            keys,
         };
         let effects = resolve(keyed, &pin, &mut write, &guard).await?;
         if let Some(key) = effects.refused {
@@ -148,7 +153,11 @@ impl Partition {
             return if is_race { conflict(key_is_there(&key)) } else { Err(duplicate(&self.inner, key, false)) };
         }
         staged.hide(&effects.deletes());
-        let keys = write.keys.filter(|_| rule == KeyRule::Unique);
+        let keys = write.keys.and_then(|keys| match rule {
+            KeyRule::Unique => Some(keys),
+            KeyRule::LastArrival if keys.len() <= KEPT_KEYS => Some(Arc::new(as_inserts(keyed, &keys))),
+            _ => None,
+        });
         let deleted = KeyStore::new(keyed.encoder.encoding());
         staged.by_key = Some(StagedKeys { rule: KeyRule::Unique, deleted, keys });
         let data = &staged.summary.data;
@@ -158,13 +167,25 @@ impl Partition {
     }
 }
 
+/// The keys that have a row, once the rows that they replace are deleted by position.
+fn as_inserts(keyed: &Keyed, keys: &WriteKeys) -> WriteKeys {
+    let mut inserts = CollectedKeys::new(keyed, KeyRule::Unique).keys;
+    for number in 0..keys.len() {
+        if let Some(row) = keys.row(number) {
+            inserts.arrive(keys.keys().get(number), row, keys.time(number));
+        }
+    }
+    inserts.note();
+    inserts
+}
+
 /// Whether a key of a write is one of a row that came or went between two versions. Rows that were only moved count, too.
 async fn keys_changed(
     keyed: &Keyed,
     before: &PinnedVersion,
     now: &PinnedVersion,
     write: &Staged,
-    none: &OrderedDeletes,
+    deleted: &OrderedDeletes,
 ) -> Result<bool> {
     let files = write.visible_files(0, &now.view().schema);
     let rows = files.iter().map(|entry| entry.file.summary.rows).sum();
@@ -172,7 +193,7 @@ async fn keys_changed(
         // More keys than fit in memory: it may well be one of them.
         return Ok(true);
     }
-    let collected = collect(keyed, now, KeyRule::LastArrival, &files, none, KeyShare::ALL).await?;
+    let collected = collect(keyed, now, KeyRule::LastArrival, &files, deleted, KeyShare::ALL).await?;
     let Ok(CollectedKeys { keys, .. }) = collected else { return Ok(true) };
     for (one, other) in [(before, now), (now, before)] {
         for (file, rows) in only_in(one, other) {

@@ -216,3 +216,25 @@ pub type Model = BTreeMap<(i64, &'static str), Row>;
 pub fn counts(inserted: u64, replaced: u64, superseded: u64, deleted: u64) -> KeyCounts {
     KeyCounts { inserted, replaced, superseded, deleted }
 }
+
+#[tokio::test]
+async fn a_stream_of_commits_deletes_by_key_and_leaves_a_bounded_record_of_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let partition = create_keyed(dir.path(), by_id(), PartitionOptions::default());
+    let mut written = Vec::new();
+    for id in 1..=400 {
+        let write_id = Uuid::new_v4();
+        let mut writer = partition.begin_write(write_id, WriteMode::Append).await.unwrap();
+        if id <= 3 {
+            writer.write(rows(&[row(id, id)])).await.unwrap();
+            writer.delete_keys(&keys(&[(id - 1, "EU")])).unwrap();
+        }
+        writer.finish_within(cayenne::TransactionPart { snapshot: partition.version(), over: None }).await.unwrap();
+        publish_next(&partition, write_id).await;
+        written.push(write_id);
+    }
+    partition.collect_garbage(std::time::SystemTime::now() + std::time::Duration::from_secs(3600)).await.unwrap();
+    assert_eq!(values(&partition).await, [(3, 3)]);
+    assert!(matches!(partition.publish(written[0], 1).await, Err(cayenne::Error::UnknownWrite { .. })));
+    partition.publish(written[199], 200).await.unwrap();
+}

@@ -43,6 +43,8 @@ pub(super) struct PartWriter {
     /// Names of rows taken in, and the rows that they name.
     named: u64,
     deleted: u64,
+    /// Keys to delete, whether or not rows have them.
+    deleted_keys: u64,
     /// A version that deletes are checked against when the part is sealed, or a later one.
     base_version: u64,
     _part: OpenPart,
@@ -86,6 +88,7 @@ impl PartWriter {
             file_rows: 0,
             named: 0,
             deleted: 0,
+            deleted_keys: 0,
             base_version,
             _part: encoders.open_part(),
         })
@@ -124,8 +127,12 @@ impl PartWriter {
         Ok(())
     }
 
-    /// Deletes the rows of these names.
+    /// Deletes the rows of these names, or from cluster version 3 on those with these keys.
     pub(super) fn delete(&mut self, names: &RecordBatch) -> Result<()> {
+        if names.column_by_name(cayenne::FILE_COLUMN).is_none() {
+            self.deleted_keys += names.num_rows() as u64;
+            return self.writer.delete_keys(names).map_err(|e| fault(&self.partition, &self.doing, e));
+        }
         self.named += names.num_rows() as u64;
         self.deleted += self.writer.delete_batch(names).map_err(|e| fault(&self.partition, &self.doing, e))?;
         Ok(())
@@ -144,14 +151,15 @@ impl PartWriter {
         if self.file_bytes > SMALL_FILE_BYTES {
             self.end_file().await?;
         }
-        let Self { doing, writer, permit, base_version, partition, .. } = self;
+        let Self { doing, writer, permit, base_version, partition, deleted_keys, .. } = self;
         let finished = match within {
             None => writer.finish().await.map(|whole| TransactionSummary { own: whole.clone(), whole }),
             Some(part) => writer.finish_within(part).await,
         };
         // Only now are the encoder's buffers gone.
         drop(permit);
-        let TransactionSummary { own, whole } = finished.map_err(|e| fault(&partition, &doing, e))?;
+        let TransactionSummary { mut own, whole } = finished.map_err(|e| fault(&partition, &doing, e))?;
+        own.deleted_rows += deleted_keys;
         // What was written went to a directory that was put aside.
         if partition.is_retired() {
             return Err(made_anew(&partition, &doing));

@@ -26,6 +26,7 @@ pub(crate) mod outbox;
 mod owners;
 pub(crate) mod progress;
 mod protect;
+pub(crate) mod pushes;
 pub(crate) mod replaced;
 mod reroute;
 mod rewind;
@@ -52,7 +53,9 @@ use ancho_common::{
 use ancho_control::{
     placement::growth::{self, GrowthPolicy},
     raft::RaftNode,
-    state::{ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading},
+    state::{
+        ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading, streams::Copies,
+    },
 };
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
@@ -165,6 +168,8 @@ pub struct Writer {
     channels: Channels,
     /// Source positions that commit with the rows.
     positions: Vec<PositionUpdate>,
+    /// The new copies of streamed datasets that the commit concerns.
+    copies: Copies,
     /// What the rows were made from, if the write is serializable.
     reads: Option<Arc<Reads>>,
     /// Of a transaction with savepoints.
@@ -196,6 +201,7 @@ impl Writer {
             node,
             channels,
             positions: Vec::new(),
+            copies: Copies::default(),
             reads: None,
             log: None,
             definitions: None,
@@ -231,6 +237,10 @@ impl Writer {
     /// `Conflict` unless the stored positions are the expected ones.
     pub(crate) fn with_positions(&self, positions: Vec<PositionUpdate>) -> Self {
         Self { positions, ..self.clone() }
+    }
+
+    pub(crate) fn with_copies(self, copies: Copies) -> Self {
+        Self { copies, ..self }
     }
 
     /// How far the change streams have come that this scheduler writes.

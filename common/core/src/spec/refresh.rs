@@ -12,6 +12,8 @@ use super::{
 pub const LAST_MODIFIED: &str = "last_modified";
 
 const DEFAULT_CACHING_TTL: Duration = Duration::from_secs(30);
+const DEFAULT_MAX_LAG: Duration = Duration::from_secs(3600);
+const DEFAULT_MAX_LOG_MB: u32 = 16_384;
 
 /// When refreshes start by themselves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,6 +169,26 @@ impl DatasetSpec {
             sync_columns: text(stored::ON_SCHEMA_CHANGE) == Some("sync_all_columns"),
             s3_queue_url: text(stored::QUEUE_URL).map(str::to_owned),
         }
+    }
+
+    /// `changes_max_lag`
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_lag(&self) -> Duration {
+        stored::get(&self.acceleration.params, stored::MAX_LAG).and_then(parse_duration).unwrap_or(DEFAULT_MAX_LAG)
+    }
+
+    /// `changes_max_log_mb`, in bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_log_bytes(&self) -> u64 {
+        let stated =
+            stored::get(&self.acceleration.params, stored::MAX_LOG_MB).and_then(|text| text.parse::<u32>().ok());
+        u64::from(stated.unwrap_or(DEFAULT_MAX_LOG_MB)) << 20
+    }
+
+    pub(super) fn has_stream_limits(&self) -> bool {
+        [stored::MAX_LAG, stored::MAX_LOG_MB].iter().any(|key| stored::get(&self.acceleration.params, key).is_some())
     }
 
     /// `refresh_sql` as written.

@@ -84,6 +84,18 @@ impl Keys<'_, '_> {
         }
         self.store(stored::DATA_WINDOW, window);
         self.word(stored::ON_ZERO_RESULTS, &["return_empty", "use_source"], unused);
+        self.stream_limits(declared.remote.is_some() && mode == CHANGES_MODE);
+    }
+
+    fn stream_limits(&mut self, is_streamed: bool) {
+        let unused = (!is_streamed).then_some("without a change stream");
+        let lag = self.checked(stored::MAX_LAG, unused, |text| check_duration(text, Duration::from_secs(5)));
+        self.store(stored::MAX_LAG, lag);
+        let size = self.checked(stored::MAX_LOG_MB, unused, |text| match text.parse::<u32>() {
+            Ok(1..) => Ok(()),
+            _ => Err(format!("`{text}` is not a positive number of MiB")),
+        });
+        self.store(stored::MAX_LOG_MB, size);
     }
 
     /// `ready_state`, of a dataset or of its acceleration. Returns whether it is given.
@@ -174,6 +186,9 @@ fn check_cron(text: &str) -> Result<(), String> {
 
 /// Checks `refresh_sql` against the rest of its dataset.
 pub(super) fn check_refresh_sql(sql: &str, dataset: &super::DatasetSpec) -> Result<(), String> {
+    if dataset.is_pushed() {
+        return Err("with `cdc:`, `columns` selects the columns: remove it".to_owned());
+    }
     let parts = split_select(sql, &dataset.name)?;
     let (mode, key) = (dataset.acceleration.refresh_mode.as_str(), &dataset.acceleration.primary_key);
     if let Some(filter) = &parts.filter {

@@ -31,6 +31,8 @@ pub(super) const CACHING_STALE_IF_ERROR: &str = "caching_stale_if_error";
 pub(super) const THREAD_POOL: &str = "dedicated_thread_pool";
 pub(super) const ON_SCHEMA_CHANGE: &str = "on_schema_change";
 pub(super) const INFER_INDEXES: &str = "infer_indexes";
+pub(super) const MAX_LAG: &str = "changes_max_lag";
+pub(super) const MAX_LOG_MB: &str = "changes_max_log_mb";
 pub(super) const QUEUE_URL: &str = "s3_queue_url";
 
 pub(super) type Params = BTreeMap<String, String>;

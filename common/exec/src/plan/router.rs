@@ -335,6 +335,18 @@ impl RowRouter {
         self.relieve().await
     }
 
+    /// Deletes the stored rows that have the `key` columns of these rows. The target must have all routes of the table,
+    /// and the write must add none of these keys. It needs cluster version 3.
+    #[doc(hidden)]
+    pub async fn delete_keys(&mut self, rows: &RecordBatch, key: &[usize]) -> Result<()> {
+        for (partition, rows) in self.partitioner.split(rows)? {
+            let Some(route) = self.routes.get(&partition).cloned() else { continue };
+            let keys = rows.project(key).map_err(|e| Error::internal(e.to_string()))?;
+            self.hold(route, Content::Deletes, own_texts(&keys, true)?).await?;
+        }
+        self.relieve().await
+    }
+
     async fn hold(&mut self, route: Route, content: Content, rows: RecordBatch) -> Result<()> {
         let partition = route.partition;
         let bytes = rows.get_array_memory_size();

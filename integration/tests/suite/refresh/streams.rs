@@ -51,6 +51,11 @@ async fn converge(client: &Client, postgres: &Postgres, sql: &str) -> anyhow::Re
     wait_until(sql, DEADLINE, || async move { compare(client, postgres, sql).await.map(Some) }).await
 }
 
+/// Each copy of a table has a new ID.
+async fn copies(client: &Client) -> anyhow::Result<Vec<String>> {
+    first_column(&client.query("SELECT concat(table_name, ' ', table_id) FROM system.tables ORDER BY 1").await?)
+}
+
 async fn wait_for_slots(postgres: &Postgres, count: usize) -> anyhow::Result<()> {
     wait_until("the number of slots", DEADLINE, || async move {
         Ok((postgres.rows("SELECT slot_name FROM pg_replication_slots").await?.len() == count).then_some(()))
@@ -76,22 +81,30 @@ fn a_dataset_follows_every_kind_of_change_and_releases_its_slot() {
         ensure!(apply(&client, &spec).await? == ["created"]);
         compare(&client, &postgres, rows).await?;
 
+        let first = copies(&client).await?;
         for changes in [
             // The updates send no `body`, and an older time does not make them lose.
             "INSERT INTO t VALUES (10, 1, 'new'); DELETE FROM t WHERE id = 1; UPDATE t SET seen = 5 WHERE id = 2; \
              UPDATE t SET id = id + 20 WHERE id IN (3, 4, 5); INSERT INTO t VALUES (3, 1, NULL)",
             "UPDATE t SET body = repeat('x', 5000) WHERE id = 6; UPDATE t SET id = 1 WHERE id = 6; \
              UPDATE t SET id = 6 WHERE id = 7; UPDATE t SET seen = 7 WHERE id = 6",
+            // These need no stored row, and one deleted key has none.
+            "INSERT INTO t VALUES (12, 1, 'a'), (13, 1, 'b'); DELETE FROM t WHERE id IN (8, 9, 12)",
+            "ALTER TABLE t ADD note text; UPDATE t SET seen = 8, note = 'n' WHERE id = 13",
             "INSERT INTO t VALUES (11, 1, 'gone'); TRUNCATE t; INSERT INTO t VALUES (2, 2, 'after')",
         ] {
             postgres.execute(changes).await?;
             ensure!(refresh(&client, "t").await? == "followed");
             compare(&client, &postgres, rows).await?;
         }
+        ensure!(copies(&client).await? == first, "the table was copied again");
         ensure!(apply(&client, &spec).await? == ["unchanged"]);
-        for sql in
-            ["INSERT INTO t VALUES (50, 1, 'x')", "UPDATE t SET seen = 0", "DELETE FROM t WHERE id = 2", "TRUNCATE t"]
-        {
+        for sql in [
+            "INSERT INTO t VALUES (50, 1, 'x', NULL)",
+            "UPDATE t SET seen = 0",
+            "DELETE FROM t WHERE id = 2",
+            "TRUNCATE t",
+        ] {
             let refused = client.update(sql).await.err().map(|failure| failure.kind());
             ensure!(refused == Some(ErrorKind::Unsupported), "{sql}: {refused:?}");
         }

@@ -78,6 +78,7 @@ fn adds_data(command: &Command) -> bool {
         Command::CommitTransaction { parts, .. } | Command::CommitDefinitions { parts, .. } => {
             parts.iter().any(|part| part.staged.rows > 0)
         }
+        Command::Streams(change) => change.commit().is_some_and(adds_data),
         Command::CreateTable(_) => true,
         _ => false,
     }

@@ -42,7 +42,7 @@ pub fn violations(state: &ClusterState) -> Vec<String> {
             found.push(format!("ST-8: table {} has id {id}, given out are 1 to {}", table.name, state.next_table));
         }
         if let Some(load) = &table.load
-            && (table.version != 0 || load.replaces.is_some_and(|replaced| replaced >= *id))
+            && ((table.version != 0 && !table.is_streamed()) || load.replaces.is_some_and(|replaced| replaced >= *id))
         {
             found.push(format!(
                 "ST-12: table {} ({id}) is being loaded and has commits or replaces a newer one",

@@ -1,17 +1,18 @@
 //! Runs the refreshes of datasets. [`ancho_control::refresh`] decides when; the cluster state records each attempt.
 //!
 //! * `leader` – starts those that are due, and ends those whose scheduler is gone
+//! * `order` – which are due, given what datasets over queries read
 //! * `attempt` – runs one, until it ends or another takes its place
 //! * `requests` – a refresh on demand, a cancel, an override of `refresh_sql`
 //! * `applying` – what an apply means for refreshes; `claim` – the entry of an attempt that a client waits for
 //! * `startup` – tells the cluster that this scheduler has started
-//! * `status`, `metrics` – what users and probes see; `lag` – how far change streams are behind
+//! * `status`, `metrics` – what users and probes see
 mod applying;
 mod attempt;
 mod claim;
-pub(crate) mod lag;
 mod leader;
 pub(crate) mod metrics;
+mod order;
 pub(crate) mod requests;
 mod startup;
 pub(crate) mod status;

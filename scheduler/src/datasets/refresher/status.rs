@@ -8,14 +8,14 @@ use ancho_common::{
 };
 use ancho_control::{
     refresh::{self, Declared, Policy},
-    state::{ClusterState, Table},
+    state::{ClusterState, Table, TableName},
 };
 use ancho_frontend::service::DATASET_REASON;
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};
 
-use super::{Specs, lag};
-use crate::context::StatementContext;
+use super::{Specs, millis};
+use crate::{context::StatementContext, datasets::queries::graph::Graph};
 
 /// Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +35,7 @@ impl Freshness {
         if let Some(table) = dataset.table.filter(|_| spec.is_streamed()) {
             let commits = table.partitions.values().filter_map(|partition| partition.commits.last());
             last_refresh_ms = last_refresh_ms.max(commits.map(|commit| commit.at_ms).max());
-            measured = lag::of(engine, dataset, table);
+            measured = crate::datasets::streams::status::lag(engine, table).map(millis);
         }
         let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
         let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
@@ -47,8 +47,14 @@ impl Freshness {
 /// The fields that `/v1/datasets` adds for each dataset, by name.
 pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMap<String, Value> {
     let (mut specs, all) = (Specs::default(), refresh::datasets(state));
-    let described = specs.of(&all).into_iter().map(|(dataset, spec, policy)| {
-        let freshness = Freshness::of(engine, &dataset, spec, policy);
+    let (all, graph) = (specs.of(&all), Graph::of(state, &[]));
+    let described = all.iter().copied().map(|(dataset, spec, policy)| { let mut freshness = Freshness::of(engine, &dataset, spec, policy);
+if spec.follows_inputs() {
+let ancestors = graph.ancestors(&TableName::of_dataset(dataset.name)).unwrap_or_default();
+let above = all.iter().filter(|(other, ..)| ancestors.contains(&TableName::of_dataset(other.name)));
+let times = above.filter_map(|(other, spec, policy)| Freshness::of(engine, other, spec, policy).next_refresh_ms);
+freshness.next_refresh_ms = times.chain(freshness.next_refresh_ms).min();
+}
         let options = spec.refresh();
         let fields = json!({
             "acceleration_enabled": options.accelerated,
@@ -56,7 +62,10 @@ pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMa
             "refreshing": dataset.is_running() || dataset.is_loading,
             "last_refresh": freshness.last_refresh_ms.and_then(rfc3339),
             "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
+            "warning": dataset.table.and_then(|table| crate::datasets::streams::warning(state, spec, table.id)),
             "lag_ms": freshness.lag_ms,
+            "commits_apart": dataset.table.and_then(|table| state.stream_status(table.id)).is_some_and(|s| s.commits_apart),
+            "source_log_bytes": dataset.table.and_then(|table| state.source_log_bytes(table.id)),
             "refresh_sql_override": state.refresh_sql_override(dataset.name),
         });
         (dataset.name.to_owned(), fields)
@@ -75,7 +84,9 @@ pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
             Some(_) => continue,
         };
         // Probes that were set up for release 0.1.0 must not start to fail because of the datasets that it accepted.
-        if DatasetSpec::from_definition(dataset.definition).is_ok_and(|spec| spec.since() > ClusterVersion::V1) {
+        if DatasetSpec::from_definition(dataset.definition)
+            .is_ok_and(|spec| spec.since() > ClusterVersion::V1 && !spec.is_materialized_view())
+        {
             reasons.push(format!("{DATASET_REASON}{} {reason}", dataset.name));
         }
     }

@@ -3,6 +3,10 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
+    source::{
+        Location,
+        remote::{RemoteKind, mapping},
+    },
     spec::{DatasetSpec, Writes, refresh::ReadyState},
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
@@ -15,6 +19,7 @@ use super::{
     checkpoint::Checkpoint,
     columns,
     copy::{copy, new_table},
+    evolution::evolve,
     is_being_copied, remote_of, subscription,
 };
 use crate::{
@@ -33,14 +38,14 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(600);
 /// # Errors
 /// Those of the source and of the copy, after which the table is as it was; `Deadline` if the stream does not catch up.
 pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
-    let name = TableName::public(&spec.name);
+    let name = TableName::of_dataset(&spec.name);
     let state = engine.node().linearizable().await?;
     state.check_owns_source(&spec.name)?;
     let Some(table) = state.table(&name).cloned() else { return Box::pin(create(engine, spec, refresh)).await };
     let definition = Some(spec.definition()).filter(|new| declared(&table).is_ok_and(|old| old.definition != *new));
     let mut keyed = spec.clone();
     keyed.acceleration.primary_key.clone_from(&table.primary_key);
-    let is_kept = declared(&table)?.spec().is_ok_and(|former| former.loads_alike(spec))
+    let is_kept = declared(&table)?.spec().is_ok_and(|former| former.loads_alike(spec) || only_admits_more(former, spec))
         && table.load.is_none()
         // The source has none of the writes so far.
         && !(table.writes() == Writes::Local && spec.writes().reach_source())
@@ -48,7 +53,7 @@ pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh
         && fixed_difference(&table.params, &keyed.table_params_for(&table.schema.0)).is_none();
     if !is_kept {
         let action = if table.load.is_some() { "created" } else { "replaced" };
-        return Ok(done(spec, action, Box::pin(copy(engine, spec, Some(&table))).await?));
+        return Ok(done(spec, action, Box::pin(copy(engine, spec, Some(&table), None)).await?));
     }
     if refresh {
         return Box::pin(catch_up(engine, spec, &name)).await;
@@ -60,9 +65,18 @@ pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh
     Ok(done(spec, "adjusted", table.rows()))
 }
 
+/// Whether a topic just begins to read unsupported values as NULL. No stored row had one, and a new copy would lack the
+/// rows of expired messages.
+fn only_admits_more(mut former: DatasetSpec, spec: &DatasetSpec) -> bool {
+    let (Location::Remote(was), Some(now)) = (&mut former.source.from, spec.source.remote()) else { return false };
+    let Some(action) = now.params.get(mapping::VALUE_ACTION).filter(|_| mapping::sets_null(now)) else { return false };
+    was.params.insert(mapping::VALUE_ACTION.to_owned(), action.clone());
+    now.kind == RemoteKind::Debezium && former.loads_alike(spec)
+}
+
 async fn create(engine: &StatementContext, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
     if refresh || spec.refresh().ready_state == ReadyState::OnLoad {
-        return Ok(done(spec, "created", copy(engine, spec, None).await?));
+        return Ok(done(spec, "created", copy(engine, spec, None, None).await?));
     }
     // It has no position, so the leader copies it. Queries read the source until then.
     let source = ancho_sources::changes(remote_of(spec)?)?;
@@ -89,13 +103,18 @@ async fn catch_up(engine: &StatementContext, spec: &DatasetSpec, name: &TableNam
                 || Box::pin(is_outdated(spec, source.as_ref(), &state, &table)).await?)
         {
             order = None;
+            if !is_being_copied(&state, table.id)
+                && Box::pin(evolve(engine, spec, source.as_ref(), (&state, table.id))).await?
+            {
+                continue;
+            }
         }
         match order {
             Some(order) if order >= end => return Ok(done(spec, "followed", table.rows())),
             Some(_) if last_fine.elapsed() < BROKEN_AFTER => {}
             // A second copy would only compete with it.
             _ if is_being_copied(&state, table.id) => last_fine = Instant::now(),
-            _ => match Box::pin(copy(engine, spec, Some(&table))).await {
+            _ => match Box::pin(copy(engine, spec, Some(&table), None)).await {
                 // The leader's copy came first.
                 Err(_) if has_successor(&engine.node().state(), &table) => last_fine = Instant::now(),
                 copied => return Ok(done(spec, "refreshed", copied?)),
@@ -127,7 +146,7 @@ async fn is_outdated(
 ) -> Result<bool> {
     // A replayed log carries its own changes of the schema.
     let Some(stored) = Checkpoint::of(state, table.id).filter(|_| !source.replays()) else { return Ok(false) };
-    let schema = source.describe().await?.schema();
+    let schema = source.describe_at(&stored.position(), &table.schema.0).await?.schema();
     let Ok(followed) = columns::followed(spec, table, &schema) else { return Ok(true) };
     source.is_outdated(&subscription::name(&state.cluster_id, table.id), &stored.position(), &followed).await
 }

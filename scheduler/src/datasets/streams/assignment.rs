@@ -42,7 +42,7 @@ pub(crate) async fn run(node: RaftNode, peers: Peers) {
         let live: Vec<u64> = [node.node_id()].into_iter().chain(heard.keys().copied()).collect();
         let schedulers = assign(&groups_of(&definitions), state.stream_schedulers(), &live);
         if schedulers != *state.stream_schedulers() {
-            tracing::info!(?schedulers, "assigning change streams");
+            tracing::debug!(?schedulers, "assigning change streams");
             if let Err(error) = Box::pin(propose(&node, Command::AssignStreams { schedulers })).await {
                 tracing::warn!(%error, "change streams could not be assigned");
                 wakeups.at(Instant::now() + PROBE_EVERY);
@@ -53,8 +53,11 @@ pub(crate) async fn run(node: RaftNode, peers: Peers) {
 
 fn groups_of(definitions: &Definitions) -> Vec<Vec<&str>> {
     let mut groups: BTreeMap<&GroupKey, Vec<&str>> = BTreeMap::new();
-    for (key, dataset) in definitions.iter() {
-        groups.entry(key).or_default().push(&dataset.spec.name);
+    // A new copy from another source takes the name to its group.
+    let newest: BTreeMap<&str, &GroupKey> =
+        definitions.iter().map(|(key, dataset)| (dataset.spec.name.as_str(), key)).collect();
+    for (name, key) in newest {
+        groups.entry(key).or_default().push(name);
     }
     groups.into_values().collect()
 }

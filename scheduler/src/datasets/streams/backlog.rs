@@ -1,12 +1,15 @@
 //! The source transactions of one table that are received and not yet committed, in bounded memory.
 use std::{
     collections::{HashSet, VecDeque},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use ancho_common::error::Result;
 use ancho_sources::{
-    changes::{Changes, Position},
+    changes::{Changes, Operation, Position},
     writes::Receipt,
 };
 use arrow::{
@@ -21,14 +24,52 @@ use super::spill::{SpillFile, Spilled};
 const BACKLOG_BYTES: usize = 32 << 20;
 /// What a transaction has beyond this size goes to disk.
 const TRANSACTION_BYTES: usize = 16 << 20;
+/// Once the tables of a group have so much in memory, both limits fall to [`SHARE_BYTES`]. With less, a table that the
+/// others wait for could not catch up.
+const GROUP_BYTES: usize = 128 << 20;
+const SHARE_BYTES: usize = 256 << 10;
+/// About what merging takes for each row.
+const MERGE_ROW_BYTES: usize = 128;
 /// About what an array takes besides its values.
 const ARRAY_BYTES: usize = 128;
+
+/// The bytes that the tables of a group have in memory.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Budget(Arc<AtomicUsize>);
+
+impl Budget {
+    fn limit(&self, usual: usize) -> usize {
+        if self.0.load(Ordering::Relaxed) < GROUP_BYTES { usual } else { SHARE_BYTES }
+    }
+}
+
+/// A transaction's part of a [`Budget`].
+#[derive(Debug, Default)]
+struct Charge {
+    budget: Budget,
+    bytes: usize,
+}
+
+impl Charge {
+    fn add(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.budget.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.budget.0.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
 
 /// Consecutive changes.
 #[derive(Debug)]
 pub(super) struct Chunk {
-    /// Their size in memory.
+    /// Their size in memory while they are merged.
     bytes: usize,
+    pub(super) has_deletes: bool,
+    pub(super) lacks_values: bool,
     place: Place,
 }
 
@@ -55,6 +96,7 @@ pub(super) struct ChangeSet {
     chunks: Vec<Chunk>,
     rows: u64,
     bytes: usize,
+    charge: Charge,
     file: Option<SpillFile>,
     /// The outbox entries that it delivered.
     delivered: Vec<i64>,
@@ -65,6 +107,10 @@ pub(super) struct ChangeSet {
 }
 
 impl ChangeSet {
+    pub(super) fn within(budget: &Budget) -> Self {
+        Self { charge: Charge { budget: budget.clone(), bytes: 0 }, ..Self::default() }
+    }
+
     pub(super) fn push(&mut self, changes: Changes) -> Result<()> {
         if changes.operations.is_empty() {
             return Ok(());
@@ -74,20 +120,25 @@ impl ChangeSet {
         let bytes = values + changes.operations.len() + unchanged;
         self.rows += changes.operations.len() as u64;
         self.bytes += bytes;
-        if self.bytes > TRANSACTION_BYTES && self.file.is_none() {
+        if self.bytes > self.charge.budget.limit(TRANSACTION_BYTES) && self.file.is_none() {
             self.file = Some(SpillFile::create()?);
         }
+        let (has_deletes, lacks_values) = (changes.operations.contains(&Operation::Delete), unchanged > 0);
+        let merge_bytes = bytes + changes.operations.len() * MERGE_ROW_BYTES;
         let place = match &mut self.file {
             Some(file) => Place::Disk(file.append(&changes)?),
-            None => Place::Memory(changes),
+            None => {
+                self.charge.add(bytes);
+                Place::Memory(changes)
+            }
         };
-        self.chunks.push(Chunk { bytes, place });
+        self.chunks.push(Chunk { bytes: merge_bytes, has_deletes, lacks_values, place });
         Ok(())
     }
 
     pub(super) fn truncate(&mut self) {
         let (delivered, is_awaited) = (std::mem::take(&mut self.delivered), self.is_awaited);
-        *self = Self { truncates: true, delivered, is_awaited, ..Self::default() };
+        *self = Self { truncates: true, delivered, is_awaited, ..Self::within(&self.charge.budget) };
     }
 
     pub(super) fn acknowledge(&mut self, receipt: Receipt) {
@@ -156,6 +207,9 @@ pub(super) fn order_of(position: &Position) -> u64 {
 pub(super) struct Backlog {
     transactions: VecDeque<Arc<SourceTransaction>>,
     bytes: usize,
+    budget: Budget,
+    /// The transactions that statements wait for.
+    awaited: usize,
     /// All changes up to here are received. `None` until the stream is open.
     reached: Option<Position>,
     /// A large transaction is arriving.
@@ -163,11 +217,18 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
+    pub(super) fn within(budget: &Budget) -> Self {
+        Self { budget: budget.clone(), ..Self::default() }
+    }
+
     /// Notes that the stream has come to `position`, with these changes since the one before.
-    pub(super) fn push(&mut self, changes: ChangeSet, position: Position, time_ms: u64) {
+    pub(super) fn push(&mut self, mut changes: ChangeSet, position: Position, time_ms: u64) {
         self.receives_large = false;
         if !changes.is_empty() {
             self.bytes += changes.weight();
+            self.awaited += usize::from(changes.is_awaited);
+            changes.chunks.shrink_to_fit();
+            changes.charge.add(size_of::<SourceTransaction>() + position.token.len());
             let transaction =
                 SourceTransaction { changes, position: position.clone(), time_ms, arrived: Instant::now() };
             self.transactions.push_back(Arc::new(transaction));
@@ -183,12 +244,12 @@ impl Backlog {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes >= BACKLOG_BYTES
+        self.bytes >= self.budget.limit(BACKLOG_BYTES)
     }
 
     /// Whether its commit should not wait for more changes.
     pub(super) fn is_urgent(&self) -> bool {
-        self.is_full() || self.transactions.iter().any(|transaction| transaction.changes.is_awaited)
+        self.is_full() || self.awaited > 0
     }
 
     pub(super) fn waiting(&self) -> &VecDeque<Arc<SourceTransaction>> {
@@ -208,6 +269,7 @@ impl Backlog {
     pub(super) fn remove(&mut self, committed: &Batch) {
         for transaction in self.transactions.drain(..committed.transactions.len()) {
             self.bytes -= transaction.changes.weight();
+            self.awaited -= usize::from(transaction.changes.is_awaited);
         }
     }
 }
@@ -221,12 +283,20 @@ pub(super) struct Batch {
 }
 
 impl Batch {
+    pub(super) fn at(position: Position) -> Self {
+        Self { transactions: Vec::new(), position }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.transactions.is_empty()
     }
 
-    pub(super) fn is_large(&self) -> bool {
-        self.transactions.iter().any(|transaction| transaction.changes.is_large())
+    pub(super) fn newest(&self) -> Option<&SourceTransaction> {
+        self.transactions.last().map(Arc::as_ref)
+    }
+
+    pub(super) fn merge_bytes(&self) -> usize {
+        self.transactions.iter().flat_map(|transaction| &transaction.changes.chunks).map(|chunk| chunk.bytes).sum()
     }
 
     pub(super) fn rows(&self) -> u64 {
@@ -274,7 +344,7 @@ impl Batch {
 
 #[cfg(test)]
 mod tests {
-    use ancho_sources::changes::{Operation, Unchanged};
+    use ancho_sources::changes::Unchanged;
     use arrow::array::{Int64Array, RecordBatch};
 
     use super::*;
@@ -331,6 +401,22 @@ mod tests {
     }
 
     #[test]
+    fn the_tables_of_a_group_share_their_memory() {
+        let (budget, chunk) = (Budget::default(), changes(0, 1 << 19));
+        let mut backlogs: Vec<Backlog> = (0..31).map(|_| Backlog::within(&budget)).collect();
+        for backlog in &mut backlogs {
+            assert!(!backlog.is_full(), "a table without a backlog is always read");
+            let mut set = ChangeSet::within(&budget);
+            set.push(chunk.clone()).unwrap();
+            backlog.push(set, at(1), 0);
+        }
+        assert!(backlogs.iter().all(Backlog::is_full));
+        assert!(budget.0.load(Ordering::Relaxed) < GROUP_BYTES + (5 << 20));
+        drop(backlogs);
+        assert_eq!(budget.0.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
     fn a_large_transaction_waits_on_disk_and_comes_back_in_pieces() {
         // Each chunk has a little over 4.5 MiB.
         let rows = 1 << 19;
@@ -340,7 +426,7 @@ mod tests {
         backlog.push(large, at(1), 0);
         assert!(backlog.is_full());
         let batch = backlog.up_to(1).unwrap();
-        let pieces = batch.pieces(15 << 20);
+        let pieces = batch.pieces((15 << 20) + 3 * rows * MERGE_ROW_BYTES);
         assert_eq!(pieces.iter().map(Vec::len).collect::<Vec<_>>(), [3, 3, 2]);
         let (read, written) = (pieces[2][1].load().unwrap(), changes(7, rows));
         assert!(read.rows == written.rows && read.operations == written.operations);

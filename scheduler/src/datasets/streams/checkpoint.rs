@@ -27,7 +27,7 @@ pub(super) struct Checkpoint {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Halt {
-    /// The source no longer has all changes. That needs attention, so only a refresh copies the table again.
+    /// The source no longer has all changes, or the stream cannot get past one of them.
     Gap(String),
     /// The table no longer matches its source, and the leader copies it again.
     Outdated(String),
@@ -41,6 +41,11 @@ impl Checkpoint {
     /// `None` if it is not known which changes the table has: before its first copy, and after a loss or a restore.
     pub(super) fn of(state: &ClusterState, table: TableId) -> Option<Self> {
         state.tables.get(&table)?.dataset.as_ref()?.refreshed_at_ms?;
+        Self::stored(state, table)
+    }
+
+    /// Also where the stream of a copy will start.
+    pub(super) fn stored(state: &ClusterState, table: TableId) -> Option<Self> {
         serde_json::from_str(state.position(table)?).ok()
     }
 
@@ -61,7 +66,7 @@ impl Checkpoint {
     }
 }
 
-/// What the status of a dataset says after a [`Halt::Gap`].
+/// What the status of a dataset says after a [`Halt::Gap`] that needs a person.
 pub(super) fn gap_error(dataset: &str, cause: &str) -> Error {
     Error::corrupt(format!("the change stream has stopped: {cause}; `ancho refresh {dataset}` copies the table again"))
 }

@@ -3,11 +3,10 @@ use std::sync::Arc;
 
 use ancho_common::{convert::type_name, spec::DatasetSpec};
 use ancho_control::state::Table;
-use ancho_planner::catalog::definition::dataset_schema;
 use ancho_sources::changes::Followed;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 
-use crate::datasets::source::selection;
+use crate::datasets::{column_types, source::selection};
 
 /// Whether `on_schema_change: block` is declared. A refresh sets `keeps_columns` whatever the declaration says.
 pub(super) fn is_blocking(spec: &DatasetSpec) -> bool {
@@ -36,7 +35,7 @@ pub(super) fn in_source(spec: &DatasetSpec, stored: &Schema, source: &Schema) ->
         let name = column.name();
         let field =
             source.field_with_name(name).map_err(|_| format!("column {name} is missing from the source"))?.clone();
-        let needed = dataset_schema(&Schema::new(vec![field.clone()]), &spec.acceleration.params).ok();
+        let needed = column_types::stored(spec, &Schema::new(vec![field.clone()])).ok();
         if needed.is_none_or(|needed| needed.fields().first().map(|f| f.data_type()) != Some(column.data_type())) {
             let (was, now) = (type_name(column.data_type()), type_name(field.data_type()));
             return Err(format!("column {name} is stored as {was}, and the source has {now}"));

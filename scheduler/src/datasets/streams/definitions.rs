@@ -1,4 +1,4 @@
-//! The datasets that follow a change stream, read from the cluster state.
+//! The datasets that follow a change stream, and their new copies, read from the cluster state.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
@@ -28,13 +28,13 @@ pub(super) struct Definitions {
 impl Definitions {
     pub(super) fn read(&mut self, state: &ClusterState) {
         let mut former = std::mem::take(&mut self.known);
-        for table in state.listed().filter(|table| table.load.is_none()) {
+        for table in state.tables.values().filter(|table| table.load.is_some() || !table.is_hidden()) {
             let Some(dataset) = table.dataset.as_ref().filter(|dataset| dataset.refresh_mode == CHANGES_MODE) else {
                 continue;
             };
             let known = former.remove(&table.id).filter(|known| known.definition == dataset.definition);
             let known = known.unwrap_or_else(|| {
-                let is_followed = table.is_streamed() && table.name == TableName::public(&table.name.table);
+                let is_followed = table.is_streamed() && dataset.spec().is_ok_and(|spec| table.name == TableName::of_dataset(&spec.name));
                 let streamed = is_followed.then(|| streamed(table.id, dataset)).transpose().unwrap_or_else(|error| {
                     tracing::error!(dataset = %table.name, %error, "this scheduler cannot follow the dataset's changes");
                     None
@@ -47,10 +47,6 @@ impl Definitions {
 
     pub(super) fn is_empty(&self) -> bool {
         self.known.is_empty()
-    }
-
-    pub(super) fn contains(&self, table: TableId) -> bool {
-        self.known.contains_key(&table)
     }
 
     /// By table ID.

@@ -1,9 +1,5 @@
 //! Runs an apply loop for each group of datasets that is assigned to this scheduler.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{compute::Compute, duty::Wakeups, release::ClusterVersion};
 use ancho_control::state::ClusterState;
@@ -13,9 +9,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     CHECK_EVERY, LOOK_EVERY, Streamed,
-    checkpoint::Checkpoint,
     definitions::{Definitions, GroupKey},
-    group, lag, metrics, spawn_on,
+    group, spawn_on, subscription,
 };
 use crate::context::StatementContext;
 
@@ -28,6 +23,8 @@ const CONFIRM_LIMIT: Duration = Duration::from_secs(5);
 struct RunningGroup {
     datasets: watch::Sender<Vec<Arc<Streamed>>>,
     dedicated: bool,
+    /// Streams open again when an upgrade lets them share a log.
+    shares_logs: bool,
     task: AbortOnDropHandle<()>,
 }
 
@@ -37,8 +34,6 @@ struct Following {
     compute: Compute,
     definitions: Definitions,
     groups: BTreeMap<GroupKey, RunningGroup>,
-    /// The datasets whose lag it reports.
-    measured: BTreeSet<String>,
     confirmed: Option<Instant>,
     /// Started with the first stream, so that bulk loads cannot starve the apply loops.
     pool: Option<Compute>,
@@ -52,7 +47,6 @@ pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute) {
         compute,
         definitions: Definitions::default(),
         groups: BTreeMap::new(),
-        measured: BTreeSet::new(),
         confirmed: None,
         pool: None,
     };
@@ -84,41 +78,46 @@ impl Following {
         let (state, leads) = (node.state(), node.leadership().borrow().is_leader);
         self.definitions.read(&state);
         let mut groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>> = BTreeMap::new();
-        let former = std::mem::take(&mut self.measured);
         for (key, dataset) in self.definitions.iter() {
-            let name = &dataset.spec.name;
-            let is_own = match state.cluster_version() >= ClusterVersion::V3 {
-                true => is_current && state.stream_schedulers().get(name) == Some(&node.node_id()),
-                false => leads,
-            };
-            // A restored copy would use the original's subscriptions.
-            if !is_own || state.is_copy() {
-                continue;
-            }
-            if Checkpoint::of(&state, dataset.table).is_some_and(|checkpoint| checkpoint.halt.is_none()) {
-                groups.entry(key.clone()).or_default().push(Arc::clone(dataset));
-            }
-            metrics::lag(name, lag(&self.engine, dataset.table));
-            self.measured.insert(name.clone());
+            groups.entry(key.clone()).or_default().push(Arc::clone(dataset));
         }
-        former.difference(&self.measured).for_each(|name| metrics::lag(name, None));
+        // A group has one scheduler, also while some of its tables are not assigned yet. The newest table has the name.
+        let newest: BTreeMap<_, _> = self.definitions.iter().map(|(_, d)| (&d.spec.name, d.table)).collect();
+        let scheduler = |datasets: &[Arc<Streamed>]| {
+            let named = datasets.iter().filter(|dataset| newest.get(&dataset.spec.name) == Some(&dataset.table));
+            named.chain(datasets).find_map(|dataset| state.stream_schedulers().get(&dataset.spec.name).copied())
+        };
+        groups.retain(|_, datasets| match state.cluster_version() >= ClusterVersion::V3 {
+            // A restored copy would use the original's subscriptions.
+            _ if state.is_copy() => false,
+            true => is_current && scheduler(datasets) == Some(node.node_id()),
+            false => leads,
+        });
         self.follow(groups);
     }
 
     fn follow(&mut self, groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>>) {
         let mut former = std::mem::take(&mut self.groups);
+        let shares_logs = subscription::shares_logs(self.engine.node());
         for (key, datasets) in groups {
             let dedicated = datasets.iter().any(|dataset| dataset.spec.refresh().dedicated_thread_pool);
-            let running = match former.remove(&key).filter(|g| g.dedicated == dedicated && !g.task.is_finished()) {
+            let running = match former
+                .remove(&key)
+                .filter(|g| (g.dedicated, g.shares_logs) == (dedicated, shares_logs) && !g.task.is_finished())
+            {
                 Some(running) => {
-                    running.datasets.send_replace(datasets);
+                    let is_same =
+                        running.datasets.borrow().iter().map(Arc::as_ptr).eq(datasets.iter().map(Arc::as_ptr));
+                    if !is_same {
+                        running.datasets.send_replace(datasets);
+                    }
                     running
                 }
                 None => {
                     let (datasets, listed) = watch::channel(datasets);
                     let work = group::run(Arc::clone(&self.engine), listed);
                     let task = spawn_on(DUTY, self.threads(dedicated), work.boxed());
-                    RunningGroup { datasets, dedicated, task }
+                    RunningGroup { datasets, dedicated, shares_logs, task }
                 }
             };
             self.groups.insert(key, running);
@@ -132,11 +131,5 @@ impl Following {
                 started.inspect_err(|error| tracing::warn!(%error, "changes share the threads of queries")).ok();
         }
         self.pool.as_ref().filter(|_| dedicated).unwrap_or(&self.compute)
-    }
-}
-
-impl Drop for Following {
-    fn drop(&mut self) {
-        self.measured.iter().for_each(|name| metrics::lag(name, None));
     }
 }

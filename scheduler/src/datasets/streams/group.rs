@@ -1,11 +1,15 @@
 //! The apply loop of the datasets whose source transactions can span each other.
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use ancho_common::{error::Result, spec::Writes};
-use ancho_control::state::PositionUpdate;
-use futures::future::join_all;
+use ancho_control::state::{ClusterState, PositionUpdate, streams::Copies};
+use futures::{FutureExt, future::join_all};
 use tokio::{
-    sync::{Mutex, Notify, watch},
+    sync::{Semaphore, watch},
     time::{Instant, sleep, timeout},
 };
 
@@ -13,9 +17,12 @@ use super::{
     Fault, Streamed,
     backlog::Batch,
     echoes::as_conflict,
-    horizon::{Standing, horizon},
+    horizon::{Standing, drop_late, horizon},
+    log::Log,
     member::Member,
-    stage::stage,
+    reader::Readers,
+    stage::{PIECE_BYTES, stage_on},
+    status, subscription,
 };
 use crate::{
     context::StatementContext,
@@ -29,6 +36,10 @@ use crate::{
 const COMMIT_INTERVAL: Duration = Duration::from_millis(250);
 /// How often positions without changes are stored, so that the source can free its log.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+/// In a large group that happens less often, so that the entries' rate in bytes stays bounded.
+const IDLE_INTERVAL_PER_TABLE: Duration = Duration::from_millis(50);
+/// The most tables that are staged at once.
+const STAGED_AT_ONCE: usize = 64;
 /// The shortest and the longest time between two rounds.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
@@ -37,133 +48,191 @@ const LONG_COMMIT: Duration = Duration::from_secs(5);
 
 struct Group {
     engine: Arc<StatementContext>,
+    /// By table ID.
     members: Vec<Member>,
-    news: Arc<Notify>,
-    /// The order up to which the members that are in step have last committed changes.
-    horizon: u64,
+    readers: Arc<Readers>,
     next_commit: Instant,
     next_idle_move: Instant,
 }
 
-/// Follows the datasets that `datasets` lists, for as long as it is polled.
-pub(super) async fn run(engine: Arc<StatementContext>, datasets: watch::Receiver<Vec<Arc<Streamed>>>) {
+/// Follows the tables that `datasets` lists by ID, for as long as it is polled.
+pub(super) async fn run(engine: Arc<StatementContext>, mut datasets: watch::Receiver<Vec<Arc<Streamed>>>) {
     let now = Instant::now();
     let mut group =
-        Group { engine, members: Vec::new(), news: Arc::default(), horizon: 0, next_commit: now, next_idle_move: now };
+        Group { engine, members: Vec::new(), readers: Arc::default(), next_commit: now, next_idle_move: now };
+    datasets.mark_changed();
     loop {
-        let listed = datasets.borrow().clone();
-        group.follow(listed);
-        Box::pin(group.round()).await;
+        if datasets.has_changed().unwrap_or(false) {
+            let listed = datasets.borrow_and_update().clone();
+            group.follow(listed);
+        }
+        if Instant::now() >= group.next_commit || group.members.iter().any(Member::is_urgent) {
+            Box::pin(group.round()).await;
+        }
         sleep(SHORTEST_PAUSE).await;
         if Instant::now() >= group.next_commit {
-            let _ = timeout(LONGEST_PAUSE, group.news.notified()).await;
+            let _ = timeout(LONGEST_PAUSE, group.readers.news.notified()).await;
         }
     }
 }
 
 impl Group {
     fn follow(&mut self, datasets: Vec<Arc<Streamed>>) {
-        self.members.retain(|member| datasets.iter().any(|dataset| Arc::ptr_eq(dataset, &member.dataset)));
+        let state = self.engine.node().state();
+        let mut logs: BTreeMap<_, _> = self.members.iter().map(|m| (m.log.name.clone(), Arc::clone(&m.log))).collect();
+        let mut former: BTreeMap<_, _> = self.members.drain(..).map(|member| (member.dataset.table, member)).collect();
         for dataset in datasets {
-            if !self.members.iter().any(|member| Arc::ptr_eq(&dataset, &member.dataset)) {
-                self.members.push(Member::new(Arc::clone(&self.engine), dataset, self.horizon));
-            }
+            let Some(table) = state.tables.get(&dataset.table) else { continue };
+            let known = former.remove(&table.id).filter(|member| Arc::ptr_eq(&member.dataset, &dataset));
+            self.members.push(known.unwrap_or_else(|| {
+                let name = dataset.source.log(&subscription::name(&state.cluster_id, table.id));
+                let log = logs.entry(name.clone()).or_insert_with(|| Arc::new(Log::open(&self.engine, name, &dataset)));
+                Member::new(Arc::clone(&self.engine), dataset, Arc::clone(log), (&state, table))
+            }));
+        }
+        for member in &self.members {
+            *member.log.prober.lock() = Arc::clone(&member.dataset);
         }
     }
 
     async fn round(&mut self) {
-        if Instant::now() < self.next_commit && !self.members.iter().any(Member::is_urgent) {
-            self.members.iter_mut().for_each(Member::report);
-            return;
-        }
         // An old state is safe: the commit checks the positions.
         let mut state = self.engine.node().state();
         if !self.members.iter().all(|member| member.agrees_with(&state)) {
             let Ok(newest) = self.engine.node().linearizable().await else { return };
             state = newest;
+            self.members.retain(|member| state.tables.contains_key(&member.dataset.table));
         }
         for member in &mut self.members {
-            member.prepare(&state, &self.news).await;
+            member.prepare(&state, &self.readers).await;
             member.report();
         }
         // What a stream delivered before it ended still gets its chance.
         let ended: Vec<bool> = self.members.iter().map(Member::has_ended).collect();
-        self.commit_what_is_due().await;
-        for (member, ended) in self.members.iter_mut().zip(ended) {
+        let standings = self.standings().await;
+        let has_committed = self.commit_what_is_due(&standings, &ended).await;
+        let is_held_up = standings.iter().any(|standing| standing.in_step && !standing.works);
+        for ((member, ended), standing) in self.members.iter_mut().zip(ended).zip(standings) {
             if ended {
                 member.disconnect().await;
             }
-            member.report();
+            if has_committed {
+                member.report();
+            }
+            member.check_limits(is_held_up && standing.works).await;
         }
     }
 
-    async fn commit_what_is_due(&mut self) {
-        let started = Instant::now();
-        let mut standings: Vec<Standing> = self.members.iter().map(|member| member.standing(started)).collect();
-        let horizon = horizon(&mut standings, self.horizon).unwrap_or(0);
+    /// Where the members stand, once those that are late have fallen out of step.
+    async fn standings(&mut self) -> Vec<Standing> {
+        let now = Instant::now();
+        let index_of = |table| self.members.binary_search_by_key(&table, |member| member.dataset.table).ok();
+        let standing =
+            |member: &Member| Standing { replaces: member.replaces.and_then(index_of), ..member.standing(now) };
+        let mut standings: Vec<Standing> = self.members.iter().map(standing).collect();
+        let any_works = standings.iter().any(|standing| standing.works);
+        let mut replaced = BTreeSet::new();
+        for (member, standing) in self.members.iter_mut().zip(&mut standings) {
+            // Only one copy can take a table's place.
+            standing.works = standing.works && member.replaces.is_none_or(|former| replaced.insert(former));
+            if standing.works || !any_works {
+                member.excused_until = now;
+            }
+            standing.away = now.saturating_duration_since(member.excused_until.max(member.busy_until));
+        }
+        drop_late(&mut standings);
+        let mut has_dropped = false;
+        for (member, standing) in self.members.iter_mut().zip(&standings) {
+            if member.in_step && !standing.in_step {
+                tracing::warn!(dataset = member.dataset.spec.name, "the dataset commits apart until it catches up");
+                (member.in_step, has_dropped) = (false, true);
+                member.report();
+            }
+        }
+        // The status says so before a read can tell.
+        if has_dropped {
+            Box::pin(status::report(&self.engine)).await;
+        }
+        standings
+    }
+
+    /// Says whether there was anything.
+    async fn commit_what_is_due(&mut self, standings: &[Standing], ended: &[bool]) -> bool {
+        let (started, horizon) = (Instant::now(), horizon(standings));
         let moves_idle = started >= self.next_idle_move;
         if moves_idle {
-            self.next_idle_move = started + IDLE_INTERVAL;
+            self.next_idle_move = started + IDLE_INTERVAL.max(IDLE_INTERVAL_PER_TABLE * self.members.len() as u32);
         }
-        let (mut together, mut alone) = (Vec::new(), Vec::new());
-        for (index, (member, standing)) in self.members.iter_mut().zip(&standings).enumerate() {
-            if member.in_step != standing.in_step {
-                member.in_step = standing.in_step;
-                let what =
-                    if member.in_step { "with the others of its source again" } else { "alone until it catches up" };
-                tracing::info!(dataset = member.dataset.spec.name, "the dataset commits {what}");
-            }
-            let batch = member.batch(if member.in_step { horizon } else { u64::MAX });
-            match batch.filter(|batch| standing.ready && (moves_idle || !batch.is_empty())) {
-                Some(batch) if member.in_step || batch.is_empty() => together.push((index, batch)),
-                Some(batch) => alone.push((index, batch)),
+        let (mut together, mut apart, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, (member, standing)) in self.members.iter().zip(standings).enumerate() {
+            let joins = horizon.joining.contains(&index);
+            let order = if member.in_step || joins { horizon.together } else { horizon.apart };
+            let batch = standing.ready.then(|| member.batch(order, moves_idle || ended[index])).flatten();
+            match batch.or_else(|| joins.then(|| member.unchanged()).flatten()) {
+                Some(batch) if member.in_step || joins => together.push((index, batch)),
+                Some(batch) if standing.works => apart.push((index, batch)),
+                Some(batch) => failed.push((index, batch)),
                 None => {}
             }
         }
-        let has_changes = together.iter().any(|(_, batch)| !batch.is_empty());
-        if has_changes || !alone.is_empty() {
+        if together.iter().chain(&apart).chain(&failed).any(|(_, batch)| !batch.is_empty()) {
             self.next_commit = started + COMMIT_INTERVAL;
         }
-        if !together.is_empty() && self.commit(together).await && has_changes {
-            self.horizon = self.horizon.max(horizon);
+        let has_work = together.len() + apart.len() + failed.len() > 0;
+        self.commit(together, &horizon.joining).await;
+        self.commit(apart, &[]).await;
+        for batch in failed {
+            self.commit(vec![batch], &[]).await;
         }
-        for batch in alone {
-            self.commit(vec![batch]).await;
+        has_work
+    }
+
+    /// Commits the batches of these members in one transaction, after which those that are `joining` are in step.
+    async fn commit(&mut self, batches: Vec<(usize, Batch)>, joining: &[usize]) {
+        if batches.is_empty() {
+            return;
+        }
+        let (started, mut copies) = (Instant::now(), Copies::default());
+        for (index, _) in batches.iter().filter(|(index, _)| self.members[*index].is_hidden) {
+            let list = if joining.contains(index) { &mut copies.shown } else { &mut copies.hidden };
+            list.push(self.members[*index].dataset.table);
+        }
+        let reserved = Box::pin(self.reserve(&batches)).await;
+        let reads = reserved.as_ref().map(|_| Arc::new(Reads::new(Arc::default(), true)));
+        let transaction = StreamTransaction::new(&self.engine.writer().with_reads(reads).with_copies(copies));
+        let Ok(state) = self.engine.inside(transaction.transaction()).state().await else { return };
+        // Another position may come with other columns.
+        if !self.agree(&batches, &state) {
+            return;
+        }
+        let mut faults = self.stage_all(&transaction, &state, &batches).await;
+        let mut positions = Vec::new();
+        if faults.is_empty() {
+            match self.commit_staged(transaction, &batches).await.map_err(as_conflict) {
+                Ok(stored) => positions = stored,
+                // A table was dropped or altered meanwhile, which is no failure of the others.
+                Err(_) if !self.agree(&batches, &self.engine.node().state()) => {}
+                Err(error) => faults.extend(batches.iter().map(|(index, _)| (*index, Fault::Failed(error.clone())))),
+            }
+        }
+        drop(reserved);
+        for (index, fault) in faults {
+            self.members[index].fail(fault).await;
+        }
+        if !positions.is_empty() && started.elapsed() > LONG_COMMIT {
+            self.members.iter_mut().for_each(|member| member.busy_until = Instant::now());
+        }
+        for ((index, batch), position) in batches.into_iter().zip(positions) {
+            let member = &mut self.members[index];
+            if joining.contains(&index) {
+                (member.in_step, member.is_hidden, member.replaces) = (true, false, None);
+            }
+            member.committed(batch, position.token).await;
         }
     }
 
-    /// Commits the batches of these members in one transaction, and says whether that is known to have worked.
-    async fn commit(&mut self, batches: Vec<(usize, Batch)>) -> bool {
-        let started = Instant::now();
-        let reserved = Box::pin(self.reserve(&batches)).await;
-        let reads = reserved.as_ref().map(|_| Arc::new(Reads::new(Arc::default(), true)));
-        let transaction = StreamTransaction::new(&self.engine.writer().with_reads(reads));
-        let faults = self.stage_all(&transaction, &batches).await;
-        if !faults.is_empty() {
-            drop(transaction);
-            for (index, fault) in faults {
-                self.members[index].fail(fault).await;
-            }
-            return false;
-        }
-        let committed = self.commit_staged(transaction, &batches).await.map_err(as_conflict);
-        drop(reserved);
-        let positions = match committed {
-            Ok(positions) => positions,
-            Err(error) => {
-                for (index, _) in batches {
-                    self.members[index].fail(Fault::Failed(error.clone())).await;
-                }
-                return false;
-            }
-        };
-        for ((index, batch), position) in batches.into_iter().zip(positions) {
-            self.members[index].committed(batch, position.token).await;
-        }
-        if started.elapsed() > LONG_COMMIT {
-            self.members.iter_mut().for_each(|member| member.busy_until = Instant::now());
-        }
-        true
+    fn agree(&self, batches: &[(usize, Batch)], state: &ClusterState) -> bool {
+        batches.iter().all(|(index, _)| self.members[*index].agrees_with(state))
     }
 
     /// Has statements wait while a dataset with write-back tries again, since they may have caused its failure.
@@ -177,15 +246,22 @@ impl Group {
         Reserved::take(self.engine.node(), tables, COMMIT_INTERVAL).await
     }
 
-    async fn stage_all(&self, transaction: &StreamTransaction, batches: &[(usize, Batch)]) -> Vec<(usize, Fault)> {
-        // Large batches take turns, so that only one piece of them is in memory.
-        let turn = Mutex::new(());
+    async fn stage_all(
+        &self,
+        transaction: &StreamTransaction,
+        state: &ClusterState,
+        batches: &[(usize, Batch)],
+    ) -> Vec<(usize, Fault)> {
+        // All batches together have one piece in memory.
+        let memory = Semaphore::new(PIECE_BYTES);
         let mut staging = Vec::new();
         for (index, batch) in batches {
-            let (engine, turn, table) = (&self.engine, &turn, self.members[*index].dataset.table);
+            let (engine, memory, table) = (&self.engine, &memory, self.members[*index].dataset.table);
+            let share = batch.merge_bytes().clamp(PIECE_BYTES / STAGED_AT_ONCE, PIECE_BYTES);
             staging.push(async move {
-                let _turn = if batch.is_large() { Some(turn.lock().await) } else { None };
-                stage(engine, transaction, table, batch).await.err().map(|fault| (*index, fault))
+                let _share = memory.acquire_many(share as u32).await;
+                let staged = stage_on(engine, transaction, (state, table), batch).boxed().await;
+                staged.err().map(|fault| (*index, fault.of_changes()))
             });
         }
         join_all(staging).await.into_iter().flatten().collect()

@@ -1,12 +1,13 @@
 //! How far the datasets of a group commit together, so that a source transaction becomes visible in all of them at once.
 //!
-//! A dataset that holds the others up for too long falls out of step. It commits alone until it has caught up.
+//! A dataset that holds the others up for too long falls out of step. It joins them again, as a new copy does, in a commit
+//! that leaves all at one place of the log.
 use std::time::Duration;
 
-/// How long others wait for a dataset that is disconnected or cannot commit. It covers a reconnect.
-const FAILING_PATIENCE: Duration = Duration::from_secs(10);
-/// How long others wait for a dataset that is behind.
-const BEHIND_PATIENCE: Duration = Duration::from_secs(60);
+/// How long others wait for a dataset that needs a new copy or a person.
+const BROKEN_PATIENCE: Duration = Duration::from_secs(10);
+/// How long others wait for a dataset that is behind, or whose failure should pass.
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What is known of one dataset.
 #[derive(Debug, Clone, Default)]
@@ -14,67 +15,114 @@ pub(super) struct Standing {
     pub(super) in_step: bool,
     /// It is connected and may commit now.
     pub(super) ready: bool,
-    /// Its last attempt failed.
-    pub(super) failed: bool,
+    /// It is ready, and its last attempt did not fail.
+    pub(super) works: bool,
+    /// Trying again is unlikely to help.
+    pub(super) is_broken: bool,
+    /// How long it has not worked while others did.
+    pub(super) away: Duration,
     /// A large transaction is arriving, which may have changes for the others too.
     pub(super) receives_large: bool,
+    /// Its rows may have changes up to this order.
+    pub(super) applied: u64,
     /// Up to this order, it has all changes or can commit them now.
     pub(super) reached: u64,
-    /// The order of each transaction that waits, and for how long it has waited.
-    pub(super) waiting: Vec<(u64, Duration)>,
+    /// The order of its last transaction that has waited for longer than [`PATIENCE`], or 0.
+    pub(super) overdue: u64,
+    /// The member of which it is a new copy.
+    pub(super) replaces: Option<usize>,
 }
 
-/// Updates who is in step, and returns the order up to which those commit. `committed` is that of their last commit.
-pub(super) fn horizon(members: &mut [Standing], committed: u64) -> Option<u64> {
-    for member in members.iter_mut() {
-        member.in_step |= member.ready && !member.failed && member.reached >= committed;
-    }
-    let late: Vec<bool> = members.iter().map(|member| holds_up(member, members)).collect();
-    for (member, late) in members.iter_mut().zip(late) {
-        member.in_step &= !late;
-    }
-    members.iter().filter(|member| member.in_step).map(|member| member.reached).min()
+/// What the next commits do.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Horizon {
+    /// The order up to which the members in step commit, together with those that join them.
+    pub(super) together: u64,
+    pub(super) joining: Vec<usize>,
+    /// The order up to which the rest commit. One that ran ahead might never meet the others.
+    pub(super) apart: u64,
 }
 
-fn holds_up(member: &Standing, all: &[Standing]) -> bool {
-    if member.ready && member.receives_large {
-        return false;
+fn overdue(members: &[Standing]) -> u64 {
+    members.iter().filter(|member| member.in_step && member.ready).map(|member| member.overdue).max().unwrap_or(0)
+}
+
+/// Takes those out of step for which the others have waited long enough.
+pub(super) fn drop_late(members: &mut [Standing]) {
+    let overdue = overdue(members);
+    for member in members {
+        let is_away = member.away > if member.is_broken { BROKEN_PATIENCE } else { PATIENCE };
+        let is_behind = member.reached < overdue && !(member.ready && member.receives_large);
+        member.in_step &= !is_away && !is_behind;
     }
-    let patience = if member.ready { BEHIND_PATIENCE } else { FAILING_PATIENCE };
-    all.iter().filter(|other| other.in_step && other.ready).any(|other| {
-        let beyond = other.waiting.partition_point(|(order, _)| *order <= member.reached);
-        other.waiting.get(beyond).is_some_and(|(_, waited)| *waited > patience)
-    })
+}
+
+pub(super) fn horizon(members: &[Standing]) -> Horizon {
+    let overdue = overdue(members);
+    let may_join = |member: &Standing| !member.in_step && member.works && member.reached >= overdue;
+    let mut joining: Vec<usize> = (0..members.len()).filter(|i| may_join(&members[*i])).collect();
+    loop {
+        let mut stays: Vec<bool> = members.iter().map(|member| member.in_step).collect();
+        joining.iter().filter_map(|i| members[*i].replaces).for_each(|replaced| stays[replaced] = false);
+        let staying = || members.iter().zip(&stays).filter(|(_, stays)| **stays).map(|(member, _)| member);
+        let applied = staying().map(|member| member.applied).max().unwrap_or(0);
+        let candidates = joining.len();
+        joining.retain(|i| members[*i].reached >= applied.max(members[*i].applied));
+        let all = staying().chain(joining.iter().map(|i| &members[*i]));
+        let together = all.map(|member| member.reached).min().unwrap_or(u64::MAX);
+        joining.retain(|i| applied.max(members[*i].applied) <= together);
+        if joining.len() == candidates {
+            return Horizon { together, joining, apart: together.max(applied) };
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn at(reached: u64) -> Standing {
-        Standing { in_step: true, ready: true, reached, ..Standing::default() }
+    fn at(applied: u64, reached: u64) -> Standing {
+        Standing { in_step: true, ready: true, works: true, applied, reached, ..Standing::default() }
+    }
+
+    fn away(seconds: u64, is_broken: bool) -> Standing {
+        Standing { ready: false, works: false, is_broken, away: Duration::from_secs(seconds), ..at(10, 10) }
     }
 
     #[test]
     fn others_wait_for_a_dataset_only_so_long() {
-        let failing = Standing { ready: false, ..at(10) };
-        let large = Standing { receives_large: true, ..at(10) };
-        for (slow, seconds, expected) in
-            [(&at(10), 59, 10), (&at(10), 61, 30), (&failing, 9, 10), (&failing, 11, 30), (&large, 600, 10)]
-        {
-            let waiting = vec![(5, Duration::from_secs(1000)), (20, Duration::from_secs(seconds))];
-            let mut members = [slow.clone(), Standing { waiting, ..at(30) }];
-            assert_eq!(horizon(&mut members, 0), Some(expected), "{slow:?} after {seconds} s");
+        for (slow, overdue, expected) in [
+            (at(10, 10), 5, 10),
+            (at(10, 10), 20, 30),
+            (Standing { receives_large: true, ..at(10, 10) }, 20, 10),
+            (away(9, true), 0, 10),
+            (away(11, true), 0, 30),
+            (away(59, false), 0, 10),
+            (away(61, false), 0, 30),
+        ] {
+            let mut members = [slow.clone(), Standing { overdue, ..at(15, 30) }];
+            drop_late(&mut members);
+            assert_eq!(horizon(&members).together, expected, "{slow:?}");
             assert_eq!((members[0].in_step, members[1].in_step), (expected == 10, true));
         }
     }
 
     #[test]
-    fn a_dataset_is_back_in_step_once_it_works_and_has_caught_up() {
-        for (reached, failed, expected) in [(19, false, 30), (20, true, 30), (20, false, 20)] {
-            let mut members = [Standing { in_step: false, failed, ..at(reached) }, at(30)];
-            assert_eq!(horizon(&mut members, 20), Some(expected));
+    fn a_dataset_joins_neither_behind_nor_ahead_of_the_others() {
+        for (applied, reached, together, joins) in
+            [(5, 19, 30, false), (5, 20, 20, true), (31, 40, 30, false), (30, 40, 30, true), (26, 25, 30, false)]
+        {
+            let found = horizon(&[Standing { in_step: false, ..at(applied, reached) }, at(20, 30)]);
+            assert_eq!((found.together, found.joining == [0]), (together, joins), "{applied} to {reached}");
         }
-        assert_eq!(horizon(&mut [Standing { in_step: false, ..at(1) }], 20), None);
+    }
+
+    #[test]
+    fn copies_replace_all_halted_tables_at_once() {
+        let copy = |of| Standing { in_step: false, replaces: Some(of), ..at(25, 28) };
+        let mut members = vec![away(1, true), away(1, true), at(10, 30), copy(0)];
+        assert_eq!(horizon(&members), Horizon { together: 10, joining: vec![], apart: 10 });
+        members.push(copy(1));
+        assert_eq!(horizon(&members), Horizon { together: 28, joining: vec![3, 4], apart: 28 });
     }
 }

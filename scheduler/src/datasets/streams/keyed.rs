@@ -57,6 +57,25 @@ impl Keys {
         typed(&self.schema, &self.converter.convert_rows(keys.iter().map(|key| parser.parse(key))).map_err(failed)?)
     }
 
+    /// The stored keys among these, and perhaps others.
+    pub(super) async fn stored(
+        &self,
+        attempt: &Attempt,
+        table: &Arc<Table>,
+        keys: &[&[u8]],
+    ) -> PlanResult<Vec<Vec<u8>>> {
+        let mut found = Vec::new();
+        for keys in keys.chunks(LOOKUP_KEYS) {
+            let plan = stored_rows(table, &self.columns, key_filter(&self.decode(keys)?)?)?;
+            let mut rows = attempt.stream(plan).boxed().await?;
+            while let Some(batch) = rows.try_next().await? {
+                found
+                    .extend(self.encode(&batch.columns()[..self.columns.len()])?.iter().map(|key| key.data().to_vec()));
+            }
+        }
+        Ok(found)
+    }
+
     /// The stored rows that have one of these keys: the table's columns, and then the row IDs.
     pub(crate) async fn look_up(
         &self,

@@ -1,9 +1,11 @@
-//! One dataset of a group: its connection to the source, its failures and its progress.
+//! One table of a group: its connection to the source, its failures and its progress.
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     clock::now_ms,
     error::{Error, Result},
+    ids::TableId,
+    spec::Writes,
 };
 use ancho_control::{
     raft::submit::propose,
@@ -12,19 +14,18 @@ use ancho_control::{
 use ancho_sources::changes::Position;
 use backon::ExponentialBackoff;
 use parking_lot::Mutex;
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     Fault, Streamed,
     backlog::{Backlog, Batch, order_of},
-    checkpoint::{Checkpoint, Halt, gap_error},
-    horizon::Standing,
+    checkpoint::{Checkpoint, Halt},
+    horizon::{PATIENCE, Standing},
+    limits::Limits,
+    log::Log,
     metrics, pauses,
-    reader::Reader,
+    reader::{Reader, Readers},
 };
 use crate::{context::StatementContext, datasets, write::progress::Progress};
 
@@ -34,72 +35,131 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const RECOVERY: Duration = Duration::from_secs(1);
 /// A transient error is shown once it has come up so many times in a row.
 const QUIET_FAILURES: u32 = 3;
+/// A new copy whose stream fails so many times in a row is given up. That takes about half a minute.
+const COPY_FAILURES: u32 = 12;
+/// How long the last transactions of a stream that has ended wait for the other members.
+const DRAIN: Duration = Duration::from_secs(1);
 
 /// See the module.
 pub(super) struct Member {
     engine: Arc<StatementContext>,
     pub(super) dataset: Arc<Streamed>,
+    pub(super) log: Arc<Log>,
     pub(super) in_step: bool,
+    /// It is a copy that queries do not see yet.
+    pub(super) is_hidden: bool,
+    pub(super) replaces: Option<TableId>,
+    /// The text of the stored position, which the backlog continues.
+    stored: Option<String>,
+    /// The same, unless it is halted.
+    checkpoint: Option<Checkpoint>,
+    has_rows: bool,
+    applied: u64,
     connection: Option<Connection>,
+    /// What the last stream said of its columns when it ended.
+    changed: Option<String>,
     progress: Progress,
+    /// When the stream last came further.
+    moved_ms: u64,
+    limits: Limits,
     failures: u32,
+    last_fault: Option<Fault>,
     backoff: ExponentialBackoff,
     retry_at: Instant,
     /// The status may show an error, also one from an earlier scheduler.
     shows_error: bool,
+    /// Until then it worked, or no other member did.
+    pub(super) excused_until: Instant,
     /// Until then its transactions did not wait for other datasets.
     pub(super) busy_until: Instant,
 }
 
 struct Connection {
-    /// The stored position that the backlog continues.
-    stored: String,
     backlog: Arc<Mutex<Backlog>>,
     committed: watch::Sender<Position>,
     reader: AbortOnDropHandle<Fault>,
-    /// When the stream was first seen open.
+    /// When the stream was first seen open, and ended.
     open_since: Option<Instant>,
+    ended_since: Option<Instant>,
 }
 
 impl Member {
-    /// A dataset that joins a group which has committed up to `horizon`.
-    pub(super) fn new(engine: Arc<StatementContext>, dataset: Arc<Streamed>, horizon: u64) -> Self {
-        let stored = Checkpoint::of(&engine.node().state(), dataset.table);
-        let order = stored.and_then(|stored| stored.order).unwrap_or(0);
-        // The lag goes on from what an earlier scheduler recorded.
-        let behind_since_ms =
-            engine.node().state().refresh_state(&dataset.spec.name).and_then(|known| known.behind_since_ms);
+    pub(super) fn new(
+        engine: Arc<StatementContext>,
+        dataset: Arc<Streamed>,
+        log: Arc<Log>,
+        (state, table): (&ClusterState, &Table),
+    ) -> Self {
+        let status = state.stream_status(table.id);
+        // The lag goes on from what an earlier scheduler reported.
+        let reported = status.and_then(|status| state.streams_reported_ms(status.scheduler));
+        let behind_since_ms = state.stream_behind_since_ms(table, now_ms()).or(reported);
         let now = Instant::now();
-        Self {
-            engine,
-            dataset,
-            in_step: order >= horizon,
+        let mut member = Self {
+            in_step: table.load.is_none() && table.version > 0 && status.is_none_or(|status| !status.commits_apart),
+            is_hidden: table.load.is_some(),
+            replaces: None,
+            stored: None,
+            checkpoint: None,
+            has_rows: false,
+            applied: 0,
             connection: None,
-            progress: Progress { order, behind_since_ms },
+            changed: None,
+            progress: Progress { behind_since_ms, log: log.name.as_deref().map(Arc::from), ..Progress::default() },
+            moved_ms: now_ms(),
+            limits: Limits::of(&dataset.spec),
             failures: 0,
+            last_fault: None,
             backoff: pauses(FIRST_PAUSE, LONGEST_PAUSE),
             retry_at: now,
             shows_error: true,
+            excused_until: now,
             busy_until: now,
-        }
+            engine,
+            dataset,
+            log,
+        };
+        member.adopt(state, table);
+        member
     }
 
-    /// Whether its backlog continues the position that this state has.
+    /// Whether its backlog continues what this state has.
     pub(super) fn agrees_with(&self, state: &ClusterState) -> bool {
-        self.connection.as_ref().is_none_or(|c| state.position(self.dataset.table) == Some(c.stored.as_str()))
+        state.tables.get(&self.dataset.table).is_some_and(|table| {
+            (table.load.is_some(), has_rows(table)) == (self.is_hidden, self.has_rows)
+                && state.position(table.id) == self.stored.as_deref()
+        })
+    }
+
+    /// Starts over from a state that others have made, or a commit with an unknown outcome.
+    fn adopt(&mut self, state: &ClusterState, table: &Table) {
+        self.in_step |= self.is_hidden && table.load.is_none();
+        (self.is_hidden, self.replaces) = (table.load.is_some(), table.load.and_then(|load| load.replaces));
+        (self.connection, self.changed, self.has_rows) = (None, None, has_rows(table));
+        self.stored = state.position(table.id).map(str::to_owned);
+        let stored = Checkpoint::stored(state, table.id);
+        if let Some(position) = stored.as_ref().map(Checkpoint::position) {
+            self.progress.order = self.progress.order.max(order_of(&position));
+            self.applied = order_of(&position).max(self.dataset.source.settles_at(&position).unwrap_or(0));
+        }
+        self.checkpoint = stored.filter(|stored| stored.halt.is_none());
     }
 
     /// Connects if that is due, and finds out whether the table takes writes.
-    pub(super) async fn prepare(&mut self, state: &ClusterState, news: &Arc<Notify>) {
-        // Another scheduler has committed, or a commit with an unknown outcome went through.
+    pub(super) async fn prepare(&mut self, state: &ClusterState, readers: &Arc<Readers>) {
+        let Some(table) = state.tables.get(&self.dataset.table) else { return };
         if !self.agrees_with(state) {
-            self.connection = None;
+            self.adopt(state, table);
+        }
+        let is_late = |former| state.table(&table.name).is_some_and(|holder| holder.id != former);
+        if self.checkpoint.is_some() && self.replaces.is_some_and(is_late) {
+            self.fail(Fault::Halted(Halt::Outdated("another copy came first".to_owned()))).await;
         }
         if Instant::now() < self.retry_at {
             return;
         }
         let Some(connection) = &mut self.connection else {
-            self.connection = self.connect(state, news);
+            self.connection = self.connect(table, readers);
             return;
         };
         let (is_open, is_idle) = {
@@ -109,10 +169,7 @@ impl Member {
         let is_stable = is_open && connection.open_since.get_or_insert_with(Instant::now).elapsed() >= RECOVERY;
         if is_idle && is_stable {
             self.recover().await;
-        } else if !is_idle
-            && let Some(table) = state.tables.get(&self.dataset.table)
-            && let Err(error) = self.check_owners(state, table)
-        {
+        } else if !is_idle && let Err(error) = self.check_owners(state, table) {
             self.fail(Fault::Failed(error)).await;
         }
     }
@@ -120,28 +177,25 @@ impl Member {
     fn check_owners(&self, state: &ClusterState, table: &Table) -> Result<()> {
         let writer = self.engine.writer();
         writer.check_owners(state, table)?;
-        state
-            .outbox(table.id)
-            .filter(|outbox| outbox.rows() > 0)
-            .map_or(Ok(()), |outbox| writer.check_owners(state, outbox))
+        let outbox = (self.dataset.spec.writes() == Writes::Back).then(|| state.outbox(table.id)).flatten();
+        outbox.filter(|outbox| outbox.rows() > 0).map_or(Ok(()), |outbox| writer.check_owners(state, outbox))
     }
 
-    fn connect(&self, state: &ClusterState, news: &Arc<Notify>) -> Option<Connection> {
-        let id = self.dataset.table;
-        let checkpoint = Checkpoint::of(state, id).filter(|checkpoint| checkpoint.halt.is_none())?;
-        let stored = state.position(id)?.to_owned();
-        let (committed, receiver) = watch::channel(checkpoint.position());
-        let backlog = Arc::new(Mutex::new(Backlog::default()));
+    fn connect(&mut self, table: &Arc<Table>, readers: &Arc<Readers>) -> Option<Connection> {
+        let (committed, receiver) = watch::channel(self.checkpoint.as_ref().filter(|_| self.has_rows)?.position());
+        let backlog = Arc::new(Mutex::new(Backlog::within(&readers.budget)));
         let reader = Reader {
             engine: Arc::clone(&self.engine),
             dataset: Arc::clone(&self.dataset),
-            table: Arc::clone(state.tables.get(&id)?),
+            table: Arc::clone(table),
+            log: self.log.shared.clone(),
+            changed: self.changed.take(),
             backlog: Arc::clone(&backlog),
             committed: receiver,
-            news: Arc::clone(news),
+            group: Arc::clone(readers),
         };
         let reader = AbortOnDropHandle::new(tokio::spawn(reader.run()));
-        Some(Connection { stored, backlog, committed, reader, open_since: None })
+        Some(Connection { backlog, committed, reader, open_since: None, ended_since: None })
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -150,58 +204,77 @@ impl Member {
 
     /// Takes the fault of a reader that [has ended](Self::has_ended). What is left of its backlog will be read again.
     pub(super) async fn disconnect(&mut self) {
-        let Some(connection) = &mut self.connection else { return };
-        let ended = (&mut connection.reader).await;
-        self.fail(ended.unwrap_or_else(|e| Error::internal(format!("the reader of changes ended: {e}")).into())).await;
-        self.connection = None;
+        let is_drained = |connection: &mut Connection| {
+            let waited = connection.ended_since.get_or_insert_with(Instant::now).elapsed();
+            waited >= DRAIN || connection.backlog.lock().waiting().is_empty()
+        };
+        let Some(connection) = self.connection.take_if(is_drained) else { return };
+        match connection.reader.await {
+            Ok(Fault::Changed(cause)) => self.changed = cause,
+            Ok(fault) => self.fail(fault).await,
+            Err(error) => self.fail(Error::internal(format!("the reader of changes ended: {error}")).into()).await,
+        }
     }
 
     pub(super) fn is_urgent(&self) -> bool {
-        self.connection.as_ref().is_some_and(|connection| connection.backlog.lock().is_urgent())
+        self.failures == 0 && self.connection.as_ref().is_some_and(|connection| connection.backlog.lock().is_urgent())
     }
 
     pub(super) fn standing(&self, now: Instant) -> Standing {
-        let (in_step, failed) = (self.in_step, self.failures > 0);
-        let away = Standing { in_step, failed, reached: self.progress.order, ..Standing::default() };
+        let lasts = matches!(&self.last_fault, Some(Fault::Failed(e) | Fault::Poisoned(e)) if !e.kind.retryable());
+        let away = Standing {
+            in_step: self.in_step,
+            is_broken: self.checkpoint.is_none() || (lasts && self.failures > 0),
+            applied: self.applied,
+            reached: self.progress.order,
+            ..Standing::default()
+        };
         let Some(connection) = &self.connection else { return away };
         let backlog = connection.backlog.lock();
         let Some(received) = backlog.reached() else { return away };
-        let ready = now >= self.retry_at;
-        let blocked = backlog.waiting().front().filter(|_| !ready);
-        let waited = |arrived: Instant| now.saturating_duration_since(arrived.max(self.busy_until).max(self.retry_at));
+        let (ready, waiting) = (now >= self.retry_at, backlog.waiting());
+        let since = self.busy_until.max(self.retry_at);
+        let overdue = waiting.partition_point(|t| now.saturating_duration_since(t.arrived.max(since)) > PATIENCE);
         Standing {
             ready,
+            works: ready && self.failures == 0,
             receives_large: backlog.receives_large,
-            reached: blocked.map_or(received, |first| first.order().saturating_sub(1)),
-            waiting: backlog.waiting().iter().map(|t| (t.order(), waited(t.arrived))).collect(),
+            reached: waiting.front().filter(|_| !ready).map_or(received, |first| first.order().saturating_sub(1)),
+            overdue: overdue.checked_sub(1).map_or(0, |last| waiting[last].order()),
             ..away
         }
     }
 
-    /// What it can commit up to an order; `None` if that would change neither rows nor position.
-    pub(super) fn batch(&self, horizon: u64) -> Option<Batch> {
+    /// What it can commit up to an order. Without changes, that is a batch only if `moves` asks for its new position.
+    pub(super) fn batch(&self, horizon: u64, moves: bool) -> Option<Batch> {
         let connection = self.connection.as_ref()?;
         let batch = connection.backlog.lock().up_to(horizon)?;
-        let moves = batch.position != *connection.committed.borrow();
+        let moves = moves && batch.position != *connection.committed.borrow();
         (moves || !batch.is_empty()).then_some(batch)
+    }
+
+    /// A batch that only checks the stored position.
+    pub(super) fn unchanged(&self) -> Option<Batch> {
+        Some(Batch::at(self.checkpoint.as_ref()?.position()))
     }
 
     /// The position that commits with a batch.
     pub(super) fn position_after(&self, batch: &Batch) -> Result<PositionUpdate> {
-        let connection = self.connection.as_ref().ok_or_else(|| Error::internal("a batch has lost its stream"))?;
         let mut checkpoint = Checkpoint::at(&batch.position);
         checkpoint.lag_ms = batch.oldest_ms().map_or(0, |oldest| now_ms().saturating_sub(oldest));
-        checkpoint.replacing(self.dataset.table, Some(connection.stored.clone()))
+        checkpoint.replacing(self.dataset.table, self.stored.clone())
     }
 
     /// Goes on after a batch is durable and `stored` is its position.
     pub(super) async fn committed(&mut self, batch: Batch, stored: String) {
         let Some(connection) = &mut self.connection else { return };
-        connection.stored = stored;
+        (self.stored, self.checkpoint) = (Some(stored), Some(Checkpoint::at(&batch.position)));
         connection.backlog.lock().remove(&batch);
         connection.committed.send_replace(batch.position.clone());
         self.progress.order = self.progress.order.max(order_of(&batch.position));
-        if !batch.is_empty() {
+        if let Some(newest) = batch.newest() {
+            self.applied = self.applied.max(newest.order());
+            (self.progress.behind_since_ms, self.moved_ms, self.last_fault) = (Some(newest.time_ms), now_ms(), None);
             metrics::applied(&self.dataset.spec.name, batch.rows());
             self.recover().await;
         }
@@ -214,12 +287,43 @@ impl Member {
             let oldest = backlog.waiting().front().map(|transaction| transaction.time_ms);
             Some((backlog.reached()?, oldest, backlog.receives_large))
         });
-        match seen {
-            Some((_, Some(oldest), _)) => self.progress.behind_since_ms = Some(oldest),
-            Some((order, None, false)) => self.progress = Progress { order, behind_since_ms: None },
-            _ => self.progress.behind_since_ms = self.progress.behind_since_ms.or_else(|| Some(now_ms())),
+        let (now, known, samples) = (now_ms(), self.progress.behind_since_ms, self.log.samples.lock());
+        if let Some((order, None, _)) = seen
+            && order > self.progress.order
+        {
+            (self.progress.order, self.moved_ms) = (order, now);
         }
-        self.engine.writer().streams().set(self.dataset.table, self.progress);
+        self.progress.behind_since_ms = match seen {
+            Some((_, Some(oldest), _)) => Some(oldest),
+            Some((_, None, false)) if self.failures == 0 => {
+                samples.behind_since((self.progress.order, self.moved_ms), known, now)
+            }
+            _ => known.or(Some(now)),
+        };
+        (self.progress.measured_ms, self.progress.log_bytes) = (now, samples.held_bytes);
+        self.progress.commits_apart = !self.in_step && self.has_rows;
+        self.progress.is_overdue = self.has_rows && self.progress.lag(now) > self.limits.max_lag;
+        if !self.is_hidden {
+            self.engine.writer().streams().set(self.dataset.table, self.progress.clone());
+        }
+    }
+
+    /// Gives up the position if the stream stays beyond a limit, unless it only waits for another member.
+    pub(super) async fn check_limits(&mut self, waits: bool) {
+        let (end, held) = {
+            let samples = self.log.samples.lock();
+            (samples.end(now_ms()), samples.held_bytes.unwrap_or(0))
+        };
+        let (mut lag, mut bytes) = (Duration::ZERO, 0);
+        if let Some(end) = end.filter(|_| !waits && self.checkpoint.is_some()) {
+            bytes = held.min(end.saturating_sub(self.progress.order));
+            if self.progress.is_overdue && !self.is_hidden && self.dataset.heals() {
+                lag = self.progress.lag(now_ms());
+            }
+        }
+        if let Some(cause) = self.limits.check(lag, bytes, Instant::now()) {
+            self.fail(Fault::Halted(Halt::Gap(cause))).await;
+        }
     }
 
     /// How often it has failed in a row.
@@ -229,36 +333,39 @@ impl Member {
 
     pub(super) async fn fail(&mut self, fault: Fault) {
         self.failures = self.failures.saturating_add(1);
+        let was_poisoned = matches!(self.last_fault.replace(fault.clone()), Some(Fault::Poisoned(_)));
         let name = &self.dataset.spec.name;
         metrics::failed(name);
         let shown = match fault {
+            Fault::Halted(halt) => self.halt(halt).await,
+            // The log keeps the value even after the source has corrected it.
+            Fault::Poisoned(error) if was_poisoned && self.dataset.heals() => self.halt(Halt::Gap(error.message)).await,
+            fault if self.is_hidden && self.failures >= COPY_FAILURES => {
+                self.halt(Halt::Gap(fault.into_error().message)).await
+            }
             Fault::Failed(error) if error.kind.retryable() && self.failures < QUIET_FAILURES => {
                 tracing::debug!(dataset = name, %error, "a change stream is tried again");
                 None
             }
             // A conflict that keeps coming back is a cause too, and `note` ignores that kind.
-            Fault::Failed(error) => Some(Error::unavailable(error.message)),
-            Fault::Halted(halt) => self.halt(halt).await,
+            fault => Some(Error::unavailable(fault.into_error().message)),
         };
         if let Some(error) = shown {
-            tracing::warn!(
-                dataset = name,
-                error = error.message,
-                "changes are not applied; the stored rows are served"
-            );
-            datasets::note(self.engine.node(), name, Some(&error)).await;
-            self.shows_error = true;
+            tracing::warn!(dataset = name, error = error.message, "changes are not applied");
+            if !self.is_hidden {
+                datasets::note(self.engine.node(), name, Some(&error)).await;
+                self.shows_error = true;
+            }
         }
         self.retry_at = Instant::now() + self.backoff.next().unwrap_or(LONGEST_PAUSE);
     }
 
     /// Records that the stream has ended, and returns what to show. If that fails, the stream meets the same end again.
     async fn halt(&self, halt: Halt) -> Option<Error> {
-        let connection = self.connection.as_ref()?;
-        let checkpoint = Checkpoint::at(&connection.committed.borrow()).halted(halt);
-        let update = checkpoint.replacing(self.dataset.table, Some(connection.stored.clone())).ok()?;
+        let checkpoint = self.checkpoint.clone()?.halted(halt);
+        let update = checkpoint.replacing(self.dataset.table, self.stored.clone()).ok()?;
         match (propose(self.engine.node(), Command::SetPositions { positions: vec![update] }).await, checkpoint.halt) {
-            (Ok(_), Some(Halt::Gap(cause))) => Some(gap_error(&self.dataset.spec.name, &cause)),
+            (Ok(_), Some(Halt::Gap(cause))) => Some(self.dataset.gap_error(&cause)),
             (Ok(_), _) => None,
             (Err(error), _) => {
                 tracing::debug!(dataset = self.dataset.spec.name, %error, "the end of a change stream is not recorded");
@@ -268,13 +375,19 @@ impl Member {
     }
 
     async fn recover(&mut self) {
-        (self.failures, self.backoff) = (0, pauses(FIRST_PAUSE, LONGEST_PAUSE));
-        if self.shows_error {
+        if self.failures > 0 {
+            (self.failures, self.backoff) = (0, pauses(FIRST_PAUSE, LONGEST_PAUSE));
+        }
+        if self.shows_error && !self.is_hidden {
             let name = &self.dataset.spec.name;
             datasets::note(self.engine.node(), name, None).await;
             self.shows_error = self.engine.node().state().troubles.contains_key(name);
         }
     }
+}
+
+fn has_rows(table: &Table) -> bool {
+    table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some())
 }
 
 impl Drop for Member {

@@ -15,8 +15,11 @@
 //! * `definitions` – the streamed datasets; `assignment` – their schedulers; `following` – what each scheduler runs
 //! * `checkpoint` – what the cluster state holds of a stream
 //! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
+//! * `log` – what its tables share; `status` – their lag; `limits` – when they give up
+//! * `evolution` – changes of columns without a new copy
 //! * `reader`, `backlog`, `spill` – transactions that are received and not yet committed
-//! * `merge` – one change per key; `stage` – from there to the executors
+//! * `merge` – one change per key; `keyless` – the same without one; `stage` – from there to the executors
+//! * `pushed` – changes that a client sends
 //! * `through` – writes that commit in the source
 //! * `pending`, `delivery`, `echoes` – write-back: the outbox, its way to the source, and what the stream brings back
 //! * `keyed` – stored rows by their keys
@@ -29,18 +32,24 @@ mod copy;
 mod definitions;
 mod delivery;
 mod echoes;
+mod evolution;
 pub(crate) mod following;
 mod group;
 mod horizon;
 pub(crate) mod keyed;
+mod keyless;
+mod limits;
+mod log;
 mod member;
 mod merge;
 pub(crate) mod metrics;
 mod pending;
+pub(crate) mod pushed;
 mod reader;
 mod replay;
 mod spill;
 pub(crate) mod stage;
+pub(crate) mod status;
 mod subscription;
 mod supervisor;
 pub(crate) mod through;
@@ -48,13 +57,12 @@ pub(crate) mod through;
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
-    clock::now_ms,
     compute::Compute,
     duty::catch_panic,
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
     source::remote::Remote,
-    spec::DatasetSpec,
+    spec::{DatasetSpec, Writes},
 };
 use ancho_control::state::ClusterState;
 use ancho_sources::changes::ChangeSource;
@@ -65,11 +73,11 @@ use tokio_util::task::AbortOnDropHandle;
 use self::checkpoint::{Checkpoint, Halt};
 pub(crate) use self::{
     applying::apply,
+    subscription::triggers_notice,
     supervisor::{DUTY, run},
 };
-use crate::context::StatementContext;
 
-/// Without a change of the state, lags are measured and ended tasks replaced this often.
+/// Without a change of the state, ended tasks are replaced this often.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -80,11 +88,30 @@ struct Streamed {
     source: Arc<dyn ChangeSource>,
 }
 
+impl Streamed {
+    /// Whether a new copy loses nothing, so that a gap needs no person. A replayed log may lack rows.
+    fn heals(&self) -> bool {
+        !self.source.replays() && self.spec.writes() != Writes::Local
+    }
+
+    /// What its status says after a [`Halt::Gap`].
+    fn gap_error(&self, cause: &str) -> Error {
+        match self.heals() {
+            true => Error::corrupt(format!("the change stream has stopped: {cause}; the table is being copied again")),
+            false => checkpoint::gap_error(&self.spec.name, cause),
+        }
+    }
+}
+
 /// Why a stream cannot go on.
 #[derive(Debug, Clone)]
 enum Fault {
     /// It is tried again from its stored position.
     Failed(Error),
+    /// A change cannot be stored.
+    Poisoned(Error),
+    /// The source's columns have changed in this way, or with `None` the table's have.
+    Changed(Option<String>),
     /// Only a new initial copy helps.
     Halted(Halt),
 }
@@ -95,14 +122,30 @@ impl From<Error> for Fault {
     }
 }
 
-/// The age of the oldest change that is not visible yet. Only its scheduler knows that; the others give the lag of the
-/// last commit. `None` for a table that follows no stream.
-pub(crate) fn lag(engine: &StatementContext, table: TableId) -> Option<Duration> {
-    let millis = match engine.writer().streams().get(table) {
-        Some(progress) => progress.behind_since_ms.map_or(0, |since| now_ms().saturating_sub(since)),
-        None => Checkpoint::of(&engine.node().state(), table).filter(|stored| stored.halt.is_none())?.lag_ms,
-    };
-    Some(Duration::from_millis(millis))
+impl Fault {
+    /// The same, having come up while changes were read or staged.
+    fn of_changes(self) -> Self {
+        match self {
+            Self::Failed(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::OutOfRange) => {
+                Self::Poisoned(error)
+            }
+            other => other,
+        }
+    }
+
+    fn into_error(self) -> Error {
+        match self {
+            Self::Failed(error) | Self::Poisoned(error) => error,
+            Self::Changed(_) => Error::conflict("the columns have changed"),
+            Self::Halted(Halt::Gap(cause) | Halt::Outdated(cause)) => Error::invalid(cause),
+        }
+    }
+}
+
+/// What the connector has to say about the stored rows of a streamed table.
+pub(crate) fn warning(state: &ClusterState, spec: &DatasetSpec, table: TableId) -> Option<String> {
+    let source = ancho_sources::changes(spec.source.remote().filter(|_| spec.is_streamed())?).ok()?;
+    source.warning(&Checkpoint::of(state, table)?.position())
 }
 
 fn spawn_on(duty: &'static str, threads: &Compute, work: BoxFuture<'static, ()>) -> AbortOnDropHandle<()> {

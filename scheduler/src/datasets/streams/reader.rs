@@ -6,28 +6,50 @@ use ancho_common::{
     error::{Error, ErrorKind},
 };
 use ancho_control::state::Table;
-use ancho_sources::changes::{Event, Position};
+use ancho_sources::changes::{ChangeStream, Event, Position, shared_log::SharedLog};
+use futures::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
     Fault, Streamed,
-    backlog::{Backlog, ChangeSet},
+    backlog::{Backlog, Budget, ChangeSet},
     checkpoint::Halt,
-    columns, subscription,
+    columns,
+    evolution::evolve,
+    subscription,
 };
 use crate::context::StatementContext;
+
+/// The readers of a group that query the source's catalog at once.
+const OPENED_AT_ONCE: usize = 4;
+
+/// What the readers of a group share.
+pub(super) struct Readers {
+    pub(super) budget: Budget,
+    /// Told when there may be something to commit.
+    pub(super) news: Notify,
+    turns: Semaphore,
+}
+
+impl Default for Readers {
+    fn default() -> Self {
+        Self { budget: Budget::default(), news: Notify::new(), turns: Semaphore::new(OPENED_AT_ONCE) }
+    }
+}
 
 /// One connection to a change stream.
 pub(super) struct Reader {
     pub(super) engine: Arc<StatementContext>,
     pub(super) dataset: Arc<Streamed>,
     pub(super) table: Arc<Table>,
+    pub(super) log: SharedLog,
+    /// How the source's columns have changed, if the last stream ended for that.
+    pub(super) changed: Option<String>,
     pub(super) backlog: Arc<Mutex<Backlog>>,
     /// The committed position, from which the stream starts.
     pub(super) committed: watch::Receiver<Position>,
-    /// Told when the stream has come further.
-    pub(super) news: Arc<Notify>,
+    pub(super) group: Arc<Readers>,
 }
 
 impl Reader {
@@ -37,18 +59,39 @@ impl Reader {
         fault
     }
 
-    async fn read(mut self) -> Result<Infallible, Fault> {
-        let followed = {
-            let source = self.dataset.source.describe().await?;
-            let followed = columns::followed(&self.dataset.spec, &self.table, &source.schema());
-            followed.map_err(|cause| Fault::Halted(Halt::Outdated(cause)))?
+    async fn open(&self, start: &Position) -> Result<Box<dyn ChangeStream>, Fault> {
+        let (spec, source) = (&self.dataset.spec, self.dataset.source.as_ref());
+        let turn = self.group.turns.acquire().await;
+        let followed = match self.changed.clone() {
+            Some(cause) => Err(cause),
+            None => match source.describe_at(start, &self.table.schema.0).await {
+                Err(error) if error.kind == ErrorKind::NotFound && self.dataset.heals() => Err(error.message),
+                described => columns::followed(spec, &self.table, &described?.schema()),
+            },
         };
+        let followed = match followed {
+            Ok(followed) => followed,
+            Err(cause) => {
+                let state = self.engine.node().linearizable().await?;
+                let is_altered = evolve(&self.engine, spec, source, (&state, self.table.id)).boxed().await?;
+                return Err(if is_altered { Fault::Changed(None) } else { Fault::Halted(Halt::Outdated(cause)) });
+            }
+        };
+        drop(turn);
         let subscriber = subscription::name(&self.engine.node().state().cluster_id, self.table.id);
+        let stream = match subscription::shares_logs(self.engine.node()) {
+            true => source.follow_shared(&self.log, &subscriber, start, &followed).await,
+            false => source.follow(&subscriber, start, &followed).await,
+        };
+        stream.map_err(of_source)
+    }
+
+    async fn read(mut self) -> Result<Infallible, Fault> {
         let start = self.committed.borrow_and_update().clone();
-        let mut stream = self.dataset.source.follow(&subscriber, &start, &followed).await.map_err(of_source)?;
+        let mut stream = self.open(&start).await?;
         self.backlog.lock().push(ChangeSet::default(), start, now_ms());
-        self.news.notify_one();
-        let mut open = ChangeSet::default();
+        self.group.news.notify_one();
+        let mut open = ChangeSet::within(&self.group.budget);
         loop {
             // Only a commit makes room, and each commit changes the position.
             let has_room = !self.backlog.lock().is_full();
@@ -57,12 +100,12 @@ impl Reader {
                     changed.map_err(|_| Error::unavailable("the change stream is no longer followed"))?;
                     None
                 }
-                event = stream.next(), if has_room => Some(event.map_err(of_source)?),
+                event = stream.next(), if has_room => Some(event.map_err(of_stream)?),
             };
             match event {
                 None => stream.confirm(&self.committed.borrow_and_update()),
                 Some(Event::Changes(changes)) => {
-                    open.push(changes)?;
+                    open.push(changes).map_err(Fault::Poisoned)?;
                     self.backlog.lock().receives_large = open.is_large();
                 }
                 Some(Event::Truncate) => open.truncate(),
@@ -70,13 +113,18 @@ impl Reader {
                 Some(Event::Kept { entry, changes }) => open.keep(entry, changes),
                 Some(Event::Commit { position, source_time_ms }) => {
                     let time_ms = source_time_ms.and_then(|ms| u64::try_from(ms).ok()).unwrap_or_else(now_ms);
-                    self.backlog.lock().push(std::mem::take(&mut open), position, time_ms);
-                    self.news.notify_one();
+                    let changes = std::mem::replace(&mut open, ChangeSet::within(&self.group.budget));
+                    self.backlog.lock().push(changes, position, time_ms);
+                    self.group.news.notify_one();
                 }
-                Some(Event::SchemaChanged { detail }) => return Err(Fault::Halted(Halt::Outdated(detail))),
+                Some(Event::SchemaChanged { detail }) => return Err(Fault::Changed(Some(detail))),
             }
         }
     }
+}
+
+fn of_stream(error: Error) -> Fault {
+    if error.kind == ErrorKind::Exhausted { Fault::Poisoned(error) } else { of_source(error).of_changes() }
 }
 
 fn of_source(error: Error) -> Fault {

@@ -2,9 +2,10 @@
 use std::{cmp::Ordering, sync::Arc};
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{ErrorKind, Result},
     ids::TableId,
     plan::row_ids,
+    release::ClusterVersion,
     spec::Writes,
 };
 use ancho_control::state::{ClusterState, Table};
@@ -22,10 +23,14 @@ use super::{
     Fault,
     backlog::{Batch, Chunk},
     checkpoint::Halt,
-    echoes,
+    echoes, keyless,
     merge::{self, Merged},
 };
-use crate::{context::StatementContext, datasets::apply::loadable, write::transaction::StreamTransaction};
+use crate::{
+    context::StatementContext,
+    datasets::apply::loadable,
+    write::{outbox::key_columns, transaction::StreamTransaction},
+};
 
 /// Changes that are merged at once. The executors compare the keys of each piece with those of all earlier ones, so small
 /// pieces would be slow.
@@ -35,19 +40,36 @@ pub(crate) const LOOKUP_KEYS: usize = 2048;
 /// One scan is cheaper than looking up more than one in so many rows.
 pub(super) const SCAN_SHARE: u64 = 64;
 
-/// Stages a batch in `transaction`.
+/// Stages a batch in `transaction`, once the table's owners take writes.
 pub(super) async fn stage(
     engine: &StatementContext,
     transaction: &StreamTransaction,
     table: TableId,
     batch: &Batch,
 ) -> Result<(), Fault> {
+    let inside = engine.inside(transaction.transaction());
+    let served = inside.attempts(|state, _| async move {
+        let stored = unless_replaced(engine, &state, table)?;
+        engine.writer().check_owners(&state, &stored)?;
+        Ok(state)
+    });
+    let state = Box::pin(served).await?;
+    stage_on(engine, transaction, (&state, table), batch).await
+}
+
+/// The same, given the transaction's snapshot.
+pub(super) async fn stage_on(
+    engine: &StatementContext,
+    transaction: &StreamTransaction,
+    (state, table): (&ClusterState, TableId),
+    batch: &Batch,
+) -> Result<(), Fault> {
     if batch.is_empty() {
         return Ok(());
     }
-    let inside = engine.inside(transaction.transaction());
+    let (inside, stored) = (engine.inside(transaction.transaction()), unless_replaced(engine, state, table)?);
     // The transaction's snapshot decides, since the dataset may have been applied again meanwhile.
-    if inside.state().await?.tables.get(&table).is_some_and(|table| table.writes() == Writes::Back) {
+    if stored.writes() == Writes::Back {
         return echoes::stage(engine, transaction, table, batch).boxed().await;
     }
     if batch.truncates() {
@@ -57,14 +79,28 @@ pub(super) async fn stage(
         });
         Box::pin(truncated).await?;
     }
-    for piece in batch.pieces(PIECE_BYTES) {
-        let piece = piece.as_slice();
+    let pieces = batch.pieces(PIECE_BYTES);
+    // Owners delete by key only in the first write of a transaction, and keep no order between rows and keys.
+    let deletes_by_key = pieces.len() == 1
+        && !batch.truncates()
+        && !stored.primary_key.is_empty()
+        && !stored.partition_spec.is_numbered()
+        && state.cluster_version() >= ClusterVersion::V3;
+    let is_direct = |piece: &[&Chunk]| piece.iter().all(|c| !c.lacks_values && (deletes_by_key || !c.has_deletes));
+    let runs: Vec<(bool, &[Vec<&Chunk>])> =
+        pieces.chunk_by(|a, b| is_direct(a) && is_direct(b)).map(|run| (is_direct(&run[0]), run)).collect();
+    for (is_direct, run) in runs {
+        if is_direct {
+            stage_direct(transaction, (state, &stored), run).boxed().await?;
+            continue;
+        }
+        let piece = run[0].as_slice();
         let staged = inside.attempts(|state, attempt| async move {
             let table = unless_replaced(engine, &state, table)?;
             stage_piece(transaction, &attempt, (&state, &table), piece).await
         });
-        if let Some(cause) = Box::pin(staged).await? {
-            return Err(Fault::Halted(Halt::Outdated(cause)));
+        if let Some(halt) = Box::pin(staged).await? {
+            return Err(Fault::Halted(halt));
         }
     }
     Ok(())
@@ -80,15 +116,42 @@ pub(super) fn unless_replaced(
     loadable(snapshot, table)
 }
 
+/// Stages pieces that need no stored row as one write, without a query.
+async fn stage_direct(
+    transaction: &StreamTransaction,
+    (state, table): (&ClusterState, &Table),
+    pieces: &[Vec<&Chunk>],
+) -> Result<()> {
+    let mut write = transaction.write(state, table)?;
+    for piece in pieces {
+        if table.primary_key.is_empty() {
+            write.upsert(&load(table, piece)?.rows).await?;
+        } else {
+            let merged = merge_piece(table, piece)?;
+            write.upsert(&merged.upserts()?).await?;
+            write.delete_keys(&merged.lookup_rows()?).await?;
+        }
+    }
+    write.finish().await
+}
+
 /// Stages changes as one write, or says why they do not fit the stored rows.
 async fn stage_piece(
     transaction: &StreamTransaction,
     attempt: &Attempt,
     (state, table): (&ClusterState, &Arc<Table>),
     piece: &[&Chunk],
-) -> PlanResult<Option<String>> {
+) -> PlanResult<Option<Halt>> {
+    if table.primary_key.is_empty() {
+        let mut write = transaction.write(state, table)?;
+        if !keyless::apply(&mut write, attempt, table, &load(table, piece)?).boxed().await? && has_all_rows(table) {
+            return Ok(Some(Halt::Gap("the source deleted a row that is not stored".to_owned())));
+        }
+        write.finish().await?;
+        return Ok(None);
+    }
     let mut merged = match merge_piece(table, piece) {
-        Err(error) if error.kind == ErrorKind::Corrupt => return Ok(Some(error.message)),
+        Err(error) if error.kind == ErrorKind::Corrupt => return Ok(Some(Halt::Outdated(error.message))),
         merged => merged?,
     };
     let mut write = transaction.write(state, table)?;
@@ -108,23 +171,34 @@ async fn stage_piece(
         }
     }
     if merged.lacks_values() {
-        return Ok(Some("an update left out unchanged values of a row that is not stored".to_owned()));
+        return Ok(Some(Halt::Outdated("an update left out unchanged values of a row that is not stored".to_owned())));
     }
     write.finish().await?;
     Ok(None)
 }
 
+/// Whether only the stream deletes rows of a table.
+fn has_all_rows(table: &Table) -> bool {
+    let spec = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok());
+    spec.is_some_and(|spec| spec.refresh().retention_interval.is_none() && spec.writes() != Writes::Local)
+}
+
+fn load(table: &Table, piece: &[&Chunk]) -> Result<Changes> {
+    merge::concat(piece.iter().map(|chunk| chunk.load()).collect::<Result<_>>()?, &table.schema.0)
+}
+
 fn merge_piece(table: &Table, piece: &[&Chunk]) -> Result<Merged> {
-    let schema = &table.schema.0;
-    let index = |name: &String| schema.index_of(name).map_err(|e| Error::internal(e.to_string()));
-    let key: Vec<usize> = table.primary_key.iter().map(index).collect::<Result<_>>()?;
-    let chunks: Vec<Changes> = piece.iter().map(|chunk| chunk.load()).collect::<Result<_>>()?;
-    Merged::new(&merge::concat(chunks, schema)?, &key)
+    Merged::new(&load(table, piece)?, &key_columns(table)?)
 }
 
 /// Some columns of the stored rows, and then their IDs.
 pub(crate) fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
-    let source = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(table))));
+    let mut readable = Arc::clone(table);
+    // A new copy takes changes before queries may read it.
+    if table.load.is_some() && table.version > 0 {
+        Arc::make_mut(&mut readable).load = None;
+    }
+    let source = provider_as_source(Arc::new(AnchoTable::with_row_ids(readable)));
     let mut rows = LogicalPlanBuilder::scan("stored", source, None)?;
     if let Some(filter) = filter {
         rows = rows.filter(filter)?;

@@ -2,21 +2,23 @@
 //!
 //! A subscription is recorded after its table is created and before the source knows of it. So one whose table is gone
 //! can be released, and none is forgotten.
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
     ids::TableId,
-    source::remote::Remote,
-    spec::DatasetSpec,
+    release::ClusterVersion,
+    source::remote::{Remote, RemoteKind, postgres::wants_event_triggers},
+    spec::{CatalogSpec, DatasetSpec, acceleration::DISABLED_MODE},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, Subscription, Table},
+    state::{ClusterState, Command, Subscription, Table, TableName},
 };
-use tokio::time::sleep;
+use ancho_sources::changes::ChangeSource;
+use tokio::{sync::Semaphore, time::sleep};
 
-use super::{Streamed, pauses, remote_of};
+use super::{Streamed, checkpoint::Checkpoint, pauses, remote_of};
 use crate::context::StatementContext;
 
 /// Characters of the cluster's ID in a name. With the longest table ID, a name then has 47.
@@ -30,13 +32,112 @@ pub(super) fn name(cluster_id: &str, table: TableId) -> String {
     format!("ancho_{}_{table}", id[id.len().saturating_sub(CLUSTER_CHARACTERS)..].to_ascii_lowercase())
 }
 
-/// Whether the table of a subscription is gone. A table that is still loading is in the state.
+/// Whether the table of a subscription is gone or no longer followed. A table that is still loading is in the state.
 pub(super) fn is_abandoned(state: &ClusterState, subscriber: &str) -> bool {
-    table_of(subscriber).is_some_and(|table| !state.tables.contains_key(&table))
+    let is_stopped =
+        |table: &Table| table.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == DISABLED_MODE);
+    table_of(subscriber).is_some_and(|id| state.tables.get(&id).is_none_or(|table| is_stopped(table)))
 }
 
 fn table_of(subscriber: &str) -> Option<TableId> {
     subscriber.rsplit_once('_')?.1.parse().ok().map(TableId)
+}
+
+/// Whether the tables of a database share one log. An older release could not read their positions.
+pub(super) fn shares_logs(node: &RaftNode) -> bool {
+    node.state().cluster_version() >= ClusterVersion::V3
+}
+
+/// The subscriptions that share a log.
+pub(super) struct Subscribers {
+    log: String,
+    /// All subscribers, with the sources of those that are of this log.
+    known: BTreeMap<String, Option<Remote>>,
+}
+
+impl Subscribers {
+    pub(super) fn of(log: String) -> Self {
+        Self { log, known: BTreeMap::new() }
+    }
+
+    /// Those that have a table.
+    fn live<'a>(&'a mut self, state: &'a ClusterState) -> Vec<(&'a Table, &'a Remote)> {
+        self.known.retain(|subscriber, _| state.subscriptions().contains_key(subscriber));
+        for (subscriber, subscription) in state.subscriptions() {
+            if !self.known.contains_key(subscriber) {
+                let log = |remote: &Remote| ancho_sources::changes(remote).ok()?.log(subscriber);
+                let remote = source_of(subscription).ok().filter(|remote| log(remote).as_ref() == Some(&self.log));
+                self.known.insert(subscriber.clone(), remote);
+            }
+        }
+        let all = self.known.iter().filter(|(subscriber, _)| !is_abandoned(state, subscriber));
+        all.filter_map(|(name, remote)| Some((state.tables.get(&table_of(name)?)?.as_ref(), remote.as_ref()?)))
+            .collect()
+    }
+
+    /// The order up to which none needs the log.
+    pub(super) fn floor(&mut self, state: &ClusterState) -> Option<u64> {
+        self.live(state).into_iter().filter_map(|(table, _)| needed_from(state, table)).min().filter(|floor| *floor > 0)
+    }
+}
+
+/// From which order on a table needs its log; `None` if it waits for a new copy.
+fn needed_from(state: &ClusterState, table: &Table) -> Option<u64> {
+    match Checkpoint::stored(state, table.id) {
+        Some(stored) => stored.halt.is_none().then_some(stored.order.unwrap_or(0)),
+        None => table.load.and(Some(0)),
+    }
+}
+
+/// The sources of those tables of a log that `counts` selects.
+fn sources(node: &RaftNode, log: Option<&String>, counts: fn(&ClusterState, &Table) -> bool) -> Vec<Remote> {
+    let Some(log) = log else { return Vec::new() };
+    let (state, mut subscribers) = (node.state(), Subscribers::of(log.clone()));
+    let live = subscribers.live(&state).into_iter();
+    live.filter(|(table, _)| counts(&state, table)).map(|(_, remote)| remote.clone()).collect()
+}
+
+/// Frees what the source keeps for a subscriber whose table is gone, and the shared log with the last one.
+pub(super) async fn leave(node: &RaftNode, source: &dyn ChangeSource, subscriber: &str) -> Result<()> {
+    if !shares_logs(node) {
+        return source.unsubscribe(subscriber).await;
+    }
+    // A deposed leader must not decide on its own state.
+    node.linearizable().await?;
+    let log = source.log(subscriber);
+    source.leave(subscriber, &|| sources(node, log.as_ref(), |_, _| true)).await
+}
+
+/// Frees a shared log if all its tables wait for new copies, since no stream then confirms anything.
+pub(super) async fn free_unread(node: &RaftNode, source: &dyn ChangeSource, subscriber: &str) -> Result<()> {
+    let Some(log) = source.log(subscriber).filter(|_| shares_logs(node)) else { return Ok(()) };
+    node.linearizable().await?;
+    let readers = || sources(node, Some(&log), |state, table| needed_from(state, table).is_some());
+    if readers().is_empty() { source.leave(subscriber, &readers).await } else { Ok(()) }
+}
+
+fn source_of(subscription: &Subscription) -> Result<Remote> {
+    serde_json::from_str(&subscription.source).map_err(|e| Error::internal(e.to_string()))
+}
+
+/// What `apply` says if new datasets or catalogs may create event triggers in their source.
+pub(crate) fn triggers_notice(
+    state: &ClusterState,
+    datasets: &[DatasetSpec],
+    catalogs: &[CatalogSpec],
+) -> Option<String> {
+    let creates = |spec: &DatasetSpec| {
+        let remote = spec.source.remote().filter(|remote| spec.is_streamed() && remote.kind == RemoteKind::Postgres);
+        remote.is_some_and(|remote| wants_event_triggers(remote) && !remote.params.contains_key("pg_publication"))
+    };
+    let mut datasets = datasets.iter().filter(|spec| state.table(&TableName::of_dataset(&spec.name)).is_none());
+    let mut catalogs = catalogs.iter().filter(|spec| state.datasets_of_catalog(&spec.name).is_empty());
+    let is_due = datasets.any(creates) || catalogs.any(|spec| spec.template().is_ok_and(|template| creates(&template)));
+    (is_due && state.cluster_version() >= ClusterVersion::V3).then(|| {
+        "if its user may, Ancho creates event triggers in PostgreSQL, so that its publication fails no migration; \
+         `pg_event_triggers: disabled` turns that off"
+            .to_owned()
+    })
 }
 
 /// Records a subscription in the cluster state.
@@ -59,26 +160,34 @@ pub(super) async fn adopt(node: &RaftNode, table: &Table) -> Result<()> {
 }
 
 /// Keeps the subscription of a halted or failing stream from making the source's own writes fail.
-pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String) {
+pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String, whole_log: bool) {
+    let source = &dataset.source;
+    let watch = || if whole_log { source.guard_log(&subscriber) } else { source.guard(&subscriber) };
     let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
-    while let Err(error) = dataset.source.guard(&subscriber).await {
+    while let Err(error) = watch().await {
         tracing::warn!(dataset = dataset.spec.name, subscriber, %error, "cannot check the subscription of a stopped stream");
         sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
     }
 }
 
 /// Releases a subscription, and tries until that works.
-pub(super) async fn release(engine: Arc<StatementContext>, subscriber: String, subscription: Subscription) {
+pub(super) async fn release(
+    engine: Arc<StatementContext>,
+    subscriber: String,
+    subscription: Subscription,
+    turns: Arc<Semaphore>,
+) {
     let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
-    while let Err(error) = try_release(engine.node(), &subscriber, &subscription).await {
+    while let Err(error) = try_release(engine.node(), &subscriber, &subscription, &turns).await {
         tracing::warn!(dataset = subscription.dataset, subscriber, %error, "the source still keeps changes for a dropped table");
         sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
     }
 }
 
-async fn try_release(node: &RaftNode, subscriber: &str, subscription: &Subscription) -> Result<()> {
-    let remote: Remote = serde_json::from_str(&subscription.source).map_err(|e| Error::internal(e.to_string()))?;
-    ancho_sources::changes(&remote)?.unsubscribe(subscriber).await?;
+async fn try_release(node: &RaftNode, subscriber: &str, subscription: &Subscription, turns: &Semaphore) -> Result<()> {
+    let _turn = turns.acquire().await;
+    let source = ancho_sources::changes(&source_of(subscription)?)?;
+    leave(node, source.as_ref(), subscriber).await?;
     propose(node, Command::Unsubscribe { subscriber: subscriber.to_owned() }).await.map(drop)
 }
 

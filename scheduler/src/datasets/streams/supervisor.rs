@@ -1,20 +1,17 @@
 //! Keeps the leader's tasks in line with the cluster state: a delivery for each dataset with write-back, a copy for each
 //! table that needs one, and a release for each subscription without a table.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     compute::Compute,
     duty::Wakeups,
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Result},
     ids::TableId,
     spec::{DatasetSpec, Writes},
 };
 use ancho_control::state::{ClusterState, Dataset};
 use futures::FutureExt;
+use parking_lot::Mutex;
 use tokio::{
     sync::Semaphore,
     time::{Instant, sleep},
@@ -31,10 +28,22 @@ use super::{
 use crate::{context::StatementContext, datasets};
 
 pub(crate) const DUTY: &str = "change_streams";
-/// Copies that the leader runs at once.
-const CONCURRENT_COPIES: usize = 2;
+/// Copies that the leader loads at once, and subscriptions that it releases.
+const CONCURRENT_COPIES: usize = 4;
+const CONCURRENT_RELEASES: usize = 4;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+/// The longest pause while the source or an executor is away.
+const TRANSIENT_PAUSE: Duration = Duration::from_secs(15);
+/// A dataset whose stream ends again within this time is copied after a growing pause.
+const RELAPSE: Duration = Duration::from_secs(900);
+
+/// What bounds the load that copies put on their sources.
+struct Turns {
+    loads: Arc<Semaphore>,
+    /// By dataset: until when it is left alone. After a copy, that is for as long as the copy took.
+    rests: Mutex<BTreeMap<String, Instant>>,
+}
 
 /// The work of one term. Dropping it ends all of that.
 struct Supervisor {
@@ -42,9 +51,12 @@ struct Supervisor {
     compute: Compute,
     known: Definitions,
     copies: BTreeMap<TableId, AbortOnDropHandle<()>>,
-    copy_turns: Arc<Semaphore>,
-    /// For streams that are halted or failing. One that has ended is not needed again.
-    guards: BTreeMap<TableId, AbortOnDropHandle<()>>,
+    copy_turns: Arc<Turns>,
+    /// By dataset: when its stream last had a gap, and the pause before the next copy.
+    gaps: BTreeMap<String, (Instant, Duration)>,
+    release_turns: Arc<Semaphore>,
+    /// For the logs of streams that are halted or failing. One that has ended is not needed again.
+    guards: BTreeMap<String, AbortOnDropHandle<()>>,
     deliveries: Vec<(Arc<Streamed>, AbortOnDropHandle<()>)>,
     releases: BTreeMap<String, AbortOnDropHandle<()>>,
 }
@@ -74,7 +86,9 @@ impl Supervisor {
             compute,
             known: Definitions::default(),
             copies: BTreeMap::new(),
-            copy_turns: Arc::new(Semaphore::new(CONCURRENT_COPIES)),
+            copy_turns: Arc::new(Turns { loads: Arc::new(Semaphore::new(CONCURRENT_COPIES)), rests: Mutex::default() }),
+            gaps: BTreeMap::new(),
+            release_turns: Arc::new(Semaphore::new(CONCURRENT_RELEASES)),
             guards: BTreeMap::new(),
             deliveries: Vec::new(),
             releases: BTreeMap::new(),
@@ -83,43 +97,45 @@ impl Supervisor {
 
     async fn look(&mut self, state: &ClusterState) {
         self.known.read(state);
-        let (mut outdated, mut unexplained) = (BTreeSet::new(), Vec::new());
-        for (_, dataset) in self.known.iter() {
+        let (mut outdated, mut unexplained) = (Vec::new(), Vec::new());
+        let (mut guards, shares_logs) =
+            (std::mem::take(&mut self.guards), subscription::shares_logs(self.engine.node()));
+        for (_, dataset) in self.known.iter().filter(|(_, dataset)| is_shown(state, dataset)) {
             let name = &dataset.spec.name;
             let halt = Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt);
             // A stream that cannot be opened does not watch its table either.
             if matches!(halt, Some(Some(_))) || state.troubles.contains_key(name) {
-                self.guards.entry(dataset.table).or_insert_with(|| {
-                    let subscriber = subscription::name(&state.cluster_id, dataset.table);
-                    AbortOnDropHandle::new(tokio::spawn(subscription::guard(Arc::clone(dataset), subscriber)))
+                let subscriber = subscription::name(&state.cluster_id, dataset.table);
+                let log = dataset.source.log(&subscriber).filter(|_| shares_logs).unwrap_or_else(|| subscriber.clone());
+                self.guards.entry(log).or_insert_with_key(|log| {
+                    let guard = subscription::guard(Arc::clone(dataset), subscriber, shares_logs);
+                    guards.remove(log).unwrap_or_else(|| AbortOnDropHandle::new(tokio::spawn(guard)))
                 });
-            } else {
-                self.guards.remove(&dataset.table);
+            }
+            // An apply clears the error of a dataset that it leaves unchanged.
+            if let Some(Some(Halt::Gap(cause))) = &halt
+                && !state.troubles.contains_key(name)
+            {
+                unexplained.push((name.clone(), dataset.gap_error(cause)));
             }
             match halt {
-                // An apply clears the error of a dataset that it leaves unchanged.
-                Some(Some(Halt::Gap(cause))) if !state.troubles.contains_key(name) => {
-                    unexplained.push((name.clone(), gap_error(name, &cause)));
-                }
-                Some(None | Some(Halt::Gap(_))) => {}
-                Some(Some(Halt::Outdated(_))) | None => {
-                    outdated.insert(dataset.table);
-                }
+                Some(None) => {}
+                Some(Some(Halt::Gap(_))) if !dataset.heals() => {}
+                halt => outdated.push((Arc::clone(dataset), halt.flatten())),
             }
         }
-        self.guards.retain(|table, _| self.known.contains(*table));
-        self.deliver();
-        self.copy_again(state, outdated);
+        self.deliver(state);
+        self.copy_again(outdated);
         self.release(state);
         for (name, error) in unexplained {
             datasets::note(self.engine.node(), &name, Some(&error)).await;
         }
     }
 
-    fn deliver(&mut self) {
+    fn deliver(&mut self, state: &ClusterState) {
         let mut former = std::mem::take(&mut self.deliveries);
         let datasets = self.known.iter().map(|(_, dataset)| dataset);
-        for dataset in datasets.filter(|dataset| dataset.spec.writes() == Writes::Back) {
+        for dataset in datasets.filter(|dataset| dataset.spec.writes() == Writes::Back && is_shown(state, dataset)) {
             let running = former.iter().position(|(known, task)| Arc::ptr_eq(known, dataset) && !task.is_finished());
             self.deliveries.push(running.map(|index| former.swap_remove(index)).unwrap_or_else(|| {
                 let work = delivery::run(Arc::clone(&self.engine), Arc::clone(dataset));
@@ -128,17 +144,26 @@ impl Supervisor {
         }
     }
 
-    fn copy_again(&mut self, state: &ClusterState, outdated: BTreeSet<TableId>) {
+    fn copy_again(&mut self, outdated: Vec<(Arc<Streamed>, Option<Halt>)>) {
         // A copy that has replaced its table still has to publish and sort its rows.
         self.copies.retain(|_, task| !task.is_finished());
-        for table in outdated {
-            self.copies.entry(table).or_insert_with(|| {
-                let cause = match Checkpoint::of(state, table).and_then(|checkpoint| checkpoint.halt) {
-                    Some(Halt::Outdated(cause)) => cause,
-                    _ => "it has no position in the change stream".to_owned(),
+        self.gaps.retain(|_, (at, _)| at.elapsed() < RELAPSE);
+        for (dataset, halt) in outdated {
+            self.copies.entry(dataset.table).or_insert_with(|| {
+                let (cause, pause) = match halt {
+                    Some(Halt::Gap(cause)) => {
+                        let pause = self.gaps.get(&dataset.spec.name).map_or(Duration::ZERO, |(_, pause)| *pause);
+                        let next = (pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
+                        self.gaps.insert(dataset.spec.name.clone(), (Instant::now(), next));
+                        (cause, pause)
+                    }
+                    Some(Halt::Outdated(cause)) => (cause, Duration::ZERO),
+                    None => ("it has no position in the change stream".to_owned(), Duration::ZERO),
                 };
-                let work = keep_copying(Arc::clone(&self.engine), table, cause, Arc::clone(&self.copy_turns));
-                spawn_on(DUTY, &self.compute, work.boxed())
+                let rest = self.copy_turns.rests.lock().remove(&dataset.spec.name);
+                let pause = rest.map_or(pause, |until| pause.max(until.saturating_duration_since(Instant::now())));
+                let (engine, turns) = (Arc::clone(&self.engine), Arc::clone(&self.copy_turns));
+                spawn_on(DUTY, &self.compute, keep_copying(engine, dataset.table, cause, pause, turns).boxed())
             });
         }
     }
@@ -147,11 +172,20 @@ impl Supervisor {
         self.releases.retain(|_, task| !task.is_finished());
         for (subscriber, subscription) in state.subscriptions() {
             if subscription::is_abandoned(state, subscriber) && !self.releases.contains_key(subscriber) {
-                let work = subscription::release(Arc::clone(&self.engine), subscriber.clone(), subscription.clone());
+                let work = subscription::release(
+                    Arc::clone(&self.engine),
+                    subscriber.clone(),
+                    subscription.clone(),
+                    Arc::clone(&self.release_turns),
+                );
                 self.releases.insert(subscriber.clone(), AbortOnDropHandle::new(tokio::spawn(work)));
             }
         }
     }
+}
+
+fn is_shown(state: &ClusterState, dataset: &Streamed) -> bool {
+    state.tables.get(&dataset.table).is_some_and(|table| table.load.is_none())
 }
 
 /// A copy that could lose stored rows is made only when the user asks for it.
@@ -164,14 +198,20 @@ async fn check_history(spec: &DatasetSpec, cause: &str) -> Result<()> {
 }
 
 /// Copies a table until it is replaced or dropped.
-async fn keep_copying(engine: Arc<StatementContext>, id: TableId, cause: String, turns: Arc<Semaphore>) {
-    let (mut backoff, mut pause) = (pauses(FIRST_PAUSE, LONGEST_PAUSE), Duration::ZERO);
+async fn keep_copying(
+    engine: Arc<StatementContext>,
+    id: TableId,
+    cause: String,
+    mut pause: Duration,
+    turns: Arc<Turns>,
+) {
+    let (mut backoff, mut is_repeated) = (pauses(FIRST_PAUSE, LONGEST_PAUSE), false);
     // The definition of the last attempt. A new one is tried at once.
-    let mut tried: Option<Dataset> = None;
+    let mut tried: Option<Dataset> = engine.node().state().tables.get(&id).and_then(|table| table.dataset.clone());
     loop {
         let state = engine.node().state();
         let Some(table) = state.tables.get(&id) else { return };
-        let waits = is_being_copied(&state, id) || (!pause.is_zero() && table.dataset == tried);
+        let waits = (!pause.is_zero() && table.dataset == tried) || is_being_copied(&state, id);
         let Some(spec) = table.dataset.as_ref().filter(|_| !waits).and_then(|dataset| dataset.spec().ok()) else {
             sleep(LOOK_EVERY).await;
             pause = pause.saturating_sub(LOOK_EVERY);
@@ -183,7 +223,7 @@ async fn keep_copying(engine: Arc<StatementContext>, id: TableId, cause: String,
             sleep(FIRST_PAUSE).await;
             continue;
         }
-        let turn = turns.acquire().await;
+        let (turn, started) = (Arc::clone(&turns.loads).acquire_owned().await.ok(), Instant::now());
         let newest = engine.node().state();
         if is_being_copied(&newest, id) || newest.tables.get(&id).is_none_or(|now| now.dataset != table.dataset) {
             continue;
@@ -192,16 +232,32 @@ async fn keep_copying(engine: Arc<StatementContext>, id: TableId, cause: String,
         let has_rows = Checkpoint::of(&newest, id).is_some();
         let checked = if has_rows { check_history(&spec, &cause).await } else { Ok(()) };
         let copied = match checked {
-            Ok(()) => Box::pin(copy(&engine, &spec, Some(table))).await,
+            Ok(()) => Box::pin(copy(&engine, &spec, Some(table), turn)).await,
             Err(error) => Err(error),
         };
-        drop(turn);
         if copied.is_err() && !engine.node().state().tables.contains_key(&id) {
             return;
         }
-        datasets::note(engine.node(), &spec.name, copied.as_ref().err()).await;
-        let Err(error) = copied else { return };
-        (pause, tried) = (backoff.next().unwrap_or(LONGEST_PAUSE), table.dataset.clone());
+        // The status keeps saying why the copy is needed.
+        let shown = copied.clone().map_err(|error| {
+            match has_rows && !matches!(error.kind, ErrorKind::Corrupt | ErrorKind::OutOfRange) {
+                true => Error::new(
+                    error.kind,
+                    format!("{}; the copy is tried again, since the change stream has stopped: {cause}", error.message),
+                ),
+                false => error,
+            }
+        });
+        datasets::note(engine.node(), &spec.name, shown.as_ref().err()).await;
+        let Err(error) = copied else {
+            turns.rests.lock().insert(spec.name.clone(), Instant::now() + started.elapsed().min(LONGEST_PAUSE));
+            return;
+        };
+        let longest = if error.kind.retryable() { TRANSIENT_PAUSE } else { LONGEST_PAUSE };
+        // Copies that keep failing leave the source alone for at least half of the time.
+        let rest = if is_repeated { started.elapsed() } else { Duration::ZERO };
+        pause = backoff.next().unwrap_or(longest).min(longest).max(rest);
+        (tried, is_repeated) = (table.dataset.clone(), true);
         tracing::warn!(dataset = spec.name, %error, ?pause, "the dataset could not be copied yet");
     }
 }

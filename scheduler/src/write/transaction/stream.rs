@@ -8,7 +8,7 @@ use ancho_common::{
     error::{Error, Result},
     plan::{
         changes::{KeyRule, WriteForm},
-        router::{RowRouter, UnsentRows},
+        router::RowRouter,
         write::WriteTarget,
     },
 };
@@ -26,6 +26,7 @@ use super::{OwnWrite, Transaction};
 use crate::write::{
     WriteKind, Writer,
     fitting::Fitting,
+    outbox::key_columns,
     protect::check_followers,
     send::{Delivery, Sent, add_report},
     staged::Staged,
@@ -110,7 +111,8 @@ impl StreamTransaction {
     pub(crate) async fn commit(self, positions: Vec<PositionUpdate>) -> Result<()> {
         let mut own = self.transaction.take_writes();
         if own.is_empty() {
-            return propose(&self.writer.node, Command::SetPositions { positions }).await.map(drop);
+            let command = self.writer.copies.around(Command::SetPositions { positions });
+            return propose(&self.writer.node, command).await.map(drop);
         }
         let writer = self.writer.with_positions(positions);
         // Without a request ID: several commits a second would push those of clients out of the state.
@@ -162,6 +164,18 @@ impl ChangeWrite<'_> {
         self.router.delete(stored, false).await
     }
 
+    /// Deletes the stored rows with the keys of these rows. Only the table's first write in the transaction can.
+    ///
+    /// # Errors
+    /// As [`upsert`](Self::upsert).
+    pub(crate) async fn delete_keys(&mut self, rows: &RecordBatch) -> Result<()> {
+        if rows.num_rows() == 0 {
+            return Ok(());
+        }
+        let fitted = Fitting::new(&self.target.table, rows.schema_ref(), &self.target.schema)?.fit(rows)?;
+        self.router.delete_keys(&fitted, &key_columns(self.table)?).await
+    }
+
     /// Makes the write a part of the transaction.
     ///
     /// # Errors
@@ -169,8 +183,9 @@ impl ChangeWrite<'_> {
     pub(crate) async fn finish(self) -> Result<()> {
         let Self { owner, table, target, router, staged } = self;
         let mut rows = BTreeMap::new();
-        add_report(&mut rows, router.finish().await?)?;
-        let sent = Sent { target, staged, rows, unsent: UnsentRows::new(), keys: None, entries: None };
+        let (report, unsent) = router.finish_unless_small().await?;
+        add_report(&mut rows, report)?;
+        let sent = Sent { target, staged, rows, unsent, keys: None, entries: None };
         let (own, caller) = (owner.transaction.staged(), Caller::default());
         owner.keep(owner.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())

@@ -1,4 +1,7 @@
 //! Change streams under load, changes of the schema and crashes.
+mod deletes;
+mod healing;
+mod migrations;
 mod shared;
 
 use std::{
@@ -21,7 +24,7 @@ use ancho_integration::{
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::{DEADLINE, apply, compare, converge, dataset, in_source, refresh, wait_for_slots};
+use super::{DEADLINE, apply, compare, converge, copies, dataset, in_source, refresh, wait_for_slots};
 use crate::disaster::{back_up, lose_schedulers, restore, wait_for_advice};
 
 /// The tables of pgbench, with their columns.
@@ -157,7 +160,7 @@ fn transactions_become_visible_whole_however_large_and_over_tables() {
 }
 
 #[test]
-fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
+fn a_changed_schema_is_followed_or_blocked_and_a_gap_heals() {
     run(async {
         let _turn = turns::shared().await?;
         let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
@@ -169,7 +172,7 @@ fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
         }
         postgres.execute("CREATE TABLE keyless (v text)").await?;
         let refused = apply(&client, &[dataset(&postgres, "keyless", "", "")]).await.err();
-        ensure!(refused.is_some_and(|error| error.to_string().contains("needs a key")));
+        ensure!(refused.is_some_and(|error| error.to_string().contains("REPLICA IDENTITY FULL")));
         let spec = [
             dataset(&postgres, "synced", "ready_state: on_registration,", ""),
             dataset(&postgres, "blocked", "on_schema_change: block,", ""),
@@ -184,7 +187,7 @@ fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
         converge(&client, &postgres, "SELECT concat(id, v, w) FROM synced").await?;
         converge(&client, &postgres, "SELECT concat(id, v) FROM blocked").await?;
         ensure!(client.query("SELECT * FROM blocked").await?.schema.fields().len() == 2);
-        wait_for_slots(&postgres, 2).await?;
+        wait_for_slots(&postgres, 1).await?;
 
         postgres.execute("ALTER TABLE blocked DROP v; INSERT INTO blocked VALUES (3, 9)").await?;
         wait_for_error(&client, "blocked", Some("column v is missing")).await?;
@@ -199,9 +202,7 @@ fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
                          SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots";
         wait_until("the slot is dropped", DEADLINE, || async { postgres.execute(drop_slot).await.map(Some) }).await?;
         postgres.execute("INSERT INTO synced VALUES (3, 'c', 9)").await?;
-        wait_for_error(&client, "synced", Some("ancho refresh synced")).await?;
-        ensure!(integer(&client, "SELECT count(*) FROM synced").await? == 2);
-        ensure!(refresh(&client, "synced").await? == "refreshed");
+        converge(&client, &postgres, "SELECT concat(id, v, w) FROM synced").await?;
         postgres.execute("DELETE FROM synced WHERE id = 1").await?;
         converge(&client, &postgres, "SELECT concat(id, v, w) FROM synced").await?;
         wait_for_error(&client, "synced", None).await?;
@@ -221,10 +222,10 @@ fn a_lost_partition_leads_to_a_new_copy_that_follows_the_source() {
             .execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 200), 0")
             .await?;
         apply(&client, &[dataset(&postgres, "t", "", "partition_by: ['bucket(4, id)'],")]).await?;
-        let (rows, slots) = ("SELECT concat(id, ' ', n) FROM t", "SELECT slot_name FROM pg_replication_slots");
+        let rows = "SELECT concat(id, ' ', n) FROM t";
         postgres.execute("UPDATE t SET n = 1 WHERE id <= 100").await?;
         converge(&client, &postgres, rows).await?;
-        let first_slots = in_source(&postgres, slots).await?;
+        let first = copies(&client).await?;
 
         // The stream has no changes for the rows from 101 on, so only a copy brings them back.
         cluster.kill_executor(0)?;
@@ -238,7 +239,7 @@ fn a_lost_partition_leads_to_a_new_copy_that_follows_the_source() {
         ensure!(integer(&client, "SELECT count(*) FROM t").await? == 160);
         wait_for_error(&client, "t", None).await?;
         wait_for_slots(&postgres, 1).await?;
-        ensure!(in_source(&postgres, slots).await? != first_slots, "the table was not copied again");
+        ensure!(copies(&client).await? != first, "the table was not copied again");
         cluster.stop().await
     });
 }
@@ -260,12 +261,12 @@ fn a_stream_on_the_threads_of_queries_has_metrics_and_is_copied_after_an_accepte
                     datasets: [{name: t, from: 'postgres:public.t', params: {pg_connection_string: '${env:PG_URL}'}, \
                     acceleration: {partition_by: ['bucket(4, id)'], refresh_mode: changes}}]";
         client.apply(spec).await?;
-        let (rows, slots) = ("SELECT concat(id, ' ', n) FROM t", "SELECT slot_name FROM pg_replication_slots");
+        let rows = "SELECT concat(id, ' ', n) FROM t";
         postgres.execute("UPDATE t SET n = 1 WHERE id <= 100").await?;
         converge(&client, &postgres, rows).await?;
         wait_for_metric(&cluster, "ancho_dataset_cdc_applied_rows_total", 100.0..=100.0).await?;
         ensure!(!has_apply_threads(cluster.pids()[0])?);
-        let first_slots = in_source(&postgres, slots).await?;
+        let first = copies(&client).await?;
 
         cluster.kill_executor(1)?;
         postgres.execute("DELETE FROM t WHERE id <= 20").await?;
@@ -284,7 +285,7 @@ fn a_stream_on_the_threads_of_queries_has_metrics_and_is_copied_after_an_accepte
         postgres.execute("UPDATE t SET n = n + 10 WHERE id % 2 = 0").await?;
         converge(&client, &postgres, rows).await?;
         wait_for_slots(&postgres, 1).await?;
-        ensure!(in_source(&postgres, slots).await? != first_slots, "the table was not copied again");
+        ensure!(copies(&client).await? != first, "the table was not copied again");
 
         let failures = cluster.metric("ancho_dataset_cdc_failures_total").await?;
         postgres.kill();
@@ -295,7 +296,7 @@ fn a_stream_on_the_threads_of_queries_has_metrics_and_is_copied_after_an_accepte
 }
 
 #[test]
-fn streams_are_copied_again_after_a_cluster_restore_and_their_old_slots_are_released() {
+fn streams_are_copied_again_after_a_cluster_restore_and_their_old_log_is_released() {
     // After the backup the first changes, the second does not, and the third is applied.
     const TABLES: [&str; 3] = ["busy", "idle", "late"];
     run(async {
@@ -316,8 +317,7 @@ fn streams_are_copied_again_after_a_cluster_restore_and_their_old_slots_are_rele
         postgres.execute("UPDATE busy SET n = 1 WHERE id <= 50").await?;
         converge(&client, &postgres, &rows("busy")).await?;
         wait_for_slots_to_advance(&postgres).await?;
-        let slots = "SELECT slot_name FROM pg_replication_slots";
-        let old_slots = in_source(&postgres, slots).await?;
+        let old = copies(&client).await?;
 
         lose_schedulers(&mut cluster, true).await?;
         let client = cluster.client(0)?;
@@ -333,9 +333,10 @@ fn streams_are_copied_again_after_a_cluster_restore_and_their_old_slots_are_rele
             converge(&client, &postgres, &rows(table)).await?;
             wait_for_error(&client, table, None).await?;
         }
-        wait_for_slots(&postgres, 3).await?;
-        let new_slots = in_source(&postgres, slots).await?;
-        ensure!(new_slots.iter().all(|slot| !old_slots.contains(slot)), "{old_slots:?}, then {new_slots:?}");
+        wait_for_slots(&postgres, 1).await?;
+        wait_for_slots_to_advance(&postgres).await?;
+        let new = copies(&client).await?;
+        ensure!(new.iter().all(|table| !old.contains(table)), "{old:?}, then {new:?}");
         cluster.stop().await
     });
 }
@@ -365,8 +366,7 @@ fn pgbench_arrives_whole_while_executors_the_leader_and_postgres_are_killed() {
         apply(&client, &spec).await?;
         wait_for_progress(&client, &postgres).await?;
         ensure!(cluster.pids().into_iter().any(|pid| has_apply_threads(pid).unwrap_or(false)));
-        let slots = "SELECT slot_name FROM pg_replication_slots ORDER BY 1";
-        let first_slots = in_source(&postgres, slots).await?;
+        let first = copies(&client).await?;
 
         for executor in 0..2 {
             cluster.kill_executor(executor)?;
@@ -393,8 +393,8 @@ fn pgbench_arrives_whole_while_executors_the_leader_and_postgres_are_killed() {
             converge(&client, &postgres, &format!("SELECT concat({columns}) FROM {name}")).await?;
             wait_for_error(&client, name, None).await?;
         }
-        let last_slots = in_source(&postgres, slots).await?;
-        ensure!(first_slots.len() == 4 && last_slots == first_slots, "a table was copied again: {last_slots:?}");
+        ensure!(copies(&client).await? == first, "a table was copied again");
+        wait_for_slots(&postgres, 1).await?;
         cluster.stop().await
     });
 }
@@ -414,14 +414,15 @@ fn a_refresh_sees_ddl_that_the_log_does_not_carry() {
             "ALTER TABLE t DROP n, ADD n int NOT NULL DEFAULT 7",
             "ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, n); INSERT INTO t VALUES (1, 5)",
             "DELETE FROM t WHERE n = 5",
+            "ALTER TABLE t REPLICA IDENTITY FULL, DROP CONSTRAINT t_pkey; INSERT INTO t SELECT * FROM t",
         ] {
             postgres.execute(changes).await?;
             refresh(&client, "t").await?;
             compare(&client, &postgres, "SELECT concat(id, ' ', n) FROM t").await?;
         }
-        postgres.execute("ALTER TABLE t REPLICA IDENTITY FULL, DROP CONSTRAINT t_pkey").await?;
+        postgres.execute("ALTER TABLE t REPLICA IDENTITY DEFAULT").await?;
         let refused = refresh(&client, "t").await.err().map(|error| format!("{error:#}"));
-        ensure!(refused.as_ref().is_some_and(|message| message.contains("needs a key")), "{refused:?}");
+        ensure!(refused.as_ref().is_some_and(|message| message.contains("REPLICA IDENTITY FULL")), "{refused:?}");
         cluster.stop().await
     });
 }

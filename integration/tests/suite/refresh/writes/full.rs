@@ -103,7 +103,9 @@ fn a_new_copy_waits_for_pending_writes() {
         wait_for(&client, REJECTED, &["id = 1"]).await?;
         ensure!(client.apply(&spec(&postgres, "t", BACK, "")).await.is_err(), "another partitioning needs a copy");
 
-        postgres.execute("ALTER TABLE t ADD COLUMN w int DEFAULT 3; UPDATE t SET v = 21 WHERE id = 2").await?;
+        postgres
+            .execute("ALTER TABLE t ADD COLUMN w int DEFAULT 3 + 0 * random(); UPDATE t SET v = 21 WHERE id = 2")
+            .await?;
         wait_until("the copy waits", DEADLINE, || async {
             let status = String::from_utf8(client.action("ancho.datasets", "").await?.to_vec())?;
             ensure!(status.contains("cannot be copied again"), "{status}");

@@ -166,6 +166,12 @@ impl Merged {
         take_record_batch(&self.rows.project(&self.key).map_err(failed)?, &rows).map_err(failed)
     }
 
+    /// A change for each of those keys.
+    pub(super) fn lookup_rows(&self) -> Result<RecordBatch> {
+        let rows = UInt64Array::from_iter_values(self.lookups.values().map(|lookup| lookup.row as u64));
+        take_record_batch(&self.rows, &rows).map_err(failed)
+    }
+
     /// The columns of them that are needed.
     pub(super) fn lookup_columns(&self) -> &[usize] {
         &self.lookup_columns
