@@ -16,24 +16,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// The text is no size.
 pub fn bytes(text: &str) -> Result<u64, String> {
-    let wrong = || format!("`{text}` is not a size: write for example 512MiB or 4GiB");
-    let (number, unit) = split_number(text);
-    let number: f64 = number.parse().map_err(|_| wrong())?;
-    let factor = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => 1.0,
-        "k" | "kb" => 1e3,
-        "m" | "mb" => 1e6,
-        "g" | "gb" => 1e9,
-        "t" | "tb" => 1e12,
-        "kib" => 1024.0,
-        "mib" => 1024.0 * 1024.0,
-        "gib" => 1024.0 * 1024.0 * 1024.0,
-        "tib" => 1024.0 * 1024.0 * 1024.0 * 1024.0,
-        _ => return Err(wrong()),
-    };
-    let size = number * factor;
-    // Above 2^53 a double skips whole numbers; nobody means a size that large.
-    if size.is_finite() && (1.0..=9e15).contains(&size) { Ok(size.round() as u64) } else { Err(wrong()) }
+    ancho_common::machine::parse_size(text)
 }
 
 /// A share from 0.05 to 0.5.
@@ -44,12 +27,6 @@ pub fn fraction(text: &str) -> Result<f64, String> {
     let wrong = || format!("`{text}` is not possible: write a number from 0.05 to 0.5");
     let share: f64 = text.trim().parse().map_err(|_| wrong())?;
     if (0.05..=0.5).contains(&share) { Ok(share) } else { Err(wrong()) }
-}
-
-fn split_number(text: &str) -> (&str, &str) {
-    let text = text.trim();
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    (&text[..end], text[end..].trim())
 }
 
 /// `http://host:port`, which may be written with `https://`.

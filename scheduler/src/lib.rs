@@ -17,6 +17,7 @@
 //! * `files` – the files that SQL names
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
+//! * `results_cache` – the rows of earlier queries
 //! * `retry`, `plan_cache` – planning again, and not planning again
 //! * `spool` – what a result or an ingestion keeps for its next attempt
 //! * `planning` – where and how long statements are planned
@@ -55,6 +56,7 @@ mod plan_cache;
 mod planning;
 mod queries;
 mod relayout;
+mod results_cache;
 mod retry;
 mod scrub;
 mod service;
@@ -63,7 +65,9 @@ mod snapshot;
 mod spool;
 mod spreading;
 mod statements;
+mod survey;
 mod temporary;
+mod usage;
 mod version_pins;
 mod working_columns;
 mod write;

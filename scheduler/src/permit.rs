@@ -52,7 +52,7 @@ impl Need {
             {
                 Ok(())
             }
-            Self::Table(Privilege::Drop, name) if state.is_dataset(name) => {
+            Self::Table(Privilege::Drop, name) if state.is_dataset(name) && !state.is_materialized_view(name) => {
                 access.require_role(Role::Admin, "dropping or replacing a dataset")
             }
             Self::Table(privilege, name) => access.require(*privilege, name),

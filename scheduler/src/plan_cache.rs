@@ -39,6 +39,10 @@ pub(crate) struct Key {
 }
 
 impl Key {
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len() + self.values.as_ref().map_or(0, RecordBatch::get_array_memory_size)
+    }
+
     /// `None` if the statement is too large to be cached.
     pub(crate) fn of(scope: Scope, dialect: SqlDialect, text: &str, values: Option<&RecordBatch>) -> Option<Self> {
         let is_small = |row: &RecordBatch| row.num_rows() == 1 && row.get_array_memory_size() <= MAX_PARAMETER_BYTES;
@@ -128,8 +132,7 @@ impl PlanCache {
         bytes: usize,
         lifetime: Option<Duration>,
     ) {
-        let bytes = bytes + key.text.len() + key.values.as_ref().map_or(0, RecordBatch::get_array_memory_size);
-        let bytes = bytes.max(MIN_BYTES).try_into().unwrap_or(u32::MAX);
+        let bytes = (bytes + key.bytes()).max(MIN_BYTES).try_into().unwrap_or(u32::MAX);
         self.0.insert((TypeId::of::<T>(), key), Stored { entry, bytes, lifetime });
         self.0.run_pending_tasks();
     }

@@ -24,6 +24,7 @@ use crate::{
     statements::{
         catalog::CatalogStatement,
         dml::{Change, insert::updates_rows},
+        materialized::Materialized,
         statement::Statement,
     },
 };
@@ -275,13 +276,19 @@ fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {
         names.iter().map(|name| Need::Table(Privilege::Drop, name.clone())).collect()
     };
     Ok(match statement {
-        CatalogStatement::CreateView(create) => {
+        CatalogStatement::CreateView(create)
+        | CatalogStatement::Materialized(Materialized::Create { view: create, .. }) => {
             let mut needs = to_create(&create.name, create.or_replace);
             needs.extend(create.query.reads.iter().cloned().map(to_read));
             needs.extend(reads(&create.query.statement, None)?);
             needs
         }
-        CatalogStatement::DropTables { names, .. } => to_drop(names),
+        CatalogStatement::Materialized(Materialized::Refresh { name, .. }) => {
+            vec![Need::Table(Privilege::Alter, name.clone())]
+        }
+        CatalogStatement::Materialized(Materialized::Rename { name, to, .. }) => to_rename(name, to),
+        CatalogStatement::DropTables { names, .. }
+        | CatalogStatement::Materialized(Materialized::Drop { names, .. }) => to_drop(names),
         CatalogStatement::Change(change) => match change.as_ref() {
             ObjectChange::CreateSchema { .. } | ObjectChange::DropSchemas { .. } => {
                 vec![Need::Role(Role::Write, statement.name())]

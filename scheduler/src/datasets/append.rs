@@ -1,7 +1,7 @@
 //! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, its rows are read again;
 //! those that are stored just so are left out, and in a table with a key all that are older than the stored row of theirs.
 //! Of several rows with one key and time the last in the source counts, by file name and then by position in the file.
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     convert::type_name,
@@ -19,6 +19,7 @@ use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sql::logical::set_ops;
 use arrow::datatypes::{DataType, Schema};
+use chrono::DateTime;
 use datafusion::{
     common::{
         Column, JoinType, ScalarValue,
@@ -34,6 +35,9 @@ use super::{
     source::{Source, mismatch},
     survey::{Received, Survey, Surveyor, is_older, only_row},
 };
+
+/// Local times without a zone are less than this ahead of UTC.
+const MAX_OFFSET: Duration = Duration::from_secs(86_400);
 
 /// Whether new rows can be told by the dataset's time column.
 ///
@@ -163,13 +167,13 @@ pub(super) async fn start(
     read: Option<i64>,
 ) -> PlanResult<Option<Position>> {
     // After an accepted loss rows of any time may be missing.
-    if table.dataset.as_ref().is_none_or(|dataset| dataset.refreshed_at_ms.is_none()) {
+    let Some(refreshed_ms) = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms) else {
         return Ok(None);
-    }
+    };
     let time = time_of(spec, table)?;
     let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse);
-    let newest = bound(attempt, stored(table)?, max(time.value())).await?;
-    let since = time.position(&newest).map(|newest| newest.minus(overlap.unwrap_or_default()));
+    let newest = newest_past(attempt, table, &time, refreshed_ms).await?;
+    let since = newest.map(|newest| newest.minus(overlap.unwrap_or_default()));
     let (Some(since), Some(from), Some(_)) = (since, spec.source.remote(), source.sequence()) else { return Ok(since) };
     // The source knows what was added, so the window reaches back to the oldest such row.
     let Some(added) = read.zip(source.remote.as_ref()).and_then(|(read, now)| now.added_after(read)) else {
@@ -179,6 +183,25 @@ pub(super) async fn start(
     let added = LogicalPlanBuilder::scan("added", provider_as_source(remote::provider(from, added)), None)?;
     let oldest = bound(attempt, added, min(time.value())).await?;
     Ok(Some(time.position(&oldest).map_or(since, |oldest| oldest.min(since))))
+}
+
+/// The newest stored time that had come when it was loaded. A later one says nothing of how far the source was read.
+async fn newest_past(
+    attempt: &Attempt,
+    table: &Arc<Table>,
+    time: &TimeColumn,
+    refreshed_ms: u64,
+) -> PlanResult<Option<Position>> {
+    let newest = time.position(&bound(attempt, stored(table)?, max(time.value())).await?);
+    let refreshed = Position::from(DateTime::from_timestamp_millis(refreshed_ms.cast_signed()).unwrap_or_default());
+    if newest <= Some(refreshed) || time.clone().with_instants().is_err() {
+        return Ok(newest);
+    }
+    if newest.is_some_and(|newest| newest.minus(MAX_OFFSET) > refreshed) {
+        tracing::warn!(dataset = %table.name, column = %time.column(), "a stored row has a time in the future");
+    }
+    let past = stored(table)?.filter(!time.at_or_after(refreshed))?;
+    Ok(time.position(&bound(attempt, past, max(time.value())).await?))
 }
 
 async fn bound(attempt: &Attempt, rows: LogicalPlanBuilder, aggregate: Expr) -> PlanResult<ScalarValue> {

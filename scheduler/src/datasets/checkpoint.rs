@@ -26,6 +26,9 @@ pub(super) struct Checkpoint {
     /// The source's commit that an append has read, if the source numbers them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sequence: Option<i64>,
+    /// The digest of the versions that a query has read. It commits with the rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) inputs: Option<String>,
 }
 
 /// An append has brought the table up to date with this state of its source.
@@ -66,9 +69,13 @@ impl Checkpoint {
         if state.cluster_version() == ClusterVersion::V1 || Self::of(state, table) == *self {
             return Ok(());
         }
+        propose(node, Command::SetPositions { positions: vec![self.update(state, table)?] }).await.map(drop)
+    }
+
+    /// What replaces the checkpoint that the table has in `state`.
+    pub(super) fn update(&self, state: &ClusterState, table: &Table) -> Result<PositionUpdate> {
         let token = serde_json::to_string(self).map_err(|error| Error::internal(error.to_string()))?;
-        let update = PositionUpdate { table: table.id, expected: state.position(table.id).map(str::to_owned), token };
-        propose(node, Command::SetPositions { positions: vec![update] }).await.map(drop)
+        Ok(PositionUpdate { table: table.id, expected: state.position(table.id).map(str::to_owned), token })
     }
 }
 
@@ -82,6 +89,8 @@ impl Appended {
     /// Older files need not be read. Those of just this time are, since more of them may have come.
     pub(super) fn files_since(&self, spec: &DatasetSpec) -> Option<DateTime<Utc>> {
         let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse).unwrap_or_default();
-        DateTime::from_timestamp_micros(self.newest_file?.checked_sub(overlap.as_micros().try_into().ok()?)?)
+        // An earlier release also stored times in the future.
+        let newest = self.newest_file.filter(|at| *at <= super::retention::now().timestamp_micros())?;
+        DateTime::from_timestamp_micros(newest.checked_sub(overlap.as_micros().try_into().ok()?)?)
     }
 }

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     ids::TableId,
     spec::{DatasetSpec, settings::keeps_repeats},
     table_options::TableOptions,
@@ -18,6 +18,7 @@ use super::{
     apply::loadable,
     cdc,
     checkpoint::{Appended, Checkpoint},
+    queries,
     selection::Selection,
     source::Source,
 };
@@ -36,6 +37,8 @@ pub(super) struct Load<'a> {
     source: &'a Source,
     /// The table that this one takes the place of, having lost a partition.
     lost: Option<&'a Table>,
+    /// The client of a statement that this load is.
+    caller: Option<&'a Caller>,
     written: Mutex<Option<Written>>,
 }
 
@@ -57,7 +60,11 @@ impl<'a> Load<'a> {
         source: &'a Source,
         lost: Option<&'a Table>,
     ) -> Self {
-        Self { engine, spec, dataset, source, lost, written: Mutex::new(None) }
+        Self { engine, spec, dataset, source, lost, caller: None, written: Mutex::new(None) }
+    }
+
+    pub(super) fn asked_by(self, caller: &'a Caller) -> Self {
+        Self { caller: Some(caller), ..self }
     }
 
     /// Commits the rows, and says how many they were.
@@ -75,8 +82,9 @@ impl<'a> Load<'a> {
             });
             followed.await.and_then(|outcome| outcome)
         } else {
-            let copied = self.engine.attempts(|state, attempt| async move {
-                self.copy(&state, attempt.reporting_to(&self.source.progress), table).await
+            let reader = &queries::plan::reader(self.engine, self.spec);
+            let copied = reader.attempts(|state, attempt| async move {
+                self.copy(reader, &state, attempt.reporting_to(&self.source.progress), table).await
             });
             copied.await
         };
@@ -84,9 +92,26 @@ impl<'a> Load<'a> {
     }
 
     /// Replaces the rows of the table by those of its source, or adds the new ones.
-    async fn copy(&self, state: &ClusterState, attempt: Attempt, table: TableId) -> PlanResult<u64> {
+    async fn copy(
+        &self,
+        reader: &StatementContext,
+        state: &ClusterState,
+        attempt: Attempt,
+        table: TableId,
+    ) -> PlanResult<u64> {
         let table = loadable(state, table)?;
-        let selection = Selection::new(attempt.session(), self.spec, self.source, &table)?;
+        let (mut query, mut positions) = (None, Vec::new());
+        if self.spec.is_query() {
+            let now = Source::of_query(reader, state, &attempt, self.spec, &self.source.progress).await?;
+            if now.query_columns != self.source.query_columns {
+                return Err(Error::conflict("the columns of its query changed meanwhile; try again").into());
+            }
+            let inputs = Some(queries::graph::versions(state, self.spec));
+            let checkpoint =
+                Checkpoint { selected: super::source::selection(self.spec), inputs, ..Checkpoint::default() };
+            (query, positions) = (Some(now), vec![checkpoint.update(state, &table)?]);
+        }
+        let selection = Selection::new(attempt.session(), self.spec, query.as_ref().unwrap_or(self.source), &table)?;
         let extends = self.spec.appends() && table.load.is_none();
         let whole = !extends || table.version == 0;
         self.source.progress.loading(self.source.rows.filter(|_| whole && !selection.is_filtered()));
@@ -99,7 +124,9 @@ impl<'a> Load<'a> {
             }
         };
         let kind = if extends { WriteKind::Extend(&self.dataset) } else { self.replacing(&self.dataset) };
-        let rows = self.engine.writer().write(&attempt, state, &table, plan, kind, &Caller::default()).await?;
+        let (writer, caller) =
+            (self.engine.writer().with_positions(positions), self.caller.cloned().unwrap_or_default());
+        let rows = writer.write(&attempt, state, &table, plan, kind, &caller).await?;
         if let Some(received) = received {
             received.count_superseded(&table.name.to_string(), rows);
         }
@@ -144,9 +171,15 @@ impl<'a> Load<'a> {
                 Appended::new(self.spec, table, fingerprint, newest.filter(|_| self.source.has_file_times))
             });
         let sequence = self.source.sequence().filter(|_| self.spec.appends());
-        let checkpoint =
-            Checkpoint { selected: self.spec.refresh().sql.and_then(|sql| sql.columns), appended, sequence };
-        if let Err(error) = checkpoint.store(self.engine.node(), &state, table).await {
+        let checkpoint = Checkpoint {
+            selected: self.spec.refresh().sql.and_then(|sql| sql.columns),
+            appended,
+            sequence,
+            inputs: None,
+        };
+        if !self.spec.is_query()
+            && let Err(error) = checkpoint.store(self.engine.node(), &state, table).await
+        {
             tracing::debug!(dataset = self.spec.name, %error, "the checkpoint of a load was not stored");
         }
         if written.whole {

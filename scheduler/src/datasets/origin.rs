@@ -7,10 +7,11 @@ use sha2::{Digest, Sha256};
 
 use crate::context::StatementContext;
 
-/// Listed files, or a remote table.
+/// Listed files, a remote table, or a query of this cluster.
 pub(super) enum Origin {
     Files(Listing),
     Remote(RemoteKind, SourceTableRef),
+    Query,
 }
 
 impl Origin {
@@ -18,6 +19,7 @@ impl Origin {
     /// The source cannot be reached, or does not exist.
     pub(super) async fn of(engine: &StatementContext, spec: &DatasetSpec) -> Result<Self> {
         match spec.source.remote_table() {
+            Some(_) if spec.is_query() => Ok(Self::Query),
             Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
             None => engine.attempts(|_, _| async move { Ok(Self::Files(Listing::of(&spec.source).await?)) }).await,
         }
@@ -33,7 +35,7 @@ impl Origin {
                 let (modified, tag) = (file.last_modified.to_rfc3339(), file.e_tag.as_deref().unwrap_or_default());
                 format!("{}\0{}\0{modified}\0{tag}", file.location, file.size)
             })))),
-            Self::Remote(RemoteKind::DeltaLake | RemoteKind::Iceberg, table) => {
+            Self::Remote(RemoteKind::Databricks | RemoteKind::DeltaLake | RemoteKind::Iceberg, table) => {
                 let schema = table.schema();
                 let projection: Vec<usize> = (0..schema.fields().len()).collect();
                 let request = ScanRequest { projection: &projection, filters: &[], limit: None, parallelism: 1 };
@@ -42,14 +44,15 @@ impl Origin {
                 parts.extend(schema.fields().iter().map(|f| Bytes::from(format!("{} {}", f.name(), f.data_type()))));
                 Ok(Some(digest(parts)))
             }
-            Self::Remote(..) => Ok(None),
+            Self::Remote(..) | Self::Query => Ok(None),
         }
     }
 
-    /// The latest modification time of a file, in microseconds since 1970.
+    /// The latest modification time of a file that is not in the future, in microseconds since 1970.
     pub(super) fn newest_file(&self) -> Option<i64> {
         let Self::Files(listing) = self else { return None };
-        listing.files().iter().map(|file| file.last_modified.timestamp_micros()).max()
+        let now = super::retention::now().timestamp_micros();
+        listing.files().iter().map(|file| file.last_modified.timestamp_micros()).filter(|at| *at <= now).max()
     }
 }
 

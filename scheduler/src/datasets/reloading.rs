@@ -16,6 +16,7 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::queries::graph::Graph;
 use crate::{context::StatementContext, datasets};
 
 pub(crate) const DUTY: &str = "reloads";
@@ -51,7 +52,12 @@ pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, mut abs
         for name in over {
             datasets::note(engine.node(), &name, None).await;
         }
-        for (id, table) in lost {
+        // A dataset over a query would keep its lost parent waiting for its turn.
+        let graph = Graph::of(&state, &[]);
+        let waits = |table: &Table| {
+            graph.ancestors(&table.name).is_ok_and(|all| lost.values().any(|other| all.contains(&other.name)))
+        };
+        for (&id, &table) in lost.iter().filter(|(_, table)| !waits(table)) {
             running.entry(id).or_insert_with(|| {
                 let work = reload(Arc::clone(&engine), compute.clone(), Arc::clone(table), Arc::clone(&turn));
                 (table.name.to_string(), AbortOnDropHandle::new(tokio::spawn(work)))

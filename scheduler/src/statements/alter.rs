@@ -248,6 +248,7 @@ impl AlterTable {
             };
             return engine.define(command, caller).await;
         }
+        self.check_for_view(&*engine.state().await?)?;
         if self.concerns_key(engine).await? {
             let change =
                 |engine: StatementContext| async move { self.change_key(&engine, &caller.unnamed()).await }.boxed();
@@ -260,8 +261,10 @@ impl AlterTable {
             .write_attempts(|state, attempt| async move {
                 let command = match self.table(&state)? {
                     Some(table) => match &self.operation {
-                        // Only an index with a name can be deferred to the commit.
-                        Operation::AddIndex(columns) if engine.transaction().is_some() => {
+                        // Only an index with a name can be deferred to the commit, or kept by refreshes.
+                        Operation::AddIndex(columns)
+                            if engine.transaction().is_some() || table.is_materialized_view() =>
+                        {
                             let edit = Edit::named_index(&state, table, columns);
                             Box::pin(edit.command(attempt.session(), &state, table)).await?
                         }
@@ -275,6 +278,23 @@ impl AlterTable {
                 }
             })
             .await
+    }
+
+    /// Of a materialized view, only the indexes can change.
+    fn check_for_view(&self, state: &ClusterState) -> Result<()> {
+        let is_of_index = matches!(
+            self.operation,
+            Operation::AddIndex(_)
+                | Operation::AddUniqueIndex { .. }
+                | Operation::Edit(Edit::AddIndex { .. } | Edit::DropIndex(_))
+        );
+        match self.target(state)? {
+            Some(name) if !is_of_index && state.is_materialized_view(&name) => {
+                let text = format!("{name} is a materialized view; change it with CREATE OR REPLACE MATERIALIZED VIEW");
+                Err(Error::unsupported(text).in_postgresql(Refinement::WrongObjectType))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Whether it adds a primary key, or adds or drops a foreign key.

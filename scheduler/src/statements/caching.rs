@@ -29,6 +29,7 @@ use super::{
 use crate::{
     context::StatementContext,
     plan_cache::{ANNOUNCED_BYTES, BETWEEN_CALLS, Entry, Key},
+    results_cache::Lookup,
 };
 
 /// A query as the client sent it.
@@ -157,6 +158,20 @@ impl StatementContext {
         let query = Arc::new(Entry { basis: Arc::clone(&query.basis), notices: query.notices.clone(), plan });
         self.cache(&query);
         Ok(query)
+    }
+
+    /// Asks the results cache for a query that is authorized on `state`.
+    pub(super) fn cached_result(&self, call: Call<'_>, query: &Query, state: &ClusterState) -> Lookup {
+        // A transaction's state may have former settings.
+        let Some(store) = self.results.with(self.node().state().results_cache()) else { return Lookup::Run(None) };
+        let cacheable = match &query.plan.logical {
+            // A transaction sees its own writes, and its scans record what it has read.
+            Logical::Reusable(plan) if self.transaction().is_none() => {
+                Key::of(self.scope(), self.dialect(), call.sql, call.parameters).map(|key| (key, &**plan))
+            }
+            _ => None,
+        };
+        store.look_up(&self.request, state, cacheable, &query.plan.schema)
     }
 
     /// Plans over uncommitted DDL are neither cached nor looked up.

@@ -1,6 +1,4 @@
 //! Statements about views, schemas and comments.
-use std::collections::BTreeSet;
-
 use ancho_common::{
     dialect::folded,
     error::{Error, Result},
@@ -8,8 +6,8 @@ use ancho_common::{
     sql_text::Text,
 };
 use ancho_control::state::{
-    Command, CommentTarget, DropBehavior, ObjectChange, TableName, definitions::is_pending_schema, is_temporary_schema,
-    lookup::existing,
+    ClusterState, Command, CommentTarget, DropBehavior, ObjectChange, TableName, definitions::is_pending_schema,
+    is_temporary_schema, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{CATALOG, names::Names, object_name};
@@ -25,7 +23,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::views::CreateView;
+use super::{materialized::Materialized, views::CreateView};
 use crate::context::StatementContext;
 
 /// Such a statement, with full names.
@@ -33,6 +31,8 @@ use crate::context::StatementContext;
 pub enum CatalogStatement {
     /// `CREATE VIEW`.
     CreateView(Box<CreateView>),
+    /// About a materialized view.
+    Materialized(Materialized),
     /// `DROP TABLE` with `CASCADE` or `RESTRICT`, which concern the views on the tables.
     DropTables {
         /// The tables.
@@ -49,14 +49,8 @@ pub enum CatalogStatement {
 impl CatalogStatement {
     /// Parses `ALTER VIEW [IF EXISTS] name RENAME TO name`, which the parser does not know.
     pub(super) fn alter_view(text: &Text, names: &Names<'_>) -> Result<Self> {
-        let read = after_keywords(text, |parser| Ok(read_rename(parser).map_err(DataFusionError::from)?))?;
-        let Some((if_exists, mut name, mut to)) = read else {
-            return Err(Error::unsupported("ALTER VIEW supports only RENAME TO; use CREATE OR REPLACE VIEW"));
-        };
-        names.existing(&mut name)?;
-        names.renamed(&name, &mut to)?;
-        let change = ObjectChange::RenameView { name: object_name(&name)?, to: object_name(&to)?, if_exists };
-        Ok(Self::Change(Box::new(change)))
+        let (name, to, if_exists) = renaming(text, names, "VIEW")?;
+        Ok(Self::Change(Box::new(ObjectChange::RenameView { name, to, if_exists })))
     }
 
     /// The statement that was parsed from `text`, if it is one of these.
@@ -89,6 +83,13 @@ impl CatalogStatement {
                     ObjectType::Table if behavior != DropBehavior::Keep || *purge => {
                         return Ok(Some(Self::DropTables { names: relations()?, if_exists, behavior }));
                     }
+                    ObjectType::MaterializedView => {
+                        return Ok(Some(Self::Materialized(Materialized::Drop {
+                            names: relations()?,
+                            if_exists,
+                            behavior,
+                        })));
+                    }
                     ObjectType::View => ObjectChange::DropViews { names: relations()?, if_exists, behavior },
                     ObjectType::Schema => {
                         let names = written.iter().map(schema_name).collect::<Result<_>>()?;
@@ -111,6 +112,7 @@ impl CatalogStatement {
     pub fn name(&self) -> &'static str {
         match self {
             Self::CreateView(_) => "CREATE VIEW",
+            Self::Materialized(statement) => statement.name(),
             Self::DropTables { .. } => "DROP TABLE",
             Self::Change(change) => match change.as_ref() {
                 ObjectChange::CreateView { .. } => "CREATE VIEW",
@@ -131,29 +133,58 @@ impl CatalogStatement {
         if !matches!(self, Self::DropTables { .. }) {
             state.require(ClusterVersion::V2, self.name())?;
         }
-        let (names, if_exists, behavior) = match self {
-            Self::CreateView(create) => return Box::pin(create.run(engine, &state, caller)).await,
-            Self::Change(change) => return engine.define(Command::ChangeObjects(change.clone()), caller).await,
-            Self::DropTables { names, if_exists, behavior } => (names, *if_exists, *behavior),
-        };
-        // No view may go with a table that cannot be dropped.
-        for name in names.iter().filter(|name| state.awaited(name).is_none()) {
-            if !if_exists || state.has_relation(name) {
-                existing(&state, name)?;
+        match self {
+            Self::CreateView(create) => Box::pin(create.run(engine, &state, caller)).await,
+            Self::Materialized(statement) => Box::pin(statement.run(engine, &state, caller)).await,
+            Self::Change(change) => engine.define(Command::ChangeObjects(change.clone()), caller).await,
+            Self::DropTables { names, if_exists, behavior } => {
+                drop_tables(engine, &state, names, *if_exists, *behavior, caller).await
             }
         }
-        let views: BTreeSet<TableName> = state.views_dropped_with(names, behavior)?;
-        if !views.is_empty() {
-            let drop = ObjectChange::DropViews { names: views.into_iter().collect(), if_exists: true, behavior };
-            engine.define(Command::ChangeObjects(Box::new(drop)), &caller.unnamed()).await?;
-        }
-        for (number, name) in names.iter().enumerate() {
-            // The last step records the request, so a repetition is recognized only if all are done.
-            let step = if number + 1 == names.len() { caller.clone() } else { caller.unnamed() };
-            engine.define(Command::DropTable { name: name.clone(), if_exists }, &step).await?;
-        }
-        Ok(0)
     }
+}
+
+/// Drops tables or materialized views, and the views that `behavior` takes with them.
+pub(super) async fn drop_tables(
+    engine: &StatementContext,
+    state: &ClusterState,
+    names: &[TableName],
+    if_exists: bool,
+    behavior: DropBehavior,
+    caller: &Caller,
+) -> Result<u64> {
+    // No view may go with a table that cannot be dropped.
+    for name in names.iter().filter(|name| state.awaited(name).is_none()) {
+        if !if_exists || state.has_relation(name) {
+            existing(state, name)?;
+        }
+    }
+    let (stored, views): (Vec<TableName>, Vec<TableName>) =
+        state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
+    for name in stored {
+        engine.define(Command::DropTable { name, if_exists: true }, &caller.unnamed()).await?;
+    }
+    if !views.is_empty() {
+        let drop = ObjectChange::DropViews { names: views, if_exists: true, behavior: DropBehavior::Keep };
+        engine.define(Command::ChangeObjects(Box::new(drop)), &caller.unnamed()).await?;
+    }
+    for (number, name) in names.iter().enumerate() {
+        // The last step records the request, so a repetition is recognized only if all are done.
+        let step = if number + 1 == names.len() { caller.clone() } else { caller.unnamed() };
+        engine.define(Command::DropTable { name: name.clone(), if_exists }, &step).await?;
+    }
+    Ok(0)
+}
+
+/// The name, the new name and `IF EXISTS` of `ALTER kind … RENAME TO`.
+pub(super) fn renaming(text: &Text, names: &Names<'_>, kind: &str) -> Result<(TableName, TableName, bool)> {
+    let read = after_keywords(text, |parser| Ok(read_rename(parser).map_err(DataFusionError::from)?))?;
+    let Some((if_exists, mut name, mut to)) = read else {
+        return Err(Error::unsupported(format!("ALTER {kind} supports only RENAME TO; use CREATE OR REPLACE {kind}")));
+    };
+    names.existing(&mut name)?;
+    names.renamed(&name, &mut to)?;
+    Ok((object_name(&name)?, object_name(&to)?, if_exists))
 }
 
 fn read_rename(parser: &mut Parser<'_>) -> Result<Option<(bool, ObjectName, ObjectName)>, ParserError> {
@@ -168,7 +199,7 @@ fn read_rename(parser: &mut Parser<'_>) -> Result<Option<(bool, ObjectName, Obje
     Ok(Some((if_exists, name, to)))
 }
 
-fn relation(name: &ObjectName, names: &Names<'_>) -> Result<TableName> {
+pub(super) fn relation(name: &ObjectName, names: &Names<'_>) -> Result<TableName> {
     let mut name = name.clone();
     names.existing(&mut name)?;
     object_name(&name)
@@ -189,7 +220,7 @@ fn schema_name(name: &ObjectName) -> Result<String> {
 fn comment_target(kind: &CommentObject, name: &ObjectName, names: &Names<'_>) -> Result<CommentTarget> {
     Ok(match kind {
         CommentObject::Schema => CommentTarget::Schema(schema_name(name)?),
-        CommentObject::Table => CommentTarget::Table(relation(name, names)?),
+        CommentObject::Table | CommentObject::MaterializedView => CommentTarget::Table(relation(name, names)?),
         CommentObject::View => CommentTarget::View(relation(name, names)?),
         CommentObject::Column => {
             let mut table = name.clone();

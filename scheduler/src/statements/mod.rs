@@ -16,6 +16,7 @@ pub(crate) mod explain;
 pub(crate) mod grants;
 pub(crate) mod ingest;
 mod kill;
+pub(crate) mod materialized;
 mod names;
 mod partition_by;
 mod parts;

@@ -19,7 +19,7 @@ use super::{
     resume::Resumption,
     statement::Statement,
 };
-use crate::{context::StatementContext, retry::surface};
+use crate::{context::StatementContext, results_cache::Lookup, retry::surface};
 
 /// Time for the tasks of a failed query to end and give their memory back.
 const RELEASE_TIME: Duration = Duration::from_millis(250);
@@ -84,6 +84,10 @@ impl StatementContext {
                 };
                 Box::pin(self.plan_query((&attempt, &state), call, statement)).await?
             };
+            let recording = match self.cached_result(call, &query, &state) {
+                Lookup::Hit(rows) => return Ok(rows),
+                Lookup::Run(recording) => recording,
+            };
             let stream = match &query.plan.logical {
                 Logical::Reusable(plan) => {
                     let bytes = plan.bytes();
@@ -103,7 +107,11 @@ impl StatementContext {
                 Logical::Once(plan) => plan,
             };
             let resumption = |attempt: &Attempt| self.resumption((attempt, &state), call, plan);
-            delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await
+            let rows = delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await?;
+            Ok(match recording {
+                Some(recording) => recording.record(rows),
+                None => rows,
+            })
         })
         .await
     }

@@ -25,6 +25,7 @@ use super::{
     copy::Copy,
     dml::{self, Change},
     grants::{GrantStatement, show_grants},
+    materialized::Materialized,
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
     undo::{UndoStatement, parse as undo},
@@ -103,6 +104,7 @@ impl Statement {
     pub(crate) fn parse_in(text: &Text, names: &Names<'_>) -> Result<Self> {
         let of_snapshot = |statement: SnapshotStatement| statement.qualified(names).map(Self::Snapshot);
         let of_undo = |statement: UndoStatement| of_snapshot(SnapshotStatement::undo(statement));
+        let of_view = |statement: Materialized| Self::Catalog(Box::new(CatalogStatement::Materialized(statement)));
         if let Some(command) = SessionCommand::parse(text) {
             return command.map(SettingStatement::Session).map(Self::Setting);
         }
@@ -137,6 +139,9 @@ impl Statement {
                 None => Self::parse_standard(text, names),
             },
             Verb::AlterView => Ok(Self::Catalog(Box::new(CatalogStatement::alter_view(text, names)?))),
+            Verb::CreateMaterialized | Verb::ReplaceMaterialized => Materialized::create(text, names).map(of_view),
+            Verb::AlterMaterialized => Materialized::alter(text, names).map(of_view),
+            Verb::Refresh => Materialized::refresh(text, names).map(of_view),
             Verb::Explain => users::refuse_explain(text).and_then(|()| Self::parse_standard(text, names)),
             _ => Self::parse_standard(text, names),
         }
@@ -540,7 +545,7 @@ mod tests {
             ("select * from t fetch first 5 percent rows only", "FETCH"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
-            ("create materialized view v as select 1", "TABLE … AS"),
+            ("alter materialized view v owner to x", "RENAME TO"),
             ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
             ("show create function f", "SHOW CREATE TABLE"),
             ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),

@@ -5,13 +5,14 @@ use ancho_common::{
     dialect::{SqlDialect, folded},
     error::{Condition, Error, Result},
     release::ClusterVersion,
+    spec::query::StoredQuery,
 };
 use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{names::Names, object_name, time_zone, views::ViewQuery};
+use ancho_planner::catalog::{names::Names, object_name, scope::Scope, time_zone, views::ViewQuery};
 use ancho_sql::{
     ast::{file_calls, version_3},
-    parse::as_of,
+    parse::{as_of, statement::standard},
     redact::redacted,
 };
 use arrow::datatypes::{Field, Schema as ArrowSchema};
@@ -35,7 +36,7 @@ pub struct CreateView {
     pub query: ViewQuery,
     /// It may replace a view of that name.
     pub or_replace: bool,
-    if_not_exists: bool,
+    pub(super) if_not_exists: bool,
     /// Names for the first columns.
     columns: Vec<String>,
     /// The query as written. Printing a syntax tree does not always give the same query back.
@@ -48,7 +49,7 @@ impl CreateView {
     /// `text` is what `create` was parsed from.
     pub(super) fn of(create: &ast::CreateView, text: &str, names: &Names<'_>) -> Result<Self> {
         if create.materialized {
-            return Err(Error::unsupported("materialized views are not supported; use CREATE OR REPLACE TABLE … AS"));
+            return Err(Error::unsupported("write CREATE [OR REPLACE] MATERIALIZED VIEW without further words"));
         }
         let refused = [
             (create.or_alter, "OR ALTER"),
@@ -90,6 +91,12 @@ impl CreateView {
         if self.if_not_exists && state.has_relation(&self.name) {
             return Ok(0);
         }
+        let view = Box::pin(self.planned(engine, state)).await?;
+        self.define(view, engine, caller).await
+    }
+
+    /// The view with the columns that its query has in `state`.
+    pub(super) async fn planned(&self, engine: &StatementContext, state: &Arc<ClusterState>) -> Result<View> {
         self.check_no_secret()?;
         let dialect = SqlDialect::of_stored(&self.sql).0;
         if dialect.is_postgresql() {
@@ -106,7 +113,7 @@ impl CreateView {
         let announced = attempt.announced(&plan)?;
         let outputs = time_zone::stored(&announced, attempt.session());
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
-        let view = View {
+        Ok(View {
             name: self.name.clone(),
             sql: self.sql.clone(),
             columns: self.named(&outputs)?,
@@ -114,7 +121,10 @@ impl CreateView {
             bindings: self.query.bindings.clone(),
             reads: self.query.reads.clone(),
             comments: Comments::default(),
-        };
+        })
+    }
+
+    async fn define(&self, view: View, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         engine.provide_schema(&self.name).await?;
         let change = ObjectChange::CreateView { view, or_replace: self.or_replace, if_not_exists: self.if_not_exists };
         engine.define(Command::ChangeObjects(Box::new(change)), caller).await
@@ -151,6 +161,52 @@ impl CreateView {
         }
         Ok(Schema(Arc::new(ArrowSchema::new(fields))))
     }
+}
+
+impl StatementContext {
+    /// Checks the query of a view in a spec, and finds what its names mean.
+    pub(crate) fn query_of_view(sql: String, state: &ClusterState) -> Result<StoredQuery> {
+        let create = of_spec(&sql, state)?;
+        create.check_no_secret()?;
+        let reads = create.query.reads.into_iter().map(|name| (name.schema, name.table)).collect();
+        Ok(StoredQuery { sql, reads, bindings: create.query.bindings, ..StoredQuery::default() })
+    }
+
+    /// Brings a view in line with a spec. Returns the action for `apply` to report.
+    pub(crate) async fn apply_view(&self, name: TableName, sql: &str) -> Result<&'static str> {
+        let state = self.state().await?;
+        let create = CreateView { name, ..of_spec(sql, &state)? };
+        let view = Box::pin(create.planned(self, &state)).await?;
+        let action = match state.view(&view.name) {
+            Some(former)
+                if (&former.sql, &former.columns, &former.reads) == (&view.sql, &view.columns, &view.reads) =>
+            {
+                return Ok("unchanged");
+            }
+            Some(_) => "replaced",
+            None => "created",
+        };
+        Box::pin(create.define(view, self, &Caller::default())).await.map(|_| action)
+    }
+}
+
+fn of_spec(query: &str, state: &ClusterState) -> Result<CreateView> {
+    let scope = Scope::default();
+    let names = Names::Session { state, scope: &scope, temporary: None };
+    let sql = format!("CREATE OR REPLACE VIEW v AS {query}");
+    SqlDialect::of_stored(query).0.parse(|| CreateView::of(&parse_create(&sql)?, &sql, &names))
+}
+
+/// Parses exactly one statement that creates a view.
+pub(super) fn parse_create(sql: &str) -> Result<ast::CreateView> {
+    let mut parsed = standard(sql, |parser| Ok(parser.parse_statements()?))?;
+    if let Some(DfStatement::Statement(first)) = parsed.pop_front()
+        && parsed.is_empty()
+        && let ast::Statement::CreateView(create) = *first
+    {
+        return Ok(create);
+    }
+    Err(Error::invalid("a view has one query; send other statements one by one"))
 }
 
 /// What follows the first `AS`, without the semicolons and comments at its end.

@@ -118,6 +118,31 @@ pub fn directory_bytes_up_to(dir: &Path, limit: u64) -> u64 {
     bytes
 }
 
+/// `4GiB`, `512MiB`, `2GB`; a bare number counts bytes.
+#[doc(hidden)]
+pub fn parse_size(text: &str) -> Result<u64, String> {
+    let wrong = || format!("`{text}` is not a size: write for example 512MiB or 4GiB");
+    let trimmed = text.trim();
+    let (number, unit) =
+        trimmed.split_at(trimmed.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(trimmed.len()));
+    let number: f64 = number.parse().map_err(|_| wrong())?;
+    let factor = match unit.trim().to_ascii_lowercase().as_str() {
+        "" | "b" => 1.0,
+        "k" | "kb" => 1e3,
+        "m" | "mb" => 1e6,
+        "g" | "gb" => 1e9,
+        "t" | "tb" => 1e12,
+        "kib" => 1024.0,
+        "mib" => 1024.0 * 1024.0,
+        "gib" => 1024.0 * 1024.0 * 1024.0,
+        "tib" => 1024.0 * 1024.0 * 1024.0 * 1024.0,
+        _ => return Err(wrong()),
+    };
+    let size = number * factor;
+    // Above 2^53 a double skips whole numbers; nobody means a size that large.
+    if size.is_finite() && (1.0..=9e15).contains(&size) { Ok(size.round() as u64) } else { Err(wrong()) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

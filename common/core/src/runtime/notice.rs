@@ -30,7 +30,13 @@ pub struct Notice {
 
 /// The notices of one request. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Notices(Arc<Mutex<Vec<Notice>>>);
+pub struct Notices(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    all: Mutex<Vec<Notice>>,
+    cache_status: Mutex<Option<&'static str>>,
+}
 
 impl PartialEq for Notices {
     fn eq(&self, other: &Self) -> bool {
@@ -58,7 +64,7 @@ impl Notices {
 
     fn push(&self, text: String, warning: Option<&'static str>) {
         let text = shortened(text);
-        let mut all = self.0.lock();
+        let mut all = self.0.all.lock();
         if all.iter().any(|known| known.text == text) {
             return;
         }
@@ -76,7 +82,7 @@ impl Notices {
     /// All, oldest first.
     #[must_use]
     pub fn all(&self) -> Vec<String> {
-        self.0.lock().iter().map(|notice| notice.text.clone()).collect()
+        self.0.all.lock().iter().map(|notice| notice.text.clone()).collect()
     }
 
     /// Removes and returns all.
@@ -88,11 +94,19 @@ impl Notices {
     /// The same, telling warnings apart.
     #[must_use]
     pub fn take_with_severity(&self) -> Vec<Notice> {
-        std::mem::take(&mut *self.0.lock())
+        std::mem::take(&mut *self.0.all.lock())
+    }
+
+    /// Says what the results cache did for the request's query.
+    pub fn set_cache_status(&self, status: &'static str) {
+        *self.0.cache_status.lock() = Some(status);
     }
 
     /// Appends them to the headers of a response.
     pub fn write_to(&self, headers: &mut HeaderMap) {
+        if let Some(status) = *self.0.cache_status.lock() {
+            headers.insert("results-cache-status", HeaderValue::from_static(status));
+        }
         for text in self.all() {
             if let Ok(value) = HeaderValue::try_from(utf8_percent_encode(text.trim(), ESCAPED).to_string()) {
                 headers.append(NOTICE_HEADER, value);

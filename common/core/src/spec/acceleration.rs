@@ -172,6 +172,9 @@ impl AccelerationSpec {
         let mut keys = Keys { fields: &mut fields, params: &mut params, problems };
         let refresh_check_interval = keys.schedule(declared, mode).or(poll_interval);
         keys.filters(declared, mode);
+        if declared.is_query() {
+            super::query::read_keys(&mut keys);
+        }
         keys.ready_state(declared, mode);
         let retention = Retention::read(&mut keys, declared, mode);
         fields.finish(&[], problems);

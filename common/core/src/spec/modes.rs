@@ -50,8 +50,8 @@ impl Declared<'_> {
             "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key".to_owned()
         } else if given == CHANGES_MODE {
             format!(
-                "this source does not support `{given}`: write {}; changes come from `postgres:`, from a log in files, \
-                 or from MySQL and other databases through `debezium:`",
+                "this source does not support `{given}`: write {}; changes come from `postgres:`, `mysql:`, `mongodb:`, \
+                 a log in files, or other databases through `debezium:`",
                 alternatives(modes)
             )
         } else {
@@ -66,9 +66,13 @@ impl Declared<'_> {
         is_batch(mode) || (mode == CHANGES_MODE && self.remote.is_none())
     }
 
+    pub(super) fn is_query(&self) -> bool {
+        self.remote == Some(RemoteKind::Localpod)
+    }
+
     /// Whether the source has the table's rows, so that queries can read it instead.
     pub(super) fn can_fall_back(&self, mode: &str) -> bool {
-        is_batch(mode) || (mode == CHANGES_MODE && self.remote == Some(RemoteKind::Postgres))
+        (is_batch(mode) && !self.is_query()) || (mode == CHANGES_MODE && self.remote == Some(RemoteKind::Postgres))
     }
 }
 

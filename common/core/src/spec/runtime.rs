@@ -1,6 +1,7 @@
-//! The section `runtime`. Nodes are configured by flags, so only its keys about datasets and snapshots have an effect.
+//! The section `runtime`. Nodes are configured by flags, so only its keys about datasets, snapshots and caching have an effect.
 use super::{
     refresh_keys::READY_STATES,
+    results_cache::{self, ResultsCacheOptions},
     snapshots::Defaults,
     stored::{self, Params},
 };
@@ -46,6 +47,7 @@ pub(super) struct Runtime {
     pub(super) shares_threads: bool,
     /// `params.cayenne_metastore_*`, for datasets that do not set them.
     pub(super) metastore: Params,
+    pub(super) results_cache: Option<Option<ResultsCacheOptions>>,
 }
 
 impl Runtime {
@@ -62,6 +64,7 @@ impl Runtime {
                 check_moot_params(&mut params, problems);
                 params.finish_with_warnings(problems);
             }
+            runtime.results_cache = results_cache::read(&mut fields, problems);
             check_node_settings(&mut fields, problems);
             for (key, problem) in SECURITY_KEYS {
                 if let Some((path, _)) = fields.get(key) {

@@ -56,6 +56,11 @@ fn a_script_gives_the_answers_of_postgresql() {
 }
 
 #[test]
+fn materialized_views_give_the_answers_of_postgresql() {
+    run(compare(include_str!("materialized.sql")));
+}
+
+#[test]
 fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
     run(async {
         const SWAP: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TABLE u AS SELECT * FROM t; DROP TABLE t";

@@ -22,13 +22,13 @@ async fn apply(client: &Client, spec: &str, action: &str) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn is(client: &Client, sql: &str, expected: i64) -> anyhow::Result<()> {
+pub(super) async fn is(client: &Client, sql: &str, expected: i64) -> anyhow::Result<()> {
     let found = integer(client, sql).await?;
     ensure!(found == expected, "{sql} gave {found}, not {expected}");
     Ok(())
 }
 
-async fn becomes(client: &Client, sql: &str, expected: i64) -> anyhow::Result<()> {
+pub(super) async fn becomes(client: &Client, sql: &str, expected: i64) -> anyhow::Result<()> {
     let there = || async { Ok(integer(client, sql).await.is_ok_and(|found| found == expected).then_some(())) };
     wait_until("the expected answer", Duration::from_secs(60), there).await.map_err(|e| e.context(sql.to_owned()))
 }
@@ -36,6 +36,33 @@ async fn becomes(client: &Client, sql: &str, expected: i64) -> anyhow::Result<()
 fn write_at(path: &Path, text: &str, modified: SystemTime) -> anyhow::Result<()> {
     fs::write(path, text)?;
     Ok(File::options().write(true).open(path)?.set_modified(modified)?)
+}
+
+async fn a_future_time_ends_no_append(client: &Client) -> anyhow::Result<()> {
+    for (name, time, key, [past, future, new]) in [
+        ("stamps", "at", "", ["2020-01-01 00:00:00", "2199-01-01 00:00:00", "2020-01-01 01:00:00"]),
+        ("days", "at", ", primary_key: v", ["2020-01-01", "2199-01-01", "2020-01-02"]),
+        ("seconds", "at, time_format: unix_seconds", "", ["7000000000", "8000000000", "1000"]),
+        ("files", "last_modified", "", ["0"; 3]),
+    ] {
+        let dir = tempfile::tempdir()?;
+        let file = |v: u32, at: &str, modified: u64| {
+            write_at(
+                &dir.path().join(format!("{v}.csv")),
+                &format!("v,at\n{v},{at}\n"),
+                SystemTime::UNIX_EPOCH + Duration::from_secs(modified),
+            )
+        };
+        let keys = format!("refresh_mode: append, refresh_append_overlap: 5m{key}");
+        let spec = csv(dir.path(), &format!("name: {name}, time_column: {time}"), &keys);
+        file(1, past, 1_600_000_000)?;
+        file(10, future, 7_000_000_000)?;
+        apply(client, &spec, "created").await?;
+        file(100, new, 1_700_000_000)?;
+        apply(client, &spec, "appended").await?;
+        is(client, &format!("SELECT sum(v) FROM {name}"), 111).await?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -79,6 +106,7 @@ fn loads_take_the_selected_rows_and_appends_skip_unchanged_files() {
         is(&client, "SELECT sum(v) FROM kept", 2).await?;
         client.update("INSERT INTO kept (v) VALUES (5), (50), (NULL)").await?;
         becomes(&client, "SELECT count(*) * 100 + sum(v) FROM kept", 407).await?;
+        a_future_time_ends_no_append(&client).await?;
         cluster.stop().await
     });
 }

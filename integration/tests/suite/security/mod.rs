@@ -8,4 +8,5 @@ mod matrix;
 mod openapi;
 mod postgres;
 mod server;
+mod stored_results;
 mod tls;

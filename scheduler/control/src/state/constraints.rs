@@ -179,6 +179,7 @@ impl ClusterState {
                 table.params.insert(INDEXES.to_owned(), index_list(&indexes));
             }
         }
+        table.update_view_definition();
         table.params_version += 1;
         table.schema_version += u64::from(!alters_column);
         Ok(Outcome::Done)

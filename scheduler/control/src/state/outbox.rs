@@ -56,6 +56,11 @@ impl Table {
     /// The error for a write to a dataset with `access: read`.
     #[must_use]
     pub fn access_denied(&self) -> Error {
+        if self.dataset.as_ref().is_some_and(|dataset| dataset.from == "view") || self.is_materialized_view() {
+            let text =
+                format!("{} is a materialized view and is read-only; change the tables that it reads", self.name);
+            return Error::unsupported(text).in_postgresql(ancho_core::error::Refinement::WrongObjectType);
+        }
         Error::unsupported(format!(
             "dataset {} has `access: read` and is read-only; apply it with `access: read_write` to write to it",
             self.name

@@ -74,6 +74,10 @@ impl ClusterState {
     /// `NotFound`; `Invalid` if it is a table.
     pub fn existing_view(&self, name: &TableName) -> Result<&Arc<View>> {
         self.view(name).ok_or_else(|| match self.has_relation(name) {
+            true if self.is_materialized_view(name) => {
+                Error::invalid(format!("{name} is a materialized view; write MATERIALIZED VIEW"))
+                    .in_postgresql(Refinement::WrongObjectType)
+            }
             true => Error::invalid(format!("{name} is a table, not a view")).in_postgresql(Refinement::WrongObjectType),
             false => Error::not_found(format!("view {name} does not exist")),
         })
@@ -98,12 +102,14 @@ impl ClusterState {
         Ok(levels.into_iter().rev().flatten().filter(|view| seen.insert(view.name.clone())).cloned().collect())
     }
 
-    /// The other views that read one of `names`, directly or through views.
+    /// The other views, plain or materialized, that read one of `names`, directly or through views.
     #[must_use]
     pub fn dependent_views(&self, names: &BTreeSet<TableName>) -> BTreeSet<TableName> {
+        let materialized = self.materialized_reads();
+        let plain = self.views().map(|view| (&view.name, &view.reads));
         let mut readers: BTreeMap<&TableName, Vec<&TableName>> = BTreeMap::new();
-        for view in self.views() {
-            view.reads.iter().for_each(|read| readers.entry(read).or_default().push(&view.name));
+        for (view, reads) in plain.chain(materialized.iter().map(|(view, reads)| (*view, reads))) {
+            reads.iter().for_each(|read| readers.entry(read).or_default().push(view));
         }
         let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(names));
         while let Some(name) = open.pop() {
@@ -173,7 +179,7 @@ impl ClusterState {
             }
         }
         for name in self.views_dropped_with(names, behavior)?.iter().chain(names) {
-            self.remove_view(name);
+            self.remove_any_view(name);
         }
         Ok(())
     }

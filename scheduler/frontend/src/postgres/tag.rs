@@ -24,6 +24,15 @@ impl Tag {
             Verb::With => outer_words(sql)
                 .find(|word| matches!(word.as_str(), "INSERT" | "UPDATE" | "DELETE" | "MERGE" | "SELECT"))
                 .map_or(Self::Counted("SELECT"), |word| Self::of(&word, kind)),
+            Verb::CreateMaterialized | Verb::ReplaceMaterialized => {
+                let words: Vec<String> = outer_words(sql).filter(|word| word != ";").collect();
+                match words.as_slice() {
+                    [.., no, data] if no == "NO" && data == "DATA" => {
+                        Self::Plain(Verb::CreateMaterialized.keywords().to_owned())
+                    }
+                    _ => Self::Counted("SELECT"),
+                }
+            }
             Verb::Truncate => Self::Plain("TRUNCATE TABLE".to_owned()),
             Verb::CreateUser | Verb::AlterUser | Verb::DropUser => Self::Plain(verb.keywords().replace("USER", "ROLE")),
             Verb::Create | Verb::Alter | Verb::Drop | Verb::Discard => {

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fmt::Debug, future::ready, pin::Pin, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, Refinement, Result},
     ids::TableId,
     source::remote::RemoteKind,
     spec::{DatasetSpec, refresh::ReadyState},
@@ -63,7 +63,8 @@ pub(crate) enum Route {
     /// The source, if no stored row passes the scan's filters.
     StoredOrSource,
     Source,
-    /// Nowhere yet: the stored rows are those of a snapshot, and the first append is still to come.
+    /// Nowhere yet: the stored rows are those of a snapshot, and the first append is still to come. Or it is a
+    /// materialized view `WITH NO DATA`.
     NotReady,
 }
 
@@ -84,7 +85,7 @@ impl Policy {
         let options = spec.refresh();
         // Neither a place of snapshots nor a topic can be queried.
         let is_queryable = !table.is_published_elsewhere()
-            && spec.source.remote().is_none_or(|remote| remote.kind != RemoteKind::Debezium);
+            && spec.source.remote().is_none_or(|remote| !matches!(remote.kind, RemoteKind::Debezium | RemoteKind::Cdc));
         Some(Self {
             stores_rows: options.stores_rows(),
             is_ready_before_load: is_queryable && options.ready_state != ReadyState::OnLoad,
@@ -99,7 +100,7 @@ impl Policy {
         let is_loaded = table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some());
         if !self.stores_rows || (self.is_ready_before_load && (is_stale || !is_loaded)) {
             Route::Source
-        } else if is_stale {
+        } else if is_stale || table.is_unpopulated() {
             Route::NotReady
         } else if self.falls_back {
             Route::StoredOrSource
@@ -147,6 +148,10 @@ pub fn writable(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
 
 /// The error for [`Route::NotReady`]. Statements are tried again while they may wait.
 pub(crate) fn not_ready(table: &Table) -> Error {
+    if table.is_unpopulated() {
+        let text = format!("materialized view {} has not been populated; use REFRESH MATERIALIZED VIEW", table.name);
+        return Error::invalid(text).refined(Refinement::NotPopulated);
+    }
     Error::unavailable(format!(
         "dataset {0} was restored from a snapshot and is not ready until its first append ends; try again, or run \
          `ancho refresh --cancel {0}` to serve the snapshot as it is",

@@ -201,7 +201,8 @@ pub(crate) async fn reserve_stack() {
 }
 
 /// The plan with exactly the columns that the view was created with.
-fn with_columns(plan: LogicalPlan, view: &View) -> Result<LogicalPlan> {
+#[doc(hidden)]
+pub fn with_columns(plan: LogicalPlan, view: &View) -> Result<LogicalPlan> {
     let (schema, wanted) = (Arc::clone(plan.schema()), view.columns.0.fields());
     let shown = duplicate_columns::shown(schema.as_arrow());
     let position = |index: usize| match view.outputs.get(index) {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::{Specs, attempt, is_transient, step};
+use super::{Specs, attempt, is_transient, order::Order, step};
 use crate::context::StatementContext;
 
 pub(crate) const DUTY: &str = "refreshes";
@@ -33,7 +33,7 @@ const LOG_EVERY: Duration = Duration::from_secs(300);
 
 /// The leader's duty: runs up to `concurrency` refreshes at a time.
 pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, concurrency: usize) {
-    let mut specs = Specs::default();
+    let (mut specs, mut order) = (Specs::default(), Order::default());
     let mut leader = Leader {
         engine: Arc::clone(&engine),
         compute,
@@ -58,16 +58,12 @@ pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, concurr
         let (now, all) = (now_ms(), refresh::datasets(&state));
         let is_busy = |dataset: &Declared<'_>| dataset.is_running() || leader.tasks.contains_key(dataset.name);
         let free = concurrency.saturating_sub(all.iter().filter(|dataset| is_busy(dataset)).count());
-        let mut due: Vec<(Declared<'_>, Next)> = specs
-            .of(&all)
-            .into_iter()
-            .filter(|(dataset, ..)| !dataset.is_loading && !is_busy(dataset))
-            .filter_map(|(dataset, _, policy)| Some((dataset, dataset.next(policy, now)?)))
-            .collect();
+        let mut due = order.next(&state, &specs.of(&all), &is_busy, now);
         due.sort_by_key(|(_, next)| next.start_ms);
         let wait = due.first().map(|(_, next)| Duration::from_millis(next.start_ms.saturating_sub(now)));
         wakeups.at(wait.map(|wait| Instant::now() + wait.min(LONGEST_WAIT)));
         for (dataset, next) in due.into_iter().filter(|(_, next)| next.start_ms <= now).take(free) {
+            order.started(dataset.name);
             leader.start(&dataset, next);
         }
     }

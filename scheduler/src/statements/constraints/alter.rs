@@ -118,7 +118,7 @@ impl Edit {
 /// A change that leaves everything as it is, to be edited.
 pub(super) fn unchanged(state: &ClusterState, table: &Table) -> Result<ConstraintChange> {
     state.require(ClusterVersion::V2, "a DEFAULT, a CHECK or UNIQUE constraint or a named index")?;
-    if table.dataset.is_some() {
+    if table.dataset.is_some() && !table.is_materialized_view() {
         return Err(Error::unsupported(format!(
             "table {} is a dataset, which its spec defines: it has no defaults, constraints or named indexes",
             table.name

@@ -195,7 +195,7 @@ fn drops(statement: &CatalogStatement, table: &TableName) -> bool {
         CatalogStatement::Change(change) => {
             matches!(&**change, ObjectChange::DropSchemas { names, .. } if names.contains(&table.schema))
         }
-        CatalogStatement::CreateView(_) => false,
+        CatalogStatement::CreateView(_) | CatalogStatement::Materialized(_) => false,
     }
 }
 

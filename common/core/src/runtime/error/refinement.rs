@@ -57,6 +57,7 @@ refinements! {
     DuplicateSchema = "42P06": "the name of a schema is taken",
     BadDefinition = "42P16": "invalid definition of a table, such as a second primary key",
     Windowing = "42P20": "a window function is misplaced",
+    NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",
 }
 
 impl From<Condition> for Refinement {

@@ -92,6 +92,11 @@ statements! {
     Discard, Setting, "DISCARD", "ALL | TEMP | PLANS | SEQUENCES, or DISCARD PENDING WRITES OF dataset";
     AlterSystem, Command, "ALTER SYSTEM", "SET undo_retention = '7d' or ALTER SYSTEM RESET undo_retention";
     AlterView, Command, "ALTER VIEW";
+    CreateMaterialized, Command, "CREATE MATERIALIZED VIEW";
+    ReplaceMaterialized, Command, "CREATE OR REPLACE MATERIALIZED VIEW";
+    AlterMaterialized, Command, "ALTER MATERIALIZED VIEW";
+    DropMaterialized, Command, "DROP MATERIALIZED VIEW";
+    Refresh, Data, "REFRESH MATERIALIZED VIEW", "[CONCURRENTLY] name [WITH [NO] DATA]";
     Create, Command, "CREATE";
     Alter, Command, "ALTER";
     Drop, Command, "DROP";

@@ -48,6 +48,9 @@ pub(super) struct Relation {
     pub kind: Kind,
     pub owner: u32,
     pub columns: Vec<Column>,
+    /// The query of a table that is a materialized view.
+    pub materializes: Option<String>,
+    pub is_populated: bool,
     pub comment: Option<String>,
 }
 
@@ -228,7 +231,8 @@ impl Relation {
     }
 
     pub fn view_definition(&self) -> Option<String> {
-        if let Kind::View(Some(sql)) = &self.kind { Some(format!(" {sql};")) } else { None }
+        let sql = if let Kind::View(sql) = &self.kind { sql } else { &self.materializes };
+        sql.as_ref().map(|sql| format!(" {sql};"))
     }
 }
 

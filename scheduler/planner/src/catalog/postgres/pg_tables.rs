@@ -84,6 +84,7 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
     }
     for (oid, relation) in &catalog.relations {
         let (kind, method, tuples, bytes) = match relation.kind {
+            Kind::Table { rows, bytes } if relation.materializes.is_some() => ('m', HEAP, rows, bytes),
             Kind::Table { rows, bytes } => ('r', HEAP, rows, bytes),
             Kind::View(_) => ('v', 0, 0, 0),
             Kind::Index { .. } => ('i', BTREE, 0, 0),
@@ -93,8 +94,9 @@ fn classes(catalog: &Catalog, rows: &mut Rows) {
             relowner: relation.owner, relam: method, relpages: bytes.div_ceil(PAGE_BYTES), reltuples: tuples,
             relhasindex: indexed.contains(oid), relpersistence: if relation.name.is_temporary() { 't' } else { 'p' },
             relkind: kind, relnatts: relation.columns.len(), relchecks: checks.get(oid).copied().unwrap_or(0),
-            relhastriggers: linked.contains(oid), relispopulated: true,
-            relreplident: if kind == 'r' { 'd' } else { 'n' },
+            relhastriggers: linked.contains(oid), relispopulated: relation.is_populated,
+           
+            relreplident: if method == HEAP { 'd' } else { 'n' },
             relacl: grants.get(oid).map(|grants| privileges::acl(catalog, relation, grants)));
     }
 }
@@ -105,6 +107,10 @@ fn relations_of_one_kind(name: &str, catalog: &Catalog, rows: &mut Rows) {
         let (schema, own_name) = (&relation.name.schema, &relation.name.table);
         let owner = || catalog.role_name(relation.owner);
         match (name, &relation.kind) {
+            ("pg_matviews", _) if relation.materializes.is_some() => row!(rows, schemaname: schema,
+                matviewname: own_name, matviewowner: owner(), hasindexes: indexed.contains(oid),
+                ispopulated: relation.is_populated, definition: relation.view_definition()),
+            ("pg_tables", _) if relation.materializes.is_some() => {}
             ("pg_tables", Kind::Table { .. }) => row!(rows, schemaname: schema, tablename: own_name,
                 tableowner: owner(), hasindexes: indexed.contains(oid), hasrules: false, hastriggers: false,
                 rowsecurity: false),

@@ -59,13 +59,24 @@ impl Catalog {
     /// Adds an index or a sequence of a table.
     fn add_part(&mut self, table: &Relation, oid: u32, name: String, kind: Kind, columns: Vec<Column>) {
         let name = TableName { schema: table.name.schema.clone(), table: name };
-        self.add(Relation { oid, name, kind, owner: table.owner, columns, comment: None });
+        self.add(Relation {
+            oid,
+            name,
+            kind,
+            owner: table.owner,
+            columns,
+            materializes: None,
+            is_populated: true,
+            comment: None,
+        });
     }
 
     fn add_table(&mut self, table: &Table, owner: u32, comments: Option<&Comments>) -> Result<()> {
         let (schema, declared, generation) = (visible(&table.schema.0), table.constraints()?, table.generation()?);
         let (oid, kind) = (table_oid(table.id.0), Kind::Table { rows: table.rows(), bytes: table.bytes() });
         let mut new = relation(oid, &table.name, kind, owner, &schema, comments);
+        new.materializes = table.query().filter(|_| table.is_materialized_view()).map(|query| written(&query.sql));
+        new.is_populated = !table.is_unpopulated();
         for (at, field) in schema.fields().iter().enumerate() {
             let (name, column) = (field.name(), &mut new.columns[at]);
             column.not_null = !field.is_nullable() || table.primary_key.contains(name);
@@ -169,5 +180,14 @@ fn relation(
     let comment_on = |column: &String| comments?.columns.get(column).cloned();
     let columns = schema.fields().iter().map(|field| Column { comment: comment_on(field.name()), ..Column::of(field) });
     let comment = comments.and_then(|comments| comments.own.clone());
-    Relation { oid, name: name.clone(), kind, owner, columns: columns.collect(), comment }
+    Relation {
+        oid,
+        name: name.clone(),
+        kind,
+        owner,
+        columns: columns.collect(),
+        materializes: None,
+        is_populated: true,
+        comment,
+    }
 }

@@ -37,6 +37,7 @@ fn of_relation(view: &str, relation: &Relation, rows: &mut Rows) {
     let kind = match relation.kind {
         Kind::Index { .. } | Kind::Sequence { .. } => return,
         _ if relation.name.is_temporary() => "LOCAL TEMPORARY",
+        _ if relation.materializes.is_some() => "MATERIALIZED VIEW",
         Kind::Table { .. } => "BASE TABLE",
         Kind::View(_) => "VIEW",
     };
@@ -53,7 +54,7 @@ fn of_relation(view: &str, relation: &Relation, rows: &mut Rows) {
 }
 
 fn is_writable(relation: &Relation) -> bool {
-    matches!(relation.kind, Kind::Table { .. }) && !relation.is_built_in()
+    matches!(relation.kind, Kind::Table { .. }) && !relation.is_built_in() && relation.materializes.is_none()
 }
 
 /// Precision, radix and scale.

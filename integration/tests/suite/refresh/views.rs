@@ -1,0 +1,161 @@
+//! Datasets over queries. `postgres/materialized.sql` compares the statements with PostgreSQL's.
+use std::{fs, path::Path, time::Duration};
+
+use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns, wait_until};
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use super::loads::{becomes, is};
+
+/// A diamond below `base`, with every child before its parents.
+fn diamond(dir: &Path) -> String {
+    format!(
+        "views:
+  - {{name: joined, sql: 'SELECT sum(c.v) AS a, sum(d.v) AS b FROM child c JOIN doubled d USING (k)', acceleration: {{enabled: true}}}}
+  - {{name: doubled, sql: 'SELECT k, 2 * v AS v FROM plain;', acceleration: {{partition_by: ['bucket(2, k)']}}}}
+  - {{name: plain, sql: 'SELECT k, v FROM base'}}
+datasets:
+  - {{name: child, from: 'localpod:base', acceleration: {{indexes: {{k: enabled}}, refresh_sql: 'SELECT * FROM child WHERE k > 0'}}}}
+  - {{name: base, from: 'file://{}/a.csv', acceleration: {{refresh_check_interval: 1h}}}}",
+        dir.display()
+    )
+}
+
+async fn actions(client: &Client, spec: &str) -> Result<String> {
+    let changes = client.apply(spec).await?;
+    Ok(changes.iter().map(|change| format!("{} {}", change.table, change.action)).collect::<Vec<_>>().join(", "))
+}
+
+async fn refused(client: &Client, sql: &str, words: &str) -> Result<()> {
+    let outcome = format!("{:?}", client.update(sql).await);
+    ensure!(outcome.contains(words), "{sql}: {outcome}");
+    Ok(())
+}
+
+async fn children_follow_their_parents(client: &Client) -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (spec, file) = (diamond(dir.path()), dir.path().join("a.csv"));
+    fs::write(&file, "k,v\n0,100\n1,1\n2,2\n")?;
+    assert_eq!(
+        actions(client, &spec).await?,
+        "base created, child created, plain created, doubled created, joined created"
+    );
+    is(client, "SELECT a * 100 + b FROM joined", 306).await?;
+    assert_eq!(actions(client, &spec).await?.matches("unchanged").count(), 5);
+    let listed: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+    let next = &listed[0]["next_refresh"];
+    ensure!(next.is_string() && listed.iter().all(|entry| entry["next_refresh"] == *next), "{listed:?}");
+
+    fs::write(&file, "k,v\n1,4\n3,5\n")?;
+    client.action("ancho.refresh", r#"{"table": "base"}"#).await?;
+    becomes(client, "SELECT a * 100 + b FROM joined", 918).await?;
+    // One refresh, after both parents.
+    is(client, "SELECT version FROM system.tables WHERE table_name = 'joined'", 2).await?;
+
+    // A new copy of the parent, with another column.
+    fs::write(&file, "k,v,w\n1,7,8\n")?;
+    client.apply(&spec).await?;
+    is(client, "SELECT a * 100 + w FROM joined, child", 708).await?;
+    refused(client, "DELETE FROM doubled", "read-only").await
+}
+
+async fn bad_specs_change_nothing(client: &Client) -> Result<()> {
+    for (spec, words) in [
+        ("{views: [{name: x, sql: SELECT * FROM y}], datasets: [{name: y, from: 'localpod:x'}]}", "y -> x -> y"),
+        ("datasets: [{name: base, from: 'localpod:child', acceleration: {}}]", "base -> child -> base"),
+        ("views: [{name: x, sql: 'SELECT 1; DROP TABLE base'}]", "one query"),
+        ("views: [{name: x, sql: SELECT 1}, {name: x, sql: SELECT 2}]", "also the name"),
+        ("views: [{name: x, sql: 'SELECT k, k FROM base', acceleration: {}}]", "more than once"),
+        ("datasets: [{name: x, from: 'localpod:nothing', acceleration: {}}]", "nothing"),
+        ("views: [{name: fixed, sql: SELECT 1, acceleration: {}}]", "is a materialized view"),
+    ] {
+        let outcome = client.apply(spec).await;
+        ensure!(outcome.is_err() && format!("{outcome:?}").contains(words), "{spec}: {outcome:?}");
+    }
+    is(client, "SELECT count(*) FROM information_schema.tables WHERE table_name IN ('x', 'y')", 0).await
+}
+
+async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Result<()> {
+    for sql in [
+        "CREATE TABLE t AS SELECT 1 AS k",
+        "CREATE MATERIALIZED VIEW fixed AS SELECT count(*) AS n FROM t",
+        "CREATE MATERIALIZED VIEW live WITH (refresh_on_change = true) AS SELECT sum(6 % k) AS n FROM t",
+        "CREATE MATERIALIZED VIEW timed WITH (refresh_check_interval = '500ms', refresh_mode = 'append', time_column = 'k') AS SELECT k FROM t",
+        "INSERT INTO t VALUES (0), (4)",
+    ] {
+        client.update(sql).await?;
+    }
+    becomes(client, "SELECT sum(k) FROM timed", 5).await?;
+    client.update("DROP MATERIALIZED VIEW timed").await?;
+    // A failure keeps the rows, and the next change ends it.
+    becomes(client, "SELECT count(*) FROM system.refreshes WHERE table_name = 'live' AND status = 'failed'", 1).await?;
+    is(client, "SELECT n FROM live", 0).await?;
+    client.update("DELETE FROM t WHERE k = 0").await?;
+    becomes(client, "SELECT n FROM live", 2).await?;
+    is(client, "SELECT n FROM fixed", 1).await?;
+    client.action("ancho.refresh", r#"{"table": "fixed"}"#).await?;
+
+    let shown = first_column(&client.query("SHOW CREATE VIEW live").await?)?.remove(0);
+    client.update(&shown.replace("CREATE", "CREATE OR REPLACE").replace('6', "7")).await?;
+    is(client, "SELECT n FROM live", 3).await?;
+    for (sql, words) in [
+        ("CREATE OR REPLACE MATERIALIZED VIEW fixed AS SELECT 1 % (k - 1) AS n FROM t", "zero"),
+        ("CREATE OR REPLACE MATERIALIZED VIEW fixed AS SELECT * FROM fixed", "fixed -> fixed"),
+        ("CREATE OR REPLACE MATERIALIZED VIEW t AS SELECT 1", "not a materialized view"),
+        ("CREATE MATERIALIZED VIEW x WITH (refresh_cron = 'often') AS SELECT 1", "option refresh_cron"),
+        ("ALTER MATERIALIZED VIEW fixed RENAME TO \"a.b\"", "dot"),
+        ("DROP TABLE t RESTRICT", "fixed depends on it"),
+    ] {
+        refused(client, sql, words).await?;
+    }
+    client.update("ALTER TABLE t RENAME TO u").await?;
+    refused(client, "REFRESH MATERIALIZED VIEW fixed", "NotFound").await?;
+    is(client, "SELECT n FROM fixed", 2).await
+}
+
+#[test]
+fn datasets_over_queries_are_loaded_and_refreshed_in_order() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let client = cluster.client()?;
+        children_follow_their_parents(&client).await?;
+        materialized_views_refresh_as_their_options_say(&client).await?;
+        bad_specs_change_nothing(&client).await?;
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use super::*;
+    use crate::loading::integer;
+
+    #[test]
+    fn views_keep_up_with_constant_writes_on_one_snapshot_and_after_a_restart() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = ClusterBuilder::default().start().await?;
+            for sql in ["CREATE TABLE a (v BIGINT)", "CREATE TABLE b (v BIGINT)"] {
+                cluster.client()?.update(sql).await?;
+            }
+            let spec = "views:
+  - {name: pair, sql: 'SELECT (SELECT count(*) FROM a) AS x, (SELECT count(*) FROM b) AS y', acceleration: {}}
+datasets: [{name: below, from: 'localpod:pair', acceleration: {}}]";
+            cluster.client()?.apply(spec).await?;
+            cluster.restart_schedulers(2).await?;
+            let client = &cluster.client()?;
+            wait_until("the grandchild is refreshed under writes", Duration::from_secs(60), || async move {
+                let inside = client.begin().await?;
+                inside.update("INSERT INTO a VALUES (1)").await?;
+                inside.update("INSERT INTO b VALUES (1)").await?;
+                inside.commit().await?;
+                assert_eq!(integer(client, "SELECT x - y FROM below").await?, 0);
+                let version = integer(client, "SELECT version FROM system.tables WHERE table_name = 'below'").await?;
+                Ok((version > 3).then_some(()))
+            })
+            .await?;
+            becomes(client, "SELECT x - (SELECT count(*) FROM a) FROM below", 0).await?;
+            cluster.stop().await
+        });
+    }
+}

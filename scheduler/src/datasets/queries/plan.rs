@@ -1,0 +1,143 @@
+//! Plans the query of a dataset.
+use std::sync::Arc;
+
+use ancho_common::{
+    dialect::SqlDialect,
+    error::{Condition, Error, Result},
+    identity::{Credential, Identity},
+    limits::watch::DEFAULT_PLANNING_TIME,
+    spec::{
+        DatasetSpec,
+        query::{QueryOwner, StoredQuery},
+    },
+};
+use ancho_control::state::{ClusterState, Comments, Schema, TableName, View};
+use ancho_frontend::request::{Principal, RequestContext, Settings};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{
+        INFORMATION_SCHEMA, SYSTEM_SCHEMA,
+        definition::{dataset_schema, stored_schema},
+        names::Names,
+        time_zone,
+        views::{ViewQuery, with_columns},
+    },
+};
+use ancho_sql::{
+    ast::duplicate_columns,
+    limits,
+    logical::{result_types, text_types},
+};
+use arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
+use datafusion::{catalog::TableProvider, datasource::ViewTable};
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use super::graph::{self, Graph};
+use crate::{context::StatementContext, permit::access_of};
+
+/// The rows of a query in one attempt.
+pub(crate) struct Planned {
+    pub(crate) rows: Arc<dyn TableProvider>,
+    /// As a table stores them.
+    pub(crate) columns: SchemaRef,
+}
+
+/// Runs `work` under the limits of a statement, and with the stack, that the dataset's query needs.
+pub(crate) fn watched<'a, T: Send + 'a>(
+    query: Option<StoredQuery>,
+    work: BoxFuture<'a, Result<T>>,
+) -> BoxFuture<'a, Result<T>> {
+    let Some(query) = query else { return work };
+    Box::pin(async move { limits::watched(&query.sql, DEFAULT_PLANNING_TIME, CancellationToken::new(), work).await })
+}
+
+/// The context in which a dataset's source is read: for a query, with its owner, dialect and time zone.
+pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> StatementContext {
+    let Some(query) = spec.query() else { return engine.clone() };
+    // Without an owner it is a spec's, which only admins apply, or from a cluster without authentication.
+    let mut request = RequestContext::clone(&engine.as_cluster().request);
+    request.settings = Settings::in_dialect(SqlDialect::of_stored(&query.sql).0);
+    request.settings.time_zone = query.time_zone;
+    request.settings.isolation = engine.request.settings.isolation;
+    if let Some(QueryOwner { name, id, role }) = query.owner {
+        request.principal = Principal::User(Arc::new(Identity { name, role, id, credential: Credential::External }));
+    }
+    engine.for_request(&request)
+}
+
+/// # Errors
+/// `Invalid` for a cycle; `Unavailable` for an input that has not been loaded, so that the dataset waits for it.
+pub(crate) fn check_inputs(state: &ClusterState, spec: &DatasetSpec) -> Result<()> {
+    Graph::of(state, std::slice::from_ref(spec)).ancestors(&TableName::of_dataset(&spec.name))?;
+    let may_appear = state.source_catalogs().values().any(|catalog| !catalog.is_settled() || catalog.error.is_some());
+    let is_expected = |name: &TableName| {
+        let is_built_in = [SYSTEM_SCHEMA, INFORMATION_SCHEMA, "pg_catalog"].contains(&name.schema.as_str());
+        state.awaited(name).is_some() || (may_appear && !is_built_in && !state.has_relation(name))
+    };
+    match graph::inputs(state, spec).into_iter().find(is_expected) {
+        Some(name) => Err(Error::unavailable(format!("{} reads {name}, which has not been loaded yet", spec.name))),
+        None => Ok(()),
+    }
+}
+
+/// `attempt` is one that the dataset's [`reader`] made on `state`.
+pub(crate) fn plan<'a>(
+    reader: &'a StatementContext,
+    state: &'a ClusterState,
+    attempt: &'a Attempt,
+    spec: &'a DatasetSpec,
+) -> BoxFuture<'a, Result<Planned>> {
+    Box::pin(async move {
+        let (view, session) = (as_view(spec)?, attempt.session());
+        let access = access_of(&reader.request.principal, state)?;
+        for name in view.reads.iter().filter(|name| state.has_relation(name)) {
+            let checked = state.check_read(&access, name);
+            checked.map_err(|error| error.context(&format!("{} reads with its owner's privileges", spec.name)))?;
+        }
+        let statement = ViewQuery::parse(&view.sql, &Names::View(&view))?.statement;
+        let mut plan = attempt.logical(statement, None).await?;
+        if !plan.get_parameter_names()?.is_empty() {
+            return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
+        }
+        if !view.columns.0.fields().is_empty() {
+            plan = with_columns(plan, &view)?;
+        }
+        let (marks, declared) = (text_types::of_columns(&plan), text_types::declared::of_columns(&plan));
+        let plan = result_types::without_durations(result_types::resolve(plan, session)?)?;
+        let all = stored_schema(&time_zone::stored(plan.schema().as_arrow(), session), true);
+        let mut fields = Vec::new();
+        for field in dataset_schema(&all, &spec.acceleration.params)?.fields() {
+            if let Some((name, _)) = field.name().split_once(duplicate_columns::MARK) {
+                let text = format!("{} has column {name} more than once; give each its own name", spec.name);
+                return Err(Error::invalid(text).with(Condition::DuplicateColumn));
+            }
+            let (at, mut field) = (all.index_of(field.name())?, Field::clone(field));
+            if *field.data_type() == DataType::Utf8View {
+                if let Some(mark) = marks.get(at).copied().flatten() {
+                    field = mark.mark(field);
+                }
+                if let Some(mark) = declared.get(at).copied().flatten().filter(|_| reader.dialect().is_postgresql()) {
+                    field = mark.mark(field);
+                }
+            }
+            fields.push(field);
+        }
+        Ok(Planned { rows: Arc::new(ViewTable::new(plan, None)), columns: Arc::new(ArrowSchema::new(fields)) })
+    })
+}
+
+/// The plain view with the same names. Its columns have no types.
+fn as_view(spec: &DatasetSpec) -> Result<View> {
+    let query = spec.query().ok_or_else(|| Error::internal(format!("dataset {} has no query", spec.name)))?;
+    let columns: Vec<Field> = query.columns.iter().map(|name| Field::new(name, DataType::Null, true)).collect();
+    Ok(View {
+        name: TableName::of_dataset(&spec.name),
+        reads: TableName::read_by(&query),
+        sql: query.sql,
+        columns: Schema(Arc::new(ArrowSchema::new(columns))),
+        outputs: query.outputs,
+        bindings: query.bindings,
+        comments: Comments::default(),
+    })
+}

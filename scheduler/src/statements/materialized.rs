@@ -1,0 +1,211 @@
+//! `CREATE`, `REFRESH`, `ALTER` and `DROP MATERIALIZED VIEW`.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Refinement, Result},
+    release::ClusterVersion,
+    spec::{
+        DatasetSpec,
+        query::{QueryOwner, StoredQuery},
+    },
+    sql_text::{Text, significant},
+};
+use ancho_control::state::{ClusterState, Command, DropBehavior, Table, TableName, definitions::Step};
+use ancho_frontend::{caller::Caller, request::Principal};
+use ancho_planner::catalog::names::Names;
+use ancho_sql::parse::statement::{table, takes, whole};
+use datafusion::logical_expr::sqlparser::{
+    ast::{CreateTableOptions, ObjectName},
+    parser::Parser,
+};
+use futures::FutureExt;
+
+use super::{
+    catalog::{drop_tables, relation, renaming},
+    ddl,
+    views::{CreateView, parse_create},
+};
+use crate::{
+    context::StatementContext,
+    datasets::{queries::materialized::NewCopy, refresher::requests},
+};
+
+/// Such a statement, with full names.
+#[derive(Debug, Clone)]
+pub enum Materialized {
+    Create { view: Box<CreateView>, options: BTreeMap<String, String>, with_data: bool },
+    Refresh { name: TableName, with_data: bool },
+    Rename { name: TableName, to: TableName, if_exists: bool },
+    Drop { names: Vec<TableName>, if_exists: bool, behavior: DropBehavior },
+}
+
+impl Materialized {
+    pub(super) fn create(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let (sql, with_data) = without_data_clause(text);
+        let mut create = parse_create(sql)?;
+        let mut options = BTreeMap::new();
+        if let CreateTableOptions::With(list) = create.options {
+            options = ddl::options(list)?;
+            create.options = CreateTableOptions::None;
+        }
+        create.materialized = false;
+        Ok(Self::Create { view: Box::new(CreateView::of(&create, sql, names)?), options, with_data })
+    }
+
+    pub(super) fn refresh(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let (name, with_data) = whole(text, read_refresh)?;
+        Ok(Self::Refresh { name: relation(&name, names)?, with_data })
+    }
+
+    pub(super) fn alter(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let (name, to, if_exists) = renaming(text, names, "MATERIALIZED VIEW")?;
+        Ok(Self::Rename { name, to, if_exists })
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Self::Create { .. } => "CREATE MATERIALIZED VIEW",
+            Self::Refresh { .. } => "REFRESH MATERIALIZED VIEW",
+            Self::Rename { .. } => "ALTER MATERIALIZED VIEW",
+            Self::Drop { .. } => "DROP MATERIALIZED VIEW",
+        }
+    }
+
+    pub(super) async fn run(
+        &self,
+        engine: &StatementContext,
+        state: &Arc<ClusterState>,
+        caller: &Caller,
+    ) -> Result<u64> {
+        state.require(ClusterVersion::V3, self.name())?;
+        match self {
+            Self::Create { view, .. } if view.if_not_exists && state.has_relation(&view.name) => Ok(0),
+            Self::Create { view, options, with_data } => {
+                let former = match state.has_relation(&view.name) {
+                    true if view.or_replace => Some(existing(state, &view.name)?),
+                    true => {
+                        return Err(Error::already_exists(format!(
+                            "{} exists; drop it first, or replace it",
+                            view.name
+                        )));
+                    }
+                    false => None,
+                };
+                let spec = &definition(engine, state, view, options).boxed().await?;
+                let copy = NewCopy { engine, spec, caller, or_replace: former.is_some(), with_data: *with_data };
+                load(copy, former).boxed().await
+            }
+            Self::Refresh { name, with_data } => {
+                let former = existing(state, name)?;
+                if *with_data && engine.transaction().is_none() {
+                    let (cluster, name) = (engine.as_cluster(), name.to_string());
+                    let change = caller.unless_gone(requests::refresh(&cluster, &name).boxed()).await?;
+                    return Ok(change["rows"].as_u64().unwrap_or(0));
+                }
+                let spec = &state.effective_spec(former)?;
+                if *with_data && spec.appends() {
+                    let text = format!("{name} appends, which cannot be rolled back; refresh it outside a transaction");
+                    return Err(Error::unsupported(text).refined(Refinement::ActiveTransaction));
+                }
+                load(NewCopy { engine, spec, caller, or_replace: true, with_data: *with_data }, Some(former))
+                    .boxed()
+                    .await
+            }
+            Self::Rename { name, to, if_exists } => {
+                check_all(state, std::slice::from_ref(name), *if_exists)?;
+                let rename = Command::RenameTable { name: name.clone(), to: to.clone(), if_exists: *if_exists };
+                engine.define(rename, caller).boxed().await
+            }
+            Self::Drop { names, if_exists, behavior } => {
+                check_all(state, names, *if_exists)?;
+                drop_tables(engine, state, names, *if_exists, *behavior, caller).boxed().await
+            }
+        }
+    }
+}
+
+async fn load(copy: NewCopy<'_>, former: Option<&Table>) -> Result<u64> {
+    let engine = copy.engine;
+    if engine.transaction().is_none() {
+        return copy.publish().await;
+    }
+    let (table, rows) = copy.load().await?;
+    match former {
+        Some(former) => {
+            engine.defer(Step::Rebuild { table, former: former.id, params_version: former.params_version }).await?
+        }
+        None => engine.name_pending(table, TableName::of_dataset(&copy.spec.name), false).await?,
+    }
+    Ok(rows)
+}
+
+async fn definition(
+    engine: &StatementContext,
+    state: &Arc<ClusterState>,
+    create: &CreateView,
+    options: &BTreeMap<String, String>,
+) -> Result<DatasetSpec> {
+    create.name.check_for_materialized_view()?;
+    if create.name.is_temporary() || create.query.reads.iter().any(TableName::is_temporary) {
+        return Err(Error::unsupported("a materialized view cannot be temporary, or read a temporary table or view"));
+    }
+    let view = create.planned(engine, state).await?;
+    let owner = match &engine.request.principal {
+        Principal::User(user) => {
+            let is_stored = state.user(&user.name).is_some_and(|stored| stored.id == user.id);
+            Some(QueryOwner { name: user.name.clone(), id: user.id.clone(), role: user.role.filter(|_| !is_stored) })
+        }
+        _ => None,
+    };
+    let query = StoredQuery {
+        sql: view.sql,
+        reads: view.reads.into_iter().map(|name| (name.schema, name.table)).collect(),
+        bindings: view.bindings,
+        columns: view.columns.0.fields().iter().map(|field| field.name().clone()).collect(),
+        outputs: view.outputs,
+        time_zone: engine.request.settings.time_zone.clone(),
+        owner,
+        options: options.clone(),
+    };
+    let (spec, warnings) = DatasetSpec::materialized_view(view.name.to_string(), &query)?;
+    engine.request.notices.add_all(&warnings);
+    Ok(spec)
+}
+
+fn existing<'a>(state: &'a ClusterState, name: &TableName) -> Result<&'a Table> {
+    match state.table(name) {
+        Some(table) if table.is_materialized_view() => Ok(table.as_ref()),
+        _ if state.has_relation(name) => {
+            Err(Error::invalid(format!("{name} is not a materialized view")).in_postgresql(Refinement::WrongObjectType))
+        }
+        _ => Err(Error::not_found(format!("materialized view {name} does not exist"))),
+    }
+}
+
+fn check_all(state: &ClusterState, names: &[TableName], if_exists: bool) -> Result<()> {
+    names
+        .iter()
+        .filter(|name| !if_exists || state.has_relation(name))
+        .try_for_each(|name| existing(state, name).map(drop))
+}
+
+fn read_refresh(parser: &mut Parser<'_>) -> Result<(ObjectName, bool), String> {
+    // No refresh blocks readers.
+    let is_concurrent = takes(parser, "CONCURRENTLY");
+    let name = table(parser)?;
+    let with_data = takes(parser, "WITH DATA") || !takes(parser, "WITH NO DATA");
+    if is_concurrent && !with_data {
+        return Err("CONCURRENTLY and WITH NO DATA exclude each other".to_owned());
+    }
+    Ok((name, with_data))
+}
+
+/// The statement before its `WITH [NO] DATA`, which sqlparser does not read, and whether it loads rows.
+fn without_data_clause(sql: &str) -> (&str, bool) {
+    let tokens: Vec<_> = significant(sql).filter(|token| !token.is(";")).collect();
+    match tokens.as_slice() {
+        [.., with, no, data] if with.is("with") && no.is("no") && data.is("data") => (&sql[..with.start], false),
+        [.., with, data] if with.is("with") && data.is("data") => (&sql[..with.start], true),
+        _ => (sql, true),
+    }
+}
