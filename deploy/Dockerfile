@@ -2,8 +2,9 @@
 # Build it from the root of the repository: docker build -f deploy/Dockerfile -t ancho .
 
 FROM rust:1.95-bookworm AS build
-# A build dependency reads C headers with libclang.
-RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev python3 && rm -rf /var/lib/apt/lists/*
+# A build dependency reads C headers with libclang. The web console embeds CodeMirror and Chart.js.
+RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev libjs-chart.js libjs-codemirror python3 \
+    && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 ENV CARGO_TARGET_DIR=/target

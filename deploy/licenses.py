@@ -1,4 +1,4 @@
-"""Prints the licenses and notices of the crates that the `ancho` binary is built from. Run it in the workspace."""
+"""Prints the licenses and notices of the crates and scripts in the `ancho` binary. Run it in the workspace."""
 
 import json
 import os
@@ -55,12 +55,22 @@ def render(metadata: dict[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
+def _console_library(name: str) -> str:
+    """The license of a library that scheduler/frontend/build.rs embeds."""
+    if directory := os.environ.get("ANCHO_JAVASCRIPT_DIR"):
+        path = Path(directory, name, "LICENSE")
+    else:
+        path = Path(f"/usr/share/doc/libjs-{name}/copyright")
+    return f"\n======== {name}, in the web console ========\n\n{path.read_text(encoding='utf-8')}"
+
+
 if __name__ == "__main__":
     try:
+        libraries = _console_library("codemirror") + _console_library("chart.js")
         host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
         output = subprocess.check_output(
             ["cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host]
         )
     except (OSError, subprocess.CalledProcessError) as failure:
         sys.exit(f"error: cannot list the third-party licenses: {failure}")
-    sys.stdout.buffer.write(render(json.loads(output)).encode())
+    sys.stdout.buffer.write((render(json.loads(output)) + libraries).encode())

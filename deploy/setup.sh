@@ -5,6 +5,7 @@
 # Needed: cargo, a C compiler, libclang (a build dependency binds C headers with it), and for the tests and the DuckDB
 # comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need: cargo-nextest, the
 # PostgreSQL and MariaDB servers, Prometheus, and where possible libfaketime, iproute2 and Chromium, without which some tests are skipped.
+# The console's editor and charts come from Debian's CodeMirror and Chart.js; only the tests insist on them.
 set -eu
 
 NEXTEST_VERSION=0.9.143    # as in .config/nextest.toml
@@ -129,6 +130,17 @@ if [ "${1:-}" = prometheus ]; then
 fi
 
 install_missing
+
+missing=""
+reasons=""
+if [ -z "${ANCHO_JAVASCRIPT_DIR:-}" ]; then
+    exists /usr/share/javascript/codemirror || need libjs-codemirror "the editor of the web console"
+    exists /usr/share/javascript/chart.js || need libjs-chart.js "its charts"
+fi
+if ! install_missing; then
+    echo "setup: without them the console has a plain editor and no charts; docs/console.md has another way" >&2
+    [ "${1:-}" != tests ] || exit 1
+fi
 [ "${1:-}" = tests ] || exit 0
 
 # Apart from the optional packages below, so that the lack of one of those does not keep these from being installed.

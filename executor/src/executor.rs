@@ -228,6 +228,7 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
     crate::probes::serve(&calls);
+    ancho_common::usage::serve(&calls, ancho_common::limits::memory::process_memory, || None);
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_row_changes(&calls, compute.clone());

@@ -5,19 +5,16 @@ use ancho_common::{
     disk::{DISK_CALL, Disk},
     error::Error,
     ids::ExecutorId,
-    node_calls::{self, NodeCalls, decode, encode},
+    node_calls::{NodeCalls, decode, encode},
     plan::channels::Channels,
 };
 use ancho_control::raft::{RaftNode, submit::propose};
 use ancho_planner::catalog::disks::{DiskReport, DiskReports};
-use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
-const SCHEDULER: &str = "scheduler";
-pub(crate) const EXECUTOR: &str = "executor";
-/// How long a node may take to answer.
-const TIMEOUT: Duration = Duration::from_secs(1);
+use crate::survey::{self, EXECUTOR, Node, SCHEDULER};
+
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Tells other nodes of this scheduler's disk.
@@ -74,30 +71,22 @@ pub(crate) fn reports(node: &RaftNode, channels: &Channels) -> DiskReports {
 
 /// Asks all schedulers, and the executors that are up.
 pub(crate) fn gather(node: &RaftNode, channels: &Channels) -> BoxFuture<'static, Vec<DiskReport>> {
-    let state = node.state();
-    let schedulers = node.member_urls().into_iter().map(|(id, url)| (SCHEDULER, id.to_string(), url));
-    let executors = state.live_executors().map(|executor| (EXECUTOR, executor.id.0.clone(), executor.url.clone()));
-    let calls: Vec<_> =
-        schedulers.chain(executors).map(|(role, id, url)| ask(channels.clone(), role, id, url)).collect();
-    Box::pin(join_all(calls))
-}
-
-async fn ask(channels: Channels, role: &'static str, id: String, url: String) -> DiskReport {
-    let answer = match channels.get(&url) {
-        Ok(channel) => node_calls::call(channel, DISK_CALL, Bytes::new(), TIMEOUT).await,
-        Err(error) => Err(error),
-    };
-    DiskReport { role, id, url, disk: answer.and_then(|body| decode::<Disk>(&body)).ok() }
+    let answers = survey::ask(node, channels, DISK_CALL);
+    Box::pin(async move {
+        let reports = answers.await.into_iter().map(|(Node { role, id, url }, answer)| DiskReport {
+            role,
+            id,
+            url,
+            disk: answer.and_then(|body| decode::<Disk>(&body).ok()),
+        });
+        reports.collect::<Vec<_>>()
+    })
 }
 
 /// Gives each node of the cluster status its `disk`, if it has answered.
 pub(crate) fn add_to_status(status: &mut Value, reports: &[DiskReport]) {
     for report in reports {
-        let (list, key, name) = match report.role {
-            SCHEDULER => ("schedulers", "url", &report.url),
-            _ => ("executors", "id", &report.id),
-        };
-        let node = status[list].as_array_mut().into_iter().flatten().find(|node| node[key] == name.as_str());
+        let node = survey::in_status(status, report.role, &report.id, &report.url);
         if let (Some(node), Some(disk)) = (node, report.disk) {
             node["disk"] = json!(disk);
             node["disk"]["state"] = disk.state().into();

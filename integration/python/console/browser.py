@@ -67,8 +67,21 @@ class Tab:
         self.page.get_by_role("navigation").get_by_role("link", name=title).click()
         expect(self.page).to_have_title(f"{title} · Ancho")
 
+    def write(self, sql: str) -> None:
+        self.editor.press("Control+a")
+        self.editor.press("Delete")
+        self.page.keyboard.insert_text(sql)
+
+    def expect_draft(self, sql: str) -> None:
+        expect(self.page.locator(".CodeMirror-code .CodeMirror-line")).to_have_text(sql.split("\n"))
+
+    def download(self) -> bytes:
+        with self.page.expect_download() as download:
+            self.button("Download").click()
+        return download.value.path().read_bytes()
+
     def start(self, sql: str) -> None:
-        self.editor.fill(sql)
+        self.write(sql)
         self.editor.press("Control+Enter")
 
     def run(self, sql: str) -> None:

@@ -1,5 +1,7 @@
 """What users do in the console. Each scenario starts with the admin logged in, on the SQL page."""
 
+import csv
+import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -69,11 +71,13 @@ def errors_updates_and_history(world: World) -> None:
     expect(tab.result).to_have_text("Done. 2 rows affected.")
     tab.run("CREATE USER guest PASSWORD 'not for the history'")
     expect(tab.result).to_contain_text("Done")
+    expect(tab.page.get_by_text("Not kept on reload")).to_be_visible()
+    assert "not for the history" not in tab.page.evaluate("JSON.stringify({...sessionStorage})")
     tab.page.reload()
     tab.region("History").get_by_role("button").first.click()
-    expect(tab.editor).to_have_value("INSERT INTO notes VALUES (2), (3)")
+    tab.expect_draft("INSERT INTO notes VALUES (2), (3)")
     assert "not for the history" not in tab.page.evaluate("JSON.stringify([{...sessionStorage}, {...localStorage}])")
-    tab.editor.fill("SELECT 1;\nSELECT 2")
+    tab.write("SELECT 1;\nSELECT 2")
     tab.editor.press("Shift+Home")
     tab.editor.press("Control+Enter")
     expect(tab.result.locator("td")).to_have_text(["2"])
@@ -89,14 +93,14 @@ def the_table_browser_quotes_names(world: World) -> None:
     table.get_by_role("button", name="Preview rows").click()
     expect(tab.result.locator("td")).to_have_text([VALUE])
     expect(tab.result.locator("thead span")).to_have_text([COLUMN])
-    tab.editor.fill("SELECT ")
+    tab.write("SELECT ")
     table.get_by_role("button", name=COLUMN).click()
-    expect(tab.editor).to_have_value(f"SELECT {name(COLUMN)}")
+    tab.expect_draft(f"SELECT {name(COLUMN)}")
     tab.screenshot("markup")
     tab.check()
     table.locator("summary").click()
     tab.page.get_by_role("link", name="Stages").click()
-    expect(tab.region("Stages").locator("table")).to_be_visible()
+    expect(tab.region("Stages").locator("table").first).to_be_visible()
     expect(tab.region("Stages").locator("svg")).to_contain_text(TABLE)
 
 
@@ -118,6 +122,135 @@ def a_query_has_a_picture_of_its_stages(world: World) -> None:
     expect(scan).to_have_attribute("aria-pressed", "true")
     expect(scan).to_be_focused()
     expect(tab.row("Stages", "lineitem").first).to_be_visible()
+
+
+def a_script_runs_in_turn_and_its_draft_is_kept(world: World) -> None:
+    tab = world.admin
+    tab.allow("404 /v1/sql")
+    script = f"""CREATE TABLE steps (id INT); -- a comment; it's one
+BEGIN; INSERT INTO steps VALUES (1); INSERT INTO steps VALUES (2); COMMIT;;
+SELECT {literal(VALUE)} AS {name(COLUMN)}, $x$;$$;$x$ AS b, E'\\';' AS c /* ; /* ; */ ; */, sum(id) FROM steps;
+SELECT * FROM absent;
+DROP TABLE steps; -- the end"""
+    tab.write(script)
+    tab.page.reload()
+    tab.expect_draft(script)
+    tab.button("Run").click()
+    expect(tab.result).to_contain_text("with 1 statement left")
+    steps = tab.region("Statements").get_by_role("button")
+    expect(steps).to_contain_text(["Done", "Done", "1 row", "Failed"])
+    expect(steps.nth(1)).to_contain_text("Line 2BEGIN")
+    tab.screenshot("script")
+    steps.filter(has_text="Line 3").click()
+    expect(tab.result.locator("td")).to_have_text([VALUE, ";$$;", "';", "3"])
+    tab.allow("499 /v1/sql")
+    tab.start("SELECT sum(value % 3) FROM range(1000000000000); DROP TABLE steps")
+    tab.button("Cancel").click()
+    expect(tab.result).to_contain_text("with 1 statement left")
+    assert world.cluster.sql("SELECT count(*) AS n FROM steps") == [{"n": 2}]
+    tab.run("SET search_path = reports; SELECT count(*) FROM revenue; RESET search_path")
+    expect(steps).to_contain_text(["Done", "1 row", "Done"])
+
+
+def all_rows_are_downloaded_and_formulas_stay_text(world: World) -> None:
+    tab = world.admin
+    tab.run(f"""SELECT -1 - value AS n, '=1+1' AS "@f", {literal(VALUE)} AS v FROM range(1500) ORDER BY value""")
+    rows = list(csv.reader(tab.download().decode("utf-8-sig").splitlines()))
+    assert rows == [["n", "'@f", "v"], *([str(-1 - n), "'=1+1", VALUE] for n in range(1500))], rows[:3]
+    tab.page.get_by_label("Format", exact=True).select_option("CSV, exact text")
+    assert tab.download().startswith(b"n,@f,v\r\n-1,=1+1,")
+    tab.page.get_by_label("Format", exact=True).select_option("JSON")
+    assert json.loads(tab.download())[-1] == {"n": -1500, "@f": "=1+1", "v": VALUE}
+    # A download would repeat the write.
+    tab.run("CREATE TABLE once (id INT); INSERT INTO once VALUES (7) RETURNING id")
+    expect(tab.result.locator("td")).to_have_text(["7"])
+    expect(tab.button("Download")).to_have_count(0)
+
+
+def the_editor_colours_and_completes(world: World) -> None:
+    tab = world.admin
+    suggestions = tab.page.locator(".CodeMirror-hint span")
+    tab.write("SELECT 'from'\nFROM ")
+    expect(tab.page.locator(".cm-keyword")).to_have_text(["SELECT", "FROM"])
+    expect(tab.page.locator(".CodeMirror-code .CodeMirror-linenumber")).to_have_text(["1", "2"])
+    tab.page.keyboard.type("line")
+    expect(suggestions).to_have_text(["lineitem"])
+    tab.page.keyboard.press("Enter")
+    tab.page.keyboard.type(" AS l, orders WHERE l.")
+    expect(suggestions).to_have_text(["l_orderkey", "l_extendedprice", "l_discount"])
+    tab.screenshot("completion")
+    tab.write(f"SELECT * FROM {name(TABLE)} ORDER BY c")
+    tab.editor.press("Control+Space")
+    expect(suggestions.first).to_have_text(name(COLUMN))
+    tab.check()
+    tab.page.keyboard.press("Tab")
+    tab.editor.press("Control+Enter")
+    expect(tab.result.locator("td")).to_have_text([VALUE])
+
+
+def queries_are_searched_and_sorted(world: World) -> None:
+    tab = world.admin
+    for rows in (2, 3, 1):
+        world.cluster.sql(f"SELECT 1 FROM range({rows}) -- Sought {VALUE}")
+    tab.go("Queries")
+    tab.page.get_by_label("Search queries").fill(f"sought {VALUE}")
+    counts = tab.region("Recent").locator("td:last-child")
+    expect(counts).to_have_text(["1", "3", "2"])
+    tab.page.get_by_label("Order").select_option("Most rows first")
+    expect(counts).to_have_text(["3", "2", "1"])
+
+
+def a_query_and_a_table_show_their_skew(world: World) -> None:
+    tab = world.admin
+    tab.run("""CREATE TABLE visits PARTITION BY (bucket(4, site)) AS
+    SELECT CASE WHEN value < 100 THEN value ELSE 0 END AS site, md5(CAST(value AS TEXT)) AS visitor FROM range(100000);
+    SELECT max(n) FROM (SELECT count(*) AS n FROM visits GROUP BY visitor)""")
+    tab.page.get_by_role("link", name="Stages").click()
+    resources = tab.region("Resources")
+    some_bytes = re.compile(r"\d [KM]iB")
+    expect(resources.locator("dd")).to_have_text([re.compile("s$"), some_bytes, some_bytes, some_bytes, "0 B"])
+    expect(resources.get_by_role("status").first).to_contain_text("is skewed: one of its 2 tasks")
+    resources.scroll_into_view_if_needed()
+    tab.screenshot("resources")
+    tab.go("Tables")
+    expect(tab.row("Stored tables", "visits")).to_contain_text("100,000")
+    tab.screenshot("tables")
+    tab.page.get_by_role("link", name="visits").click()
+    expect(tab.region("Largest partitions")).to_contain_text("Skew: one of 4 partitions")
+    expect(tab.region("Executors").locator("td:nth-child(2)")).to_have_text(["2", "2"])
+    expect(tab.region("Protection")).to_contain_text("One lost disk would lose rows")
+    tab.screenshot("table")
+    tab.go("Tables")
+    tab.page.get_by_label("Search tables").fill(TABLE)
+    tab.region("Stored tables").get_by_role("link", name=TABLE).click()
+    expect(tab.region("Definition")).to_contain_text(name(COLUMN))
+    expect(tab.row("Grants", USER)).to_contain_text("SELECT")
+    expect(tab.region("Largest partitions")).not_to_contain_text("Skew")
+
+
+def charts_have_a_line_for_each_node(world: World) -> None:
+    tab = world.admin
+    tab.go("Usage")
+    memory = re.compile(r"^Resident memory(; \w+ \S+: [\d.]+ [MG]iB){5}$")
+    expect(tab.page.get_by_role("img", name=memory)).to_be_visible()
+    lines = "(canvas) => Chart.getChart(canvas).data.datasets.map((line) => line.data.some((point) => point.y > 0))"
+    assert tab.region("CPU cores in use").locator("canvas").evaluate(lines) == [True] * 5
+    busy = tab.region("Statements per second").locator("canvas").evaluate(lines)
+    assert len(busy) == 3, busy
+    assert any(busy)
+    tab.screenshot("usage")
+
+
+def a_build_without_the_libraries_has_a_plain_editor(world: World) -> None:
+    tab = world.open(world.url_without_auth)
+    tab.page.route("**/{codemirror,chart}.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
+    tab.page.reload()
+    tab.run("SELECT 1; SELECT 2")
+    expect(tab.result.locator("td")).to_have_text(["2"])
+    tab.page.reload()
+    expect(tab.editor).to_have_value("SELECT 1; SELECT 2")
+    tab.go("Usage")
+    expect(tab.page.get_by_role("status")).to_contain_text("built without Chart.js")
 
 
 def a_statement_is_cancelled(world: World) -> None:
@@ -152,6 +285,7 @@ def nodes_have_their_partitions(world: World) -> None:
     expect(tab.row("Schedulers", "leader")).to_have_count(1)
     for executor in world.cluster.sql("SELECT executor_id, version FROM system.executors"):
         expect(tab.row("Executors", executor["executor_id"][:8])).to_contain_text(executor["version"])
+    expect(tab.region("Executors").locator("td:nth-child(8)")).to_have_text([re.compile(r"\d [MG]iB")] * 2)
     expect(tab.region("Moves")).to_be_visible()
     expect(tab.page.get_by_role("status").filter(has_text="One lost disk")).to_contain_text(TABLE)
     expect(tab.row("Partitions", "lineitem")).to_have_count(4)
@@ -202,7 +336,7 @@ def a_snapshot_is_taken(world: World) -> None:
 
 def a_user_sees_only_what_is_granted(world: World) -> None:
     tab = world.open(world.cluster.urls[2])
-    tab.allow("403 /v1/(sql|cluster)")
+    tab.allow("403 /v1/(sql|cluster|cluster/usage)")
     tab.log_in(USER, PASSWORD)
     expect(tab.region("Tables")).to_contain_text(TABLE)
     expect(tab.region("Tables")).not_to_contain_text("lineitem")
@@ -221,6 +355,12 @@ def a_user_sees_only_what_is_granted(world: World) -> None:
     expect(tab.page.get_by_role("status")).to_contain_text("You do not have access")
     expect(tab.region("Partitions").locator("tbody td:nth-child(2)")).to_have_text([TABLE])
     tab.screenshot("restricted")
+    tab.go("Tables")
+    expect(tab.region("Stored tables").get_by_role("link")).to_have_text([TABLE])
+    tab.region("Stored tables").get_by_role("link").click()
+    expect(tab.region("Protection")).to_contain_text("needs the role read")
+    tab.go("Usage")
+    expect(tab.page.get_by_role("status")).to_contain_text("You do not have access")
 
 
 def logins_fail_end_and_are_ended(world: World) -> None:
@@ -269,6 +409,11 @@ ALL: list[Callable[[World], None]] = [
     errors_updates_and_history,
     the_table_browser_quotes_names,
     a_query_has_a_picture_of_its_stages,
+    a_script_runs_in_turn_and_its_draft_is_kept,
+    all_rows_are_downloaded_and_formulas_stay_text,
+    the_editor_colours_and_completes,
+    queries_are_searched_and_sorted,
+    a_query_and_a_table_show_their_skew,
     a_statement_is_cancelled,
     an_admin_kills_a_query_of_another_scheduler,
     nodes_have_their_partitions,
@@ -279,4 +424,6 @@ ALL: list[Callable[[World], None]] = [
     logins_fail_end_and_are_ended,
     without_authentication_there_is_no_form,
     the_browser_refuses_to_parse_markup,
+    a_build_without_the_libraries_has_a_plain_editor,
+    charts_have_a_line_for_each_node,
 ]

@@ -73,9 +73,11 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
     answer
 }
 
-/// [`cluster_status`], with the `disk` of each node and a `problem` at each executor that is up and that this scheduler avoids.
+/// [`cluster_status`], with the `disk` and `memory` of each node and a `problem` at each executor that is up and that this scheduler avoids.
 pub(super) async fn with_problems(engine: &StatementContext) -> Value {
-    let (mut status, disks) = futures::future::join(cluster_status(engine.node()), engine.disks()).await;
+    let usage = crate::usage::Sample::take(engine.node(), engine.channels());
+    let (mut status, disks, usage) = futures::future::join3(cluster_status(engine.node()), engine.disks(), usage).await;
+    usage.add_to_status(&mut status);
     crate::disks::add_to_status(&mut status, &disks);
     let problems = engine.suspects().problems();
     for executor in status["executors"].as_array_mut().into_iter().flatten().filter(|e| e["state"] == "up") {

@@ -13,8 +13,10 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
+    limits::memory::process_memory,
     node_calls::{NodeCalls, decode, encode},
     plan::{channels::Channels, profile::Profile, running::RunningQuery},
+    usage,
 };
 use ancho_control::raft::RaftNode;
 use ancho_frontend::request::{Principal, RequestContext};
@@ -51,6 +53,8 @@ impl Queries {
 
     /// Answers the other schedulers.
     pub(crate) fn serve(&self, calls: &NodeCalls) {
+        let local = Arc::clone(&self.local);
+        usage::serve(calls, process_memory, move || Some(local.totals()));
         let local = Arc::clone(&self.local);
         calls.serve(CALL, move |body| {
             let local = Arc::clone(&local);

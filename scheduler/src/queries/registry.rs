@@ -9,6 +9,7 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind},
     plan::{channels::Channels, profile::Profile},
+    usage::StatementTotals,
 };
 use ancho_frontend::request::RequestContext;
 use parking_lot::Mutex;
@@ -61,6 +62,7 @@ struct Entries {
     /// Oldest first, each with its size.
     recent: VecDeque<(Arc<Entry>, usize)>,
     recent_bytes: usize,
+    totals: StatementTotals,
 }
 
 impl Registry {
@@ -80,6 +82,7 @@ impl Registry {
     pub(crate) fn retire(&self, number: u64) {
         let mut entries = self.entries.lock();
         let Some(entry) = entries.active.remove(&number) else { return };
+        entry.add_to(&mut entries.totals);
         let bytes = entry.bytes();
         entries.recent.push_back((entry, bytes));
         entries.recent_bytes += bytes;
@@ -88,6 +91,10 @@ impl Registry {
         {
             entries.recent_bytes -= bytes;
         }
+    }
+
+    pub(super) fn totals(&self) -> StatementTotals {
+        self.entries.lock().totals
     }
 
     /// Removes a statement that turned out not to run.
@@ -133,6 +140,7 @@ impl Registry {
         }
         let info = |entry: &Arc<Entry>| QueryInfo {
             plans: with_plans.then(|| entry.profile().map(|profile| profile.plans()).unwrap_or_default()),
+            tasks: with_plans.then(|| entry.profile().map(|profile| profile.tasks()).unwrap_or_default()),
             ..entry.info(self.scheduler)
         };
         entries.iter().map(info).collect()

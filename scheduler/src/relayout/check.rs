@@ -64,7 +64,7 @@ pub(super) fn first_partitions(
 /// # Errors
 /// `Exhausted`, with both sizes.
 pub(super) fn disk_space(table: &Table, reports: &[DiskReport]) -> Result<()> {
-    let executors = || reports.iter().filter(|report| report.role == crate::disks::EXECUTOR);
+    let executors = || reports.iter().filter(|report| report.role == crate::survey::EXECUTOR);
     let usable: Option<u64> = executors().map(|report| report.disk.map(|disk| disk.usable_bytes())).sum();
     let needed = table.bytes().saturating_mul(table.replicas().min(executors().count()) as u64);
     // The table's bytes still count deleted rows, but it cannot take more than the disks hold.

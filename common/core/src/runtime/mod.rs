@@ -23,3 +23,5 @@ pub mod release;
 pub mod rpc;
 pub mod tls;
 pub mod trace;
+#[doc(hidden)]
+pub mod usage;

@@ -55,7 +55,11 @@ pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The same task with another configuration, by which an operator reaches those below it.
 pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
-    Arc::new(TaskContext::new(
+    Arc::new(copy_of(context, config))
+}
+
+pub(crate) fn copy_of(context: &TaskContext, config: SessionConfig) -> TaskContext {
+    TaskContext::new(
         context.task_id(),
         context.session_id(),
         config,
@@ -64,7 +68,7 @@ pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<T
         context.aggregate_functions().clone(),
         context.window_functions().clone(),
         context.runtime_env(),
-    ))
+    )
 }
 
 /// The implementation for a node, if there is one of ours.

@@ -15,7 +15,7 @@ use datafusion::{
 use datafusion_distributed::BroadcastExec;
 
 use super::{
-    profile::{Follower, task::LiveTask},
+    profile::{Follower, memory::TaskMemory, task::LiveTask},
     small_batches, task_span,
 };
 
@@ -36,8 +36,9 @@ pub(super) fn wrap(plan: Arc<dyn ExecutionPlan>, config: &SessionConfig) -> Arc<
     let concatenates =
         broadcast.is_some_and(|head| head.input_partition_count() == 1 && head.consumer_task_count() > 1);
     let follower = config.get_extension::<Follower>();
-    let live = follower.as_ref().and_then(|follower| follower.task_started(&input));
-    Arc::new(TaskRootExec { input, concatenates, follower, _live: live })
+    let memory = Arc::<TaskMemory>::default();
+    let live = follower.as_ref().and_then(|follower| follower.task_started(&input, &memory));
+    Arc::new(TaskRootExec { input, concatenates, follower, memory, _live: live })
 }
 
 #[derive(Debug)]
@@ -46,6 +47,7 @@ struct TaskRootExec {
     /// Each batch of a broadcast costs a message for every consumer.
     concatenates: bool,
     follower: Option<Arc<Follower>>,
+    memory: Arc<TaskMemory>,
     _live: Option<LiveTask>,
 }
 
@@ -80,13 +82,14 @@ impl ExecutionPlan for TaskRootExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let context = if self.follower.is_some() { self.memory.measuring(&context) } else { context };
         let rows = task_span::observe(context.session_config(), self.input.execute(stream, Arc::clone(&context))?);
         Ok(if self.concatenates { small_batches::concatenated(rows) } else { rows })
     }
 
     /// The library asks once, when the task ends.
     fn metrics(&self) -> Option<MetricsSet> {
-        self.follower.as_ref()?.task_ended(&self.input)
+        self.follower.as_ref()?.task_ended(&self.input, &self.memory)
     }
 }
 

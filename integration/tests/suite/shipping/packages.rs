@@ -59,8 +59,9 @@ fn the_demo_runs_from_the_archive() {
             .await?;
         check_files(prefix.path(), "/usr/local")?;
         let licenses = fs::read_to_string(prefix.path().join("share/doc/ancho/THIRD-PARTY-LICENSES"))?;
-        // Two crates, a NOTICE file, and the license of a bundled C library.
-        for text in ["\nopenraft ", "\nmysql_async ", "Apache DataFusion", "For Zstandard software"] {
+        // Two crates, a NOTICE file, and the licenses of a bundled C library and of the console's editor.
+        for text in ["\nopenraft ", "\nmysql_async ", "Apache DataFusion", "For Zstandard software", "Marijn Haverbeke"]
+        {
             ensure!(licenses.contains(text), "the third-party licenses lack {text}");
         }
         demo_runs(prefix.path()).await

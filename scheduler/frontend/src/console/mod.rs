@@ -1,7 +1,7 @@
 //! The web console: the files of `assets/`, compiled into the binary.
 //!
 //! They are public because they hold no data: the page logs in and uses the HTTP API like any other client.
-//! `assets/app.js` is the entry point. Only `dom.js` creates elements, and only `api.js` makes requests.
+//! `assets/app.js` is the entry point. Only `dom.js` and the libraries create elements, and only `api.js` makes requests.
 use axum::response::{IntoResponse, Response};
 use http::header;
 
@@ -19,12 +19,15 @@ const ASSETS: &[(&str, &str)] = assets![
     "api.js",
     "app.js",
     "base.css",
+    "completion.js",
     "datasets.js",
     "dom.js",
+    "download.js",
     "editor.js",
     "format.js",
     "history.js",
     "icon.svg",
+    "input.js",
     "live.js",
     "login.js",
     "nodes.js",
@@ -32,10 +35,21 @@ const ASSETS: &[(&str, &str)] = assets![
     "queries.js",
     "query.js",
     "results.js",
+    "script.js",
     "snapshots.js",
     "stages.js",
+    "table.js",
     "tables.js",
+    "tasks.js",
+    "usage.js",
     "widgets.js",
+];
+
+/// From `build.rs`. A library that the build did not find is empty.
+const LIBRARIES: &[(&str, &str)] = &[
+    ("chart.js", include_str!(concat!(env!("OUT_DIR"), "/chart.js"))),
+    ("codemirror.css", include_str!(concat!(env!("OUT_DIR"), "/codemirror.css"))),
+    ("codemirror.js", include_str!(concat!(env!("OUT_DIR"), "/codemirror.js"))),
 ];
 
 /// The page at `/`.
@@ -45,7 +59,7 @@ pub(crate) fn page() -> Response {
 
 /// A file below `/console/`, if it exists.
 pub(crate) fn asset(name: &str) -> Option<Response> {
-    let &(_, content) = ASSETS.iter().find(|(known, _)| *known == name)?;
+    let &(_, content) = ASSETS.iter().chain(LIBRARIES).find(|(known, _)| *known == name)?;
     let content_type = match name.rsplit_once('.')?.1 {
         "css" => "text/css; charset=utf-8",
         "svg" => "image/svg+xml",
@@ -99,7 +113,7 @@ mod tests {
     /// Not every browser enforces Trusted Types.
     #[test]
     fn no_script_parses_text_as_markup_or_code() {
-        for (name, content) in ASSETS {
+        for (name, content) in ASSETS.iter().chain(LIBRARIES) {
             for sink in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "DOMParser", "eval("] {
                 assert!(!content.contains(sink), "{name} uses {sink}");
             }

@@ -2,6 +2,7 @@
 //!
 //! Each task adds a summary to the message that ends it, so a profile costs no call. Executors are asked about running
 //! tasks only when somebody looks.
+pub(super) mod memory;
 mod stages;
 pub(super) mod task;
 
@@ -16,7 +17,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+#[doc(hidden)]
+pub use self::stages::TaskProfile;
 use self::{
+    memory::TaskMemory,
     stages::{Plan, Task},
     task::{LiveTask, Summary, TASKS_CALL},
 };
@@ -79,7 +83,7 @@ impl Profile {
         if let Some(plan) = self.0.lock().with_id(key.query_id)
             && let Ok(name) = HeaderValue::from_str(&task_name(key))
         {
-            let task = Task { running_at: Some(url.trim_end_matches('/').to_owned()), summary: None };
+            let task = Task { node: Some(url.trim_end_matches('/').to_owned()), is_running: true, summary: None };
             plan.tasks.insert((key.stage_id, key.task_number), task);
             headers.insert(TASK_HEADER, name);
         }
@@ -99,23 +103,23 @@ impl Profile {
 
     pub(super) fn task_ended(&self, key: &TaskKey, metrics: &[MetricsSet]) {
         if let Some(ended) = self.0.lock().task(key) {
-            *ended = Task { running_at: None, summary: task::from_metrics(metrics) };
+            (ended.is_running, ended.summary) = (false, task::from_metrics(metrics));
         }
     }
 
     /// A task in the scheduler's own process does not know its stage, but knows the stages that it reads.
-    pub(super) fn local_task_ended(&self, root: &Arc<dyn ExecutionPlan>) {
+    pub(super) fn local_task_ended(&self, root: &Arc<dyn ExecutionPlan>, memory: &TaskMemory) {
         let mut open = vec![root];
         while let Some(node) = open.pop() {
             let Some(input) = node.as_network_boundary().map(|boundary| boundary.input_stage()) else {
                 open.extend(node.children());
                 continue;
             };
-            let summary = Some(Summary::of(root));
+            let summary = Some(Summary::measured(root, memory.peak_bytes()));
             if let Some(plan) = self.0.lock().with_id(input.query_id())
                 && let Some(stage) = plan.reader_of(input.num())
             {
-                plan.tasks.insert((stage, 0), Task { running_at: None, summary });
+                plan.tasks.insert((stage, 0), Task::local(summary));
             }
             return;
         }
@@ -152,6 +156,13 @@ impl Profile {
         self.0.lock().all.values().map(Plan::profile).collect()
     }
 
+    /// The tasks of [`Self::plans`] that have reported.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tasks(&self) -> Vec<TaskProfile> {
+        self.0.lock().all.values().enumerate().flat_map(|(index, plan)| plan.task_profiles(index)).collect()
+    }
+
     /// About how much memory it takes.
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -166,7 +177,7 @@ async fn refresh_tasks(channels: Channels, url: String, tasks: Vec<(Arc<Profile>
     let mut summaries: BTreeMap<String, String> = decode(&answer).ok()?;
     for ((profile, key), name) in tasks.iter().zip(&names) {
         if let Some(summary) = summaries.remove(name)
-            && let Some(task) = profile.0.lock().task(key).filter(|task| task.running_at.is_some())
+            && let Some(task) = profile.0.lock().task(key).filter(|task| task.is_running)
         {
             task.summary = Some(summary);
         }
@@ -220,19 +231,19 @@ impl Follower {
         }
     }
 
-    pub(super) fn task_started(&self, plan: &Arc<dyn ExecutionPlan>) -> Option<LiveTask> {
+    pub(super) fn task_started(&self, plan: &Arc<dyn ExecutionPlan>, memory: &Arc<TaskMemory>) -> Option<LiveTask> {
         match self {
-            Self::Remote(name, tasks) => Some(tasks.add(name, plan)),
+            Self::Remote(name, tasks) => Some(tasks.add(name, plan, memory)),
             Self::Local(_) => None,
         }
     }
 
     /// The metrics that the library is to send.
-    pub(super) fn task_ended(&self, plan: &Arc<dyn ExecutionPlan>) -> Option<MetricsSet> {
+    pub(super) fn task_ended(&self, plan: &Arc<dyn ExecutionPlan>, memory: &TaskMemory) -> Option<MetricsSet> {
         match self {
-            Self::Remote(..) => Some(task::as_metrics(plan)),
+            Self::Remote(..) => Some(task::as_metrics(plan, memory.peak_bytes())),
             Self::Local(profile) => {
-                profile.local_task_ended(plan);
+                profile.local_task_ended(plan, memory);
                 None
             }
         }

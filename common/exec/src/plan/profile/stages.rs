@@ -10,7 +10,7 @@ use datafusion_distributed::{DistributedLeafExec, NetworkBoundaryExt, TaskKey};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::task::{Operator, Summary};
+use super::task::{Operator, Summary, TaskBytes};
 use crate::plan::scan::CayenneScanExec;
 
 /// The number of the stage that returns the result. The library numbers the others from 1.
@@ -46,6 +46,22 @@ pub struct StageProfile {
     pub operators: Vec<Operator>,
 }
 
+/// What one task did.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TaskProfile {
+    /// The index of its plan.
+    plan: usize,
+    stage: usize,
+    /// The URL of its executor.
+    node: Option<String>,
+    rows: Option<u64>,
+    compute_ms: f64,
+    peak_memory_bytes: Option<u64>,
+    read_bytes: u64,
+    received_bytes: u64,
+    spilled_bytes: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Plan {
     /// The library's ID of a plan with several stages.
@@ -68,12 +84,18 @@ struct Stage {
 
 #[derive(Debug)]
 pub(super) struct Task {
-    /// The URL of its executor, until it has ended.
-    pub(super) running_at: Option<String>,
+    /// The URL of its executor.
+    pub(super) node: Option<String>,
+    pub(super) is_running: bool,
     pub(super) summary: Option<String>,
 }
 
 impl Task {
+    /// One in the scheduler's process.
+    pub(super) fn local(summary: Option<String>) -> Self {
+        Self { node: None, is_running: false, summary }
+    }
+
     fn summary(&self) -> Option<Summary> {
         serde_json::from_str(self.summary.as_ref()?).ok()
     }
@@ -84,7 +106,7 @@ impl Plan {
         let mut plan = Self {
             id: None,
             planned_rows: 0,
-            tasks: BTreeMap::from([((ROOT, 0), Task { running_at: None, summary: Some(Summary::of(physical)) })]),
+            tasks: BTreeMap::from([((ROOT, 0), Task::local(Some(Summary::of(physical))))]),
             stages: BTreeMap::from([(ROOT, Stage { tasks: 1, inputs: Vec::new() })]),
             started: Instant::now(),
             ended: None,
@@ -110,7 +132,7 @@ impl Plan {
     pub(super) fn end(&mut self, rows: u64, root: Option<String>) {
         self.ended = Some((self.started.elapsed(), rows));
         if root.is_some() {
-            self.tasks.insert((ROOT, 0), Task { running_at: None, summary: root });
+            self.tasks.insert((ROOT, 0), Task::local(root));
         }
     }
 
@@ -121,7 +143,7 @@ impl Plan {
     pub(super) fn running_tasks(&self) -> Vec<(String, TaskKey)> {
         let Some(query_id) = self.id.filter(|_| self.ended.is_none()) else { return Vec::new() };
         let running = self.tasks.iter().filter_map(|(&(stage_id, task_number), task)| {
-            Some((task.running_at.clone()?, TaskKey { query_id, stage_id, task_number }))
+            Some((task.node.clone().filter(|_| task.is_running)?, TaskKey { query_id, stage_id, task_number }))
         });
         running.collect()
     }
@@ -139,6 +161,26 @@ impl Plan {
         let elapsed = self.ended.map_or_else(|| self.started.elapsed(), |(elapsed, _)| elapsed);
         let stages = self.stages.iter().map(|(number, stage)| self.stage_profile(*number, stage));
         PlanProfile { elapsed_ms: elapsed.as_secs_f64() * 1e3, stages: stages.collect() }
+    }
+
+    pub(super) fn task_profiles(&self, plan: usize) -> Vec<TaskProfile> {
+        let profiles = self.tasks.iter().filter_map(|(&(stage, _), task)| {
+            // The head of a distributed plan has operators, but no metrics.
+            let summary = task.summary().filter(|summary| summary.operators.iter().any(|one| one.rows.is_some()))?;
+            let TaskBytes { peak_memory, read, received, spilled } = summary.bytes?;
+            Some(TaskProfile {
+                plan,
+                stage,
+                node: task.node.clone(),
+                rows: if stage == ROOT { self.ended.map(|(_, rows)| rows) } else { summary.rows },
+                compute_ms: summary.compute_ms(),
+                peak_memory_bytes: peak_memory,
+                read_bytes: read,
+                received_bytes: received,
+                spilled_bytes: spilled,
+            })
+        });
+        profiles.collect()
     }
 
     fn stage_profile(&self, number: usize, stage: &Stage) -> StageProfile {
@@ -163,7 +205,7 @@ impl Plan {
 
 impl StageProfile {
     fn add(&mut self, task: Summary) {
-        let compute_ms = task.operators.iter().filter_map(|operator| operator.compute_ms).fold(0.0, |a, b| a + b);
+        let compute_ms = task.compute_ms();
         self.compute_ms += compute_ms;
         self.max_task_compute_ms = self.max_task_compute_ms.max(compute_ms);
         self.rows = sum(self.rows, task.rows);
@@ -198,10 +240,11 @@ mod tests {
         let mut plan = Plan::of(&physical);
         plan.stages.insert(1, Stage { tasks: 3, inputs: Vec::new() });
         for number in 0..2 {
-            let summary = task::from_metrics(&[task::as_metrics(&physical)]);
-            plan.tasks.insert((1, number), Task { running_at: None, summary });
+            let summary = task::from_metrics(&[task::as_metrics(&physical, Some(64))]);
+            plan.tasks.insert((1, number), Task::local(summary));
         }
         plan.end(7, None);
+        assert_eq!(plan.task_profiles(0)[1].peak_memory_bytes, Some(64));
         let stages = plan.profile().stages;
         assert_eq!((stages[0].rows, stages[1].rows, stages[1].tasks), (Some(7), Some(20), 3));
         let filter = stages[1].operators.iter().find(|operator| operator.name == "FilterExec").unwrap();

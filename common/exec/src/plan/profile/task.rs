@@ -14,6 +14,7 @@ use datafusion_distributed::{DistributedExec, NetworkBoundaryExt};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::memory::TaskMemory;
 use crate::plan::{pace::PacedExec, scan::CayenneScanExec};
 
 /// The call that takes names of tasks and returns their summaries so far.
@@ -46,13 +47,44 @@ pub(super) struct Summary {
     pub(super) scanned: u64,
     /// In pre-order.
     pub(super) operators: Vec<Operator>,
+    /// `None` from an older release.
+    #[serde(default)]
+    pub(super) bytes: Option<TaskBytes>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct TaskBytes {
+    pub(super) peak_memory: Option<u64>,
+    /// From data files.
+    pub(super) read: u64,
+    /// From other nodes.
+    pub(super) received: u64,
+    pub(super) spilled: u64,
+}
+
+impl TaskBytes {
+    fn add(&mut self, metrics: &MetricsSet) {
+        for value in metrics.iter().map(|metric| metric.value()) {
+            match value.name() {
+                "bytes_read" | "bytes_scanned" => self.read += value.as_usize() as u64,
+                "bytes_transferred" => self.received += value.as_usize() as u64,
+                "spilled_bytes" => self.spilled += value.as_usize() as u64,
+                _ => {}
+            }
+        }
+    }
 }
 
 impl Summary {
     /// Of the stage that begins at `plan`, as JSON. It is only parsed if somebody asks for it.
     pub(super) fn of(plan: &Arc<dyn ExecutionPlan>) -> String {
+        Self::measured(plan, None)
+    }
+
+    pub(super) fn measured(plan: &Arc<dyn ExecutionPlan>, peak_memory: Option<u64>) -> String {
+        let bytes = Some(TaskBytes { peak_memory, ..TaskBytes::default() });
         let rows = plan.metrics().and_then(|metrics| metrics.output_rows());
-        let mut summary = Self { rows: rows.map(|rows| rows as u64), ..Self::default() };
+        let mut summary = Self { rows: rows.map(|rows| rows as u64), bytes, ..Self::default() };
         let mut open = vec![(plan, 0)];
         while let Some((node, depth)) = open.pop() {
             let is_hidden = node.is::<PacedExec>() || node.is::<CooperativeExec>() || node.is::<DistributedExec>();
@@ -66,8 +98,13 @@ impl Summary {
         serde_json::to_string(&summary).unwrap_or_default()
     }
 
+    pub(super) fn compute_ms(&self) -> f64 {
+        self.operators.iter().filter_map(|operator| operator.compute_ms).fold(0.0, |a, b| a + b)
+    }
+
     fn add(&mut self, node: &Arc<dyn ExecutionPlan>, depth: usize) {
         let metrics = node.metrics().unwrap_or_default();
+        self.bytes.get_or_insert_default().add(&metrics);
         let rows = metrics.output_rows().map(|rows| rows as u64);
         let scan = node.downcast_ref::<CayenneScanExec>();
         self.scanned += scan.map_or(0, |scan| scanned(scan, rows.unwrap_or(0)));
@@ -106,10 +143,14 @@ fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
 }
 
 /// The summary of a task in the form that the library sends to the scheduler.
-pub(in crate::plan) fn as_metrics(plan: &Arc<dyn ExecutionPlan>) -> MetricsSet {
+pub(in crate::plan) fn as_metrics(plan: &Arc<dyn ExecutionPlan>, peak_memory: Option<u64>) -> MetricsSet {
     let value = MetricValue::Count { name: LABEL.into(), count: Count::new() };
     let mut metrics = MetricsSet::new();
-    metrics.push(Arc::new(Metric::new_with_labels(value, None, vec![Label::new(LABEL, Summary::of(plan))])));
+    metrics.push(Arc::new(Metric::new_with_labels(
+        value,
+        None,
+        vec![Label::new(LABEL, Summary::measured(plan, peak_memory))],
+    )));
     metrics
 }
 
@@ -121,7 +162,7 @@ pub(super) fn from_metrics(nodes: &[MetricsSet]) -> Option<String> {
 
 /// The tasks that run in this process for a scheduler, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct LiveTasks(Arc<Mutex<HashMap<String, Weak<dyn ExecutionPlan>>>>);
+pub struct LiveTasks(Arc<Mutex<HashMap<String, (Weak<dyn ExecutionPlan>, Weak<TaskMemory>)>>>);
 
 /// Keeps a task in [`LiveTasks`].
 #[derive(Debug)]
@@ -131,8 +172,8 @@ pub(in crate::plan) struct LiveTask {
 }
 
 impl LiveTasks {
-    pub(super) fn add(&self, name: &str, plan: &Arc<dyn ExecutionPlan>) -> LiveTask {
-        self.0.lock().insert(name.to_owned(), Arc::downgrade(plan));
+    pub(super) fn add(&self, name: &str, plan: &Arc<dyn ExecutionPlan>, memory: &Arc<TaskMemory>) -> LiveTask {
+        self.0.lock().insert(name.to_owned(), (Arc::downgrade(plan), Arc::downgrade(memory)));
         LiveTask { name: name.to_owned(), all: self.clone() }
     }
 
@@ -147,8 +188,8 @@ impl LiveTasks {
 
     fn summaries(&self, names: Vec<String>) -> BTreeMap<String, String> {
         let summary = |name: String| {
-            let plan = self.0.lock().get(&name)?.upgrade()?;
-            Some((name, Summary::of(&plan)))
+            let (plan, memory) = self.0.lock().get(&name)?.clone();
+            Some((name, Summary::measured(&plan.upgrade()?, memory.upgrade()?.peak_bytes())))
         };
         names.into_iter().filter_map(summary).collect()
     }

@@ -6,6 +6,8 @@ const TIMEOUT_MS = 30_000;
 /** The most rows and characters of a result that the editor reads. */
 export const MAX_ROWS = 1000;
 const MAX_CHARACTERS = 16 << 20;
+/** A download is held in memory until it is complete. */
+const MAX_DOWNLOAD_MIB = 512;
 
 /** Begins the IDs of the statements that fill the console's own pages. */
 export const PAGE_QUERY_PREFIX = "console-page-";
@@ -53,6 +55,7 @@ export const whoami = () => call("GET", "v1/whoami");
 export const logIn = (user, password) => send("POST", "v1/login", { body: { user, password } });
 export const logOut = () => send("POST", "v1/logout");
 export const cluster = () => call("GET", "v1/cluster");
+export const usage = () => call("GET", "v1/cluster/usage");
 export const datasets = () => call("GET", "v1/datasets");
 export const profile = (id) => call("GET", `v1/queries/${encodeURIComponent(id)}/profile`);
 export const kill = (id) => call("POST", `v1/queries/${encodeURIComponent(id)}/kill`);
@@ -82,8 +85,7 @@ export async function records(sql, parameters) {
  * The result is streamed, and closing the stream ends the query, so a table of any size shows its first rows at once.
  */
 export async function execute(sql, id, signal) {
-  const explain = async (error) =>
-    Promise.reject(error instanceof ApiError && error.code !== "network" ? error : await cause(id));
+  const explain = explaining(id);
   const response = await send("POST", "v1/sql", { body: { sql }, headers: sqlHeaders(id), signal }).catch(explain);
   const notices = (response.headers.get("x-ancho-notice")?.split(",") ?? []).map((one) => decodeURIComponent(one.trim()));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -101,6 +103,23 @@ export async function execute(sql, id, signal) {
   if (end < 0) throw new ApiError({ code: "exhausted", message: "The first row is too large for the console." });
   return { ...bounded(JSON.parse(`${text.slice(0, end)}]}`), true), notices };
 }
+
+/** All rows of a query in the format `accept`, as parts of a file. */
+export async function download(sql, accept, id, signal) {
+  const request = { body: { sql }, headers: { ...sqlHeaders(id), accept }, signal };
+  const reader = (await send("POST", "v1/sql", request).catch(explaining(id))).body.getReader();
+  const parts = [];
+  for (let size = 0; size <= MAX_DOWNLOAD_MIB << 20; size += parts.at(-1).length) {
+    const { value, done } = await reader.read().catch(explaining(id));
+    if (done) return parts;
+    parts.push(value);
+  }
+  reader.cancel().catch(() => {});
+  throw new ApiError({ code: "exhausted", message: `A download has at most ${MAX_DOWNLOAD_MIB} MiB. Use COPY … TO.` });
+}
+
+const explaining = (id) => async (error) =>
+  Promise.reject(error instanceof ApiError && error.code !== "network" ? error : await cause(id));
 
 function bounded(result, isCut) {
   if (!result.rows) return result;

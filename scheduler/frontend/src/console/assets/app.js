@@ -9,13 +9,17 @@ import { nodesPage } from "./nodes.js";
 import { queriesPage } from "./queries.js";
 import { queryPage } from "./query.js";
 import { snapshotsPage } from "./snapshots.js";
+import { tablePage, tablesPage } from "./table.js";
+import { usagePage } from "./usage.js";
 import { failure } from "./widgets.js";
 
-/** Each page gets the `user`, the `editor`, the `argument` in its URL, and a `signal` that aborts when it is left. */
+/** Each page gets the `user`, the `editor`, the `path` below its own, and a `signal` that aborts when it is left. */
 const PAGES = [
   { path: "sql", title: "SQL", open: ({ editor }) => editor.open() },
-  { path: "queries", title: "Queries", open: (context) => (context.argument ? queryPage : queriesPage)(context) },
+  { path: "queries", title: "Queries", open: (context) => (context.path[0] ? queryPage : queriesPage)(context) },
+  { path: "tables", title: "Tables", open: (context) => (context.path[0] ? tablePage : tablesPage)(context) },
   { path: "nodes", title: "Nodes", open: nodesPage },
+  { path: "usage", title: "Usage", open: usagePage },
   { path: "datasets", title: "Datasets", open: datasetsPage },
   { path: "snapshots", title: "Snapshots", open: snapshotsPage },
 ];
@@ -64,12 +68,12 @@ function route() {
   if (!user) return;
   visit.abort();
   visit = new AbortController();
-  const [, path, encoded = ""] = location.hash.split("/");
+  const [, path, ...below] = location.hash.split("/");
   const page = PAGES.find((candidate) => candidate.path === path) ?? PAGES[0];
   const main = h(
     "main",
     { tabindex: -1 },
-    page.open({ user, editor, argument: decode(encoded), signal: visit.signal }),
+    page.open({ user, editor, path: below.map(decode), signal: visit.signal }),
   );
   document.title = `${page.title} · Ancho`;
   fill(document.body, header(page), main);

@@ -1,24 +1,28 @@
-// The SQL page: a statement, its progress and its result, beside the tables and the history.
+// The SQL page: a script, its progress and its results, beside the tables and the history.
 import * as api from "./api.js";
 import { fill, h } from "./dom.js";
+import { downloadControls, save } from "./download.js";
 import { count, duration, oneLine, plural } from "./format.js";
 import * as history from "./history.js";
+import { sqlInput } from "./input.js";
 import { queryLink } from "./query.js";
 import { resultGrid } from "./results.js";
+import { lineBreaks, split } from "./script.js";
 import { tableBrowser } from "./tables.js";
 import { empty, failure, notice, progress } from "./widgets.js";
 
 const POLL_MS = 500;
+/** Of a script, the outcomes of this many last statements are kept. */
+const MAX_STEPS = 100;
 const CHANGES_TABLES = /\b(create|drop|alter)\b/i;
 
 export function createEditor() {
-  const input = h("textarea", {
-    "aria-label": "SQL",
-    placeholder: "SELECT …",
-    spellcheck: "false",
-    autocapitalize: "off",
-    onkeydown,
-  });
+  const tables = tableBrowser({ insert, preview });
+  const input = sqlInput({ text: history.draft(), onChange: keepDraft, catalog: tables });
+  input.element.addEventListener("keydown", onkeydown);
+  const unsaved = h("small", { hidden: true }, "Not kept on reload: the text may hold a secret, or is too long.");
+  const downloads = h("fieldset", { class: "downloads" });
+  const steps = h("section", { class: "steps", "aria-label": "Statements" });
   const runButton = h("button", { type: "button", class: "primary", onclick: run }, "Run");
   const cancelButton = h("button", { type: "button", disabled: true, onclick: cancel }, "Cancel");
   const status = h("div", { class: "status" });
@@ -28,7 +32,6 @@ export function createEditor() {
     empty("Run a statement, or choose a table to preview."),
   );
   const past = h("div", { class: "list" });
-  const tables = tableBrowser({ insert, preview });
   /** The statement in progress. */
   let running = null;
 
@@ -38,32 +41,71 @@ export function createEditor() {
     run();
   }
 
-  /** Runs the selection, or else all the text. */
+  function keepDraft() {
+    unsaved.hidden = history.keepDraft(input.text());
+  }
+
+  /** Runs the statements of the selection, or else of all the text, in turn. An error or a cancel ends that. */
   async function run() {
-    const sql = (input.value.slice(input.selectionStart, input.selectionEnd).trim() || input.value).trim();
-    if (running || !sql) return;
+    const [text, [from, to]] = [input.text(), input.selection()];
+    const [before, script] = text.slice(from, to).trim() ? [text.slice(0, from), text.slice(from, to)] : ["", text];
+    const requests = split(script, 1 + lineBreaks(before));
+    if (running || requests.length === 0) return;
+    input.closeSuggestions();
+    history.add(script.trim());
+    showHistory();
+    for (const part of [output, steps, downloads]) fill(part);
+    let [last, left] = [null, requests.length];
+    for (const request of requests) {
+      last = { ...request, ...(await send((id, signal) => api.execute(request.sql, id, signal))) };
+      left -= 1;
+      if (requests.length > 1) addStep(last);
+      if (last.error || last.isCancelled) break;
+    }
+    show(last);
+    if (left > 0) output.append(notice(`The script stopped here, with ${plural(left, "statement")} left.`, "warn"));
+    if (CHANGES_TABLES.test(script)) tables.reload();
+  }
+
+  /** Shows the progress of `request(id, signal)`, and returns its `result` or `error`. */
+  async function send(request) {
     const statement = { id: api.newQueryId("console-"), started: performance.now(), connection: new AbortController() };
     setRunning(statement);
-    history.add(sql);
-    showHistory();
-    fill(output);
     showProgress(statement, null);
     watch(statement);
-    try {
-      showResult(statement, await api.execute(sql, statement.id, statement.connection.signal));
-      if (CHANGES_TABLES.test(sql)) tables.reload();
-    } catch (error) {
-      const isCancelled = error.code === "cancelled";
-      fill(status, h("span", {}, `${isCancelled ? "Cancelled" : "Failed"} after ${elapsed(statement)}`));
-      fill(output, isCancelled ? notice(error.message) : failure(error));
-    }
+    const outcome = await request(statement.id, statement.connection.signal).then(
+      (result) => ({ result }),
+      (error) => ({ error }),
+    );
     setRunning(null);
+    return { ...statement, ...outcome, time: elapsed(statement) };
+  }
+
+  function addStep(step) {
+    const notices = step.result?.notices.length ? ` · ${plural(step.result.notices.length, "notice")}` : "";
+    step.button = h(
+      "button",
+      { type: "button", class: "item", onclick: () => running || show(step) },
+      h("small", {}, `Line ${step.line}`),
+      h("span", { class: "mono" }, oneLine(step.sql)),
+      h("small", { class: step.error && "explanation" }, summary(step) + notices),
+    );
+    steps.append(step.button);
+    if (steps.children.length > MAX_STEPS) steps.firstChild.remove();
+    steps.scrollTop = steps.scrollHeight;
+  }
+
+  async function download(step, format) {
+    const { result, error } = await send((id, signal) => api.download(step.sql, format.accept, id, signal));
+    show(step);
+    if (error) output.prepend(failure(error));
+    else save(result, format);
   }
 
   function setRunning(statement) {
     running = statement;
     if ([runButton, cancelButton].includes(document.activeElement)) input.focus();
-    runButton.disabled = statement !== null;
+    runButton.disabled = downloads.disabled = statement !== null;
     cancelButton.disabled = statement === null;
   }
 
@@ -90,12 +132,21 @@ export function createEditor() {
     fill(status, progress(record?.progress, "Progress"), h("span", {}, `${state} · ${elapsed(statement)}${percent}`));
   }
 
-  function showResult(statement, { columns, rows, truncated, rows_affected, notices }) {
-    const size = !rows ? "Done" : truncated ? `First ${plural(rows.length, "row")}` : plural(rows.length, "row");
-    fill(status, h("span", { role: "status" }, `${size} · ${elapsed(statement)}`), queryLink(statement.id, "Stages"));
+  function show(step) {
+    const { id, line, onlyReads, result, error } = step;
+    for (const button of steps.children) button.ariaPressed = String(button === step.button);
+    fill(status, h("span", { role: "status" }, summary(step)), result && queryLink(id, "Stages"));
+    fill(downloads, onlyReads && result?.rows && downloadControls((format) => download(step, format)));
+    if (result) return showResult(result);
+    if (error.code === "cancelled") return fill(output, notice(error.message));
+    const namesLine = line > 1 && /\bline:? \d/i.test(error.message);
+    fill(output, failure(error), namesLine && notice(`Line 1 of this statement is line ${line} of the editor.`));
+  }
+
+  function showResult({ columns, rows, truncated, rows_affected, notices }) {
     const told = notices.map((text) => notice(`Notice: ${text}`));
     if (!rows) return fill(output, notice(`Done. ${plural(rows_affected, "row")} affected.`, "good"), told);
-    const hint = `The console shows at most ${count(api.MAX_ROWS)} rows and 16 MiB. For all rows, use the shell or COPY … TO.`;
+    const hint = `The console shows at most ${count(api.MAX_ROWS)} rows and 16 MiB. For all rows, use Download or COPY … TO.`;
     fill(output, told, truncated && notice(hint), resultGrid(columns, rows));
   }
 
@@ -106,16 +157,16 @@ export function createEditor() {
   }
 
   function insert(text) {
-    input.setRangeText(text, input.selectionStart, input.selectionEnd, "end");
+    input.insert(text);
     input.focus();
   }
 
   /** Puts a statement into the editor without running it. Text that was never run goes into the history. */
   function draft(sql) {
-    const previous = input.value.trim();
+    const previous = input.text().trim();
     if (previous && !history.entries().includes(previous)) history.add(previous);
     showHistory();
-    input.value = sql;
+    input.setText(sql);
     input.focus();
   }
 
@@ -130,8 +181,9 @@ export function createEditor() {
     h(
       "div",
       { class: "work" },
-      input,
-      h("div", { class: "toolbar" }, runButton, cancelButton, h("kbd", {}, "Ctrl+Enter"), status),
+      input.element,
+      h("div", { class: "toolbar" }, runButton, cancelButton, h("kbd", {}, "Ctrl+Enter"), unsaved, status, downloads),
+      steps,
       output,
     ),
     h(
@@ -152,3 +204,9 @@ export function createEditor() {
 }
 
 const elapsed = (statement) => duration(performance.now() - statement.started);
+
+function summary({ result, error, time }) {
+  if (error) return `${error.code === "cancelled" ? "Cancelled" : "Failed"} after ${time}`;
+  if (!result.rows) return `Done · ${time}`;
+  return `${result.truncated ? "First " : ""}${plural(result.rows.length, "row")} · ${time}`;
+}

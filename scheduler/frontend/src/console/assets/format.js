@@ -40,3 +40,5 @@ export function shorten(text, length) {
 
 /** SQL on one line. */
 export const oneLine = (sql) => shorten(sql.trim().replace(/\s+/g, " "), 240);
+
+export const address = (url) => url.replace(/^\w+:\/\//, "");

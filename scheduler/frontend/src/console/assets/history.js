@@ -1,8 +1,9 @@
-// The statements that were run in this tab. They are forgotten on logout and when another user logs in.
+// The statements that were run in this tab, and its draft. They are forgotten on logout and when another user logs in.
 
 const KEY = "ancho.history";
 const MAX_ENTRIES = 50;
 const MAX_CHARACTERS = 20_000;
+const MAX_DRAFT_CHARACTERS = 1_000_000;
 /** Statements that may hold a secret are not stored. This errs on the side of forgetting. */
 const SECRET =
   /password|identified|_pass\b|secret|token|credential|authorization|connection_string|(access|api|account|private)[_ ]?key|:\/\/\S*[@?]/i;
@@ -41,4 +42,13 @@ export const entries = () => stored.entries;
 export function add(sql) {
   if (sql.length > MAX_CHARACTERS || SECRET.test(sql)) return;
   write({ ...stored, entries: [sql, ...stored.entries.filter((entry) => entry !== sql)].slice(0, MAX_ENTRIES) });
+}
+
+export const draft = () => stored.draft ?? "";
+
+/** Returns whether the text will survive a reload. */
+export function keepDraft(text) {
+  const isKept = text.length <= MAX_DRAFT_CHARACTERS && !SECRET.test(text);
+  write({ ...stored, draft: isKept ? text : "" });
+  return isKept;
 }

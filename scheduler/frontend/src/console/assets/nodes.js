@@ -1,9 +1,9 @@
 // Schedulers and executors, the partitions that they hold, and moves between them.
 import * as api from "./api.js";
 import { h } from "./dom.js";
-import { bytes, count, time } from "./format.js";
+import { address, bytes, count, time } from "./format.js";
 import { live } from "./live.js";
-import { badge, card, facts, notice, page, progress, table } from "./widgets.js";
+import { badge, card, facts, notice, page, progress, searchField, table } from "./widgets.js";
 
 const MAX_PARTITIONS = 500;
 
@@ -13,19 +13,18 @@ const partitions = (
 FROM system.partitions ${condition} ORDER BY state = 'served', table_name, partition_id LIMIT ${MAX_PARTITIONS + 1}`;
 
 const shortId = (id) => (id ? h("span", { class: "mono id", title: id }, id.slice(0, 8)) : "–");
-const address = (node) => node.url.replace(/^\w+:\/\//, "");
+const addressOf = (node) => address(node.url);
+const MEMORY = [
+  ["Resident memory", ({ memory }) => bytes(memory?.resident_bytes), "number"],
+  ["Memory budget", ({ memory }) => bytes(memory?.budget_bytes), "number"],
+];
 const freeSpace = ({ disk }) =>
   disk ? [disk.state !== "ok" && badge(disk.state), ` ${bytes(disk.free_bytes)} of ${bytes(disk.total_bytes)}`] : "–";
 const sum = (items, field) => items.reduce((total, item) => total + item[field], 0);
 
 export function nodesPage({ signal }) {
   const status = live(signal, api.cluster, renderCluster);
-  const filter = h("input", {
-    type: "search",
-    placeholder: "Table or executor",
-    "aria-label": "Filter partitions",
-    oninput: () => held.reload(),
-  });
+  const filter = searchField("Filter partitions", () => held.reload(), "Table or executor");
   const load = () =>
     filter.value
       ? api.records(partitions("WHERE strpos(lower(table_name || ' ' || owners), CAST($1 AS VARCHAR)) > 0"), [
@@ -51,8 +50,7 @@ function risks(tables) {
 }
 
 function renderCluster({ schedulers, executors, moves, tables, unserved, problem }) {
-  const fullest = Math.max(1, ...executors.map((executor) => executor.bytes));
-  const full = [...schedulers, ...executors].filter((node) => node.disk?.state === "full").map(address);
+  const full = [...schedulers, ...executors].filter((node) => node.disk?.state === "full").map(addressOf);
   const summary = facts({
     Schedulers: `${schedulers.filter((node) => node.reachable).length} of ${schedulers.length} reachable`,
     Executors: `${executors.filter((node) => node.state !== "down").length} of ${executors.length} up`,
@@ -74,9 +72,10 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
         [
           ["Role", (node) => badge(node.reachable ? node.role : "unreachable")],
           ["ID", (node) => node.node_id],
-          ["Address", address, "mono"],
+          ["Address", addressOf, "mono"],
           ["Term", (node) => count(node.term), "number"],
           ["Applied log index", (node) => count(node.applied_index), "number"],
+          ...MEMORY,
           ["Free disk space", freeSpace, "number"],
         ],
         schedulers,
@@ -95,15 +94,12 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
             ],
           ],
           ["ID", (node) => shortId(node.id)],
-          ["Address", address, "mono"],
+          ["Address", addressOf, "mono"],
           ["Version", (node) => node.version],
           ["Streams", (node) => count(node.streams), "number"],
           ["Partitions", (node) => count(node.partitions), "number"],
-          [
-            "Size",
-            (node) => [bytes(node.bytes), progress(node.bytes / fullest, "Size relative to the fullest executor")],
-            "number",
-          ],
+          ["Stored", (node) => bytes(node.bytes), "number"],
+          ...MEMORY,
           ["Free disk space", freeSpace, "number"],
         ],
         executors,

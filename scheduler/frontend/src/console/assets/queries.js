@@ -4,22 +4,32 @@ import { h } from "./dom.js";
 import { count, duration, oneLine, time } from "./format.js";
 import { live } from "./live.js";
 import { isActive, killButton, queryLink } from "./query.js";
-import { badge, card, page, progress, table } from "./widgets.js";
+import { badge, card, page, progress, searchField, table } from "./widgets.js";
 
 const MAX_QUERIES = 500;
 // Any client can choose its query IDs, so a statement that takes long is listed whatever its ID.
-const NOT_OF_PAGES = `WHERE query_id NOT LIKE '${api.PAGE_QUERY_PREFIX}%' OR elapsed_ms > 5000`;
+const NOT_OF_PAGES = `AND (query_id NOT LIKE '${api.PAGE_QUERY_PREFIX}%' OR elapsed_ms > 5000)`;
+const ORDERS = {
+  "Newest first": "started_at DESC",
+  "Oldest first": "started_at",
+  "Slowest first": "elapsed_ms DESC",
+  "Most rows first": "rows DESC",
+  "By user": "user_name, started_at DESC",
+};
 
-const listing = (
-  condition,
-) => `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress
-FROM system.queries ${condition}
-ORDER BY state IN ('queued', 'running') DESC, started_at DESC LIMIT ${MAX_QUERIES}`;
+const listing = (condition, order) =>
+  `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress FROM system.queries
+WHERE strpos(lower(concat_ws(' ', sql, user_name, state, query_id, application, error)), CAST($1 AS VARCHAR)) > 0
+${condition} ORDER BY state IN ('queued', 'running') DESC, ${order} LIMIT ${MAX_QUERIES}`;
 
 export function queriesPage({ user, signal }) {
   const outcome = h("div", {});
   const showAll = h("input", { type: "checkbox", onchange: () => view.reload() });
-  const load = () => api.records(listing(showAll.checked ? "" : NOT_OF_PAGES));
+  const search = searchField("Search queries", () => view.reload(), "Text, user, state, ID or error");
+  const choices = Object.keys(ORDERS).map((name) => h("option", {}, name));
+  const order = h("select", { "aria-label": "Order", onchange: () => view.reload() }, choices);
+  const load = () =>
+    api.records(listing(showAll.checked ? "" : NOT_OF_PAGES, ORDERS[order.value]), [search.value.toLowerCase()]);
   const view = live(signal, load, render, (queries) => (queries.some(isActive) ? 2000 : 5000));
 
   function render(queries) {
@@ -38,13 +48,13 @@ export function queriesPage({ user, signal }) {
       ["Action", (query) => killButton(query.query_id, outcome, view), "action"],
     ];
     return [
-      card("Running", table(active, queries.filter(isActive), "Nothing is running.")),
+      card("Running", table(active, queries.filter(isActive), "No statements were found.")),
       card(
         "Recent",
         table(
           shared,
           queries.filter((query) => !isActive(query)),
-          "No statements yet.",
+          "No statements were found.",
         ),
       ),
     ];
@@ -55,7 +65,7 @@ export function queriesPage({ user, signal }) {
   return page(
     "Queries",
     `${whose}, on all schedulers. At most ${MAX_QUERIES} are listed.`,
-    option,
+    h("div", { class: "filters" }, search, order, option),
     outcome,
     view.element,
   );

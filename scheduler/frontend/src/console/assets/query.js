@@ -4,6 +4,7 @@ import { fill, h } from "./dom.js";
 import { count, duration, time } from "./format.js";
 import { live } from "./live.js";
 import { operatorName, stagePicture } from "./stages.js";
+import { resourcesCard, taskTable } from "./tasks.js";
 import { actionButton, badge, card, empty, facts, failure, progress, table } from "./widgets.js";
 
 export const isActive = ({ state }) => state === "queued" || state === "running";
@@ -18,7 +19,7 @@ export function killButton(id, outcome, view) {
   });
 }
 
-export function queryPage({ argument: id, editor, signal }) {
+export function queryPage({ path: [id], editor, signal }) {
   const outcome = h("div", {});
   /** The chosen stage of each plan. */
   const chosen = new Map();
@@ -32,6 +33,7 @@ export function queryPage({ argument: id, editor, signal }) {
   );
 
   function render(query) {
+    const { plans, tasks = [] } = query;
     const summary = facts({
       State: [badge(query.state), isActive(query) && progress(query.progress, "Progress")],
       Time: duration(query.elapsed_ms),
@@ -60,13 +62,14 @@ export function queryPage({ argument: id, editor, signal }) {
           code: query.error_code,
           message: query.error ?? "The message is hidden, since the statement has a secret.",
         }),
-      query.plans.length === 0 &&
+      plans.length === 0 &&
         card("Stages", empty(isActive(query) ? "No plan is running yet." : "This statement ran no plan.")),
-      query.plans.map((plan, index) => planCard(plan, index, index === query.plans.length - 1)),
+      plans.map((plan, index) => planCard(plan, tasks, index, index === plans.length - 1)),
+      resourcesCard(plans, tasks),
     ];
   }
 
-  function planCard({ stages }, index, isLast) {
+  function planCard({ stages }, tasks, index, isLast) {
     const body = h("div", {});
     function choose(number) {
       const busiest = stages.reduce((a, b) => (b.compute_ms > a.compute_ms ? b : a));
@@ -75,7 +78,8 @@ export function queryPage({ argument: id, editor, signal }) {
       const picture = stagePicture(stages, stage, `plan ${index}`, (next) =>
         choose(chosen.set(index, next).get(index)),
       );
-      fill(body, h("div", { class: "scroll picture" }, picture), operators(stage));
+      const own = tasks.filter((task) => task.plan === index && task.stage === stage.stage);
+      fill(body, h("div", { class: "scroll picture" }, picture), operators(stage), taskTable(stage.stage, own));
       body.firstChild.scrollLeft = offset;
     }
     choose(chosen.get(index));

@@ -2,6 +2,7 @@
 import * as api from "./api.js";
 import { fill, h } from "./dom.js";
 import { count } from "./format.js";
+import { tableLink } from "./table.js";
 import { empty, failure } from "./widgets.js";
 
 const TABLES = `SELECT table_schema, table_name, table_type FROM information_schema.tables
@@ -15,9 +16,17 @@ export function tableBrowser({ insert, preview }) {
   const filter = h("input", { type: "search", placeholder: "Filter", "aria-label": "Filter tables", oninput: show });
   const list = h("div", { class: "list" }, empty("Loading…"));
   const expanded = new Set();
+  const knownColumns = new Map();
   let tables = null;
 
+  function columnsOf({ table_schema, table_name }) {
+    const name = api.quoteTable(table_schema, table_name);
+    if (!knownColumns.has(name)) knownColumns.set(name, api.query(`SELECT * FROM ${name} LIMIT 0`));
+    return knownColumns.get(name).then((result) => result.columns);
+  }
+
   async function reload() {
+    knownColumns.clear();
     try {
       const loaded = await api.records(TABLES);
       // A table's columns may have changed even if the list has not.
@@ -58,10 +67,8 @@ export function tableBrowser({ insert, preview }) {
     async function ontoggle({ target }) {
       if (!target.open) return expanded.delete(name);
       expanded.add(name);
-      fill(
-        columns,
-        await api.query(`SELECT * FROM ${name} LIMIT 0`).then((result) => result.columns.map(column), failure),
-      );
+      knownColumns.delete(name);
+      fill(columns, await columnsOf({ table_schema, table_name }).then((all) => all.map(column), failure));
     }
     return h(
       "details",
@@ -69,6 +76,7 @@ export function tableBrowser({ insert, preview }) {
       h("summary", { title: table_name }, h("span", {}, table_name), table_type === "VIEW" && h("small", {}, "view")),
       columns,
       h("button", { type: "button", class: "link", onclick: () => preview(name) }, "Preview rows"),
+      table_type !== "VIEW" && !BUILT_IN.includes(table_schema) && tableLink({ table_schema, table_name }, "Details"),
     );
   }
 
@@ -85,5 +93,7 @@ export function tableBrowser({ insert, preview }) {
   return {
     element: h("section", { class: "tables", "aria-label": "Tables" }, h("h2", {}, "Tables"), filter, list),
     reload,
+    all: () => tables ?? [],
+    columns: columnsOf,
   };
 }

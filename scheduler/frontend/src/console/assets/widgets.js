@@ -17,6 +17,16 @@ export function badge(state) {
 /** A bar from 0 to 1; without a fraction, one that only shows activity. */
 export const progress = (fraction, label) => h("progress", { value: fraction, "aria-label": label });
 
+/** Calls `onSearch` when the typing pauses. */
+export function searchField(label, onSearch, placeholder = label) {
+  let timer;
+  function oninput() {
+    clearTimeout(timer);
+    timer = setTimeout(onSearch, 200);
+  }
+  return h("input", { type: "search", placeholder, "aria-label": label, oninput });
+}
+
 export const empty = (text) => h("p", { class: "empty" }, text);
 
 export const notice = (text, tone = "plain") => h("p", { class: `notice ${tone}`, role: "status" }, text);
