@@ -1,4 +1,4 @@
-"""Usage: python -m lake delta|iceberg create|create_log|append|append_late|expire|roll_back DIRECTORY"""
+"""Usage: python -m lake MODULE FUNCTION DIRECTORY"""
 
 import importlib
 import sys

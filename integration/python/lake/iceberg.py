@@ -75,7 +75,7 @@ def create(root: Path) -> None:
     changed(new("remote", events(1, 1)))
     evolved(new("evolved", narrow_rows()))
     imported(new("imported", events(1, 1)), root / "imported")
-    with_deletes(new("positions", events(1, 1)), DataFileContent.POSITION_DELETES)
+    with_deletes(new("positions", events(1, 1)))
     for _, name in catalog.list_tables("n"):
         read_back(root, name, catalog.load_table(f"n.{name}"))
     shutil.copy(local(catalog.load_table("n.changed").metadata_location), root / "pinned.metadata.json")
@@ -83,9 +83,8 @@ def create(root: Path) -> None:
     packed.parent.mkdir(parents=True)
     packed.write_bytes(gzip.compress((root / "pinned.metadata.json").read_bytes()))
 
-    with_deletes(new("equality", events(1, 1)), DataFileContent.EQUALITY_DELETES)
     future = local(new("future", events(1, 1)).metadata_location)
-    future.write_text(json.dumps({**json.loads(future.read_text()), "format-version": 3}))
+    future.write_text(json.dumps({**json.loads(future.read_text()), "format-version": 4}))
     ambiguous = new("ambiguous", events(1, 1))
     ambiguous.append(events(1, 2))
     shutil.copy(local(ambiguous.metadata_location), root / "ambiguous" / "metadata" / "00001-other.metadata.json")
@@ -191,7 +190,7 @@ def imported(table: Table, directory: Path) -> None:
     table.update_schema().rename_column("label", "title").commit()
 
 
-def with_deletes(table: Table, content: DataFileContent) -> None:
+def with_deletes(table: Table) -> None:
     """Adds a delete file to the manifest list of the current snapshot."""
     table.append(events(1, 20_000))
     [deleted_from] = [task.file.file_path for task in table.scan().plan_files()]
@@ -202,7 +201,7 @@ def with_deletes(table: Table, content: DataFileContent) -> None:
     path = f"{table.location()}/data/deletes.parquet"
     pq.write_table(pa.table([[deleted_from] * len(positions), positions], schema=schema), local(path))
     file = DataFile.from_args(
-        content=content,
+        content=DataFileContent.POSITION_DELETES,
         file_path=path,
         file_format=FileFormat.PARQUET,
         partition=Record(),

@@ -44,15 +44,20 @@ struct DeltaTable {
 }
 
 #[derive(Serialize, Deserialize)]
-struct DeltaSplit {
-    part: FilePart,
+pub(crate) struct DeltaSplit {
+    pub part: FilePart,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
     /// With the URL of the table, to which it is relative.
     deletion_vector: Option<(String, DeletionVector)>,
 }
 
 pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
-    let storage = Storage::new(remote, remote.target())?;
-    let url = table_url(&storage, remote.target())?;
+    open_at(remote, Storage::new(remote, remote.target())?, remote.target()).await
+}
+
+pub(crate) async fn open_at(remote: &Remote, storage: Storage, location: &str) -> Result<SourceTableRef> {
+    let url = table_url(&storage, location)?;
     let snapshot = with_engine(&storage, move |engine| {
         let snapshot = Snapshot::builder_for(url.as_str()).build(engine).map_err(open_error)?;
         // This checks the reader features of the protocol.
@@ -65,8 +70,17 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
 }
 
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    let DeltaSplit { part, deletion_vector } = split::decode(&split)?;
-    let storage = Storage::new(remote, &part.root)?;
+    let split: DeltaSplit = split::decode(&split)?;
+    read_from(Storage::new(remote, &split.part.root)?, split, schema, batch_rows).await
+}
+
+pub(crate) async fn read_from(
+    storage: Storage,
+    split: DeltaSplit,
+    schema: SchemaRef,
+    batch_rows: usize,
+) -> Result<Batches> {
+    let DeltaSplit { part, deletion_vector, .. } = split;
     let deleted = match deletion_vector {
         Some((table, vector)) => {
             let read = vector.read(&storage, &table).await;
@@ -113,7 +127,7 @@ impl SourceTable for DeltaTable {
                     condition: condition.clone(),
                 };
                 let deletion_vector = file.deletion_vector.clone().map(|vector| (table.to_string(), vector));
-                split::push(&mut splits, &DeltaSplit { part, deletion_vector })?;
+                split::push(&mut splits, &DeltaSplit { part, scope: self.storage.scope.clone(), deletion_vector })?;
             }
         }
         Ok(splits)

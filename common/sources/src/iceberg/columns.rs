@@ -3,6 +3,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::error::{Error, Result};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use serde_json::Value as Json;
 
 use super::metadata::{MappedField, Metadata, Nested, NestedField, PartitionField, Type};
 use crate::{
@@ -22,7 +23,7 @@ pub(super) struct Columns {
 
 impl Columns {
     pub(super) fn of(metadata: &Metadata) -> Self {
-        let mut converter = Converter { primitives: HashMap::new() };
+        let mut converter = Converter::default();
         let (mut fields, mut mappings, mut unsupported) = (Vec::new(), Vec::new(), Vec::new());
         for field in &metadata.fields {
             match converter.field(field, metadata.name_mapping.as_deref()) {
@@ -51,27 +52,74 @@ impl Columns {
     ) -> Result<Vec<Mapping>> {
         let projected: Option<Vec<Mapping>> = projection.iter().map(|at| self.mappings.get(*at).cloned()).collect();
         let mut mappings = projected.ok_or_else(|| Error::internal("a scan names a column that the table lacks"))?;
-        for (field, value) in spec.iter().zip(partition).filter(|(field, _)| field.transform == "identity") {
-            if let (Some(value), Some(primitive)) = (value, self.primitives.get(&field.source_id)) {
-                set_constant(&mut mappings, field.source_id, &constant(value, primitive));
-            }
-        }
+        set_partition(&mut mappings, spec, partition, &|id| {
+            self.primitives.get(&id).is_some_and(|name| name == "uuid")
+        });
         Ok(mappings)
     }
 }
 
-fn set_constant(mappings: &mut [Mapping], id: i64, value: &Value) {
+/// Makes the values of identity partitions the constants of their sources. `is_uuid` takes a field ID.
+pub(super) fn set_partition(
+    mappings: &mut [Mapping],
+    spec: &[PartitionField],
+    partition: &[Option<Value>],
+    is_uuid: &dyn Fn(i64) -> bool,
+) {
+    for (field, value) in spec.iter().zip(partition).filter(|(field, _)| field.transform == "identity") {
+        if let Some(id) = field.source_id {
+            set_constant(mappings, id, value.as_ref().map(|value| constant(value, is_uuid(id))).as_ref());
+        }
+    }
+}
+
+/// The Iceberg type of a primitive field of any schema, and a mapping that leads only to it, through its structs.
+pub(super) fn path_to(metadata: &Metadata, id: i64) -> Option<(String, Mapping)> {
+    let (primitive, field) = metadata.fields.iter().chain(&metadata.former_fields).find_map(|field| only(field, id))?;
+    let (_, mapping) = Converter::default().field(&field, metadata.name_mapping.as_deref()).ok()?;
+    Some((primitive, mapping))
+}
+
+/// The type of the field `id`, and `field` without its other members.
+fn only(field: &NestedField, id: i64) -> Option<(String, NestedField)> {
+    let (primitive, field_type) = match &field.field_type {
+        Type::Primitive(name) if field.id == id => (name.clone(), Type::Primitive(name.clone())),
+        Type::Primitive(_) => return None,
+        Type::Nested(nested) => {
+            let Nested::Struct { fields } = &**nested else { return None };
+            let (primitive, member) = fields.iter().find_map(|member| only(member, id))?;
+            (primitive, Type::Nested(Box::new(Nested::Struct { fields: vec![member] })))
+        }
+    };
+    let (name, initial_default) = (field.name.clone(), field.initial_default.clone());
+    Some((primitive, NestedField { id: field.id, name, field_type, initial_default }))
+}
+
+fn set_constant(mappings: &mut [Mapping], id: i64, value: Option<&Value>) {
     for mapping in mappings {
         if mapping.id == Some(id) {
-            mapping.constant = Some(value.clone());
+            mapping.constant = value.cloned();
         }
         set_constant(&mut mapping.children, id, value);
     }
 }
 
-fn constant(value: &Value, primitive: &str) -> Value {
+/// The value of a primitive column in the files that are older than it.
+fn initial_default(json: &Json, data_type: &DataType) -> Option<Value> {
+    let value = match json {
+        Json::Bool(value) => Value::Number(i128::from(*value)),
+        Json::Number(number) if data_type.is_floating() => Value::Float(number.as_f64()?.to_bits()),
+        Json::Number(number) if data_type.is_integer() => Value::Number(number.as_i64()?.into()),
+        Json::String(text) if *data_type == DataType::Binary => Value::Bytes(hex::decode(text).ok()?),
+        Json::String(text) => Value::Text(text.clone()),
+        _ => return None,
+    };
+    (!data_type.is_nested() && value.repeat(data_type, 1).is_ok()).then_some(value)
+}
+
+fn constant(value: &Value, is_uuid: bool) -> Value {
     match value {
-        Value::Bytes(bytes) if primitive == "uuid" && bytes.len() == 16 => {
+        Value::Bytes(bytes) if is_uuid && bytes.len() == 16 => {
             let groups = [0..4, 4..6, 6..8, 8..10, 10..16].map(|range| hex::encode(&bytes[range]));
             Value::Text(groups.join("-"))
         }
@@ -80,16 +128,19 @@ fn constant(value: &Value, primitive: &str) -> Value {
 }
 
 /// Its errors name the type that is not supported.
+#[derive(Default)]
 struct Converter {
     primitives: HashMap<i64, String>,
 }
 
 impl Converter {
     fn field(&mut self, field: &NestedField, names: Option<&[MappedField]>) -> Result<(DataType, Mapping), String> {
-        if field.initial_default.is_some() {
-            return Err("a type with an initial default".to_owned());
+        let (data_type, mut mapping) = self.convert(field.id, &field.field_type, names)?;
+        if let Some(json) = &field.initial_default {
+            let unsupported = || format!("{data_type} with the initial default {json}");
+            mapping.constant = Some(initial_default(json, &data_type).ok_or_else(unsupported)?);
         }
-        self.convert(field.id, &field.field_type, names)
+        Ok((data_type, mapping))
     }
 
     /// `siblings` is this level of the name mapping, if the table has one.
@@ -131,7 +182,7 @@ impl Converter {
     }
 }
 
-fn primitive_type(name: &str) -> Option<DataType> {
+pub(super) fn primitive_type(name: &str) -> Option<DataType> {
     Some(match name {
         "boolean" => DataType::Boolean,
         "int" => DataType::Int32,
@@ -142,6 +193,8 @@ fn primitive_type(name: &str) -> Option<DataType> {
         "time" => DataType::Time64(TimeUnit::Microsecond),
         "timestamp" => timestamp_type(false),
         "timestamptz" => timestamp_type(true),
+        "timestamp_ns" => DataType::Timestamp(TimeUnit::Nanosecond, None),
+        "timestamptz_ns" => DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
         "string" | "uuid" => DataType::Utf8,
         _ if name == "binary" || name.starts_with("fixed[") => DataType::Binary,
         _ => {

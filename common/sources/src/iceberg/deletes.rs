@@ -1,5 +1,8 @@
-//! Position deletes: which delete files apply to a data file, and which rows they name.
-use std::{collections::HashMap, sync::Arc};
+//! Which delete files apply to a data file, and which rows position deletes name.
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use ancho_common::error::{Error, Result};
 use arrow::{
@@ -9,7 +12,11 @@ use arrow::{
 use futures::TryStreamExt;
 use roaring::RoaringTreemap;
 
-use super::manifest::{Entry, FILE_PATH_ID};
+use super::{
+    manifest::{Content, Entry, FILE_PATH_ID},
+    metadata::PartitionField,
+    puffin::DeletionVector,
+};
 use crate::lake::{mapping::Mapping, reader, split::FilePart, storage::Storage, value::Value};
 
 /// The field ID of `pos`.
@@ -20,26 +27,52 @@ const BATCH_ROWS: usize = 8192;
 pub(super) struct DeleteIndex {
     by_file: HashMap<String, Vec<Entry>>,
     by_partition: HashMap<(i64, Vec<Option<Value>>), Vec<Entry>>,
+    /// Equality deletes without a partition apply to all partitions of all specs.
+    global: Vec<Entry>,
+}
+
+/// What may delete rows of one data file.
+#[derive(Default)]
+pub(super) struct Deletes<'a> {
+    /// The locations of position delete files.
+    pub positions: Vec<String>,
+    pub vectors: Vec<DeletionVector>,
+    /// The locations of equality delete files, by the field IDs that they compare.
+    pub equality: BTreeMap<&'a [i64], Vec<String>>,
 }
 
 impl DeleteIndex {
-    pub(super) fn new(deletes: Vec<Entry>) -> Self {
-        let mut index = Self::default();
-        for entry in deletes {
-            let group = match &entry.referenced {
-                Some(file) => index.by_file.entry(file.clone()).or_default(),
-                None => index.by_partition.entry((entry.spec, entry.partition.clone())).or_default(),
-            };
-            group.push(entry);
-        }
-        index
+    /// `spec` is the entry's.
+    pub(super) fn add(&mut self, entry: Entry, spec: &[PartitionField]) {
+        let is_equality = matches!(entry.content, Content::EqualityDeletes(_));
+        let group = match &entry.referenced {
+            Some(file) if !is_equality => self.by_file.entry(file.clone()).or_default(),
+            _ if is_equality && spec.iter().all(|field| field.transform == "void") => &mut self.global,
+            _ => self.by_partition.entry((entry.spec, entry.partition.clone())).or_default(),
+        };
+        group.push(entry);
     }
 
-    /// The locations of the delete files that may name rows of `file`. One commit can add a row and delete it.
-    pub(super) fn of(&self, file: &Entry) -> Vec<String> {
+    /// One commit can add a row and delete it by its position, but not by its values.
+    pub(super) fn of(&self, file: &Entry) -> Deletes<'_> {
         let groups = [self.by_file.get(&file.location), self.by_partition.get(&(file.spec, file.partition.clone()))];
-        let applying = groups.into_iter().flatten().flatten().filter(|delete| delete.sequence >= file.sequence);
-        applying.map(|delete| delete.location.clone()).collect()
+        let mut deletes = Deletes::default();
+        for delete in groups.into_iter().flatten().flatten().chain(&self.global) {
+            match &delete.content {
+                _ if delete.sequence < file.sequence => {}
+                Content::PositionDeletes => deletes.positions.push(delete.location.clone()),
+                Content::DeletionVector(vector) => deletes.vectors.push(vector.clone()),
+                Content::EqualityDeletes(ids) if delete.sequence > file.sequence => {
+                    deletes.equality.entry(ids.as_slice()).or_default().push(delete.location.clone());
+                }
+                Content::EqualityDeletes(_) | Content::Data => {}
+            }
+        }
+        // A vector replaces the position deletes of its file.
+        if !deletes.vectors.is_empty() {
+            deletes.positions.clear();
+        }
+        deletes
     }
 }
 
@@ -80,7 +113,7 @@ fn reserved(id: i64, name: &str) -> Mapping {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::manifest::Content, *};
+    use super::*;
 
     #[test]
     fn deletes_apply_to_files_of_their_partition_that_are_not_newer() {
@@ -94,13 +127,16 @@ mod tests {
             sequence,
             referenced: referenced.map(str::to_owned),
         };
-        let index = DeleteIndex::new(vec![
+        let mut index = DeleteIndex::default();
+        for delete in [
             entry("older", 1, 4, None),
             entry("same commit", 1, 5, None),
             entry("other partition", 2, 6, None),
             entry("this file", 1, 6, Some("data")),
             entry("other file", 1, 6, Some("other")),
-        ]);
-        assert_eq!(index.of(&entry("data", 1, 5, None)), ["this file", "same commit"]);
+        ] {
+            index.add(delete, &[]);
+        }
+        assert_eq!(index.of(&entry("data", 1, 5, None)).positions, ["this file", "same commit"]);
     }
 }

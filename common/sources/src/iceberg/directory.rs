@@ -12,7 +12,7 @@ use datafusion::datasource::file_format::file_compression_type::FileCompressionT
 use super::metadata::Metadata;
 use crate::lake::{blocking, storage::Storage};
 
-/// Of a metadata file, a manifest or a catalog's response.
+/// Of a metadata file, a manifest or a deletion vector.
 pub(super) const MAX_METADATA_BYTES: u64 = 256 << 20;
 const VERSION_HINT: &str = "version-hint.text";
 

@@ -2,6 +2,7 @@
 use ancho_common::error::{Error, Result};
 use apache_avro::{Reader, types::Value as Avro};
 
+use super::puffin::DeletionVector;
 use crate::lake::value::Value;
 
 /// The field ID of `file_path` in position delete files.
@@ -28,11 +29,13 @@ pub(super) struct PartitionSummary {
     pub upper: Option<Vec<u8>>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Content {
     Data,
     PositionDeletes,
-    EqualityDeletes,
+    DeletionVector(DeletionVector),
+    /// With the field IDs of the compared columns.
+    EqualityDeletes(Vec<i64>),
 }
 
 /// A file of the snapshot.
@@ -82,7 +85,7 @@ impl<'a> Metrics<'a> {
 /// `has_files`: the snapshot's summary counts data files.
 pub(super) fn read_list(location: &str, avro: &[u8], has_files: bool) -> Result<Vec<Manifest>> {
     let mut manifests = Vec::new();
-    for record in Reader::new(avro).map_err(|error| corrupt(location, error))? {
+    for record in records(location, avro)? {
         let record = record.map_err(|error| corrupt(location, error))?;
         manifests.push(Manifest::decode(&record).ok_or_else(|| corrupt(location, "an entry is invalid"))?);
     }
@@ -90,6 +93,11 @@ pub(super) fn read_list(location: &str, avro: &[u8], has_files: bool) -> Result<
         return Err(corrupt(location, "it has no entries, but the snapshot has files"));
     }
     Ok(manifests)
+}
+
+fn records<'a>(location: &str, avro: &'a [u8]) -> Result<Reader<'a, &'a [u8]>> {
+    crate::avro::allow_any_field_name();
+    Reader::new(avro).map_err(|error| corrupt(location, error))
 }
 
 impl Manifest {
@@ -100,7 +108,7 @@ impl Manifest {
         if (avro.len() as i64) < self.length {
             return Err(corrupt(location, format!("it has {} of {} bytes", avro.len(), self.length)));
         }
-        for record in Reader::new(avro).map_err(|error| corrupt(location, error))? {
+        for record in records(location, avro)? {
             let record = record.map_err(|error| corrupt(location, error))?;
             let invalid = || corrupt(location, "an entry is invalid");
             if number(&record, "status").ok_or_else(invalid)? != DELETED {
@@ -136,20 +144,36 @@ impl Entry {
         let Avro::Record(partition) = field(file, "partition")? else { return None };
         let metrics = Metrics(file);
         let only_path = metrics.lower(FILE_PATH_ID).filter(|lower| metrics.upper(FILE_PATH_ID) == Some(*lower));
+        let (location, format) = (text(file, "file_path")?, text(file, "file_format")?);
+        let referenced = text(file, "referenced_data_file");
+        let unsigned = |name: &str| u64::try_from(number(file, name)?).ok();
         Some(Self {
             content: match number(file, "content").unwrap_or(0) {
                 0 => Content::Data,
+                1 if format.eq_ignore_ascii_case("puffin") && referenced.is_some() => {
+                    Content::DeletionVector(DeletionVector {
+                        location: location.clone(),
+                        offset: unsigned("content_offset")?,
+                        size: unsigned("content_size_in_bytes")?,
+                        rows: unsigned("record_count")?,
+                    })
+                }
                 1 => Content::PositionDeletes,
-                2 => Content::EqualityDeletes,
+                2 => match field(file, "equality_ids")? {
+                    Avro::Array(ids) if !ids.is_empty() => {
+                        Content::EqualityDeletes(ids.iter().map(integer).collect::<Option<_>>()?)
+                    }
+                    _ => return None,
+                },
                 _ => return None,
             },
-            location: text(file, "file_path")?,
-            format: text(file, "file_format")?,
-            size: number(file, "file_size_in_bytes")?.try_into().ok()?,
+            location,
+            format,
+            size: unsigned("file_size_in_bytes")?,
             spec,
             partition: partition.iter().map(|(_, value)| partition_value(value)).collect::<Option<_>>()?,
             sequence,
-            referenced: text(file, "referenced_data_file").or_else(|| String::from_utf8(only_path?.to_vec()).ok()),
+            referenced: referenced.or_else(|| String::from_utf8(only_path?.to_vec()).ok()),
         })
     }
 }
@@ -171,6 +195,8 @@ fn partition_value(value: &Avro) -> Option<Option<Value>> {
         Avro::Long(value)
         | Avro::TimeMicros(value)
         | Avro::TimestampMicros(value)
+        | Avro::TimestampNanos(value)
+        | Avro::LocalTimestampNanos(value)
         | Avro::LocalTimestampMicros(value) => Value::Number(i128::from(*value)),
         Avro::Decimal(value) => Value::Number(unscaled(&Vec::<u8>::try_from(value).ok()?)?),
         Avro::Float(value) => Value::Float(f64::from(*value).to_bits()),

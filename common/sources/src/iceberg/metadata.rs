@@ -9,6 +9,8 @@ pub(super) struct Metadata {
     pub location: String,
     /// Of the current schema.
     pub fields: Vec<NestedField>,
+    /// Of the other schemas, the newest first. Equality deletes can name a column that was dropped.
+    pub former_fields: Vec<NestedField>,
     /// For data files without field IDs.
     pub name_mapping: Option<Vec<MappedField>>,
     /// `None` before the first write.
@@ -54,7 +56,8 @@ pub(super) struct MappedField {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct PartitionField {
-    pub source_id: i64,
+    /// `None` for a transform of several columns.
+    pub source_id: Option<i64>,
     pub transform: String,
 }
 
@@ -64,6 +67,7 @@ pub(super) struct Snapshot {
     snapshot_id: i64,
     sequence_number: Option<i64>,
     pub manifest_list: Option<String>,
+    key_id: Option<String>,
     summary: Option<HashMap<String, serde_json::Value>>,
 }
 
@@ -112,16 +116,21 @@ struct Version {
 impl Metadata {
     pub(super) fn parse(json: &[u8]) -> Result<Self> {
         let Version { format_version } = serde_json::from_slice(json).map_err(corrupt)?;
-        if !(1..=2).contains(&format_version) {
+        if !(1..=3).contains(&format_version) {
             return Err(Error::unsupported(format!(
-                "Iceberg format version {format_version} is not supported; versions 1 and 2 are"
+                "Iceberg format version {format_version} is not supported; versions 1 to 3 are"
             )));
         }
         let document: Document = serde_json::from_slice(json).map_err(corrupt)?;
-        let schema = match (document.schemas, document.current_schema_id) {
-            (Some(schemas), Some(id)) => schemas.into_iter().find(|schema| schema.schema_id.unwrap_or(0) == id),
-            _ => document.schema,
+        let mut schemas = document.schemas.unwrap_or_default();
+        schemas.sort_by_key(|schema| schema.schema_id);
+        let schema = match document.current_schema_id.filter(|_| !schemas.is_empty()) {
+            Some(id) => {
+                schemas.iter().position(|schema| schema.schema_id.unwrap_or(0) == id).map(|at| schemas.remove(at))
+            }
+            None => document.schema,
         };
+        let former_fields = schemas.into_iter().rev().flat_map(|schema| schema.fields).collect();
         let snapshot = match document.current_snapshot_id {
             None | Some(-1) => None,
             Some(id) => {
@@ -129,6 +138,9 @@ impl Metadata {
                 Some(found.ok_or_else(|| corrupt("it lacks its current snapshot"))?)
             }
         };
+        if snapshot.as_ref().is_some_and(|snapshot| snapshot.key_id.is_some()) {
+            return Err(Error::unsupported("encrypted Iceberg tables are not supported"));
+        }
         let specs = match document.partition_specs {
             Some(specs) => specs.into_iter().map(|spec| (spec.spec_id, spec.fields)).collect(),
             None => HashMap::from([(0, document.partition_spec.unwrap_or_default())]),
@@ -141,7 +153,7 @@ impl Metadata {
         let fields = schema.ok_or_else(|| corrupt("it lacks its current schema"))?.fields;
         let sequence = snapshot.as_ref().and_then(|snapshot| snapshot.sequence_number).unwrap_or(0);
         let sequence = (format_version > 1).then_some(sequence);
-        Ok(Self { location: document.location, fields, name_mapping, snapshot, sequence, specs })
+        Ok(Self { location: document.location, fields, former_fields, name_mapping, snapshot, sequence, specs })
     }
 
     pub(super) fn spec(&self, id: i64) -> Result<&[PartitionField]> {
@@ -164,7 +176,7 @@ mod tests {
     #[test]
     fn version_1_needs_no_lists_of_schemas_and_specs() {
         let metadata = Metadata::parse(OLDEST.as_bytes()).unwrap();
-        assert_eq!((metadata.fields[0].name.as_str(), metadata.spec(0).unwrap()[0].source_id), ("a", 1));
+        assert_eq!((metadata.fields[0].name.as_str(), metadata.spec(0).unwrap()[0].source_id), ("a", Some(1)));
         assert!(metadata.snapshot.is_none());
     }
 

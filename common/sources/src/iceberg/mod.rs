@@ -1,12 +1,17 @@
-//! Iceberg tables of format versions 1 and 2. A metadata file names a manifest list, that names manifests, and they
+//! Iceberg tables of format versions 1 to 3. A metadata file names a manifest list, that names manifests, and they
 //! name the data files and delete files, which [`crate::lake`] reads.
 mod catalog;
 mod columns;
+mod credentials;
 mod deletes;
 mod directory;
+pub(crate) mod discovery;
+mod equality;
 mod manifest;
 mod metadata;
 mod pruning;
+mod puffin;
+mod transform;
 
 use std::sync::Arc;
 
@@ -23,10 +28,12 @@ use serde::{Deserialize, Serialize};
 
 use self::{
     columns::Columns,
-    deletes::DeleteIndex,
+    deletes::{DeleteIndex, Deletes},
     directory::read_file,
+    equality::EqualityDeletes,
     manifest::{Content, Entry, Manifest},
     metadata::Metadata,
+    puffin::DeletionVector,
 };
 use crate::{
     Batches,
@@ -36,12 +43,15 @@ use crate::{
         reader,
         split::{self, FilePart},
         storage::Storage,
+        vending,
     },
     table::{ScanRequest, SourceTable, SourceTableRef, UnsupportedColumn},
 };
 
 /// Manifests that are read at once.
 const READ_AHEAD: usize = 8;
+/// Each split names and reads the equality delete files that apply to it.
+const MAX_EQUALITY_READS: usize = 500_000;
 
 /// One snapshot of a table.
 #[derive(Debug, Clone)]
@@ -58,6 +68,13 @@ struct IcebergSplit {
     part: FilePart,
     /// The position delete files that may name rows of the file.
     deletes: Vec<String>,
+    // Left out if empty, because stored fingerprints are digests of splits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    vectors: Vec<DeletionVector>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    equality: Vec<EqualityDeletes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    scope: Option<String>,
 }
 
 pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
@@ -71,9 +88,15 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
 }
 
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    let IcebergSplit { part, deletes } = split::decode(&split)?;
-    let storage = Storage::new(remote, &part.root)?;
-    let deleted = Box::pin(deletes::positions(&storage, deletes, &part.location)).await?;
+    let IcebergSplit { part, deletes, vectors, equality, scope } = split::decode(&split)?;
+    let storage = vending::storage(remote, &part.root, scope.as_deref(), catalog::grant).await?;
+    let mut deleted = Box::pin(deletes::positions(&storage, deletes, &part.location)).await?;
+    for vector in vectors {
+        deleted |= vector.read(&storage).await?;
+    }
+    for group in equality {
+        deleted |= Box::pin(group.positions(&storage, &part)).await?;
+    }
     Box::pin(reader::read(&storage, part, deleted, schema, batch_rows)).await
 }
 
@@ -109,11 +132,26 @@ impl SourceTable for IcebergTable {
         let condition = Condition::of_all(request.filters, &self.columns.schema);
         let (files, deletes): (Vec<Entry>, Vec<Entry>) =
             self.entries(condition.as_ref()).await?.into_iter().partition(|entry| entry.content == Content::Data);
-        let deletes = DeleteIndex::new(deletes);
-        let mut splits = Vec::new();
+        let mut index = DeleteIndex::default();
+        for delete in deletes {
+            let spec = self.metadata.spec(delete.spec)?;
+            index.add(delete, spec);
+        }
+        let (mut splits, mut equality_reads) = (Vec::new(), 0_usize);
         for file in files {
+            let Deletes { positions, vectors, equality } = index.of(&file);
+            let delete_files: usize = equality.values().map(Vec::len).sum();
+            let groups =
+                equality.into_iter().map(|(ids, files)| EqualityDeletes::new(&self.metadata, &file, ids, files));
+            let equality = groups.collect::<Result<Vec<_>>>()?;
             let columns = self.columns.mappings(request.projection, self.metadata.spec(file.spec)?, &file.partition)?;
             for bytes in split::ranges(file.size) {
+                equality_reads += delete_files;
+                if equality_reads > MAX_EQUALITY_READS {
+                    return Err(Error::unsupported(format!(
+                        "a scan can read equality delete files at most {MAX_EQUALITY_READS} times: compact the table"
+                    )));
+                }
                 let part = FilePart {
                     root: self.storage.root.clone(),
                     location: file.location.clone(),
@@ -121,7 +159,9 @@ impl SourceTable for IcebergTable {
                     columns: columns.clone(),
                     condition: condition.clone(),
                 };
-                split::push(&mut splits, &IcebergSplit { part, deletes: deletes.of(&file) })?;
+                let (deletes, vectors, equality) = (positions.clone(), vectors.clone(), equality.clone());
+                let scope = self.storage.scope.clone();
+                split::push(&mut splits, &IcebergSplit { part, deletes, vectors, equality, scope })?;
             }
         }
         Ok(splits)
@@ -129,7 +169,7 @@ impl SourceTable for IcebergTable {
 }
 
 impl IcebergTable {
-    /// The data files and position delete files that may bear on matching rows, ordered by location.
+    /// The data files and delete files that may bear on matching rows, ordered by location.
     async fn entries(&self, condition: Option<&Condition>) -> Result<Vec<Entry>> {
         let mut reads = Vec::new();
         let is_new = |sequence: i64| self.after.is_none_or(|after| sequence > after);
@@ -180,12 +220,7 @@ impl IcebergTable {
     /// Refuses a file that a scan needs but cannot read.
     fn check(&self, entry: &Entry) -> Result<()> {
         let Entry { location, format, .. } = entry;
-        if entry.content == Content::EqualityDeletes {
-            return Err(Error::unsupported(format!(
-                "Iceberg equality deletes are not supported, and {location} has some: compact the table"
-            )));
-        }
-        if !format.eq_ignore_ascii_case("parquet") {
+        if !format.eq_ignore_ascii_case("parquet") && !matches!(entry.content, Content::DeletionVector(_)) {
             return Err(Error::unsupported(format!("{location} is in {format} format; only Parquet is supported")));
         }
         self.storage.key(location).map(drop)

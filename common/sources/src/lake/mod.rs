@@ -3,9 +3,13 @@
 pub mod filter;
 pub mod mapping;
 pub mod reader;
+#[cfg(any(feature = "databricks", feature = "iceberg"))]
+pub mod rest;
 pub mod split;
 pub mod storage;
 pub mod value;
+#[cfg(any(feature = "databricks", feature = "iceberg"))]
+pub mod vending;
 
 use std::sync::Arc;
 

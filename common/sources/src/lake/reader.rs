@@ -24,6 +24,25 @@ pub async fn read(
     schema: SchemaRef,
     batch_rows: usize,
 ) -> Result<Batches> {
+    Ok(open(storage, part, deleted, schema, batch_rows).await?.batches)
+}
+
+#[cfg_attr(not(feature = "iceberg"), expect(dead_code))]
+pub struct Opened {
+    pub batches: Batches,
+    /// In the file, of the first row that is not skipped.
+    pub position: u64,
+    pub has_all_columns: bool,
+}
+
+/// As [`read`].
+pub async fn open(
+    storage: &Storage,
+    part: FilePart,
+    deleted: RoaringTreemap,
+    schema: SchemaRef,
+    batch_rows: usize,
+) -> Result<Opened> {
     if part.columns.len() != schema.fields().len() {
         return Err(Error::internal("a split was made for other columns"));
     }
@@ -48,20 +67,27 @@ pub async fn read(
         let condition = part.condition.as_ref();
         condition.is_none_or(|condition| condition.may_match(&|name| bounds(group, name).unwrap_or_default()))
     };
-    let Some(split) = select(&file.row_groups(), &part.bytes, &may_match) else { return Ok(stream::empty().boxed()) };
+    let has_all_columns = found.iter().all(Option::is_some);
+    let Some(split) = select(&file.row_groups(), &part.bytes, &may_match) else {
+        return Ok(Opened { batches: stream::empty().boxed(), position: 0, has_all_columns });
+    };
 
-    let columns: Vec<usize> = found.iter().flatten().copied().collect();
+    let mut columns: Vec<usize> = found.iter().flatten().copied().collect();
+    columns.sort_unstable();
+    columns.dedup();
+    let in_batch = found.iter().map(|at| at.and_then(|at| columns.binary_search(&at).ok()));
+    let position = split.first - 1;
     let fields: Fields = columns.iter().map(|at| Arc::clone(&stored[*at])).collect();
     let mut rows = Rows {
         location: part.location,
-        columns: part.columns.into_iter().zip(found.iter().map(Option::is_some)).collect(),
+        columns: part.columns.into_iter().zip(in_batch).collect(),
         schema,
         deleted,
-        position: split.first - 1,
+        position,
     };
     let schema = Arc::new(Schema::new(fields));
     let task = ReadTask { split, layout: String::new(), schema, columns, batch_size: batch_rows };
-    Ok(file.read(task).map(move |batch| rows.convert(batch?)).boxed())
+    Ok(Opened { batches: file.read(task).map(move |batch| rows.convert(batch?)).boxed(), position, has_all_columns })
 }
 
 /// The row groups of a part from the first to the last that may match, as one run.
@@ -85,8 +111,8 @@ fn in_column(error: Error, location: &str, column: &str) -> Error {
 
 struct Rows {
     location: String,
-    /// For each column of `schema`, its mapping and whether the file has it.
-    columns: Vec<(Mapping, bool)>,
+    /// For each column of `schema`, its mapping and its place in the file's batches.
+    columns: Vec<(Mapping, Option<usize>)>,
     schema: SchemaRef,
     deleted: RoaringTreemap,
     /// In the file, of the next batch's first row.
@@ -103,10 +129,9 @@ impl Rows {
             let kept: Vec<bool> = positions.map(|position| !self.deleted.contains(position)).collect();
             filter_record_batch(&batch, &BooleanArray::from(kept))?
         };
-        let mut stored = batch.schema_ref().fields().iter().map(|field| field.as_ref()).zip(batch.columns());
         let mut arrays = Vec::with_capacity(self.columns.len());
-        for ((mapping, is_stored), field) in self.columns.iter().zip(self.schema.fields()) {
-            let found = if *is_stored { stored.next() } else { None };
+        for ((mapping, at), field) in self.columns.iter().zip(self.schema.fields()) {
+            let found = at.map(|at| (batch.schema_ref().field(at), batch.column(at)));
             let values = mapping.values(found, field.data_type(), batch.num_rows());
             arrays.push(values.map_err(|error| in_column(error, &self.location, field.name()))?);
         }
@@ -137,7 +162,7 @@ mod tests {
             writer.write(&batch.slice(start, 3)).unwrap();
             writer.flush().unwrap();
         }
-        let storage = Storage { store: Arc::new(InMemory::new()), root: "s3://lake/".to_owned() };
+        let storage = Storage { store: Arc::new(InMemory::new()), root: "s3://lake/".to_owned(), scope: None };
         storage.store.put(&"f".into(), writer.into_inner().unwrap().into()).await.unwrap();
 
         let after = |id: i128| Some(Condition::Compare("id".to_owned(), Comparison::Greater, Value::Number(id)));

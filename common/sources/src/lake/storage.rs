@@ -19,6 +19,8 @@ pub struct Storage {
     pub store: Arc<dyn ObjectStore>,
     /// Its URL, with a slash at the end.
     pub root: String,
+    /// The table for which its catalog gave the credentials.
+    pub scope: Option<String>,
 }
 
 impl Storage {
@@ -26,14 +28,22 @@ impl Storage {
     pub fn new(remote: &Remote, location: &str) -> Result<Self> {
         let location = lake::location(location).map_err(Error::invalid)?;
         let root = location.root();
-        if let Some((_, known)) = CLIENTS.lock().iter().find(|(source, known)| source == remote && known.root == root) {
-            return Ok(known.clone());
+        if let Some(known) = Self::cached(remote, &root, None) {
+            return Ok(known);
         }
-        let storage = Self { store: open_store(&lake::store_source(remote, &location)?)?, root };
+        Ok(Self { store: open_store(&lake::store_source(remote, &location)?)?, root, scope: None }.cache(remote))
+    }
+
+    pub(super) fn cached(remote: &Remote, root: &str, scope: Option<&str>) -> Option<Self> {
+        let is_same = |known: &Self| known.root == root && known.scope.as_deref() == scope;
+        CLIENTS.lock().iter().find(|(source, known)| source == remote && is_same(known)).map(|(_, known)| known.clone())
+    }
+
+    pub(super) fn cache(self, remote: &Remote) -> Self {
         let mut clients = CLIENTS.lock();
         clients.truncate(MAX_CLIENTS - 1);
-        clients.insert(0, (remote.clone(), storage.clone()));
-        Ok(storage)
+        clients.insert(0, (remote.clone(), self.clone()));
+        self
     }
 
     /// The key of a location, which is taken literally.
@@ -68,7 +78,7 @@ mod tests {
 
     #[test]
     fn paths_stay_in_the_bucket() {
-        let storage = Storage { store: Arc::new(InMemory::new()), root: "s3://lake/".to_owned() };
+        let storage = Storage { store: Arc::new(InMemory::new()), root: "s3://lake/".to_owned(), scope: None };
         assert_eq!(storage.key("s3a://lake/t/a=%2F/f").unwrap().as_ref(), "t/a=%2F/f");
         for location in ["/t/f", "file:/t/f", "file:///t/f", "t/f", "s3://other/f", "gs://lake/f", "s3://lake/../f"] {
             assert!(storage.key(location).is_err(), "{location}");

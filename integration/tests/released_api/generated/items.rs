@@ -2991,7 +2991,6 @@ literal!(Remote { kind from params });
 traits!(Remote: Clone + Eq + PartialEq + Deserialize<'static> + Serialize + Debug);
 call!(Remote::problems, (a: &Remote) -> Vec<Problem>);
 call!(Remote::target, (a: &Remote) -> &str);
-all!(RemoteKind { Postgres Mysql Debezium DeltaLake Iceberg Http });
 traits!(RemoteKind: Clone + Copy + Eq + PartialEq + Deserialize<'static> + Serialize + Debug);
 variants!(RemoteKind { Postgres, Mysql, Debezium, DeltaLake, Iceberg, Http });
 call!(RemoteKind::of, (a: &str) -> Option<RemoteKind>);

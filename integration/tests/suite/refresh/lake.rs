@@ -1,5 +1,9 @@
 //! Delta Lake and Iceberg tables that their Python libraries write (`python/lake`), compared with what those read back.
 mod full {
+    mod features;
+    mod rest_catalog;
+    mod vended;
+
     use std::{
         fs,
         path::{Path, PathBuf},
@@ -59,6 +63,7 @@ mod full {
             let env = tokio::task::spawn_blocking(move || PythonEnv::ensure_cached("lake", requirements)).await??;
             let mut command = Command::new(env.python);
             command.args(["-B", "-m", "lake", self.writer, step]).arg(self.dir.path());
+            command.env("AWS_EC2_METADATA_DISABLED", "true");
             command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python")).kill_on_drop(true);
             ensure!(command.status().await?.success(), "the {} writer failed", self.writer);
             Ok(())
@@ -245,8 +250,7 @@ mod full {
             }
             lake.check_appends(&client).await?;
             for (table, reason) in [
-                ("equality", "equality deletes are not supported"),
-                ("future", "format version 3"),
+                ("future", "format version 4"),
                 ("ambiguous", "metadata file is ambiguous"),
                 ("broken", "corrupt or truncated"),
                 ("absent", "no Iceberg table"),

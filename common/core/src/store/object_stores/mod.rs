@@ -1,5 +1,6 @@
 //! The stores that files are read from and written to: the local file system, S3, Google Cloud Storage and Azure. A store
 //! is reached as its source says or, where that says nothing, as the environment of the process says.
+mod aws;
 mod conditional;
 mod errors;
 mod new_file;
@@ -7,6 +8,7 @@ mod s3;
 mod single_deletes;
 mod source_file;
 mod sqs;
+mod vended;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -23,6 +25,11 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use url::{Position, Url};
 
+#[doc(hidden)]
+pub use self::{
+    aws::{AwsClient, AwsRefusal, is_aws_name},
+    vended::{Credential, Vendor, open_vended},
+};
 pub use self::{
     errors::store_error,
     new_file::NewFile,

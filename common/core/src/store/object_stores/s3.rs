@@ -9,7 +9,7 @@ use object_store::{
 use super::NetworkConnector;
 use crate::{
     runtime::error::{Error, Result},
-    table::source::{S3Options, Secret},
+    table::source::{S3Options, Secret, secret::lookup},
 };
 
 /// The configuration of a bucket's client in this process.
@@ -32,7 +32,9 @@ pub(super) fn build(name: &str, builder: AmazonS3Builder) -> Result<Arc<dyn Obje
 
 fn configure(options: &S3Options, variables: &BTreeMap<String, String>) -> Result<AmazonS3Builder> {
     let resolve = |secret: Option<&Secret>| {
-        secret.map(|secret| secret.resolve_with(|name| variables.get(name).cloned())).transpose()
+        secret
+            .map(|secret| secret.resolve_with(|name| variables.get(name).cloned().or_else(|| lookup(name))))
+            .transpose()
     };
     let access_key = resolve(options.key.as_ref())?;
     // A session token is valid only with the key that it was issued for.
@@ -52,6 +54,8 @@ fn configure(options: &S3Options, variables: &BTreeMap<String, String>) -> Resul
     let stated = [
         (Key::Region, options.region.clone()),
         (Key::Endpoint, options.endpoint.clone()),
+        // The empty key keeps the client from looking for the credentials of the machine.
+        (Key::SkipSignature, options.is_anonymous().then(|| "true".to_owned())),
         (Key::AccessKeyId, access_key),
         (Key::SecretAccessKey, resolve(options.secret.as_ref())?),
         (Key::Token, resolve(options.session_token.as_ref())?),

@@ -1,18 +1,11 @@
 //! A client of an SQS queue, in its JSON protocol: long polls and deletes.
 use std::{fmt, time::Duration};
 
-use futures::TryStreamExt;
-use http::{StatusCode, header::CONTENT_TYPE};
-use object_store::{
-    ClientConfigKey, ClientOptions,
-    aws::{AmazonS3ConfigKey as Key, AwsAuthorizer, AwsCredentialProvider},
-    client::{HttpClient, HttpConnector, HttpRequest, HttpRequestBody},
-};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use url::Url;
 
-use super::{NetworkConnector, bucket_builder};
+use super::{AwsClient, AwsRefusal};
 use crate::{
     runtime::error::{Error, Result},
     table::source::S3Options,
@@ -24,8 +17,6 @@ const WAIT_SECONDS: u64 = 20;
 const TIMEOUT: Duration = Duration::from_secs(WAIT_SECONDS + 10);
 /// The most messages that SQS receives or deletes in one request.
 const BATCH: usize = 10;
-/// A message has at most 1 MiB, before it is escaped.
-const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 /// A received message. The queue delivers it again unless it is deleted.
 #[derive(Debug, Deserialize)]
@@ -42,10 +33,7 @@ pub struct Queue {
     url: String,
     /// Requests go to the root of the queue's host.
     endpoint: Url,
-    region: String,
-    /// `None` if requests to the bucket are not signed either.
-    credentials: Option<AwsCredentialProvider>,
-    client: HttpClient,
+    client: AwsClient,
 }
 
 impl Queue {
@@ -57,23 +45,10 @@ impl Queue {
         let invalid =
             |e: &dyn fmt::Display| Error::invalid(format!("queue {url} cannot be reached as configured: {e}"));
         let endpoint = Url::parse(url).and_then(|url| url.join("/")).map_err(|e| invalid(&e))?;
-        let builder = bucket_builder(bucket, options)?;
-        let mut client = ClientOptions::new().with_allow_http(endpoint.scheme() == "http").with_timeout(TIMEOUT);
-        for key in [ClientConfigKey::ProxyUrl, ClientConfigKey::ProxyCaCertificate, ClientConfigKey::ProxyExcludes] {
-            if let Some(value) = builder.get_config_value(&Key::Client(key)) {
-                client = client.with_config(key, value);
-            }
-        }
-        let region = region_of(&endpoint).or_else(|| builder.get_config_value(&Key::Region));
-        let is_signed = builder.get_config_value(&Key::SkipSignature).is_none_or(|skip| skip != "true");
-        let store = builder.build().map_err(|e| invalid(&e))?;
-        Ok(Self {
-            url: url.to_owned(),
-            endpoint,
-            region: region.unwrap_or_else(|| "us-east-1".to_owned()),
-            credentials: is_signed.then(|| store.credentials().clone()),
-            client: NetworkConnector::new().connect(&client).map_err(|e| invalid(&e))?,
-        })
+        let region = region_of(&endpoint).or_else(|| options.region.clone());
+        let options = S3Options { region, allow_http: endpoint.scheme() == "http", ..options.clone() };
+        let client = AwsClient::new("sqs", bucket, &options, TIMEOUT).map_err(|e| invalid(&e.message))?;
+        Ok(Self { url: url.to_owned(), endpoint, client })
     }
 
     /// Waits up to 20 s for messages.
@@ -107,38 +82,9 @@ impl Queue {
     }
 
     async fn call(&self, action: &str, body: &Value) -> Result<Value> {
-        let sent = tokio::time::timeout(TIMEOUT, self.send(action, body)).await;
-        let (status, response) = sent.map_err(|_| self.failed(action, &"it did not answer in time"))??;
-        let response = serde_json::from_slice::<Value>(&response);
-        if status.is_success() {
-            return response.map_err(|e| self.failed(action, &e));
-        }
-        // Not the message: for a wrong signature it quotes the request, session token included.
-        let response = response.unwrap_or_default();
-        let code = response["__type"].as_str().and_then(|name| name.rsplit('#').next()).unwrap_or("no error code");
-        Err(self.failed(action, &format!("{status} ({code:.100})")))
-    }
-
-    async fn send(&self, action: &str, body: &Value) -> Result<(StatusCode, Vec<u8>)> {
-        let mut request: HttpRequest = http::Request::post(self.endpoint.as_str())
-            .header(CONTENT_TYPE, "application/x-amz-json-1.0")
-            .header("x-amz-target", format!("AmazonSQS.{action}"))
-            .body(HttpRequestBody::from(body.to_string()))
-            .map_err(|e| self.failed(action, &e))?;
-        if let Some(credentials) = &self.credentials {
-            let credential = credentials.get_credential().await.map_err(|e| self.failed(action, &e))?;
-            AwsAuthorizer::new(&credential, "sqs", &self.region).authorize(&mut request, None);
-        }
-        let response = self.client.execute(request).await.map_err(|e| self.failed(action, &e))?;
-        let status = response.status();
-        let (mut chunks, mut bytes) = (response.into_body().bytes_stream(), Vec::new());
-        while let Some(chunk) = chunks.try_next().await.map_err(|e| self.failed(action, &e))? {
-            if bytes.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(self.failed(action, &"the response is larger than 32 MiB"));
-            }
-            bytes.extend_from_slice(&chunk);
-        }
-        Ok((status, bytes))
+        let response = self.client.call(&self.endpoint, &format!("AmazonSQS.{action}"), body).await;
+        let response = response.map_err(|e| self.failed(action, &e.message))?;
+        response.map_err(|AwsRefusal { status, code }| self.failed(action, &format!("{status} ({code})")))
     }
 
     fn failed(&self, action: &str, why: &dyn fmt::Display) -> Error {
@@ -155,6 +101,7 @@ fn region_of(endpoint: &Url) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use axum::Router;
+    use http::StatusCode;
 
     use super::*;
     use crate::table::source::Secret;

@@ -131,27 +131,35 @@ impl Cloud {
 
     /// A client of the bucket or container.
     pub(crate) fn client(&self, retry: RetryConfig, http: impl HttpConnector) -> Result<Arc<dyn ObjectStore>> {
-        let root = self.split().0;
-        let unfit = |e| Error::invalid(format!("{} cannot be reached as configured: {e}", self.url));
-        let store: Arc<dyn ObjectStore> = if self.is_google() {
-            let mut builder =
-                GoogleCloudStorageBuilder::from_env().with_url(root).with_retry(retry).with_http_connector(http);
-            for (name, value) in &self.params {
-                builder = builder.with_config(google_key(name).map_err(Error::invalid)?, value.resolve()?);
-            }
-            Arc::new(builder.build().map_err(unfit)?)
-        } else {
-            let mut builder =
-                MicrosoftAzureBuilder::from_env().with_url(root).with_retry(retry).with_http_connector(http);
-            for (name, value) in &self.params {
-                builder = builder.with_config(azure_key(name).map_err(Error::invalid)?, value.resolve()?);
-            }
-            Arc::new(builder.build().map_err(unfit)?)
-        };
-        Ok(store)
+        if self.is_google() {
+            let builder = self.google()?.with_retry(retry).with_http_connector(http);
+            return Ok(Arc::new(builder.build().map_err(|e| self.unfit(&e))?));
+        }
+        let builder = self.azure()?.with_retry(retry).with_http_connector(http);
+        Ok(Arc::new(builder.build().map_err(|e| self.unfit(&e))?))
     }
 
-    fn is_google(&self) -> bool {
+    pub(crate) fn google(&self) -> Result<GoogleCloudStorageBuilder> {
+        let mut builder = GoogleCloudStorageBuilder::from_env().with_url(self.split().0);
+        for (name, value) in &self.params {
+            builder = builder.with_config(google_key(name).map_err(Error::invalid)?, value.resolve()?);
+        }
+        Ok(builder)
+    }
+
+    pub(crate) fn azure(&self) -> Result<MicrosoftAzureBuilder> {
+        let mut builder = MicrosoftAzureBuilder::from_env().with_url(self.split().0);
+        for (name, value) in &self.params {
+            builder = builder.with_config(azure_key(name).map_err(Error::invalid)?, value.resolve()?);
+        }
+        Ok(builder)
+    }
+
+    pub(crate) fn unfit(&self, cause: &object_store::Error) -> Error {
+        Error::invalid(format!("{} cannot be reached as configured: {cause}", self.url))
+    }
+
+    pub(crate) fn is_google(&self) -> bool {
         self.url.starts_with("gs://")
     }
 

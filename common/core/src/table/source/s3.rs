@@ -25,6 +25,15 @@ pub struct S3Options {
     pub client_timeout: Option<String>,
 }
 
+impl S3Options {
+    /// `s3_auth: public` is stored as an empty key and an empty secret, which no spec can state.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.secret == Some(Secret::new("")) && self.key == self.secret
+    }
+}
+
+pub(super) const NOT_FOR_SNAPSHOTS: &str = "`public` is not supported for snapshots: write `key` or `iam_role`";
+
 const S3_KEYS: [&str; 10] = [
     "s3_region",
     "region",
@@ -48,6 +57,9 @@ pub fn s3_options(params: &std::collections::BTreeMap<String, String>) -> Result
     let mut problems = Problems::default();
     let options = Fields::open(KeyPath::root(), &document, "the parameters", &mut problems).and_then(|mut fields| {
         let options = read_s3(&mut fields, None, &mut problems);
+        if options.as_ref().is_some_and(S3Options::is_anonymous) {
+            problems.add(&fields.path("s3_auth"), NOT_FOR_SNAPSHOTS);
+        }
         fields.finish(&[], &mut problems);
         options
     });
@@ -69,7 +81,8 @@ pub(super) fn read_s3(params: &mut Fields<'_>, from: Option<&Location>, problems
     let key = read_variable(params, "s3_key", problems);
     let secret = read_secret(params, "s3_secret", problems);
     let session_token = read_secret(params, "s3_session_token", problems);
-    check_auth(params, key.is_some(), secret.is_some(), problems);
+    let is_public = read_auth(params, key.is_some(), secret.is_some(), problems);
+    let (key, secret) = if is_public { (Some(Secret::new("")), Some(Secret::new(""))) } else { (key, secret) };
     let allow_http = params.boolean("allow_http", problems).or(params.boolean("s3_allow_http", problems));
     let plain = endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
     if let (true, Some((path, false))) = (plain, &allow_http) {
@@ -137,15 +150,16 @@ fn read_secret(params: &mut Fields<'_>, key: &'static str, problems: &mut Proble
     Some(secret)
 }
 
-fn check_auth(params: &mut Fields<'_>, has_key: bool, has_secret: bool, problems: &mut Problems) {
+/// Whether the bucket is public.
+fn read_auth(params: &mut Fields<'_>, has_key: bool, has_secret: bool, problems: &mut Problems) -> bool {
     let auth = params.one_of("s3_auth", &["iam_role", "key", "public"], problems);
     let path = params.path("s3_auth");
     match (auth, has_key, has_secret) {
         (Some("key"), false, _) | (Some("key"), _, false) => {
             problems.add(&path, "`key` needs both `s3_key` and `s3_secret`");
         }
-        (Some("public"), ..) => {
-            problems.add(&path, "public buckets are not supported by this version: give a key, or `iam_role`");
+        (Some("public"), ..) if has_key || has_secret => {
+            problems.add(&path, "`public` sends no credentials: remove `s3_key` and `s3_secret`");
         }
         (_, true, false) => problems.add(&params.path("s3_secret"), "missing: `s3_key` needs it"),
         (_, false, true) => problems.add(&params.path("s3_key"), "missing: `s3_secret` needs it"),
@@ -154,6 +168,7 @@ fn check_auth(params: &mut Fields<'_>, has_key: bool, has_secret: bool, problems
         }
         _ => {}
     }
+    auth == Some("public")
 }
 
 /// A whole number of `ms`, `s`, `m` or `h`, above zero.

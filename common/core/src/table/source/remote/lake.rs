@@ -1,19 +1,25 @@
 //! Where a Delta Lake or Iceberg table is, and how its object store and its catalog are reached.
 use std::{collections::BTreeMap, time::Duration};
 
-use url::{Host, Url};
+use url::Url;
 
-use super::{Problem, Remote, RemoteKind};
+use super::{
+    Problem, Remote, RemoteKind,
+    rules::{self, Rule},
+};
 use crate::{
     runtime::{
         duration,
         error::{Error, Result},
     },
-    table::source::{Location, Secret, SourceSpec},
+    table::source::{Location, S3Options, Secret, SourceSpec},
 };
 
 /// Of one request to a catalog.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The settings of catalogs that need cluster version 3.
+const NEWER_SETTINGS: [&str; 5] =
+    ["sigv4_enabled", "signing_region", "signing_name", "credential_vending", "warehouse"];
 
 /// What a parameter configures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,25 +90,77 @@ impl Catalog {
         let [head @ .., "namespaces", namespace, "tables", table] = segments.as_slice() else { return Err(usage()) };
         let version = head.iter().rposition(|segment| *segment == "v1").ok_or_else(usage)?;
         let (base, prefix) = head.split_at(version + 1);
-        let timeout = param(remote, "client_timeout").and_then(|value| duration::parse(&as_written(&value)));
         Ok(Some(Self {
             base: format!("{}/{}", url.origin().ascii_serialization(), base.join("/")),
             prefix: (!prefix.is_empty()).then(|| prefix.join("/")),
             table: format!("namespaces/{namespace}/tables/{table}"),
             warehouse: url.query_pairs().next().map(|(_, value)| value.into_owned()),
-            is_loopback: match url.host() {
-                Some(Host::Domain(name)) => name == "localhost",
-                Some(Host::Ipv4(address)) => address.is_loopback(),
-                Some(Host::Ipv6(address)) => address.is_loopback(),
-                None => false,
-            },
+            is_loopback: rules::is_loopback(&url),
             token: param(remote, "token"),
             oauth2_credential: param(remote, "oauth2_credential"),
             oauth2_server_url: param(remote, "oauth2_server_url"),
             oauth2_scope: param(remote, "oauth2_scope"),
-            timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
+            timeout: timeout(remote),
         }))
     }
+}
+
+/// The service's name, and the region and credentials, with which requests to the catalog are signed.
+#[doc(hidden)]
+pub fn signing(remote: &Remote) -> Result<Option<(String, S3Options)>> {
+    let (service, region) = aws_host(remote).unzip();
+    let is_implied = service.is_some() && !has_bearer(remote) && !is(remote, "sigv4_enabled", "false");
+    if !is_implied && !is(remote, "sigv4_enabled", "true") {
+        return Ok(None);
+    }
+    let mut options = store_source(remote, &location("s3://bucket/").map_err(Error::invalid)?)?.s3.unwrap_or_default();
+    options.region = resolved(remote, "signing_region")?.or(region).or(options.region);
+    Ok(Some((resolved(remote, "signing_name")?.or(service).unwrap_or_else(|| "glue".to_owned()), options)))
+}
+
+/// The service and the region of a catalog of AWS.
+fn aws_host(remote: &Remote) -> Option<(String, String)> {
+    let url = Url::parse(remote.target()).ok()?;
+    let (service, region) = url.host_str()?.trim_end_matches(".cn").strip_suffix(".amazonaws.com")?.split_once('.')?;
+    ["glue", "s3tables"].contains(&service).then(|| (service.to_owned(), region.to_owned()))
+}
+
+fn has_bearer(remote: &Remote) -> bool {
+    param(remote, "token").is_some() || param(remote, "oauth2_credential").is_some()
+}
+
+/// The value of a setting, by its name without a prefix.
+#[doc(hidden)]
+pub fn resolved(remote: &Remote, name: &str) -> Result<Option<String>> {
+    param(remote, name).as_ref().map(Secret::resolve).transpose()
+}
+
+fn is(remote: &Remote, name: &str, value: &str) -> bool {
+    param(remote, name) == Some(Secret::new(value))
+}
+
+pub(super) fn timeout(remote: &Remote) -> Duration {
+    param(remote, "client_timeout").and_then(|value| duration::parse(&as_written(&value))).unwrap_or(DEFAULT_TIMEOUT)
+}
+
+pub(super) fn needs_version_3(remote: &Remote) -> bool {
+    is(remote, "s3_auth", "public") || NEWER_SETTINGS.iter().any(|name| param(remote, name).is_some())
+}
+
+/// Whether a parameter says how to authenticate to a store.
+pub(super) fn states_credentials(remote: &Remote) -> bool {
+    let ends = ["key", "secret", "token", "auth", "service_account", "credentials", "path", "file", "signature"];
+    let mut settings = remote.params.keys().filter_map(|key| setting(remote.kind, key));
+    settings.any(|(scope, name)| scope != Scope::Catalog && ends.iter().any(|end| name.ends_with(end)))
+}
+
+/// The local files that the parameters name, for a table that may be in any store.
+pub(super) fn credential_files(remote: &Remote) -> Result<Vec<String>> {
+    let mut files = Vec::new();
+    for root in ["gs://bucket/", "abfs://container/"] {
+        files.extend(store_source(remote, &location(root).map_err(Error::invalid)?)?.from.local_paths()?);
+    }
+    Ok(files)
 }
 
 /// Reads a location as specs and table metadata write it: also `/path`, `file:/path` and Hadoop's names for S3.
@@ -131,6 +189,9 @@ pub fn store_source(remote: &Remote, location: &Location) -> Result<SourceSpec> 
             *value = Secret::new(value.as_str()).resolve()?;
         }
     }
+    if let (Location::S3 { .. }, Some((_, region))) = (location, aws_host(remote)) {
+        params.entry("s3_region".to_owned()).or_insert(region);
+    }
     checked(&location.root(), params)
 }
 
@@ -150,14 +211,16 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
     // A catalog's table may be in any store.
     let scopes = match Catalog::of(remote) {
         Ok(Some(_)) => Ok(vec![Scope::Catalog, Scope::S3, Scope::Gcs, Scope::Azure]),
+        Ok(None) if remote.kind == RemoteKind::Databricks => Ok(vec![Scope::S3, Scope::Gcs, Scope::Azure]),
         Ok(None) => location(remote.target()).map(|location| vec![Scope::of(&location)]),
         Err(message) => Err(message),
     };
-    let scopes = match scopes {
-        Ok(scopes) => scopes,
-        Err(message) => return vec![Problem { param: None, message }],
-    };
     let mut problems = Vec::new();
+    // The `from` of an entry of `catalogs` names no table, and its parameters are checked all the same.
+    let scopes = scopes.unwrap_or_else(|message| {
+        problems.push(Problem { param: None, message });
+        vec![Scope::Catalog, Scope::S3, Scope::Gcs, Scope::Azure]
+    });
     let mut keys: BTreeMap<String, &String> = BTreeMap::new();
     for (key, value) in &remote.params {
         let message = match setting(remote.kind, key) {
@@ -176,23 +239,24 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
         let message = "give a token or `iceberg_oauth2_credential`, not both".to_owned();
         problems.push(Problem { param: Some((*key).clone()), message });
     }
-    if problems.is_empty() {
+    if let Some(key) = keys.get("sigv4_enabled").filter(|_| is(remote, "sigv4_enabled", "true") && has_bearer(remote)) {
+        problems.push(rules::at(key, "a signed request has no token: remove one of them"));
+    }
+    if problems.iter().all(|problem| problem.param.is_none()) {
         problems.extend(scopes.iter().filter_map(|scope| store_problem(remote, *scope, &keys)));
     }
     problems
 }
 
 fn check_value(name: &str, value: &Secret) -> Result<(), String> {
-    value.check()?;
-    match name {
-        "token" | "oauth2_credential" if !value.is_reference() => {
-            Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
-        }
-        "client_timeout" if duration::parse(&as_written(value)).is_none_or(|time| time.is_zero()) => {
-            Err("this is not a duration: write for example 30s or 2m".to_owned())
-        }
-        _ => Ok(()),
-    }
+    let rule = match name {
+        "token" | "oauth2_credential" => Rule::Secret,
+        "client_timeout" => Rule::Duration,
+        "sigv4_enabled" => Rule::OneOf(&["true", "false"]),
+        "credential_vending" => Rule::OneOf(&["enabled", "disabled"]),
+        _ => Rule::Text,
+    };
+    rule.check(value)
 }
 
 /// What the checks of file sources find. `keys` has the declared name of each setting.
@@ -207,6 +271,7 @@ fn store_problem(remote: &Remote, scope: Scope, keys: &BTreeMap<String, &String>
     params.retain(|name, value| name != "s3_endpoint" || !value.contains("${"));
     let message = checked(root, params).err()?.message;
     let key = message.split_once(':').and_then(|(name, _)| keys.get(name));
+    let key = key.or_else(|| keys.values().find(|key| setting(remote.kind, key).is_some_and(|(of, _)| of == scope)));
     Some(Problem { param: key.map(|key| (*key).clone()), message })
 }
 
@@ -234,12 +299,17 @@ fn store_params(remote: &Remote, store: Scope) -> BTreeMap<String, String> {
 
 /// The scope and the canonical name of a parameter, which may have the connector's name as a prefix.
 fn setting(kind: RemoteKind, key: &str) -> Option<(Scope, String)> {
-    let prefix = if kind == RemoteKind::Iceberg { "iceberg_" } else { "delta_lake_" };
+    let prefix = match kind {
+        RemoteKind::Iceberg => "iceberg_",
+        RemoteKind::Databricks => "databricks_",
+        _ => "delta_lake_",
+    };
     let key = key.strip_prefix(prefix).unwrap_or(key);
     let (scope, name) = match (key, key.split_once('_')) {
         ("client_timeout", _) => (Scope::Any, key),
         ("allow_http" | "aws_allow_http" | "s3_allow_http", _) => (Scope::Any, "allow_http"),
         ("token" | "oauth2_credential" | "oauth2_server_url" | "oauth2_scope", _) => (Scope::Catalog, key),
+        _ if NEWER_SETTINGS.contains(&key) => (Scope::Catalog, key),
         ("region", _) | (_, Some(("s3" | "aws", "region"))) => (Scope::S3, "s3_region"),
         (_, Some(("s3" | "aws", "endpoint"))) => (Scope::S3, "s3_endpoint"),
         (_, Some(("s3" | "aws", "key" | "access_key_id"))) => (Scope::S3, "s3_key"),
@@ -317,6 +387,14 @@ mod tests {
         {
             assert_eq!(problems(&remote(from, &[])).len(), 1, "{from}");
         }
+    }
+
+    #[test]
+    fn the_catalogs_of_aws_are_signed_for_their_region() {
+        let signed = |host: &str| signing(&remote(&REST.replace("host", host), &[])).unwrap();
+        let (service, options) = signed("s3tables.eu-west-1.amazonaws.com").unwrap();
+        assert_eq!((service.as_str(), options.region.as_deref()), ("s3tables", Some("eu-west-1")));
+        assert!(signed("glue.eu-west-1.amazonaws.com.example").is_none());
     }
 
     #[test]

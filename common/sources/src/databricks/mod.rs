@@ -1,0 +1,76 @@
+//! Tables of Databricks. Unity Catalog names a Delta table's location and gives credentials; [`crate::delta`] reads it.
+mod unity;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, databricks::full_name},
+};
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+
+use self::unity::Unity;
+use crate::{
+    Batches,
+    delta::{self, DeltaSplit},
+    discovery::{ListedTable, Listing, Obstacle, SourceCatalog},
+    lake::{
+        split,
+        storage::Storage,
+        vending::{self, Grant},
+    },
+    table::SourceTableRef,
+};
+
+pub(crate) async fn open(remote: &Remote) -> Result<SourceTableRef> {
+    let (storage, location) = Box::pin(locate(remote)).await.map_err(|error| error.context(&remote.from))?;
+    delta::open_at(remote, storage, &location).await
+}
+
+pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
+    let split: DeltaSplit = split::decode(&split)?;
+    let storage = vending::storage(remote, &split.part.root, split.scope.as_deref(), grant).await?;
+    delta::read_from(storage, split, schema, batch_rows).await
+}
+
+pub(crate) fn catalog(remote: &Remote) -> Result<Arc<dyn SourceCatalog>> {
+    Ok(Arc::new(Catalog(remote.clone())))
+}
+
+async fn locate(remote: &Remote) -> Result<(Storage, String)> {
+    let unity = Unity::connect(remote).await?;
+    let table = unity.table(&full_name(remote)?).await?;
+    let location = table.location().map_err(Error::unsupported)?;
+    let is_vended = !unity.rest.is_local(location)? && unity.vends;
+    let scope = is_vended.then_some(table.table_id.as_deref().unwrap_or_default());
+    Ok((vending::storage(remote, location, scope, grant).await?, location.to_owned()))
+}
+
+fn grant<'a>(remote: &'a Remote, table_id: &'a str) -> BoxFuture<'a, Result<Grant>> {
+    Box::pin(async move { Unity::connect(remote).await?.grant(table_id).await })
+}
+
+struct Catalog(Remote);
+
+#[async_trait]
+impl SourceCatalog for Catalog {
+    async fn tables(&self) -> Result<Listing> {
+        let (unity, catalog) = (Unity::connect(&self.0).await?, self.0.target());
+        let mut tables = Vec::new();
+        for schema in unity.schemas(catalog).await? {
+            let listed = unity.tables(catalog, &schema).await?;
+            tables.extend(listed.into_iter().map(|table| ListedTable {
+                schema: schema.clone(),
+                from: format!("databricks:{catalog}.{schema}.{}", table.name),
+                is_view: table.is_view(),
+                unreadable: table.location().err().map(|problem| Obstacle::new(problem, "")),
+                name: table.name,
+                ..ListedTable::default()
+            }));
+        }
+        Ok(Listing { default_schema: "default".to_owned(), tables, ..Listing::default() })
+    }
+}

@@ -1,0 +1,98 @@
+//! Tables of a Flight SQL server. A scan is one statement, which an executor runs: a ticket may be secret or single-use.
+mod columns;
+mod connection;
+mod dialect;
+pub(crate) mod discovery;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    error::Result,
+    source::remote::{Remote, flight_sql},
+    sql_text::quoted_identifier,
+};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Schema, SchemaRef},
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use futures::{StreamExt, TryStreamExt, stream};
+
+use self::{connection::Connection, dialect::Standard};
+use crate::{
+    Batches,
+    sql::Translator,
+    table::{ScanRequest, SourceTable, SourceTableRef, UnsupportedColumn},
+};
+
+#[derive(Debug)]
+struct FlightTable {
+    /// As SQL.
+    name: String,
+    schema: SchemaRef,
+    unsupported: Vec<UnsupportedColumn>,
+    dialect: Standard,
+}
+
+pub(crate) async fn open(remote: &Remote) -> Result<SourceTableRef> {
+    let name = flight_sql::table(remote)?.to_owned();
+    let connection = Connection::open(remote).await?;
+    let info = connection.query(format!("SELECT * FROM {name} LIMIT 0")).await?;
+    let sent = connection.schema(info).await?;
+    let (mut fields, mut unsupported) = (Vec::new(), Vec::new());
+    for field in sent.fields() {
+        match columns::stored(field) {
+            Some(stored) => fields.push(stored),
+            None => unsupported
+                .push(UnsupportedColumn { name: field.name().clone(), source_type: field.data_type().to_string() }),
+        }
+    }
+    Ok(Arc::new(FlightTable { name, schema: Arc::new(Schema::new(fields)), unsupported, dialect: Standard(sent) }))
+}
+
+pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
+    let connection = Connection::open(remote).await?;
+    let info = connection.query(String::from_utf8_lossy(&split).into_owned()).await?;
+    let batches = connection.batches(info).map(move |batch| columns::converted(&batch?, &schema));
+    Ok(batches.map_ok(move |batch| stream::iter(slices(&batch, batch_rows.max(1)))).try_flatten().boxed())
+}
+
+fn slices(batch: &RecordBatch, rows: usize) -> Vec<Result<RecordBatch>> {
+    (0..batch.num_rows())
+        .step_by(rows)
+        .map(|start| Ok(batch.slice(start, rows.min(batch.num_rows() - start))))
+        .collect()
+}
+
+impl FlightTable {
+    fn translator(&self) -> Translator<'_> {
+        Translator { dialect: &self.dialect, schema: &self.schema }
+    }
+}
+
+#[async_trait]
+impl SourceTable for FlightTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        self.unsupported.clone()
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        self.translator().pushdown(filter)
+    }
+
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+        let projected = self.schema.project(request.projection)?;
+        let columns: Vec<String> = projected.fields().iter().map(|field| quoted_identifier(field.name())).collect();
+        let columns = if columns.is_empty() { "1".to_owned() } else { columns.join(", ") };
+        let filter =
+            self.translator().conjunction(request.filters).map(|sql| format!(" WHERE {sql}")).unwrap_or_default();
+        let limit = request.limit.map(|rows| format!(" LIMIT {rows}")).unwrap_or_default();
+        Ok(vec![format!("SELECT {columns} FROM {}{filter}{limit}", self.name).into()])
+    }
+}

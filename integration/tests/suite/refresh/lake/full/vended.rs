@@ -1,0 +1,169 @@
+//! Catalogs that give credentials for a real S3 server. They are mocks of Unity Catalog's and Iceberg's REST APIs.
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use ancho_common::clock::now_ms;
+use ancho_integration::wait::wait_until;
+use axum::{
+    Router,
+    extract::State,
+    http::{HeaderMap, StatusCode, Uri},
+};
+use serde_json::{Value, json};
+
+use super::*;
+
+struct Catalogs {
+    iceberg_metadata: Value,
+    s3_endpoint: String,
+    is_revoked: AtomicBool,
+}
+
+fn unity_table(name: &str) -> Option<Value> {
+    let (key, value) = match name {
+        "my_dataset" | "changed" => ("comment", json!("")),
+        "vectors" => ("storage_location", json!("s3://lake/vectors")),
+        "view" => ("table_type", json!("VIEW")),
+        "text" => ("data_source_format", json!("CSV")),
+        "masked" => ("columns", json!([{"name": "id", "mask": {"function_name": "main.default.hide"}}])),
+        _ => return None,
+    };
+    let mut table = json!({
+        "name": name, "table_id": format!("id-{name}"), "table_type": "MANAGED", "data_source_format": "DELTA",
+        "storage_location": "s3://lake/changed",
+    });
+    table[key] = value;
+    Some(table)
+}
+
+fn unity(path: &str, query: &str, body: &str) -> Option<Value> {
+    Some(match path {
+        "/api/2.0/unity-catalog/temporary-table-credentials" if body.contains("\"id-") && body.contains("\"READ\"") => {
+            json!({
+                "aws_temp_credentials": {"access_key_id": S3Server::KEY, "secret_access_key": S3Server::SECRET},
+                "expiration_time": now_ms() + 2000,
+            })
+        }
+        "/api/2.1/unity-catalog/schemas" => json!({"schemas": [{"name": "default"}, {"name": "information_schema"}]}),
+        "/api/2.1/unity-catalog/tables" if query.contains("page_token=next") => {
+            json!({"tables": [unity_table("changed")]})
+        }
+        "/api/2.1/unity-catalog/tables" => json!({"tables": [unity_table("view")], "next_page_token": "next"}),
+        _ => unity_table(path.strip_prefix("/api/2.1/unity-catalog/tables/main.default.")?)?,
+    })
+}
+
+async fn respond(
+    State(state): State<Arc<Catalogs>>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: String,
+) -> Result<String, StatusCode> {
+    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let login = header("authorization");
+    let is_signed = login.starts_with("AWS4-HMAC-SHA256 Credential=catalog-key/") && login.contains("/eu-west-1/glue/");
+    // `id:secret`
+    let is_client = login == "Basic aWQ6c2VjcmV0" && body == "grant_type=client_credentials&scope=all-apis";
+    let response = match uri.path() {
+        "/oidc/v1/token" if is_client => json!({"access_token": "right", "token_type": "Bearer", "expires_in": 3600}),
+        "/v1/config" if is_signed && uri.query() == Some("warehouse=w") => {
+            json!({"defaults": {"s3.endpoint": state.s3_endpoint}})
+        }
+        "/v1/namespaces/n/tables/t" if is_signed => {
+            let entry = |prefix: &str, secret: &str| json!({"prefix": prefix, "config": {"s3.access-key-id": S3Server::KEY, "s3.secret-access-key": secret}});
+            let entries =
+                [entry("s3://lake/remote/", S3Server::SECRET), entry("s3", "x"), entry("s3://lake/remote2/", "x")];
+            let is_asked = header("x-iceberg-access-delegation") == "vended-credentials";
+            json!({"metadata": state.iceberg_metadata, "storage-credentials": is_asked.then_some(entries)})
+        }
+        _ if login != "Bearer right" => return Err(StatusCode::UNAUTHORIZED),
+        path if path.ends_with("credentials") && state.is_revoked.load(Ordering::Relaxed) => {
+            return Err(StatusCode::FORBIDDEN);
+        }
+        path => unity(path, uri.query().unwrap_or_default(), &body).ok_or(StatusCode::NOT_FOUND)?,
+    };
+    Ok(response.to_string())
+}
+
+#[test]
+fn unity_and_iceberg_catalogs_give_the_credentials() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (delta, iceberg) = (Lake::create("delta", "delta_lake").await?, Lake::create("iceberg", "iceberg").await?);
+        let server = S3Server::start().await?;
+        for table in ["changed", "vectors"] {
+            upload(&server, &delta.dir.path().join(table), table).await?;
+        }
+        let staged = iceberg.dir.path().join("bucket/remote");
+        upload(&server, &staged, "remote").await?;
+        let newest = files(&staged)?.into_iter().filter(|file| file.extension().is_some_and(|e| e == "json")).max();
+        let iceberg_metadata = serde_json::from_slice(&fs::read(newest.unwrap_or_default())?)?;
+        let state = Arc::new(Catalogs { iceberg_metadata, s3_endpoint: server.endpoint(), is_revoked: false.into() });
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let url = format!("http://{}", listener.local_addr()?);
+        let routes: Router = Router::new().fallback(respond).with_state(Arc::clone(&state));
+        let catalogs = tokio::spawn(axum::serve(listener, routes).into_future());
+
+        // The S3 server does not know the nodes' own key.
+        let builder =
+            ProcessBuilder::default().env("AWS_ACCESS_KEY_ID", "catalog-key").env("AWS_SECRET_ACCESS_KEY", "x");
+        let builder = builder.env("AWS_ENDPOINT_URL_S3", &server.endpoint()).env("AWS_ALLOW_HTTP", "true");
+        let builder = builder.env("DATABRICKS_HOST", &url).env("DATABRICKS_TOKEN", "right");
+        let cluster = builder.env("CLIENT_SECRET", "secret").env("LAKE_SECRET", S3Server::SECRET).start().await?;
+        let client = cluster.client(0)?;
+
+        let from = format!("iceberg:{url}/v1/namespaces/n/tables/t");
+        let keys = |vending: &str| {
+            format!(
+                "params: {{iceberg_sigv4_enabled: true, iceberg_signing_region: eu-west-1, iceberg_warehouse: w, \
+                 iceberg_credential_vending: {vending}}}, {COPY}"
+            )
+        };
+        client.apply(&spec("vended", &from, &keys("enabled"))).await?;
+        iceberg.compare(&client, "vended", "remote", "true").await?;
+        refused(&client, &from, &keys("disabled"), "cannot be read").await?;
+
+        // As the spec writes it.
+        let example = "acceleration: {refresh_mode: full, refresh_check_interval: 10m}";
+        client.apply(&spec("accelerated_dataset", "databricks:my_dataset", example)).await?;
+        delta.compare(&client, "accelerated_dataset", "changed", "true").await?;
+        let oauth = format!(
+            "params: {{mode: delta_lake, databricks_endpoint: '{url}', databricks_client_id: id, \
+             databricks_client_secret: '${{secrets:CLIENT_SECRET}}'}}"
+        );
+        let direct = format!("{oauth}, acceleration: {{enabled: false}}");
+        client.apply(&spec("direct", "databricks:main.default.vectors", &direct)).await?;
+        delta.compare(&client, "direct", "vectors", "true").await?;
+        for (table, reason) in [("view", "VIEW"), ("text", "CSV"), ("masked", "column mask"), ("absent", "404")] {
+            refused(&client, &format!("databricks:{table}"), COPY, reason).await?;
+        }
+        // The token of the environment does not go to a stated endpoint.
+        refused(&client, "databricks:changed", &format!("params: {{databricks_endpoint: '{url}'}}, {COPY}"), "401")
+            .await?;
+
+        client.apply(&format!("catalogs: [{{name: unity, from: 'databricks:main', {oauth}, {COPY}}}]")).await?;
+        let limit = Duration::from_secs(30);
+        wait_until("the listed table", limit, || async {
+            delta.compare(&client, "changed", "changed", "true").await.map(Some)
+        })
+        .await?;
+
+        state.is_revoked.store(true, Ordering::Relaxed);
+        let denied =
+            wait_until("the renewal", limit, || async { Ok(client.query("SELECT * FROM direct").await.err()) }).await?;
+        ensure!(denied.to_string().contains("EXTERNAL USE SCHEMA"), "{denied}");
+        let own = format!(
+            "params: {{databricks_aws_access_key_id: {}, databricks_aws_secret_access_key: '${{env:LAKE_SECRET}}'}}, {COPY}",
+            S3Server::KEY
+        );
+        client.apply(&spec("own_key", "databricks:changed", &own)).await?;
+        delta.compare(&client, "own_key", "changed", "true").await?;
+        catalogs.abort();
+        cluster.stop().await
+    });
+}
