@@ -11,9 +11,11 @@ pub mod jsonl;
 #[doc(hidden)]
 pub mod listing;
 mod merge;
+mod note;
 pub mod parquet;
 #[doc(hidden)]
 pub mod scan;
+mod sieve;
 mod survey;
 mod text;
 pub mod vortex;
@@ -37,7 +39,12 @@ pub use self::{
 #[doc(hidden)]
 pub use self::{
     merge::first_changed,
+    sieve::Sieve,
     survey::{Survey, survey},
+    text::{
+        NULL_REFUSED, refused_null,
+        sift::{BadRow, Sifted},
+    },
 };
 
 /// The columns and splits of a file.

@@ -16,6 +16,7 @@ use crate::{
     hive::{self, Directory},
     is_text, lacks_header,
     merge::{Merger, Placement, check_digits},
+    note::{Note, Notes},
     scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
 };
 
@@ -36,6 +37,8 @@ pub struct Survey {
     pub unsupported: HashMap<String, DataType>,
     /// An error if a column that must keep its values would not.
     pub exact: Result<()>,
+    /// What was decided about the files without being stated, as sentences.
+    pub notes: Vec<String>,
 }
 
 /// A listed file and what is to be found out about it.
@@ -43,6 +46,7 @@ struct Listed {
     file: SourceFile,
     directories: Vec<Directory>,
     wanted: Inspect,
+    notes: Vec<Note>,
 }
 
 /// Fails if a file cannot be read or does not fit `columns`.
@@ -72,14 +76,14 @@ pub async fn survey(
         // Without a header, a file that is named alone is first expected to have all columns.
         let wanted = merger.inspect(if named_alone { &[] } else { directories.as_slice() });
         let file = SourceFile::new(Arc::clone(store), meta, origin.name_of(&path));
-        listed.push(Listed { file, wanted, directories });
+        listed.push(Listed { file, wanted, directories, notes: Vec::new() });
     }
 
     let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
     let mut inspected = inspect_all(listed, Arc::clone(&options), at_once);
     let mut mappings: HashMap<ColumnMapping, usize> = HashMap::new();
-    let (mut files, mut any_column) = (Vec::new(), false);
-    while let Some((Listed { file, directories, .. }, inspection)) = inspected.try_next().await? {
+    let (mut files, mut any_column, mut notes) = (Vec::new(), false, Notes::default());
+    while let Some((Listed { file, directories, notes: more, .. }, inspection)) = inspected.try_next().await? {
         let columns = &inspection.columns;
         if columns.is_empty() && inspection.splits.is_empty() {
             continue;
@@ -93,6 +97,7 @@ pub async fn survey(
         }
         any_column |= !columns.is_empty();
         let Placement { mapping, constants } = merger.add(file.name(), columns, &directories)?;
+        notes.add(file.name(), more, &mapping);
         for (index, field) in merger.exact_in(&mapping) {
             check_digits(&file, &options, &inspection, index, &field).await?;
         }
@@ -111,7 +116,8 @@ pub async fn survey(
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
     let unsupported = merger.unsupported(&schema, &order);
-    Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact() })
+    let notes = notes.sentences(&schema, &order, &merger.inspect(&[]).names.unwrap_or_default(), files.len());
+    Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact(), notes })
 }
 
 /// Inspects files in parallel, and returns them in order.
@@ -125,8 +131,14 @@ fn inspect_all(
 
 async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, Inspection)> {
     let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
-    match SpawnedTask::spawn(async move { crate::inspect(&file, &options, &wanted).await }).await {
-        Ok(inspection) => Ok((listed, inspection?)),
+    let work = async move {
+        match options.format {
+            Format::Csv => crate::csv::inspect_with_notes(&file, &options, &wanted).await,
+            _ => crate::inspect(&file, &options, &wanted).await.map(|inspection| (inspection, Vec::new())),
+        }
+    };
+    match SpawnedTask::spawn(work).await {
+        Ok(inspected) => inspected.map(|(inspection, notes)| (Listed { notes, ..listed }, inspection)),
         // A corrupt file may make a library panic.
         Err(stopped) => Err(match stopped.try_into_panic() {
             Ok(panic) => Error::invalid(format!("file {} cannot be read: {}", listed.file.name(), panic_text(&*panic))),

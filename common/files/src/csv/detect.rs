@@ -1,16 +1,18 @@
 //! Detects a file's delimiter, header and columns from its first bytes.
 use std::ops::Range;
 
-use ancho_core::source::CsvDialect;
+use ancho_core::{convert::quoted, source::ReadOptions};
 
 use super::{
+    header,
     rows::RowFormat,
-    sample::{Sample, is_numeric},
+    sample::{Record, Sample, is_numeric},
     syntax::Syntax,
 };
 use crate::{
     format::Inspect,
-    text::{Fault, fill_names, line_end},
+    note::Note,
+    text::{Fault, count_lines, fill_names, line_end},
 };
 
 /// The delimiters that are detected besides the comma.
@@ -23,6 +25,7 @@ pub(super) struct Head {
     pub names: Vec<String>,
     /// The rows begin where it ends. Empty without a header.
     pub header: Range<usize>,
+    pub notes: Vec<Note>,
 }
 
 /// The delimiter that Excel's first line `sep=;` names, and the length of that line.
@@ -35,8 +38,15 @@ pub(super) fn separator_hint(bytes: &[u8], last: bool) -> Option<(u8, usize)> {
     (key.eq_ignore_ascii_case(b"sep=") && is_delimiter).then_some((*delimiter, next))
 }
 
-/// `None` if only more bytes can tell.
-pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Inspect) -> Result<Option<Head>, Fault> {
+/// `None` if only more bytes can tell. `above` lines precede them.
+pub(super) fn head(
+    bytes: &[u8],
+    last: bool,
+    above: u64,
+    options: &ReadOptions,
+    wanted: &Inspect,
+) -> Result<Option<Head>, Fault> {
+    let dialect = &options.csv;
     let syntax = Syntax {
         delimiter: dialect.delimiter.unwrap_or(b','),
         quote: dialect.quote,
@@ -60,7 +70,8 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
             true => Sample::detect_spaces(syntax, bytes, last),
             false => Sample::new(syntax, bytes, last),
         };
-        if dialect.has_header && dialect.skip_rows.is_none() {
+        let is_stored = sample.records.first().is_some_and(|first| is_stored_header(first, wanted));
+        if dialect.has_header && dialect.skip_rows.is_none() && !is_stored {
             sample.drop_title();
         }
         sample
@@ -85,26 +96,81 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
     if chosen == 0 && dialect.has_header && wanted.columns.is_none() {
         chosen = reconsider_comma(&samples, &wanted)?;
     }
-    if wanted.types && dialect.has_header && dialect.skip_rows.is_none() && samples[chosen].width() == 1 {
+    let detects = dialect.has_header && dialect.skip_rows.is_none();
+    if wanted.types && detects && samples[chosen].width() == 1 {
         check_one_column(&samples[1..])?;
     }
-    if dialect.has_header && dialect.skip_rows.is_none() && !is_literal {
-        check_title(&samples[chosen], bytes, &wanted)?;
+    let (sample, mut has_header, mut notes) = (samples.swap_remove(chosen), dialect.has_header, Vec::new());
+    let lines_above = |record: &Record| above + count_lines(&bytes[..record.range.start]);
+    if sample.syntax.delimiter != syntax.delimiter {
+        notes.push(Note::of_file(format!("the delimiter is {:?}", char::from(sample.syntax.delimiter))));
     }
-    describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
+    if syntax.quote == b'"' && sample.has_single_quotes() {
+        notes.push(Note::of_file("values keep their single quotes; to remove them, set csv_quote to \"'\""));
+    }
+    if let Some(first) = sample.records.first().filter(|_| detects && !is_literal) {
+        let (skipped, is_new) =
+            (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
+        let as_header = format!("set csv_skip_rows to {skipped} if it is the header");
+        if is_new && sample.dropped.is_empty() && header::starts_with_row(&sample) {
+            if !options.detects_header() {
+                let message = format!(
+                    "this line is like the rows below; set csv_has_header to false if it is one, or {as_header}"
+                );
+                return Err(Fault::new(first.range.start, message));
+            }
+            has_header = false;
+            notes.push(Note::of_file(format!(
+                "line {} is read as a row, since it is like those below; {as_header}",
+                skipped + 1
+            )));
+        } else if !sample.dropped.is_empty() || !is_stored_header(first, &wanted) {
+            check_title(&sample, bytes, &wanted, &lines_above)?;
+        }
+        if !sample.dropped.is_empty() {
+            let (lines, title) =
+                (if skipped == 1 { "line" } else { "lines" }, sample.dropped[0].filled().next().unwrap_or_default());
+            notes.push(Note::of_file(format!("skipped {skipped} {lines} above the header, from {} on", quoted(title))));
+        }
+    }
+    let mut head = describe(sample, has_header, is_literal, &wanted)?;
+    header::make_distinct(&mut head.names, &mut notes);
+    head.format.pads = options.pads_rows();
+    Ok(Some(Head { notes, ..head }))
 }
 
-/// Refuses a first line of which a wrong reading would lose a row or make one of the header.
-fn check_title(sample: &Sample, bytes: &[u8], wanted: &Inspect) -> Result<(), Fault> {
-    let of_new_table = || {
-        let first = sample.title_of_several_fields(bytes)?;
-        (wanted.types && !first.filled().all(|name| is_expected(name, wanted))).then_some(first)
-    };
-    let Some(first) = sample.doubtful_title().or_else(of_new_table) else { return Ok(()) };
-    let message = match first.range.start {
-        0 => "line 1 may be a title or a header with empty names; set csv_skip_rows to 1 or 0",
-        _ => "this may be a title or a header with empty names; set csv_skip_rows to the lines above the header",
-    };
+/// Whether a table was made with this header, the names for its empty fields included.
+fn is_stored_header(record: &Record, wanted: &Inspect) -> bool {
+    record.names().any(str::is_empty)
+        && fill_names(record.names().map(str::to_owned).collect()).iter().all(|name| is_expected(name, wanted))
+}
+
+/// Refuses first lines of which a wrong reading would lose rows or make one of the header.
+fn check_title(
+    sample: &Sample,
+    bytes: &[u8],
+    wanted: &Inspect,
+    lines_above: &dyn Fn(&Record) -> u64,
+) -> Result<(), Fault> {
+    let Some(first) = sample.records.first() else { return Ok(()) };
+    let (own, is_known) = (lines_above(first), first.filled().all(|name| is_expected(name, wanted)));
+    if let Some(top) = sample.dropped.first()
+        && (header::title_has_rows(sample) || (!is_known && header::title_may_be_list(sample)))
+    {
+        let otherwise = match top.fields.len() == first.fields.len() {
+            true => format!("to {} to read them", lines_above(top)),
+            false => "put them into a file of their own".to_owned(),
+        };
+        let message = format!(
+            "this may be the header, but the lines above it may be rows; set csv_skip_rows to {own} to drop them, or {otherwise}"
+        );
+        return Err(Fault::new(first.range.start, message));
+    }
+    let is_new = wanted.types && !is_known;
+    let is_doubtful = sample.doubtful_title().is_some() || (is_new && sample.title_of_several_fields(bytes).is_some());
+    let header = if is_doubtful { sample.records.get(1) } else { header::later_header(sample).filter(|_| is_new) };
+    let Some(below) = header.map(lines_above) else { return Ok(()) };
+    let message = format!("this may be a title or a header with empty names; set csv_skip_rows to {below} or {own}");
     Err(Fault::new(first.range.start, message))
 }
 
@@ -135,7 +201,7 @@ fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Resul
     let mut tables: Vec<usize> = (0..samples.len()).filter(|index| is_table(&samples[*index])).collect();
     if columns == Some(comma.width()) && comma.is_consistent() {
         // Commas give the expected columns. Only a first line that divides otherwise speaks against them.
-        tables.retain(|index| samples[*index].title == 0);
+        tables.retain(|index| samples[*index].dropped.is_empty());
         if !has_header || tables.is_empty() {
             return Ok(0);
         }
@@ -143,8 +209,8 @@ fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Resul
     if !has_header && tables.iter().any(|index| Some(samples[*index].width()) == columns) {
         tables.retain(|index| Some(samples[*index].width()) == columns);
     }
-    let shortest_title = tables.iter().map(|index| samples[*index].title).min();
-    tables.retain(|index| Some(samples[*index].title) == shortest_title);
+    let shortest_title = tables.iter().map(|index| samples[*index].dropped.len()).min();
+    tables.retain(|index| Some(samples[*index].dropped.len()) == shortest_title);
     if tables.first() == Some(&0) {
         return Ok(tables[1..].iter().copied().find(|i| beats_comma(&samples[*i], comma, has_header)).unwrap_or(0));
     }
@@ -177,7 +243,7 @@ fn reconsider_comma(samples: &[Sample], wanted: &Inspect) -> Result<usize, Fault
     let Some(header) = comma.records.first().filter(|_| is_table(comma)) else { return Ok(0) };
     for (index, other) in samples.iter().enumerate().skip(1) {
         let delimiter = char::from(other.syntax.delimiter);
-        let is_rival = delimiter != '|' && other.title == comma.title && is_table(other);
+        let is_rival = delimiter != '|' && other.dropped.len() == comma.dropped.len() && is_table(other);
         // A table that has a column such as `b;c` was made from a comma file.
         if !is_rival || header.names_with(delimiter).all(|name| is_expected(name, wanted)) {
             continue;
@@ -234,5 +300,10 @@ fn describe(mut sample: Sample, has_header: bool, is_literal: bool, wanted: &Ins
         _ => (vec![String::new(); columns], 0..0),
     };
     let syntax = Syntax { skip_blank_lines: fields > 1, skip_empty_rows: wanted.skip_empty_rows, ..sample.syntax };
-    Ok(Head { format: RowFormat { syntax, columns, trailing: fields - columns }, names: fill_names(names), header })
+    Ok(Head {
+        format: RowFormat { syntax, columns, trailing: fields - columns, pads: false },
+        names: fill_names(names),
+        header,
+        notes: Vec::new(),
+    })
 }

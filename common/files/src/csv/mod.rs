@@ -3,17 +3,19 @@
 //! An empty field is NULL and `""` is an empty string, and values may contain line breaks. Arrow's reader can neither
 //! tell the first two apart nor report stray quotes, so records are tokenized here.
 mod detect;
+mod header;
+mod inference;
 mod rows;
 mod sample;
+pub(crate) mod sieve;
 mod syntax;
 #[cfg(test)]
 mod tests;
 mod tokenizer;
 
-use std::{collections::HashSet, sync::Arc};
+use std::sync::Arc;
 
 use ancho_core::{
-    convert::Guess,
     error::{Error, Result},
     object_stores::SourceFile,
     source::ReadOptions,
@@ -25,19 +27,28 @@ use futures::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::{detect::Head, rows::RowFormat, syntax::Syntax};
+use self::{
+    detect::Head,
+    inference::{Evidence, Observed, Trial},
+    rows::{Reading, Readings, RowFormat},
+    syntax::Syntax,
+};
 use super::{
     format::{Column, Inspect, Inspection, ReadTask, Values},
+    note::Note,
     text::{self, Chunks, Cut, Cutter, Fault, Splits, Start, Tasks},
 };
 
 /// Bytes from which the dialect is detected, unless the first records are longer.
 const SAMPLE_BYTES: usize = 256 << 10;
+/// Of one batch.
+const MAX_PADDED_FIELDS: usize = 4 << 20;
 
 #[derive(Serialize, Deserialize)]
 struct Layout {
     format: RowFormat,
     start: Start,
+    readings: Readings,
 }
 
 /// The columns and splits of a file, with types from all of its rows if they are wanted.
@@ -45,12 +56,49 @@ struct Layout {
 /// # Errors
 /// The file is not valid CSV, or its dialect is ambiguous; the message names it and the line.
 pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
+    Ok(inspect_with_notes(file, options, wanted).await?.0)
+}
+
+pub(crate) async fn inspect_with_notes(
+    file: &SourceFile,
+    options: &ReadOptions,
+    wanted: &Inspect,
+) -> Result<(Inspection, Vec<Note>)> {
     let mut chunks = Chunks::open(file, options).await?;
-    let Head { format, names, .. } = read_head(&mut chunks, options, wanted).await?;
-    let mut splits = Splits::new(file, &chunks, true);
-    let mut guesses = vec![Guess::default(); names.len()];
-    let mut tasks = Tasks::<Vec<Guess>>::default();
-    let (mut syntax, options) = (format.syntax, Arc::new(options.clone()));
+    let Head { format, names, mut notes, .. } = read_head(&mut chunks, options, wanted).await?;
+    let (mut splits, options) = (Splits::new(file, &chunks, true), Arc::new(options.clone()));
+    let mut observed = observe(chunks, format, &mut splits, &options, wanted).await?;
+    let mut trials = Box::pin(try_spellings(observed.trials(&options), file, &options, wanted)).await?;
+    observed.conclude(&mut trials);
+    if let Some(value) = observed.footer {
+        let text = format!(
+            "the last row begins with {value}; if it ends a footer, set csv_skip_footer to its number of lines"
+        );
+        notes.push(Note::of_file(text));
+    }
+    let evidence = Evidence::new(&trials, format.syntax.delimiter, &options);
+    let (mut columns, mut readings) = (Vec::new(), Readings::new());
+    for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {
+        let (guess, reading) = column.decide(index, &evidence, &mut notes);
+        if reading != Reading::default() {
+            readings.insert(index, reading);
+        }
+        columns.push(Column { name, values: Values::Text(guess) });
+    }
+    let layout = text::encode_layout(&Layout { format, start: splits.start(), readings })?;
+    Ok((Inspection { columns, splits: splits.finish(), layout }, notes))
+}
+
+/// Finds the splits, and observes the values if types are wanted.
+async fn observe(
+    mut chunks: Chunks,
+    format: RowFormat,
+    splits: &mut Splits,
+    options: &Arc<ReadOptions>,
+    wanted: &Inspect,
+) -> Result<Observed> {
+    let (mut observed, mut tasks, mut syntax) =
+        (Observed::new(format.columns), Tasks::<Observed>::default(), format.syntax);
     loop {
         let chunk = match chunks.next(&mut syntax, usize::MAX).await {
             Ok(Some(chunk)) if format.columns > 0 => chunk,
@@ -59,40 +107,64 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
         };
         splits.add(&chunk);
         if wanted.types {
-            let settled: Vec<bool> = guesses.iter().map(Guess::is_text).collect();
-            let options = Arc::clone(&options);
-            let work = move || format.guess(chunk.text()?, &settled, &options).map_err(|fault| chunk.error(fault));
+            let open: Vec<bool> = observed.columns.iter().map(|column| column.guess.is_typed()).collect();
+            let options = Arc::clone(options);
+            let work = move || {
+                Observed::of(&format, chunk.text()?, chunk.line(), &open, &options).map_err(|fault| chunk.error(fault))
+            };
             if let Some(done) = tasks.push(work).await? {
-                merge(&mut guesses, &done);
+                observed.merge(done);
             }
         } else if splits.stop_early() {
             break;
         }
     }
     while let Some(done) = tasks.pop().await? {
-        merge(&mut guesses, &done);
+        observed.merge(done);
     }
-    if format.syntax.delimiter == b';' {
-        guesses.iter_mut().for_each(Guess::doubt_points);
-    }
-    let columns = names.into_iter().zip(guesses).map(|(name, guess)| Column { name, values: Values::Text(guess) });
-    let layout = text::encode_layout(&Layout { format, start: splits.start() })?;
-    Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
+    Ok(observed)
 }
 
-fn merge(guesses: &mut [Guess], others: &[Guess]) {
-    for (guess, other) in guesses.iter_mut().zip(others) {
-        guess.merge(other);
+/// Reads the file again, for as long as any of the trials holds.
+async fn try_spellings(
+    mut trials: Vec<Trial>,
+    file: &SourceFile,
+    options: &Arc<ReadOptions>,
+    wanted: &Inspect,
+) -> Result<Vec<Trial>> {
+    if trials.is_empty() {
+        return Ok(trials);
     }
+    let mut chunks = Chunks::open(file, options).await?;
+    let format = read_head(&mut chunks, options, wanted).await?.format;
+    let (mut tasks, mut syntax) = (Tasks::<Vec<Trial>>::default(), format.syntax);
+    while trials.iter().any(|trial| trial.guess.is_typed()) {
+        let done = match chunks.next(&mut syntax, usize::MAX).await? {
+            Some(chunk) => {
+                let (trials, options) = (trials.clone(), Arc::clone(options));
+                let work = move || {
+                    Trial::run(trials, &format, chunk.text()?, chunk.line(), &options)
+                        .map_err(|fault| chunk.error(fault))
+                };
+                tasks.push(work).await?.unwrap_or_default()
+            }
+            None => match tasks.pop().await? {
+                Some(done) => done,
+                None => break,
+            },
+        };
+        trials.iter_mut().zip(done).for_each(|(trial, done)| trial.merge(done));
+    }
+    Ok(trials)
 }
 
 /// Consumes what precedes the first row.
 async fn read_head(chunks: &mut Chunks, options: &ReadOptions, wanted: &Inspect) -> Result<Head> {
-    let mut dialect = options.csv.clone();
-    let mut skip = dialect.skip_rows.unwrap_or(0);
+    let mut options = options.clone();
+    let mut skip = options.csv.skip_rows.unwrap_or(0);
     let (bytes, last) = chunks.window(16).await?;
     if let Some((delimiter, len)) = detect::separator_hint(bytes, last) {
-        dialect.delimiter = dialect.delimiter.or(Some(delimiter));
+        options.csv.delimiter = options.csv.delimiter.or(Some(delimiter));
         skip = skip.saturating_sub(1);
         chunks.take(len);
     }
@@ -100,23 +172,17 @@ async fn read_head(chunks: &mut Chunks, options: &ReadOptions, wanted: &Inspect)
         let Some(skipped) = chunks.next(&mut Lines, skip).await? else { break };
         skip -= skipped.rows;
     }
-    let mut len = SAMPLE_BYTES;
+    let (mut len, above) = (SAMPLE_BYTES, chunks.take(0).line() - 1);
     let head = loop {
         let (bytes, last) = chunks.window(len).await?;
-        match detect::head(bytes, last, &dialect, wanted) {
+        match detect::head(bytes, last, above, &options, wanted) {
             Ok(Some(head)) => break head,
             Ok(None) => len = chunks.widen(len, Syntax::ADVICE)?,
             Err(fault) => return Err(chunks.error(fault)),
         }
     };
     chunks.take(head.header.start);
-    let header = chunks.take(head.header.len());
-    header.text()?;
-    let mut seen = HashSet::new();
-    if let Some(name) = head.names.iter().find(|name| !seen.insert(*name)) {
-        let message = format!("the header names the column {name:?} twice; rename one, or check csv_has_header");
-        return Err(header.error(Fault::new(0, message)));
-    }
+    chunks.take(head.header.len()).text()?;
     Ok(head)
 }
 
@@ -147,24 +213,27 @@ pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxS
 struct Reader {
     chunks: Chunks,
     format: RowFormat,
+    readings: Readings,
     options: Arc<ReadOptions>,
     task: ReadTask,
 }
 
 impl Reader {
     async fn open(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> Result<Self> {
-        let Layout { format, start } = text::decode_layout(&task.layout)?;
+        let Layout { format, start, readings } = text::decode_layout(&task.layout)?;
         if format.columns == 0 || task.columns.iter().any(|column| *column >= format.columns) {
             return Err(Error::internal(format!("a scan asks for a column that file {} lacks", file.name())));
         }
         let chunks = Chunks::of_split(&file, &options, start, &task.split).await?;
-        Ok(Self { chunks, format, options, task })
+        Ok(Self { chunks, format, readings, options, task })
     }
 
     async fn next_batch(mut self) -> Result<Option<(RecordBatch, Self)>> {
-        while let Some(chunk) = self.chunks.next(&mut self.format.syntax, self.task.batch_size).await? {
+        // Padding makes many fields of few bytes.
+        let most = if self.format.pads { MAX_PADDED_FIELDS / self.format.columns } else { usize::MAX };
+        while let Some(chunk) = self.chunks.next(&mut self.format.syntax, self.task.batch_size.min(most)).await? {
             if chunk.rows > 0 {
-                let arrays = self.format.arrays(chunk.text()?, chunk.rows, &self.task, &self.options);
+                let arrays = self.format.arrays(chunk.text()?, chunk.rows, &self.task, &self.options, &self.readings);
                 let arrays = arrays.map_err(|fault| chunk.error(fault))?;
                 return Ok(Some((text::batch(&self.task.schema, arrays, chunk.rows)?, self)));
             }

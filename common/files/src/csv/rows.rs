@@ -1,6 +1,9 @@
 //! The values of a chunk's rows: their types, or arrays of given types.
+use std::collections::BTreeMap;
+
 use ancho_core::{
-    convert::{self, Guess},
+    convert::{self, TextRules},
+    error::Condition,
     source::ReadOptions,
 };
 use arrow::{array::ArrayRef, datatypes::DataType};
@@ -10,7 +13,10 @@ use super::{
     syntax::Syntax,
     tokenizer::{Fields, Kind, Span, Tokenizer},
 };
-use crate::{format::ReadTask, text::Fault};
+use crate::{
+    format::ReadTask,
+    text::{Fault, NULL_REFUSED, refused_null},
+};
 
 /// Rows that are tokenized before their columns are visited; few enough to stay in the CPU's cache.
 const GUESS_ROWS: usize = 512;
@@ -22,6 +28,33 @@ pub(super) struct RowFormat {
     pub columns: usize,
     /// Empty fields after the last column.
     pub trailing: usize,
+    /// The fields that a row lacks at its end are NULL.
+    pub pads: bool,
+}
+
+/// How the values of a column were found to be written, where the options do not say so.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Reading {
+    pub date_format: Option<String>,
+    pub decimal_comma: Option<bool>,
+    /// Values for which [`is_null_marker`] holds are NULL, unless the column is read as a string.
+    pub has_markers: bool,
+}
+
+/// By column.
+pub(super) type Readings = BTreeMap<usize, Reading>;
+
+impl Reading {
+    pub fn rules(&self, stated: &TextRules) -> TextRules {
+        let date_format = self.date_format.clone().or_else(|| stated.date_format.clone());
+        TextRules { date_format, decimal_comma: self.decimal_comma.or(stated.decimal_comma), ..stated.clone() }
+    }
+}
+
+/// What R, spreadsheets and databases write for a missing value.
+#[inline]
+pub(super) fn is_null_marker(value: &str) -> bool {
+    matches!(value.as_bytes(), b"NA" | b"N/A" | b"#N/A" | b"NULL" | b"null" | b"\\N")
 }
 
 impl RowFormat {
@@ -32,6 +65,10 @@ impl RowFormat {
         while starts.len() < max_rows {
             let before = fields.spans.len();
             let Some(start) = tokenizer.record(fields)? else { break };
+            if self.pads {
+                let full = fields.spans.len().max(before + self.columns + self.trailing);
+                fields.spans.resize(full, Span::MISSING);
+            }
             let row = &fields.spans[before..];
             if row.len() != self.columns + self.trailing || !row[self.columns..].iter().all(|span| span.is_absent()) {
                 return Err(Fault::new(start, self.mismatch(row.len())));
@@ -49,30 +86,35 @@ impl RowFormat {
             return format!("the row has a value after the last of the {} columns", self.columns);
         }
         let advice = match found > expected {
-            true => "quote values that contain the delimiter, or check csv_delimiter, csv_quote and csv_skip_rows",
-            false => "quote values that contain a line break, or check csv_delimiter, csv_comment and csv_skip_rows",
+            true => {
+                "quote values that contain the delimiter, or check csv_delimiter, csv_skip_rows and csv_skip_footer"
+            }
+            false => {
+                "set csv_null_padding to true if its last values are missing, or csv_skip_footer to the number of \
+                 lines from here to the end if they are no rows; or quote values that contain a line break"
+            }
         };
         let plural = if found == 1 { "" } else { "s" };
         let delimiter = char::from(self.syntax.delimiter);
         format!("the row has {found} field{plural} instead of {expected} (delimiter {delimiter:?}); {advice}")
     }
 
-    /// Checks the rows, and observes the columns that are not `settled`.
-    pub fn guess(&self, text: &str, settled: &[bool], options: &ReadOptions) -> Result<Vec<Guess>, Fault> {
-        let mut guesses = vec![Guess::default(); self.columns];
+    /// Checks the rows, and visits them a few at a time.
+    pub fn visit(
+        &self,
+        text: &str,
+        options: &ReadOptions,
+        mut visit: impl FnMut(Table<'_>, &[usize]),
+    ) -> Result<(), Fault> {
         let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
         let mut fields = Fields::default();
-        while !self.tokenize(&mut tokenizer, &mut fields, GUESS_ROWS)?.is_empty() {
-            let table = Table::new(text, &fields, self.columns, options)?;
-            for (column, guess) in guesses.iter_mut().enumerate() {
-                if !settled[column] && !guess.is_text() {
-                    for value in table.column(column, !options.csv.quoted_is_null).flatten() {
-                        guess.observe(value, &options.text);
-                    }
-                }
+        loop {
+            let starts = self.tokenize(&mut tokenizer, &mut fields, GUESS_ROWS)?;
+            if starts.is_empty() {
+                return Ok(());
             }
+            visit(Table::new(text, &fields, self.columns, options)?, &starts);
         }
-        Ok(guesses)
     }
 
     /// The task's columns of all `rows` rows of the text.
@@ -82,6 +124,7 @@ impl RowFormat {
         rows: usize,
         task: &ReadTask,
         options: &ReadOptions,
+        readings: &Readings,
     ) -> Result<Vec<ArrayRef>, Fault> {
         let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
         // A field takes at least a byte, however many the rows should have.
@@ -91,17 +134,31 @@ impl RowFormat {
         let table = Table::new(text, &fields, self.columns, options)?;
         let arrays = task.schema.fields().iter().zip(&task.columns).map(|(field, &column)| {
             let keep_empty = can_be_empty(field.data_type()) && !options.csv.quoted_is_null;
-            let values = table.column(column, keep_empty);
+            let reading = readings.get(&column).filter(|_| !can_be_empty(field.data_type()));
+            let own = reading.map(|reading| reading.rules(&options.text));
+            let (rules, has_markers) =
+                (own.as_ref().unwrap_or(&options.text), reading.is_some_and(|reading| reading.has_markers));
+            let values = table
+                .column(column, keep_empty)
+                .map(|value| value.filter(|value| !(has_markers && is_null_marker(value.trim_ascii()))));
             let array = match self.syntax.delimiter {
-                b';' => convert::parse_doubting_points(values, field.data_type(), &options.text),
-                _ => convert::parse(values, field.data_type(), &options.text),
+                b';' => convert::parse_doubting_points(values, field.data_type(), rules),
+                _ => convert::parse(values, field.data_type(), rules),
             };
+            if let Some(row) = array.as_ref().ok().and_then(|array| refused_null(field, array.as_ref())) {
+                return Err(Fault {
+                    at: starts[row],
+                    column: Some(field.name().clone()),
+                    message: NULL_REFUSED.to_owned(),
+                    condition: Some(Condition::NotNull),
+                });
+            }
             array.map_err(|bad| {
                 let at = match fields.spans.get(bad.row * self.columns + column) {
                     Some(span) if span.kind != Kind::Unescaped => span.range().start,
                     _ => starts.get(bad.row).copied().unwrap_or(0),
                 };
-                Fault { at, column: Some(field.name().clone()), message: bad.message }
+                Fault { at, column: Some(field.name().clone()), message: bad.message, condition: None }
             })
         });
         arrays.collect()
@@ -120,7 +177,7 @@ fn can_be_empty(data_type: &DataType) -> bool {
 
 /// Tokenized rows.
 #[derive(Clone, Copy)]
-struct Table<'a> {
+pub(super) struct Table<'a> {
     text: &'a str,
     unescaped: &'a str,
     spans: &'a [Span],
@@ -136,12 +193,17 @@ impl<'a> Table<'a> {
         Ok(Self { text, unescaped, spans: &fields.spans, columns, null: options.csv.null.as_deref().unwrap_or("") })
     }
 
-    fn column(self, column: usize, keep_empty: bool) -> impl ExactSizeIterator<Item = Option<&'a str>> {
+    pub fn last_row(self) -> Self {
+        Self { spans: &self.spans[self.spans.len() - self.columns..], ..self }
+    }
+
+    pub fn column(self, column: usize, keep_empty: bool) -> impl ExactSizeIterator<Item = Option<&'a str>> {
         self.spans.chunks_exact(self.columns).map(move |row| {
             let span = row[column];
             let source = if span.kind == Kind::Unescaped { self.unescaped } else { self.text };
             let value = &source[span.range()];
-            let is_null = (span.kind == Kind::Plain && value == self.null) || (value.is_empty() && !keep_empty);
+            let is_null = (span.kind == Kind::Plain && value == self.null)
+                || (value.is_empty() && (!keep_empty || span.kind == Kind::Missing));
             (!is_null).then_some(value)
         })
     }

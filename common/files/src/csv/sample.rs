@@ -17,7 +17,7 @@ pub(super) struct Record {
     /// Empty, unquoted fields at the end.
     pub trailing: usize,
     /// An empty row or a comment precedes it.
-    after_gap: bool,
+    pub after_gap: bool,
 }
 
 impl Record {
@@ -32,8 +32,9 @@ impl Record {
         names.filter(move |(name, quoted)| !**quoted && name.contains(character)).map(|(name, _)| name)
     }
 
-    fn is_all_names(&self) -> bool {
-        self.filled().count() == self.fields.len() && !self.filled().any(is_numeric)
+    /// Whether it has one value. In a table of two columns, one in the second is a header beside an unnamed index.
+    fn is_caption(&self) -> bool {
+        self.filled().count() == 1 && (self.fields.len() > 2 || !self.fields[0].trim().is_empty())
     }
 
     pub fn filled(&self) -> impl Iterator<Item = &str> {
@@ -46,7 +47,7 @@ pub(super) struct Sample {
     /// From the header, or the first row, on.
     pub records: Vec<Record>,
     /// Records that were dropped as a title.
-    pub title: usize,
+    pub dropped: Vec<Record>,
     /// What ended the sample early.
     pub fault: Option<Fault>,
 }
@@ -66,7 +67,7 @@ impl Sample {
 
     /// Also returns whether a delimiter lacked its expected space.
     fn read(syntax: Syntax, bytes: &[u8], last: bool) -> (Self, bool) {
-        let mut sample = Self { syntax, records: Vec::new(), title: 0, fault: None };
+        let mut sample = Self { syntax, records: Vec::new(), dropped: Vec::new(), fault: None };
         let mut tokenizer = Tokenizer::new(syntax, bytes, last);
         let mut fields = Fields::default();
         while sample.records.len() < SAMPLE_RECORDS && !tokenizer.unspaced {
@@ -115,6 +116,12 @@ impl Sample {
         self.rest().iter().filter(|row| row.fields.len() == self.width()).count()
     }
 
+    /// Whether most rows have a value between single quotes.
+    pub fn has_single_quotes(&self) -> bool {
+        let is_quoted = |value: &str| value.len() > 1 && value.starts_with('\'') && value.ends_with('\'');
+        self.rest().iter().filter(|row| row.filled().any(is_quoted)).count() * 2 > self.rest().len()
+    }
+
     pub fn is_consistent(&self) -> bool {
         self.fault.is_none() && (self.matching() == self.rest().len() || self.has_trailing_delimiter())
     }
@@ -136,8 +143,7 @@ impl Sample {
         }
         let mut candidates = 1..self.records.len().min(MAX_TITLE_RECORDS + 1);
         if let Some(header) = candidates.find(|index| self.is_header_below_title(*index)) {
-            self.records.drain(..header);
-            self.title = header;
+            self.dropped = self.records.drain(..header).collect();
         }
     }
 
@@ -158,9 +164,9 @@ impl Sample {
     pub fn doubtful_title(&self) -> Option<&Record> {
         let [first, next, row, ..] = self.records.as_slice() else { return None };
         let width = first.fields.len();
-        let has_one_name = first.filled().count() == 1 && !first.fields[0].trim().is_empty();
-        let is_table = self.title == 0 && width > 1 && next.fields.len() == width && row.fields.len() == width;
-        (is_table && has_one_name && (next.is_all_names() || self.stands_out(1))).then_some(first)
+        let has_one_name = first.is_caption();
+        let is_table = self.dropped.is_empty() && width > 1 && next.fields.len() == width && row.fields.len() == width;
+        (is_table && has_one_name && (self.is_all_names(1) || self.stands_out(1))).then_some(first)
     }
 
     /// The first record, if it has empty fields and an empty row parts it from a full row of names.
@@ -173,7 +179,18 @@ impl Sample {
         // Spreadsheets pad the empty row below a title. A bare empty line says less.
         let is_padded = bytes[first.range.end..next.range.start].contains(&self.syntax.delimiter);
         let is_apart = next.after_gap && (is_padded || self.names_numbers(1));
-        (self.title == 0 && first.filled().count() < width && has_names && is_apart).then_some(first)
+        (self.dropped.is_empty() && first.filled().count() < width && has_names && is_apart).then_some(first)
+    }
+
+    /// Whether the record has a name for each of several columns that it or a later one uses.
+    fn is_all_names(&self, index: usize) -> bool {
+        let record = &self.records[index];
+        let is_used = |column: usize| {
+            self.records[index..].iter().any(|row| row.fields.get(column).is_some_and(|value| !value.is_empty()))
+        };
+        let is_complete =
+            record.fields.iter().enumerate().all(|(column, name)| !name.trim().is_empty() || !is_used(column));
+        is_complete && record.filled().count() > 1 && !record.filled().any(is_numeric)
     }
 
     fn is_header_below_title(&self, index: usize) -> bool {
@@ -186,7 +203,7 @@ impl Sample {
             return true;
         }
         // A single line as wide as the table may be a header with empty names.
-        let is_typed = width > 2 && header.is_all_names() && self.names_numbers(index);
+        let is_typed = header.filled().count() > 2 && self.is_all_names(index) && self.names_numbers(index);
         first.filled().count() == 1 && (header.after_gap || is_typed)
     }
 
@@ -206,7 +223,7 @@ impl Sample {
         let (names, width) = (header.filled().count(), header.fields.len());
         let is_title = |record: &Record| {
             let (filled, first) = (record.filled().count(), record.fields[0].trim());
-            (filled == 1 && !first.is_empty())
+            record.is_caption()
                 || (filled < names && first.starts_with('#'))
                 || (filled * 2 <= names && header.after_gap)
         };
@@ -232,6 +249,6 @@ pub(super) fn is_numeric(value: &str) -> bool {
         && value.bytes().all(|byte| byte.is_ascii_digit() || b"+-.,:/ %".contains(&byte))
 }
 
-fn is_year(value: &str) -> bool {
+pub(super) fn is_year(value: &str) -> bool {
     value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year))
 }

@@ -137,8 +137,8 @@ impl Cutter for Syntax {
 
 #[cold]
 fn unclosed(open: usize) -> Fault {
-    let message = "a quote is not closed before the end of the file; if the file is complete, check csv_quote and \
-                   csv_escape";
+    let message = "a quote is not closed before the end of the file; if the file is complete, check csv_escape, or \
+                   set csv_quote to '' if no value is quoted";
     Fault::new(open, message)
 }
 
@@ -148,9 +148,10 @@ fn text_after_quote(bytes: &[u8], open: usize, close: usize) -> Fault {
         "text follows a closing quote; if a backslash escapes quotes in this file, set csv_escape to it"
     } else if memchr2(b'\n', b'\r', &bytes[open..close]).is_some() {
         "a quote opens here, and text follows its closing quote on a later line; close the quote, or set csv_quote to \
-         another character"
+         '' if no value is quoted"
     } else {
-        "text follows a closing quote; double the quotes inside a quoted value, or check csv_delimiter and csv_quote"
+        "text follows a closing quote; double the quotes inside a quoted value, check csv_delimiter, or set csv_quote \
+         to '' if no value is quoted"
     };
     Fault::new(open, message)
 }

@@ -58,6 +58,7 @@ async fn values_and_names_are_kept() {
     for (text, expected) in [
         ("", ""),
         ("a,b", "a|b"),
+        ("\na,a ,a_2\n1,2,3\n", "a|a_3|a_2 / 1|2|3"),
         ("a,b\n\"\",\n", "a|b / |NULL"),
         ("a,b\n\"x\r\n\"\"y\"\",\",5\" nail\n", "a|b / x\r\n\"y\",|5\" nail"),
         ("a\n\nx\n\"\"\n", "a / NULL / x / "),
@@ -139,7 +140,7 @@ async fn what_is_written_with_an_escape_character_is_read_back() {
 #[tokio::test]
 async fn faults_name_their_line() {
     let wide = format!("a{}\n", ",".repeat(MAX_COLUMNS));
-    let cases: [(&[u8], &str, &str); 19] = [
+    let cases: [(&[u8], &str, &str); 18] = [
         (b"name,,\nAnna,x,y\nBo,z,w\n", "line 1:", "csv_skip_rows to 1 or 0"),
         (b"name,\nAnna,n/a\nBo,3\nCy,4\n", "line 1:", "csv_skip_rows to 1 or 0"),
         (b"Report\nname;city\nAnna;Bonn\n", "line 2:", "csv_skip_rows"),
@@ -150,7 +151,6 @@ async fn faults_name_their_line() {
         (b"id,v\n1,\"Big\" Joe\n", "line 2:", "closing quote"),
         (b"id,v\n1,\"say \\\"hi\\\"\"\n", "line 2:", "csv_escape"),
         (b"a,b\n1,\"abc\n2,x\n", "line 2:", "not closed"),
-        (b"\na,a \n1,2\n", "line 2:", "\"a\" twice"),
         (b"a;b|c\n1;2|3\n", "line 1:", "csv_delimiter"),
         (b"a\nx\nM\xfcnchen\n", "line 3:", "csv_encoding"),
         (b"a\0,\0b\0", "line 1:", "csv_encoding"),

@@ -16,9 +16,13 @@ pub(super) enum Kind {
     Quoted,
     /// Quoted, and found in [`Fields::unescaped`].
     Unescaped,
+    /// A short row lacks it.
+    Missing,
 }
 
 impl Span {
+    pub const MISSING: Self = Self { start: 0, end: 0, kind: Kind::Missing };
+
     #[inline]
     fn new(start: usize, end: usize, kind: Kind) -> Self {
         Self { start: start as u32, end: end as u32, kind }
@@ -31,7 +35,7 @@ impl Span {
 
     /// Not even `""`.
     pub fn is_absent(self) -> bool {
-        self.start == self.end && self.kind == Kind::Plain
+        self.start == self.end && matches!(self.kind, Kind::Plain | Kind::Missing)
     }
 }
 

@@ -131,7 +131,7 @@ impl<'r> Observer<'r> {
                 guess.observe(value, self.rules);
             }
             (Shape::Number(guess), Kind::Number) => guess.observe(value, self.rules),
-            (Shape::Temporal(guess), Kind::String) if self.may_be_temporal(value) => {
+            (Shape::Temporal(guess), Kind::String) if self.may_be_temporal(value, depth) => {
                 guess.observe(&value::text(value)?, self.rules);
             }
             (Shape::List(_), Kind::Array) | (Shape::Struct(_), Kind::Object) if depth >= MAX_DEPTH => {
@@ -153,9 +153,11 @@ impl<'r> Observer<'r> {
     }
 
     /// Whether a string, with its quotes, begins like a date with the year first or may have a format that the user gave.
-    fn may_be_temporal(&self, string: &str) -> bool {
+    fn may_be_temporal(&self, string: &str, depth: usize) -> bool {
         let has_format = self.rules.date_format.is_some() || self.rules.timestamp_format.is_some();
-        matches!(string.as_bytes(), [b'"', b'0'..=b'9', _, _, _, b'-' | b'/', _, _, b'-' | b'/', _, _, _, ..])
+        matches!(string.as_bytes(), [b'"', b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, _, _, ..])
+            // Deeper down, this would change the types of stored structs.
+            || (depth == 0 && matches!(string.as_bytes(), [b'"', b'0'..=b'9', _, _, _, b'/', _, _, b'/', _, _, _, ..]))
             || (has_format && string.len() > 2)
     }
 }
@@ -260,8 +262,16 @@ impl Shape {
         }
     }
 
+    /// Dates are told in full too, so that a stored column of strings can keep its type.
+    pub fn into_column(self) -> Values {
+        match self {
+            Self::Temporal(guess) if guess.data_type().is_ok_and(|found| found.is_temporal()) => Values::Text(guess),
+            other => other.into_values(),
+        }
+    }
+
     /// Numbers are told in full, since their type does not say whether a `DOUBLE` keeps them.
-    pub fn into_values(self) -> Values {
+    fn into_values(self) -> Values {
         let data_type = self.data_type();
         match self {
             Self::Number(guess) if data_type.is_numeric() => Values::Text(guess),

@@ -11,7 +11,7 @@ use encoding_rs::{Encoding, UTF_8};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
-use super::{ByteStream, Fault, MAX_RECORD_BYTES, compression, encoding, peek};
+use super::{ByteStream, Fault, MAX_RECORD_BYTES, compression, encoding, footer, peek};
 use crate::format::Split;
 
 // Tiny in tests, so that small files cross all boundaries.
@@ -58,11 +58,12 @@ impl Origin {
     fn error(&self, bytes: &[u8], fault: Fault) -> Error {
         let line = self.line + count_lines(&bytes[..fault.at.min(bytes.len())]);
         let column = fault.column.map(|column| format!(", column {column}")).unwrap_or_default();
-        Error::invalid(format!("file {} at line {line}{column}: {}", self.name, fault.message))
+        let error = Error::invalid(format!("file {} at line {line}{column}: {}", self.name, fault.message));
+        fault.condition.into_iter().fold(error, Error::with)
     }
 }
 
-fn count_lines(bytes: &[u8]) -> u64 {
+pub fn count_lines(bytes: &[u8]) -> u64 {
     let lone_returns = memchr::memchr_iter(b'\r', bytes).filter(|at| bytes.get(at + 1) != Some(&b'\n')).count();
     (memchr::memchr_iter(b'\n', bytes).count() + lone_returns) as u64
 }
@@ -76,6 +77,11 @@ pub struct Chunk {
 }
 
 impl Chunk {
+    /// The number of its first line.
+    pub fn line(&self) -> u64 {
+        self.origin.line
+    }
+
     pub fn text(&self) -> Result<&str> {
         simdutf8::compat::from_utf8(&self.bytes).map_err(|invalid| {
             let message = format!(
@@ -119,6 +125,9 @@ impl Chunks {
         let (encoding, mark) = encoding::detect(name, &head, options.encoding.as_deref())?;
         if encoding != UTF_8 {
             input = encoding::transcode(encoding, input);
+        }
+        if options.footer_lines() > 0 {
+            input = footer::without(options.footer_lines(), name, input);
         }
         let mut chunks = Self::new(name, input);
         chunks.origin.encoding = encoding;
@@ -184,6 +193,11 @@ impl Chunks {
         self.offset += len as u64;
         self.origin.line += count_lines(&chunk.bytes);
         chunk
+    }
+
+    /// Of the next byte in the decoded text.
+    pub fn offset(&self) -> u64 {
+        self.offset
     }
 
     /// The error for a fault in the current window.

@@ -2,6 +2,8 @@
 mod chunks;
 mod compression;
 mod encoding;
+mod footer;
+pub(super) mod sift;
 mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
@@ -9,10 +11,10 @@ mod zstd;
 
 use std::{collections::HashSet, sync::Arc};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 use arrow::{
-    array::{ArrayRef, RecordBatch, RecordBatchOptions},
-    datatypes::SchemaRef,
+    array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
+    datatypes::{Field, SchemaRef},
 };
 use bytes::Bytes;
 use futures::{
@@ -22,7 +24,7 @@ use futures::{
 use serde::{Serialize, de::DeserializeOwned};
 
 pub(super) use self::{
-    chunks::{Chunks, Cut, Cutter, Splits, Start},
+    chunks::{Chunks, Cut, Cutter, Splits, Start, count_lines},
     tasks::Tasks,
 };
 
@@ -41,11 +43,12 @@ pub struct Fault {
     pub at: usize,
     pub column: Option<String>,
     pub message: String,
+    pub condition: Option<Condition>,
 }
 
 impl Fault {
     pub fn new(at: usize, message: impl Into<String>) -> Self {
-        Self { at, column: None, message: message.into() }
+        Self { at, column: None, message: message.into(), condition: None }
     }
 }
 
@@ -82,6 +85,17 @@ pub(super) fn encode_layout(layout: &impl Serialize) -> Result<String> {
 
 pub(super) fn decode_layout<T: DeserializeOwned>(layout: &str) -> Result<T> {
     serde_json::from_str(layout).map_err(|e| Error::internal(format!("a file's layout cannot be decoded: {e}")))
+}
+
+/// Why a NULL is refused.
+pub const NULL_REFUSED: &str = "the value is NULL, and the column is NOT NULL or in the primary key";
+
+/// The first row with a NULL, if the field takes none.
+pub fn refused_null(field: &Field, values: &dyn Array) -> Option<usize> {
+    if field.is_nullable() || values.logical_null_count() == 0 {
+        return None;
+    }
+    values.logical_nulls()?.iter().position(|is_valid| !is_valid)
 }
 
 /// A batch that knows its row count even without columns.

@@ -6,12 +6,15 @@ pub(crate) mod azurite;
 mod case;
 mod columns;
 mod data;
+mod drawn;
 mod formats;
 mod functions;
+mod import;
 mod ingest;
 mod listing;
 mod reloading;
 mod runner;
+mod spellings;
 mod spreadsheets;
 mod store;
 mod text;
@@ -68,7 +71,7 @@ fn every_file_and_every_column_is_found() {
 
 #[test]
 fn a_csv_file_saved_by_spreadsheets_gives_the_same_rows() {
-    run_cases(spreadsheets::variants());
+    run_cases(all([spreadsheets::variants(), spellings::cases()]));
 }
 
 #[test]

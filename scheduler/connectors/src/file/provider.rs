@@ -42,6 +42,8 @@ pub(super) struct FileTable {
     pub(super) files: Vec<ScanFile>,
     /// The files' own types of the columns to which `unsupported_type_action` applies.
     pub(super) unsupported: HashMap<String, DataType>,
+    /// What the readers decided. A table with other columns has none.
+    pub(super) notes: Vec<String>,
 }
 
 /// Filters as one expression over some columns of the table.
@@ -67,7 +69,15 @@ impl FileTable {
         }
         let mappings = self.mappings.iter().map(mapped).collect();
         let unsupported = self.unsupported.clone();
-        Self { origin: self.origin.clone(), store: Arc::clone(&self.store), schema, mappings, files, unsupported }
+        Self {
+            origin: self.origin.clone(),
+            store: Arc::clone(&self.store),
+            schema,
+            mappings,
+            files,
+            unsupported,
+            notes: Vec::new(),
+        }
     }
 
     /// Fails early for a Hive directory whose value is not of its column's type.
@@ -151,7 +161,7 @@ impl TableProvider for FileTable {
         let projection = projection.cloned().unwrap_or_else(|| (0..self.schema.fields().len()).collect());
         let schema = Arc::new(self.schema.project(&projection)?);
         let columns: Vec<Option<usize>> = projection.into_iter().map(Some).collect();
-        let Self { origin, store, schema, mappings, mut files, unsupported } = self.select(schema, &columns);
+        let Self { origin, store, schema, mappings, mut files, unsupported, notes } = self.select(schema, &columns);
         if let Some(passed) = self.matching_directories(session, filters) {
             for (index, file) in files.iter_mut().enumerate() {
                 if passed.is_null(index) || !passed.value(index) {
@@ -176,7 +186,7 @@ impl TableProvider for FileTable {
         // The limit counts rows that passed the filters.
         let limit = limit.filter(|_| filters.is_empty());
         if let Location::Remote(remote) = origin.from.clone() {
-            let table = Self { origin, store, schema, mappings, files, unsupported };
+            let table = Self { origin, store, schema, mappings, files, unsupported, notes };
             return Ok(Box::pin(http::scan(remote, table, session.config(), limit)).await?);
         }
         Ok(Arc::new(FileScanExec::new(origin, schema, mappings, &files, session.config().target_partitions(), limit)))

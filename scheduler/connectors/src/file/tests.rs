@@ -51,10 +51,10 @@ async fn the_value_that_keeps_a_column_from_a_type_is_named() {
     let session = SessionContext::new().state();
     let seconds = DataType::Timestamp(arrow::datatypes::TimeUnit::Second, None);
     for (rows, stored, expected) in [
-        ("2024-01-01 11:00:00,2\nN/A,3\n", None, &["2.csv", "line 3", "`N/A`"][..]),
-        ("1,2\nN/A,3\n", None, &["line 3", "`N/A` is not a BIGINT"]),
+        ("2024-01-01 11:00:00,2\nlate,3\n", None, &["2.csv", "line 3", "`late`"][..]),
+        ("1,2\nlate,3\n", None, &["line 3", "`late` is not a BIGINT"]),
         ("2024-01-01 10:00:00,1\n2024-01-01 11:00:00+05:00,2\n", None, &["line 3", "without an offset"]),
-        ("9/30/2024,2\n", None, &["line 2", "csv_date_format"]),
+        ("9/30/2024,2\n30/9/2024,3\n", None, &["line 2", "csv_date_format"]),
         ("", None, &["no value"]),
         ("2024-01-01 11:00:00.123,2\n", Some(&seconds), &["2.csv", "line 2", "TIMESTAMP(0) does not keep"]),
     ] {

@@ -6,7 +6,7 @@ use encoding_rs::Encoding;
 
 use super::{
     FileFormat, Location,
-    options::{Compression, CsvDialect, Format, ReadOptions, format_name},
+    options::{AUTO_HEADER, Compression, CsvDialect, Format, NULL_PADDING, ReadOptions, SKIP_FOOTER, format_name},
 };
 use crate::{
     table::fields::{Fields, Problems},
@@ -32,6 +32,8 @@ const SCOPES: [(&[&str], &str, &[Format]); 4] = [
             "csv_allow_quoted_nulls",
             "csv_null",
             "csv_skip_rows",
+            SKIP_FOOTER,
+            NULL_PADDING,
             "csv_decimal_separator",
         ],
         "CSV",
@@ -60,6 +62,11 @@ pub(super) fn read_format(
     let rows_to_infer = checked(params, "csv_schema_infer_max_records", problems, |text| {
         text.parse::<usize>().ok().filter(|rows| *rows > 0).ok_or("write a whole number of at least 1")
     });
+    let footer = checked(params, SKIP_FOOTER, problems, |text| {
+        text.parse::<usize>().ok().filter(|lines| *lines <= 10_000).ok_or("write a number of lines from 0 to 10000")
+    });
+    options.set_newer(SKIP_FOOTER, footer.unwrap_or(0));
+    options.set_newer(NULL_PADDING, params.boolean(NULL_PADDING, problems).is_some_and(|(_, pads)| pads).into());
     let tsv_has_header = params.boolean("tsv_has_header", problems);
     let stated = params.get("file_format").is_some();
     let name = if stated {
@@ -67,7 +74,15 @@ pub(super) fn read_format(
     } else {
         let inferred = format_name(from?.path()).or_else(|| format_name(options.extension.as_deref()?));
         if inferred.is_none() {
-            problems.add(&params.path("file_format"), "missing: write `parquet`, `csv`, `tsv`, `jsonl` or `vortex`");
+            let advice = match from?.path().to_ascii_lowercase().rsplit('.').next() {
+                Some("xlsx" | "xlsm") => {
+                    "no format reads a workbook: load the file with `ancho import`, or save it as CSV"
+                }
+                Some("xls" | "xlsb" | "ods") => "no format reads this workbook: save it as CSV",
+                Some("zip") => "no format reads an archive: load the file with `ancho import`, or unpack it",
+                _ => "missing: write `parquet`, `csv`, `tsv`, `jsonl` or `vortex`",
+            };
+            problems.add(&params.path("file_format"), advice);
         }
         inferred?
     };
@@ -75,6 +90,7 @@ pub(super) fn read_format(
     refuse_inapplicable(params, format, problems);
     let Some(format) = format else { return Some(FileFormat::Snapshot) };
     options.format = format;
+    options.set_newer(AUTO_HEADER, (format == Format::Csv && detects_header(params)).into());
     if name == "tsv" {
         let delimiter = *options.csv.delimiter.get_or_insert(b'\t');
         if stated && delimiter != b'\t' {
@@ -95,11 +111,13 @@ pub(super) fn read_format(
 /// Without a format the source is a snapshot.
 fn refuse_inapplicable(params: &mut Fields<'_>, format: Option<Format>, problems: &mut Problems) {
     let actual = format.map_or_else(|| "the source is a snapshot".to_owned(), |f| format!("the files are {f}"));
+    // It suits any format, so `ancho import` gives it before it knows one.
+    let exempt = detects_header(params).then_some(AUTO_HEADER);
     for (keys, purpose, formats) in SCOPES {
         if format.is_some_and(|format| formats.contains(&format)) {
             continue;
         }
-        for (path, _) in keys.iter().filter_map(|&key| params.get(key)) {
+        for (path, _) in keys.iter().filter(|key| Some(**key) != exempt).filter_map(|&key| params.get(key)) {
             problems.add(&path, format!("this is a setting for {purpose}, but {actual}: remove it"));
         }
     }
@@ -136,9 +154,16 @@ fn read_options(params: &mut Fields<'_>, problems: &mut Problems) -> ReadOptions
     }
 }
 
+fn detects_header(params: &mut Fields<'_>) -> bool {
+    params.get(AUTO_HEADER).is_some_and(|(_, value)| value.as_str() == Some("auto"))
+}
+
 fn read_dialect(params: &mut Fields<'_>, problems: &mut Problems) -> CsvDialect {
     let delimiter = read_char(params, "csv_delimiter", problems);
-    let quote = read_char(params, "csv_quote", problems).unwrap_or(b'"');
+    let quote = match params.get("csv_quote") {
+        Some((_, value)) if value.as_str() == Some("") => CsvDialect::NO_QUOTE,
+        _ => read_char(params, "csv_quote", problems).unwrap_or(b'"'),
+    };
     let null = checked(params, "csv_null", problems, |text| {
         if text.bytes().any(|byte| matches!(byte, b'\n' | b'\r') || byte == quote || Some(byte) == delimiter) {
             return Err("the string for NULL cannot contain a line break, the delimiter or the quote");
@@ -146,7 +171,8 @@ fn read_dialect(params: &mut Fields<'_>, problems: &mut Problems) -> CsvDialect 
         Ok(text.to_owned())
     });
     CsvDialect {
-        has_header: params.boolean("csv_has_header", problems).is_none_or(|(_, has_header)| has_header),
+        has_header: detects_header(params)
+            || params.boolean("csv_has_header", problems).is_none_or(|(_, has_header)| has_header),
         delimiter,
         quote,
         escape: read_char(params, "csv_escape", problems),

@@ -125,6 +125,53 @@ impl ReadOptions {
     }
 }
 
+pub(super) const AUTO_HEADER: &str = "csv_has_header";
+pub(super) const NULL_PADDING: &str = "csv_null_padding";
+pub(super) const SKIP_FOOTER: &str = "csv_skip_footer";
+
+/// Released programs build the struct, so newer options are entries of `column_types` with an empty name.
+impl ReadOptions {
+    /// `csv_has_header: auto`
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detects_header(&self) -> bool {
+        self.newer(AUTO_HEADER) > 0
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pads_rows(&self) -> bool {
+        self.newer(NULL_PADDING) > 0
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn footer_lines(&self) -> usize {
+        self.newer(SKIP_FOOTER)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn declared_types(&self) -> Vec<(String, String)> {
+        self.column_types.iter().filter(|(name, _)| !name.is_empty()).cloned().collect()
+    }
+
+    pub(super) fn has_newer(&self) -> bool {
+        self.column_types.iter().any(|(name, _)| name.is_empty())
+    }
+
+    pub(super) fn set_newer(&mut self, key: &str, value: usize) {
+        if value > 0 {
+            self.column_types.push((String::new(), format!("{key}={value}")));
+        }
+    }
+
+    fn newer(&self, key: &str) -> usize {
+        let mut entries = self.column_types.iter().filter(|(name, _)| name.is_empty());
+        entries.find_map(|(_, entry)| entry.strip_prefix(key)?.strip_prefix('=')?.parse().ok()).unwrap_or(0)
+    }
+}
+
 impl Default for ReadOptions {
     fn default() -> Self {
         Self::new(Format::Parquet)
@@ -151,6 +198,12 @@ pub struct CsvDialect {
     pub skip_rows: Option<usize>,
     /// `csv_allow_quoted_nulls`: `""` is NULL, not an empty string.
     pub quoted_is_null: bool,
+}
+
+impl CsvDialect {
+    /// The quote of `csv_quote: ''`. Text has no such byte.
+    #[doc(hidden)]
+    pub const NO_QUOTE: u8 = 0;
 }
 
 impl Default for CsvDialect {
@@ -180,6 +233,8 @@ pub fn long_option_name(name: &str) -> &str {
         "comment" => "csv_comment",
         "null" | "nullstr" => "csv_null",
         "encoding" => "csv_encoding",
+        "skip_footer" => SKIP_FOOTER,
+        "null_padding" => NULL_PADDING,
         "skip" => "csv_skip_rows",
         "date_format" | "dateformat" => "csv_date_format",
         "timestamp_format" | "timestampformat" => "csv_timestamp_format",

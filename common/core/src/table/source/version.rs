@@ -1,5 +1,5 @@
 //! Which cluster version can store a source in a dataset's definition.
-use super::{FileFormat, Location, SourceSpec, remote::postgres::trims_char};
+use super::{FileFormat, Location, S3Options, SourceSpec};
 use crate::runtime::release::ClusterVersion;
 
 impl SourceSpec {
@@ -7,8 +7,12 @@ impl SourceSpec {
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
         match (&self.format, &self.from) {
+            _ if self.s3.as_ref().is_some_and(S3Options::is_anonymous) => ClusterVersion::V3,
+            (FileFormat::Files(options), _) if options.has_newer() => ClusterVersion::V3,
             (FileFormat::Snapshot, _) => ClusterVersion::V1,
-            (_, Location::Remote(remote)) if trims_char(remote) == Some(true) => ClusterVersion::V3,
+            (_, Location::Remote(remote)) if remote.needs_version_3(remote.kind.declaration().modes[0]) => {
+                ClusterVersion::V3
+            }
             (FileFormat::Files(_) | FileFormat::Remote, _) | (_, Location::Cloud(_) | Location::Remote(_)) => {
                 ClusterVersion::V2
             }

@@ -1,14 +1,20 @@
 //! Infers the type of a text column from all its values. A type is chosen only if it keeps every one.
-use arrow::datatypes::{DataType, TimeUnit};
+use std::ops::RangeInclusive;
+
+use arrow::{
+    compute::kernels::cast_utils::string_to_time_nanoseconds,
+    datatypes::{DataType, TimeUnit},
+};
 
 use super::{
     TextRules,
     message::quoted,
-    number::{MAX_COMMA_NUMBER, MAX_EXACT_INTEGER, Number, is_comma_number, short_integer, with_point},
+    number::{MAX_COMMA_NUMBER, MAX_EXACT_INTEGER, Number, is_comma_number, plain, short_integer},
+    spelling::{date_advice, date_formats, number_advice},
     time::{Written, is_date_in_either_order},
     types::{decimal_digits, integer_range},
 };
-use crate::values::calendar::instants::tick;
+use crate::values::calendar::instants::{DAY, tick};
 
 // The readings of a column.
 const BOOLEAN: u8 = 1;
@@ -18,7 +24,8 @@ const COMMA: u8 = 1 << 2;
 const INSTANT: u8 = 1 << 3;
 /// Dates, with or without a time, with the day first as well as with the month first.
 const EITHER_ORDER: u8 = 1 << 4;
-const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER;
+const TIME: u8 = 1 << 5;
+const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER | TIME;
 
 const MAX_PRECISION: u8 = 38;
 
@@ -40,6 +47,7 @@ pub struct Guess {
     grouped: Option<String>,
     /// Such a number is in a file that may well have decimal commas.
     doubts_points: bool,
+    doubt: Option<Box<str>>,
 }
 
 impl Guess {
@@ -51,6 +59,7 @@ impl Guess {
             return;
         }
         self.has_value = true;
+        self.ruled_out |= TIME;
         if self.may_be(NUMBER | COMMA) {
             self.observe_number(value, rules);
         }
@@ -65,6 +74,38 @@ impl Guess {
         }
     }
 
+    /// Takes a value into account as a time of day, which has seconds: `12:30` may as well be a duration or a score.
+    #[doc(hidden)]
+    pub fn observe_time(&mut self, value: &str) {
+        let is_time = value.len() <= "00:00:00.000000000".len()
+            && (value.matches(':').count() == 2 || value.ends_with(['M', 'm']))
+            && string_to_time_nanoseconds(value).is_ok_and(|time| time < DAY);
+        self.has_value = true;
+        self.ruled_out |= if is_time { ALL & !TIME } else { ALL };
+    }
+
+    /// Values that only a string keeps, unless the advice in `message` is taken.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doubtful(message: String) -> Self {
+        Self { ruled_out: ALL, has_value: true, doubt: Some(message.into()), ..Self::default() }
+    }
+
+    /// Whether the values so far leave another type than a string, without a further option.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_typed(&self) -> bool {
+        self.may_be(BOOLEAN | NUMBER | INSTANT | TIME)
+    }
+
+    /// Whether all dates are in this range of days since 1970, which includes 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_within(&self, days: &RangeInclusive<i32>) -> bool {
+        days.contains(&self.instants.first_day) && days.contains(&self.instants.last_day)
+    }
+
     #[inline]
     fn observe_number(&mut self, value: &str, rules: &TextRules) {
         if let Some(integer) = short_integer(value) {
@@ -72,8 +113,9 @@ impl Guess {
             return;
         }
         if self.may_be(NUMBER) {
-            let is_number = if rules.decimal_comma == Some(true) {
-                with_point(value, &mut [0; MAX_COMMA_NUMBER]).is_some_and(|text| self.numbers.observe(text))
+            let is_number = if rules.decimal_comma.is_some() {
+                plain(value, rules.decimal_comma, &mut [0; MAX_COMMA_NUMBER])
+                    .is_some_and(|text| self.numbers.observe(text))
             } else {
                 self.numbers.observe(value)
             };
@@ -85,9 +127,9 @@ impl Guess {
             if rules.decimal_comma.is_some() || !is_comma_number(value) {
                 self.ruled_out |= COMMA;
             } else if self.ambiguous.is_none() && value.contains(',') {
-                self.ambiguous = Some(quoted(value));
+                self.ambiguous = Some(value.to_owned());
             } else if self.grouped.is_none() && value.contains('.') {
-                self.grouped = Some(quoted(value));
+                self.grouped = Some(value.to_owned());
             }
         }
     }
@@ -109,7 +151,7 @@ impl Guess {
             return;
         }
         if self.ambiguous.is_none() {
-            self.ambiguous = Some(quoted(value));
+            self.ambiguous = Some(value.to_owned());
         }
         if let Some(format) = &rules.timestamp_format
             && !self.may_be(INSTANT)
@@ -124,6 +166,8 @@ impl Guess {
 
     /// Adds what is known of other rows of the column.
     pub fn merge(&mut self, other: &Guess) {
+        let has_strings = [&*self, other].iter().any(|guess| guess.is_text() && guess.doubt.is_none());
+        self.doubt = self.doubt.take().or_else(|| other.doubt.clone()).filter(|_| !has_strings);
         self.ruled_out |= other.ruled_out;
         self.has_value |= other.has_value;
         self.has_empty |= other.has_empty;
@@ -156,33 +200,36 @@ impl Guess {
         if !self.has_value {
             return Ok(if self.has_empty { DataType::Utf8 } else { DataType::Null });
         }
+        if let Some(doubt) = &self.doubt {
+            return Err(doubt.to_string());
+        }
         let data_type = match &self.ambiguous {
+            _ if self.may_be(TIME) => Some(DataType::Time64(TimeUnit::Nanosecond)),
             // Before numbers, which a stated format such as `%Y%m%d` may look like.
             _ if self.may_be(INSTANT) => self.instants.data_type(),
             _ if self.may_be(NUMBER) => {
                 if let Some(value) = self.doubtful_point() {
-                    return Err(format!(
-                        "the point in values such as {value} may separate thousands; set csv_decimal_separator to \
-                         ',' if it does, or to '.' if it is a decimal point"
-                    ));
+                    return Err(number_advice(value).unwrap_or_default());
                 }
                 self.numbers.data_type()
             }
             _ if self.may_be(BOOLEAN) => Some(DataType::Boolean),
             Some(value) if self.may_be(COMMA) => {
+                let advice = number_advice(value).unwrap_or_default();
                 return Err(format!(
-                    "values such as {value} may have a decimal comma; set csv_decimal_separator to ',' to read them \
-                     as numbers or to '.' to keep them as strings, or declare the column's type"
+                    "values such as {} may be numbers; {advice}, or declare the column's type",
+                    quoted(value)
                 ));
             }
             Some(value) if self.may_be(EITHER_ORDER) => {
                 if let Some(mismatch) = &self.mismatch {
                     return Err(format!("{mismatch}; change the format, or declare the column as TEXT"));
                 }
-                let with_time = if value.contains(':') { " or csv_timestamp_format," } else { "" };
+                let with_time = if value.contains(':') { " or set csv_timestamp_format," } else { "" };
                 return Err(format!(
-                    "dates such as {value} may have the day or the month first; set csv_date_format, such as \
-                     '%d/%m/%Y' or '%m/%d/%Y',{with_time} or declare the column's type"
+                    "dates such as {} may have the day or the month first; {},{with_time} or declare the column's type",
+                    quoted(value),
+                    date_advice(value, &date_formats(value))
                 ));
             }
             _ => None,
@@ -196,6 +243,7 @@ impl Guess {
         match stored {
             _ if !self.has_value || stored.is_string() => true,
             DataType::Dictionary(_, values) => self.fits(values),
+            DataType::Time64(TimeUnit::Nanosecond) => self.may_be(TIME),
             DataType::Boolean => self.may_be(BOOLEAN),
             DataType::Date32 | DataType::Date64 | DataType::Timestamp(..) => {
                 self.may_be(INSTANT) && self.instants.fits(stored)
@@ -319,6 +367,9 @@ struct Instants {
     /// Most digits of a fraction, with trailing zeros and in the steps of the units without.
     written_digits: usize,
     digits: usize,
+    /// Bounds that include 0.
+    first_day: i32,
+    last_day: i32,
 }
 
 impl Instants {
@@ -328,6 +379,7 @@ impl Instants {
         let Some(value) = Written::read(text, rules) else {
             return false;
         };
+        (self.first_day, self.last_day) = (self.first_day.min(value.day()), self.last_day.max(value.day()));
         self.has_time |= value.has_time;
         self.zoned |= value.offset.is_some();
         self.unzoned |= value.offset.is_none();
@@ -348,6 +400,7 @@ impl Instants {
     }
 
     fn merge(&mut self, other: &Self) {
+        (self.first_day, self.last_day) = (self.first_day.min(other.first_day), self.last_day.max(other.last_day));
         self.has_time |= other.has_time;
         self.after_midnight |= other.after_midnight;
         self.zoned |= other.zoned;

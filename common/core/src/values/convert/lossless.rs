@@ -3,7 +3,7 @@ use arrow::datatypes::DataType;
 
 use super::{
     Guess, TextRules,
-    number::{MAX_COMMA_NUMBER, Number, split_digits, with_point},
+    number::{MAX_COMMA_NUMBER, Number, plain, split_digits},
 };
 use crate::values::calendar::instants::tick;
 
@@ -18,7 +18,7 @@ pub(super) fn keeps(text: &str, to: &DataType, rules: &TextRules) -> bool {
     match to {
         DataType::Float32 => {
             let mut buffer = [0; MAX_COMMA_NUMBER];
-            let plain = if rules.decimal_comma == Some(true) { with_point(text, &mut buffer) } else { Some(text) };
+            let plain = plain(text, rules.decimal_comma, &mut buffer);
             plain.and_then(Number::scan).is_none_or(|number| !number.is_code() && number.survives_as_float())
         }
         DataType::Time32(unit) | DataType::Time64(unit) => {

@@ -36,10 +36,7 @@ impl Problem {
             ),
             (Self::OutOfRange, _) => format!("{value} is out of range for {name}"),
             (Self::Fraction, _) => format!("{value} has a fraction, which {name} cannot hold"),
-            (Self::Grouped, _) => format!(
-                "the point in {value} may separate thousands; set csv_decimal_separator to ',' if it does, or to '.' \
-                 if it is a decimal point"
-            ),
+            (Self::Grouped, _) => format!("{value} is ambiguous"),
             (Self::Digits, _) => format!("{value} has more digits than {name} can hold"),
             (Self::Changed, _) => format!("{name} does not keep {value} as it is written"),
             (Self::TimeOfDay, _) => format!("{value} has a time of day, which {name} cannot hold"),

@@ -9,6 +9,8 @@ mod names;
 mod number;
 mod range;
 mod scalars;
+#[doc(hidden)]
+pub mod spelling;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -201,23 +201,45 @@ pub(super) fn short_integer(text: &str) -> Option<i64> {
 
 /// Rewrites `1.234,5` as `1234.5`. `None` if a point does not separate thousands.
 pub(super) fn with_point<'a>(text: &'a str, buffer: &'a mut [u8; MAX_COMMA_NUMBER]) -> Option<&'a str> {
-    if !text.contains([',', '.']) {
-        return Some(text);
+    if text.contains([',', '.']) { ungrouped(text, ',', '.', buffer) } else { Some(text) }
+}
+
+/// The number with a point and without thousands separators. Unless the decimal separator is stated, commas are removed
+/// only if they can be nothing else, as in `1,234.5`.
+#[inline]
+pub(super) fn plain<'a>(
+    text: &'a str,
+    decimal_comma: Option<bool>,
+    buffer: &'a mut [u8; MAX_COMMA_NUMBER],
+) -> Option<&'a str> {
+    match decimal_comma {
+        Some(true) => with_point(text, buffer),
+        _ if !text.contains(',') => Some(text),
+        None if !text.contains('.') && text.matches(',').count() == 1 => None,
+        _ => ungrouped(text, '.', ',', buffer),
     }
-    let (whole, fraction) = text.split_once(',').unwrap_or((text, ""));
-    if text.len() > MAX_COMMA_NUMBER || fraction.contains('.') {
+}
+
+fn ungrouped<'a>(
+    text: &str,
+    decimal: char,
+    thousands: char,
+    buffer: &'a mut [u8; MAX_COMMA_NUMBER],
+) -> Option<&'a str> {
+    let (whole, fraction) = text.split_once(decimal).unwrap_or((text, ""));
+    if text.len() > MAX_COMMA_NUMBER || fraction.contains(thousands) {
         return None;
     }
-    if let Some((first, groups)) = whole.split_once('.') {
+    if let Some((first, groups)) = whole.split_once(thousands) {
         let first = split_sign(first.as_bytes()).1;
         let is_group = |group: &str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
         let leads = matches!(first, [b'1'..=b'9', ..]) && first.len() <= 3 && first.iter().all(u8::is_ascii_digit);
-        if !leads || !groups.split('.').all(is_group) {
+        if !leads || !groups.split(thousands).all(is_group) {
             return None;
         }
     }
     let mut length = 0;
-    for (slot, byte) in buffer.iter_mut().zip(text.bytes().filter(|byte| *byte != b'.')) {
+    for (slot, byte) in buffer.iter_mut().zip(text.bytes().filter(|byte| char::from(*byte) != thousands)) {
         *slot = if byte == b',' { b'.' } else { byte };
         length += 1;
     }

@@ -147,11 +147,14 @@ fn what_is_ambiguous_names_the_option_that_settles_it() {
         assert!(guess.data_type().unwrap_err().contains(option) && guess.fits(&Utf8), "{values}");
         assert_eq!(guessed(values, &german()).data_type(), Ok(settled));
     }
-    assert_eq!(guessed("1,234", &point).data_type(), Ok(Utf8));
+    assert_eq!(guessed("1,234", &point).data_type(), Ok(Int64));
     assert_eq!(parsed("1.234,56|-0,5|7", &Decimal128(10, 2), &german()), "1234.56|-0.50|7.00");
     assert_eq!(parsed("1.5", &Float64, &german()), "0: `1.5` is not a DOUBLE; csv_decimal_separator is ','");
     assert_eq!(parsed("31.12.2024 10:30|1.2.2024", &at(Second), &german()), "2024-12-31T10:30:00|2024-02-01T00:00:00");
-    assert_eq!(parsed("03.04.24", &Date32, &german()), "0: `03.04.24` is not a DATE; csv_date_format is `%d.%m.%Y`");
+    assert_eq!(
+        parsed("03.04.24", &Date32, &german()),
+        "0: `03.04.24` is not a DATE; csv_date_format is `%d.%m.%Y`; set csv_date_format to '%d.%m.%y' for 2024-04-03"
+    );
 }
 
 #[test]

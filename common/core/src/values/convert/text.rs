@@ -20,7 +20,8 @@ use super::{
     intervals::parse_interval,
     lossless::keeps,
     message::{Problem, first_value, quoted, type_name},
-    number::{MAX_COMMA_NUMBER, Number, is_comma_number, short_integer, with_point},
+    number::{MAX_COMMA_NUMBER, Number, is_comma_number, plain, short_integer, with_point},
+    spelling::{format_advice, number_advice},
     time::{Written, local_zone},
 };
 use crate::values::calendar::{
@@ -212,9 +213,13 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
         self,
         read: impl Fn(&str) -> Result<T::Native, Problem>,
     ) -> Result<ArrayRef, BadValue> {
-        let (comma, mut buffer) = (self.rules.decimal_comma == Some(true), [0; MAX_COMMA_NUMBER]);
+        let (comma, has_options, mut buffer) = (self.rules.decimal_comma, self.has_options, [0; MAX_COMMA_NUMBER]);
         self.primitives::<T>(|text| {
-            read(if comma { with_point(text, &mut buffer).ok_or(Problem::Invalid)? } else { text })
+            match read(if comma == Some(true) { with_point(text, &mut buffer).ok_or(Problem::Invalid)? } else { text })
+            {
+                Err(Problem::Invalid) if has_options => read(plain(text, comma, &mut buffer).ok_or(Problem::Invalid)?),
+                number => number,
+            }
         })
     }
 
@@ -311,7 +316,10 @@ fn explain(problem: Problem, text: &str, to: &DataType, options: Option<&TextRul
     {
         return format!("{message}, since a column has times either with or without an offset");
     }
-    match options.filter(|_| problem == Problem::Invalid).and_then(|rules| advice(text, to, rules)) {
+    match options
+        .filter(|_| matches!(problem, Problem::Invalid | Problem::Grouped))
+        .and_then(|rules| advice(text, to, rules))
+    {
         Some(advice) => format!("{message}; {advice}"),
         None => message,
     }
@@ -319,19 +327,20 @@ fn explain(problem: Problem, text: &str, to: &DataType, options: Option<&TextRul
 
 /// The option that may make the text a value.
 fn advice(text: &str, to: &DataType, rules: &TextRules) -> Option<String> {
-    let (option, stated, example) = match to {
-        DataType::Timestamp(..) if text.contains(':') => {
-            ("csv_timestamp_format", &rules.timestamp_format, "%d/%m/%Y %H:%M:%S")
-        }
-        DataType::Date32 | DataType::Timestamp(..) => ("csv_date_format", &rules.date_format, "%d/%m/%Y"),
+    let (option, stated) = match to {
+        DataType::Timestamp(..) if text.contains(':') => ("csv_timestamp_format", &rules.timestamp_format),
+        DataType::Date32 | DataType::Timestamp(..) => ("csv_date_format", &rules.date_format),
         _ if !to.is_numeric() => return None,
         _ if rules.decimal_comma == Some(true) => {
             return text.contains('.').then(|| "csv_decimal_separator is ','".into());
         }
-        _ => return is_comma_number(text).then(|| "for a decimal comma, set csv_decimal_separator to ','".into()),
+        _ => return number_advice(text.trim_start_matches('+')),
     };
+    if let Some(advice) = format_advice(text, rules).filter(|_| stated.is_none() || option == "csv_date_format") {
+        return Some(advice);
+    }
     text.bytes().any(|byte| byte.is_ascii_digit()).then(|| match stated {
         Some(format) => format!("{option} is {}", quoted(format)),
-        None => format!("for another format than ISO 8601, set {option}, such as '{example}'"),
+        None => format!("for another format than ISO 8601, set {option} to its strftime format"),
     })
 }

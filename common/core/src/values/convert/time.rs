@@ -45,7 +45,7 @@ impl Written {
     }
 
     /// A date in the stated format, which a time may follow.
-    fn stated_date(text: &str, pattern: &str) -> Option<Self> {
+    pub(super) fn stated_date(text: &str, pattern: &str) -> Option<Self> {
         let (date, rest) = Self::leading(text, pattern)?;
         let time = match rest.as_bytes() {
             [] => return Some(date),
@@ -204,6 +204,12 @@ impl Written {
 
     fn local(&self) -> Result<NaiveDateTime, Problem> {
         datetime(nanoseconds(self.seconds, SECOND)).map_err(|_| Problem::OutOfRange)
+    }
+
+    /// The local date, in days since 1970.
+    #[inline]
+    pub(super) fn day(&self) -> i32 {
+        self.seconds.div_euclid(SECONDS_PER_DAY) as i32
     }
 
     /// The date as written, whatever the offset.

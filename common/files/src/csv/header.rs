@@ -1,0 +1,128 @@
+//! Whether the first record of a file is a header, and whether a title is above it.
+use std::collections::{HashMap, HashSet};
+
+use ancho_core::convert::quoted;
+
+use super::{
+    rows::is_null_marker,
+    sample::{Record, Sample, is_numeric, is_year},
+};
+use crate::note::Note;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Number,
+    /// Dates, times and the like.
+    Digits,
+    Text,
+}
+
+/// `None` for a missing value.
+fn kind(value: &str) -> Option<Kind> {
+    let value = value.trim();
+    if is_null_marker(value) || !value.contains(char::is_alphanumeric) || value.eq_ignore_ascii_case("nan") {
+        return None;
+    }
+    Some(if value.contains(|c: char| c.is_ascii_digit()) && value.replace(',', "").parse::<f64>().is_ok() {
+        Kind::Number
+    } else if value.starts_with(|c: char| c.is_ascii_digit()) && is_numeric(&value.replace(['T', 'Z'], " ")) {
+        Kind::Digits
+    } else {
+        Kind::Text
+    })
+}
+
+/// Whether the first record is like the rows below it.
+pub(super) fn starts_with_row(sample: &Sample) -> bool {
+    let [first, second, ..] = sample.records.as_slice() else { return false };
+    if first.fields.len() != second.fields.len()
+        || first.fields == second.fields
+        || (has_series(first) && !has_series(second))
+    {
+        return false;
+    }
+    let (mut typed, mut recurring) = (0, 0);
+    for (index, name) in first.fields.iter().map(|name| name.trim()).enumerate() {
+        let rows = sample.rest().iter().filter(|row| row.fields != first.fields);
+        let values: Vec<&str> = rows.filter_map(|row| row.fields.get(index)).map(|value| value.trim()).collect();
+        let kinds: Vec<Kind> = values.iter().filter_map(|value| kind(value)).collect();
+        let is_most = |of: &Kind| kinds.iter().filter(|kind| *kind == of).count() * 2 > kinds.len();
+        match (kind(name), [Kind::Number, Kind::Digits].into_iter().find(is_most)) {
+            // The unnamed index of pandas and R.
+            (None, _) if index == 0 && name.is_empty() && kinds.len() == values.len() => return false,
+            (None, _) => {}
+            (Some(own), Some(below)) if own == below => {
+                typed += usize::from(!is_year(name) || values.iter().all(|value| is_year(value)))
+            }
+            (Some(own), Some(_)) if own != Kind::Number && !values.contains(&name) => return false,
+            (Some(_), _) => recurring += usize::from(values.contains(&name)),
+        }
+    }
+    typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len())
+}
+
+/// Numbered columns, as in `0,1,2` or `age,10,20,30`.
+fn has_series(record: &Record) -> bool {
+    let numbers: Vec<i64> =
+        record.fields.iter().filter_map(|field| field.trim().parse::<i32>().ok()).map(i64::from).collect();
+    let [start, next, ..] = numbers[..] else { return false };
+    let others = record.fields.len() - numbers.len();
+    let is_labelled = others > 0 && numbers.len() > 2 && record.fields[..others].iter().all(|field| !is_numeric(field));
+    let is_counted = others == 0 && (start, next) == (0, 1);
+    (is_labelled || is_counted) && next > start && numbers.windows(2).all(|pair| pair[1] - pair[0] == next - start)
+}
+
+/// Whether the dropped title is itself a table: it has names of the header above other lines, or rows of numbers.
+pub(super) fn title_has_rows(sample: &Sample) -> bool {
+    let Some(header) = sample.records.first() else { return false };
+    let names: HashSet<&str> = header.filled().collect();
+    let is_numbers = |record: &Record| record.filled().count() > 1 && is_numeric(record.fields[0].trim());
+    sample.dropped.windows(2).any(|pair| {
+        let is_header = pair[0].filled().next().is_some() && pair[0].filled().all(|name| names.contains(name));
+        (is_header && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
+    })
+}
+
+/// Whether the dropped title may be the start of a list, and the header an entry with remarks.
+pub(super) fn title_may_be_list(sample: &Sample) -> bool {
+    let [header, rows @ ..] = sample.records.as_slice() else { return false };
+    let is_entry = |record: &Record| record.fields.len() == header.fields.len() && !record.fields[0].starts_with('#');
+    let is_sparse = rows.iter().filter(|row| row.filled().count() == 1).count() * 2 >= rows.len();
+    sample.dropped.len() > 1
+        && sample.dropped.iter().all(is_entry)
+        && (is_sparse || !(header.after_gap || sample.names_numbers(0)))
+}
+
+/// If the first record leaves half of the columns without a name: a later one that names columns of numbers.
+pub(super) fn later_header(sample: &Sample) -> Option<&Record> {
+    let named = sample.records.first()?.filled().count();
+    let mut records = sample.records.iter().enumerate().skip(1).take(20);
+    let found = records.find(|(index, record)| {
+        record.filled().count() >= (named * 2).max(3)
+            && record.filled().all(|name| !is_numeric(name) || is_year(name))
+            && sample.names_numbers(*index)
+    });
+    found.map(|(_, record)| record)
+}
+
+/// Numbers the names that occur again.
+pub(super) fn make_distinct(names: &mut [String], notes: &mut Vec<Note>) {
+    let mut taken: HashSet<String> = names.iter().map(|name| name.to_lowercase()).collect();
+    let mut counts: HashMap<String, usize> = HashMap::new();
+    for name in names {
+        let count = counts.entry(name.clone()).or_default();
+        *count += 1;
+        if *count > 1 {
+            while !taken.insert(format!("{name}_{count}").to_lowercase()) {
+                *count += 1;
+            }
+            let numbered = format!("{name}_{count}");
+            notes.push(Note::of_file(format!(
+                "the header has {} again, which is named {}",
+                quoted(name),
+                quoted(&numbered)
+            )));
+            *name = numbered;
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What a reader decided without being told, for the user to check.
+use std::collections::HashSet;
+
+use arrow::datatypes::Schema;
+
+/// Of all files together.
+const MAX_NOTES: usize = 200;
+
+#[derive(Debug)]
+pub(crate) struct Note {
+    pub subject: Subject,
+    pub text: String,
+}
+
+/// Columns are given by their index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    File,
+    /// It holds unless the column is read as a string.
+    Typed(usize),
+    /// It holds if the column is inferred as a string.
+    Text(usize),
+}
+
+impl Note {
+    pub(crate) fn of_file(text: impl Into<String>) -> Self {
+        Self { subject: Subject::File, text: text.into() }
+    }
+}
+
+/// The notes of several files, on the merged columns.
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// With the first file that has each, and how many more do.
+    notes: Vec<(Note, String, usize)>,
+    omitted: usize,
+}
+
+impl Notes {
+    pub(crate) fn add(&mut self, file: &str, notes: Vec<Note>, mapping: &[Option<usize>]) {
+        let merged = |column: usize| mapping.iter().position(|index| *index == Some(column));
+        for Note { subject, text } in notes {
+            let subject = match subject {
+                Subject::File => Some(Subject::File),
+                Subject::Typed(column) => merged(column).map(Subject::Typed),
+                Subject::Text(column) => merged(column).map(Subject::Text),
+            };
+            let Some(subject) = subject else { continue };
+            let is_same =
+                |known: &Note| known.subject == subject && (known.text == text || matches!(subject, Subject::Text(_)));
+            match self.notes.iter().position(|(known, ..)| is_same(known)) {
+                Some(known) => self.notes[known].2 += 1,
+                None if self.notes.len() < MAX_NOTES => self.notes.push((Note { subject, text }, file.to_owned(), 0)),
+                None => self.omitted += 1,
+            }
+        }
+    }
+
+    /// `order` has the merged column of each field, and `given` the names whose types were not inferred.
+    pub(crate) fn sentences(
+        self,
+        schema: &Schema,
+        order: &[usize],
+        given: &HashSet<String>,
+        files: usize,
+    ) -> Vec<String> {
+        let field = |column: usize| order.iter().position(|index| *index == column).map(|at| schema.field(at));
+        let sentences = self.notes.into_iter().filter_map(|(Note { subject, text }, file, more)| {
+            let column = match subject {
+                Subject::File => None,
+                Subject::Typed(column) => Some(field(column).filter(|field| !field.data_type().is_string())?),
+                Subject::Text(column) => {
+                    Some(field(column).filter(|field| field.data_type().is_string() && !given.contains(field.name()))?)
+                }
+            };
+            let column = column.map(|field| format!("column `{}` ", field.name())).unwrap_or_default();
+            Some(match more {
+                _ if files == 1 => format!("{column}{text}"),
+                0 => format!("file {file}: {column}{text}"),
+                _ => format!("file {file} and {more} more: {column}{text}"),
+            })
+        });
+        sentences.chain((self.omitted > 0).then(|| format!("{} more notes are left out", self.omitted))).collect()
+    }
+}

@@ -1,0 +1,139 @@
+//! CSV files as people publish them: what is detected, what is said about it, and that the advice works.
+use ancho_common::{convert::type_name, source::SourceSpec};
+use ancho_connectors::{Columns, file::Splits};
+use ancho_integration::run;
+use anyhow::{Result, ensure};
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use futures::TryStreamExt;
+
+use super::case::{Case, case};
+
+/// The table as `a BIGINT|b DATE / 1|NULL`, and the notes. After an error, no table and its message.
+pub async fn load(bytes: &[u8], options: &[(&str, &str)]) -> (String, String) {
+    read(bytes, options).await.unwrap_or_else(|error| (String::new(), error.to_string()))
+}
+
+async fn read(bytes: &[u8], options: &[(&str, &str)]) -> Result<(String, String)> {
+    let file = tempfile::Builder::new().prefix("t").suffix(".csv").tempfile()?;
+    std::fs::write(file.path(), bytes)?;
+    let options = options.iter().map(|(name, value)| (format!("csv_{name}"), (*value).to_owned()));
+    let source = SourceSpec::of(&format!("file://{}", file.path().display()), options)?;
+    let columns = Columns::Inferred { declared: Vec::new(), stored: None };
+    let (splits, notes) = Splits::open_with_notes(&source, std::slice::from_ref(&source.from), columns).await?;
+    let fields =
+        splits.schema.fields().iter().map(|field| format!("{} {}", field.name(), type_name(field.data_type())));
+    let mut lines = vec![fields.collect::<Vec<_>>().join("|")];
+    for split in splits.splits {
+        for batch in split.read()?.try_collect::<Vec<_>>().await? {
+            let format = FormatOptions::new().with_null("NULL");
+            let columns = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), &format));
+            let columns = columns.collect::<Result<Vec<_>, _>>()?;
+            for row in 0..batch.num_rows() {
+                lines.push(columns.iter().map(|column| column.value(row).to_string()).collect::<Vec<_>>().join("|"));
+            }
+        }
+    }
+    Ok((lines.join(" / ").replace(" VARCHAR", ""), notes.join("\n")))
+}
+
+/// The file, its table, and part of the notes.
+const DETECTED: &[(&str, &str, &str)] = &[
+    ("k,x\na,\"1,200.50\"\nb,950.00", "k|x DOUBLE / a|1200.5 / b|950.0", "thousands"),
+    ("x,y\n\"1,200\",\"1,000,000\"", "x BIGINT|y BIGINT / 1200|1000000", "thousands"),
+    ("k;x\na;1.200\nb;0,5", "k|x DOUBLE / a|1200.0 / b|0.5", "decimal commas"),
+    ("d,e\n9/30/2023,1/2/2024 9:05", "d DATE|e TIMESTAMP(0) / 2023-09-30|2024-01-02T09:05:00", "'%m/%d/%Y'"),
+    ("d,e\n\"March 4, 2024\",9/30/23", "d DATE|e DATE / 2024-03-04|2023-09-30", "'%m/%d/%y'"),
+    ("d\n9/30/2023\n30/9/2023", "d / 9/30/2023 / 30/9/2023", "no format reads all"),
+    ("v,born\n1.2.10,9/30/55", "v|born / 1.2.10|9/30/55", "2055-09-30"),
+    ("k,x,t\nNA,  90,09:30:00\nb,NA,", "k|x BIGINT|t TIME / NA|90|09:30:00 / b|NULL|NULL", "`x` has NULL"),
+    ("zip\n80331\n01234", "zip / 80331 / 01234", "`01234` in line 3"),
+    ("1,2.5\n2,3.5", "column_1 BIGINT|column_2 DOUBLE / 1|2.5 / 2|3.5", "line 1 is read as a row"),
+    ("land,2023,2024\na,1,2", "land|2023 BIGINT|2024 BIGINT / a|1|2", ""),
+    ("land,1/22/20\na,1", "land|1/22/20 BIGINT / a|1", ""),
+    (",Sales,,\nshop,q1,q2,q3\na,1,2,3", "shop|q1 BIGINT|q2 BIGINT|q3 BIGINT / a|1|2|3", "skipped 1 line"),
+    ("a,a\nx,y", "a|a_2 / x|y", "`a_2`"),
+];
+
+/// The file, part of the error or the notes, the option that it advises, and the table with that option.
+const ADVISED: &[(&str, &str, (&str, &str), &str)] = &[
+    ("x\n\"1,200\"\n950", "'.' for 1200", ("decimal_separator", "."), "x BIGINT / 1200 / 950"),
+    ("x\n\"1,200\"\n950", "',' for 1.2", ("decimal_separator", ","), "x DOUBLE / 1.2 / 950.0"),
+    ("k;x\na;1.200", "',' for 1200", ("decimal_separator", ","), "k|x BIGINT / a|1200"),
+    ("k;x\na;1.200", "'.' for 1.2", ("decimal_separator", "."), "k|x DOUBLE / a|1.2"),
+    ("x\n\"1,5\"", "to ','", ("decimal_separator", ","), "x DOUBLE / 1.5"),
+    ("d\n03/04/24", "'%d/%m/%y' for 2024-04-03", ("date_format", "%d/%m/%y"), "d DATE / 2024-04-03"),
+    ("d\n03/04/24", "'%m/%d/%y' for 2024-03-04", ("date_format", "%m/%d/%y"), "d DATE / 2024-03-04"),
+    ("d\n31/12/24", "'%y/%m/%d' for 2031-12-24", ("date_format", "%y/%m/%d"), "d DATE / 2031-12-24"),
+    ("d\n3.4.2024 9:05", "'%d.%m.%Y'", ("date_format", "%d.%m.%Y"), "d TIMESTAMP(0) / 2024-04-03T09:05:00"),
+    ("x\n?\n5", "csv_null to '?'", ("null", "?"), "x BIGINT / NULL / 5"),
+    ("a,5\nb,7", "to false", ("has_header", "false"), "column_1|column_2 BIGINT / a|5 / b|7"),
+    ("a,5\nb,7", "to 0", ("skip_rows", "0"), "a|5 BIGINT / b|7"),
+    (
+        "n,,\nA,,\nB,x,y\nC,,",
+        "to 0 to read",
+        ("skip_rows", "0"),
+        "n|column_2|column_3 / A|NULL|NULL / B|x|y / C|NULL|NULL",
+    ),
+    ("d,n\na,5\nb,6\n\nd,n,x,y\nc,7,u,v", "to 4 to drop", ("skip_rows", "4"), "d|n BIGINT|x|y / c|7|u|v"),
+    ("Sales,,\nshop,n,\na,x,", "to 1 or 0", ("skip_rows", "1"), "shop|n|column_3 / a|x|NULL"),
+    ("sep=;\nSales;\nshop;n\na;x", "to 2 or 1", ("skip_rows", "2"), "shop|n / a|x"),
+    (",Men,,Women\nk,a,b,c\nx,y,z,1", "to 1 or 0", ("skip_rows", "1"), "k|a|b|c BIGINT / x|y|z|1"),
+    ("k,x,y\na,u,v\nb,w", "line 3", ("null_padding", "true"), "k|x|y / a|u|v / b|w|NULL"),
+    ("k,x\r\na,u\r\n\r\n5\" Source\r\nEnd\r\n\r\n", "line 4", ("skip_footer", "2"), "k|x / a|u"),
+    ("k,x\na,1\nTotal,1\n", "`Total`", ("skip_footer", "1"), "k|x BIGINT / a|1"),
+    ("k\tx\na\t\"Rain\" man", "to ''", ("quote", ""), "k|x / a|\"Rain\" man"),
+    ("k,x\na,\"Rain", "to ''", ("quote", ""), "k|x / a|\"Rain"),
+    ("k,x\na,\"a \\\"b\\\"\"", "backslash", ("escape", "\\"), "k|x / a|a \"b\""),
+    ("k,x\n'a','5'", "single quotes", ("quote", "'"), "k|x BIGINT / a|5"),
+    ("x\n\"1,200.5\"\n-", "`-` in line 3", ("null", "-"), "x DOUBLE / 1200.5 / NULL"),
+    ("k,x\na,NA", "has only `NA`", ("null", "NA"), "k|x / a|NULL"),
+    ("a;b|c\nx;y|z", "';'", ("delimiter", ";"), "a|b|c / x|y|z"),
+];
+
+#[test]
+fn what_is_detected_is_said_and_what_is_advised_works() {
+    run(async {
+        let mut failures = Vec::new();
+        for (text, expected, note) in DETECTED {
+            let (table, said) = load(text.as_bytes(), &[("has_header", "auto")]).await;
+            if table != *expected || !said.contains(note) {
+                failures.push(format!("{text:?}: {table} ({said})"));
+            }
+        }
+        for (text, advice, option, expected) in ADVISED {
+            let (said, (table, then)) = (load(text.as_bytes(), &[]).await.1, load(text.as_bytes(), &[*option]).await);
+            if !said.contains(advice) || !said.contains(&format!("csv_{}", option.0)) || table != *expected {
+                failures.push(format!("{text:?}: {said}; with {option:?}: {table} ({then})"));
+            }
+        }
+        for (text, part) in [("d\n03/04/24", "'%d/%m/%y'"), ("d\n30/01/2024\n30/02/2024", "`30/02/2024` in line 3")] {
+            let (table, said) = load(text.as_bytes(), &[("date_format", "%d/%m/%Y")]).await;
+            if !table.is_empty() || !said.contains(part) {
+                failures.push(format!("{text:?}: {table} ({said})"));
+            }
+        }
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
+    });
+}
+
+/// The same in each way of loading.
+pub fn cases() -> Vec<Case> {
+    let everywhere = |name: &str, text: &str| case(name).csv(text).dataset().function("read_csv").copy("k TEXT, x INT");
+    let spelled = "d,x\n9/30/2023,NA\n1/2/2024,\"1,200,000\"\n";
+    vec![
+        everywhere("short rows, a footer and no quotes", "k,x\n\"a,1\nb\n\nSource: survey\n")
+            .option("csv_null_padding", "true")
+            .option("csv_skip_footer", "1")
+            .option("csv_quote", "")
+            .gives("SELECT k, coalesce(x, 0) FROM $t", &["\"a|1", "b|0"]),
+        everywhere("thousands", "k,x\na,\"1,200\"\n").holds(&["a|1200"]).or_needs("csv_decimal_separator", "."),
+        everywhere("a log that gained columns", "k,x\na,5\nb,6\n\nk,x,y,z\nc,7,1,2\n").fails(&["csv_skip_rows"]),
+        case("other spellings").csv(spelled).dataset().gives("SELECT max(d), sum(x) FROM $t", &["2024-01-02|1200000"]),
+        case("other spellings in columns of strings")
+            .csv(spelled)
+            .declare(&[("d", "TEXT"), ("x", "TEXT")])
+            .dataset()
+            .holds(&["9/30/2023|NA", "1/2/2024|1,200,000"]),
+    ]
+}
