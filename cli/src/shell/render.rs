@@ -113,10 +113,12 @@ impl<'w> Renderer<'w> {
 
     fn write_csv(&mut self, batch: &RecordBatch) -> anyhow::Result<()> {
         let mut columns = batch.columns().to_vec();
-        for column in columns.iter_mut().filter(|column| column.data_type().is_nested()) {
+        for column in
+            columns.iter_mut().filter(|column| column.data_type().is_nested() && !prints_as_json(column.data_type()))
+        {
             *column = Arc::new(ancho_scheduler::frontend::http::render::json_strings(column.as_ref())?);
         }
-        let options = options("");
+        let options = options("null");
         let formatters = formatters(&columns, &options)?;
         // Arrays of the type NULL keep no record of their NULLs, so it is asked for what each value means.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();
@@ -148,8 +150,8 @@ impl<'w> Renderer<'w> {
         let batches = std::mem::take(&mut self.waiting);
         let rows = texts(&batches)?;
         let names: Vec<String> = self.schema.fields().iter().map(|f| escaped(f.name()).into_owned()).collect();
-        // Wrapping would destroy the indentation, which is a plan's structure.
-        if names == ["plan_type", "plan"] && !rows.is_empty() {
+        // Wrapping would destroy the indentation, which is a plan's structure. Nothing is wrapped for a pipe.
+        if self.width.is_some() && names == ["plan_type", "plan"] && rows.iter().any(|row| row[0].contains("_plan")) {
             return Ok(rows
                 .iter()
                 .try_for_each(|row| writeln!(self.out, "─── {} ───\n{}", row[0], row[1].trim_end()))?);
@@ -246,6 +248,16 @@ fn natural_widths(names: &[String], rows: &[Vec<String>]) -> Vec<usize> {
         }
     }
     widths
+}
+
+/// Lists of these need no quotes, and keep the form that earlier releases wrote.
+fn prints_as_json(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
+            prints_as_json(item.data_type())
+        }
+        other => other.is_numeric() || *other == DataType::Boolean,
+    }
 }
 
 fn is_number(data_type: &DataType) -> bool {

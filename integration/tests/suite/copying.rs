@@ -267,6 +267,7 @@ fn json_loads_over_several_lines_with_nan_and_with_keys_that_are_data() {
                 "concat(s, isnan(a), b['c'][1] < 0)",
                 "\" NaNtruetrue",
             ),
+            (r#"{"d":"2001/01/02 06:55"}"#, "d", "2001-01-02T06:55:00"),
             (by_line.as_str(), "concat(min(m), sum(s['k']))", "{\"u0\":1}10100"),
             (at_once.as_str(), "left(m, 7)", "{\"u0\":1"),
         ]

@@ -100,7 +100,7 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
     let columns = text::fill_names(keys.clone())
         .into_iter()
         .zip(shapes)
-        .map(|(name, shape)| Column { name, values: shape.into_values() });
+        .map(|(name, shape)| Column { name, values: shape.into_column() });
     let layout = text::encode_layout(&Layout { keys, aliases, is_array, is_multiline, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
 }

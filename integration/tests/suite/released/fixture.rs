@@ -13,6 +13,14 @@ use tempfile::TempDir;
 /// Starts a statement in a transcript; the lines up to the next one are its answer.
 const PROMPT: &str = "> ";
 
+/// The releases wrote structs, and NULL in lists, in a form that is not JSON. These give today's for the same values.
+const AS_JSON: [(&str, &str); 4] = [
+    (r#", ]""#, r#", null]""#),
+    ("{n: ", r#"{""n"":"#),
+    (", tags: [a, ", r#",""tags"":[""a"","""#),
+    ("], inner: {even: ", r#"""],""inner"":{""even"":"#),
+];
+
 const FIRST: &str = "e145004";
 pub const SECOND: &str = "5bc81ce6";
 
@@ -113,6 +121,7 @@ impl Fixture {
         for block in text.split(&format!("\n{PROMPT}")) {
             let (sql, expected) = block.split_once('\n').unwrap_or((block, ""));
             let answer = self.sql(sql)?;
+            let expected = AS_JSON.iter().fold(expected.to_owned(), |text, (old, new)| text.replace(old, new));
             let (expected, found): (Vec<_>, Vec<_>) = (expected.lines().collect(), answer.lines().collect());
             let same = expected.iter().zip(&found).take_while(|(expected, found)| expected == found).count();
             ensure!(

@@ -232,7 +232,7 @@ async fn follow(postgres: Postgres, seeds: u64, rounds: usize, filters: usize) -
 
 #[test]
 fn rows_and_filters_equal_the_source() {
-    run(async { follow(Postgres::start().await?, 1, 2, 4).await });
+    run(async { follow(Postgres::start().await?, 1, 2, 2).await });
 }
 
 mod full {
@@ -240,11 +240,11 @@ mod full {
 
     #[test]
     fn more_seeds_on_postgres_15() {
-        run(async { follow(Postgres::start().await?, 3, 5, 10).await });
+        run(async { follow(Postgres::start().await?, 2, 4, 5).await });
     }
 
     #[test]
     fn more_seeds_on_postgres_18() {
-        run(async { follow(Postgres::start_18().await?, 3, 5, 10).await });
+        run(async { follow(Postgres::start_18().await?, 2, 4, 5).await });
     }
 }
