@@ -129,9 +129,9 @@ impl Trial {
         println!("{:.1?}: {event}", self.started.elapsed());
     }
 
-    /// Every other turn is that of the first group, which has the migrations.
+    /// Every other turn is that of the first group, which has the migrations. The others have eight in a row.
     fn group(&self, turn: i64) -> i64 {
-        if turn % 2 == 0 { 0 } else { turn / 2 % self.groups }
+        if turn % 2 == 0 { 0 } else { turn / 16 % self.groups }
     }
 
     async fn write(&self) -> anyhow::Result<()> {
@@ -161,11 +161,13 @@ impl Trial {
     }
 
     async fn read(&self) -> anyhow::Result<()> {
-        let (mut turn, mut answered) = (0, 0);
+        let (mut turn, mut answered) = (0_i64, 0);
         while !self.is_over.load(SeqCst) {
             sleep(Duration::from_millis(100)).await;
             turn += 1;
-            let (client, sql) = (&self.clients[usize::try_from(turn)? % 3], of_group("sum(amount)", self.group(turn)));
+            // A group that was written just now.
+            let group = self.group((self.newest.load(SeqCst) - turn % 32).max(0));
+            let (client, sql) = (&self.clients[usize::try_from(turn)? % 3], of_group("sum(amount)", group));
             // A query may fail while a node is down.
             if self.is_readable.load(SeqCst)
                 && let Ok(answer) = client.query(&sql).await
