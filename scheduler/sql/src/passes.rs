@@ -98,7 +98,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("sort_keys", Pass::Bound(separate_sort_keys)),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
     ("typed_operators", Pass::Bound(typed_operators::mark)),
-    ("booleans", Pass::Bound(|sql, _| done(|| booleans::mark(sql)))),
+    ("booleans", Pass::Bound(|sql, session| done(|| booleans::mark(sql, session)))),
     // After the others, which would work on each copy of a key.
     ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
     // Last: the others would not recognize what it has marked.

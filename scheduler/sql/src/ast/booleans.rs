@@ -4,7 +4,10 @@
 //! DataFusion refuses such operands while it plans, and offers a hook only for binary operators. So [`mark`] makes each other
 //! form the operand of an operator, which the hook takes away again. The literals of [`array_strings`] are found in the
 //! same way.
-use std::{ops::ControlFlow, sync::Arc};
+use std::{
+    ops::ControlFlow,
+    sync::{Arc, LazyLock},
+};
 
 use ancho_core::{
     error::{Condition, Error},
@@ -15,6 +18,7 @@ use arrow::{compute::kernels::cast::cast_single_string_to_boolean_default as rea
 use datafusion::{
     common::DFSchema,
     error::Result,
+    execution::SessionState,
     logical_expr::{
         Expr as Planned, ExprSchemable, cast, lit,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
@@ -33,15 +37,20 @@ const CONDITION: &str = "__ancho_condition";
 /// Functions whose arguments have one type.
 const CHOICES: [&str; 7] = ["array_cat", "coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
 
+static PLANNER: LazyLock<Arc<dyn ExprPlanner>> = LazyLock::new(|| Arc::new(Booleans));
+
 /// Marks the forms in queries that have a literal which may be a boolean, an array or a binary string.
-pub(crate) fn mark(statement: &mut impl Walk) {
-    let _ = statement.walk_mut(&mut Marker { queries: 0 });
+pub(crate) fn mark(statement: &mut impl Walk, session: &SessionState) {
+    // A caller's own session would not know the marks.
+    if session.expr_planners().iter().any(|planner| Arc::ptr_eq(planner, &PLANNER)) {
+        let _ = statement.walk_mut(&mut Marker { queries: 0 });
+    }
 }
 
 /// Plans comparisons of booleans with strings, and the marked forms.
 #[must_use]
 pub fn expr_planner() -> Arc<dyn ExprPlanner> {
-    Arc::new(Booleans)
+    Arc::clone(&PLANNER)
 }
 
 struct Marker {
