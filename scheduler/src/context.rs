@@ -355,7 +355,12 @@ impl StatementContext {
 
     fn new_file_tables(&self, purpose: Purpose) -> Arc<FileTables> {
         let (guard, announced) = (self.file_guard(), Arc::clone(&self.announced_files));
-        Arc::new(FileTables::new(Box::new(CallOpener { guard, announced, purpose })))
+        Arc::new(FileTables::new(Box::new(CallOpener {
+            guard,
+            announced,
+            purpose,
+            notices: self.request.notices.clone(),
+        })))
     }
 
     pub(crate) fn file_guard(&self) -> FileGuard {

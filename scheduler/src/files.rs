@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    notice::Notices,
     spec::source::{Format, SourceSpec, long_option_name},
 };
-use ancho_connectors::Columns;
+use ancho_connectors::{Columns, file::notes};
 use ancho_planner::catalog::files::FileOpener;
 use ancho_sql::ast::file_calls::FileCall;
 use datafusion::{catalog::TableProvider, execution::SessionState};
@@ -44,6 +45,7 @@ pub(crate) struct CallOpener {
     pub(crate) guard: FileGuard,
     pub(crate) announced: Arc<AnnouncedFiles>,
     pub(crate) purpose: Purpose,
+    pub(crate) notices: Notices,
 }
 
 /// Why a statement is planned.
@@ -64,13 +66,15 @@ impl FileOpener for CallOpener {
             let source = source_of_call(call).map_err(|e| e.context(call.function))?;
             let files = self.guard.read(call.function, &source).await?;
             let inspect = Box::pin(files.open(session, Columns::Inferred { declared: Vec::new(), stored: None }));
-            match self.purpose {
+            let table = match self.purpose {
                 Purpose::Announce => self.announced.keep(&source, inspect).await,
                 Purpose::Run => match self.announced.take(&source).await {
                     Some(table) => Ok(table),
                     None => inspect.await,
                 },
-            }
+            }?;
+            self.notices.add_all(notes(table.as_ref()));
+            Ok(table)
         })
     }
 }

@@ -1,6 +1,7 @@
 //! What a reader decided without being told, for the user to check.
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
+use ancho_core::error::{Error, Result};
 use arrow::datatypes::Schema;
 
 /// Of all files together.
@@ -18,6 +19,8 @@ pub(crate) enum Subject {
     File,
     /// It holds unless the column is read as a string.
     Typed(usize),
+    /// As `Typed`, with whether the day is before the month.
+    Dates(usize, bool),
     /// It holds if the column is inferred as a string.
     Text(usize),
 }
@@ -34,6 +37,8 @@ pub(crate) struct Notes {
     /// With the first file that has each, and how many more do.
     notes: Vec<(Note, String, usize)>,
     omitted: usize,
+    /// The first file with each [`Subject::Dates`].
+    dates: HashMap<(usize, bool), String>,
 }
 
 impl Notes {
@@ -43,6 +48,10 @@ impl Notes {
             let subject = match subject {
                 Subject::File => Some(Subject::File),
                 Subject::Typed(column) => merged(column).map(Subject::Typed),
+                Subject::Dates(column, day_first) => merged(column).map(|column| {
+                    self.dates.entry((column, day_first)).or_insert_with(|| file.to_owned());
+                    Subject::Typed(column)
+                }),
                 Subject::Text(column) => merged(column).map(Subject::Text),
             };
             let Some(subject) = subject else { continue };
@@ -54,6 +63,20 @@ impl Notes {
                 None => self.omitted += 1,
             }
         }
+    }
+
+    /// Fails if files disagree on the order of day and month: one mistyped date would turn round all of its file.
+    pub(crate) fn check_dates(&self, schema: &Schema, order: &[usize]) -> Result<()> {
+        for (field, column) in schema.fields().iter().zip(order).filter(|(field, _)| field.data_type().is_temporal()) {
+            if let [Some(day), Some(month)] = [true, false].map(|day_first| self.dates.get(&(*column, day_first))) {
+                return Err(Error::invalid(format!(
+                    "column `{}` has the day first in file {day} and the month first in file {month}; load the files \
+                     separately, or declare the column as TEXT",
+                    field.name()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// `order` has the merged column of each field, and `given` the names whose types were not inferred.
@@ -68,7 +91,9 @@ impl Notes {
         let sentences = self.notes.into_iter().filter_map(|(Note { subject, text }, file, more)| {
             let column = match subject {
                 Subject::File => None,
-                Subject::Typed(column) => Some(field(column).filter(|field| !field.data_type().is_string())?),
+                Subject::Typed(column) | Subject::Dates(column, _) => {
+                    Some(field(column).filter(|field| !field.data_type().is_string())?)
+                }
                 Subject::Text(column) => {
                     Some(field(column).filter(|field| field.data_type().is_string() && !given.contains(field.name()))?)
                 }

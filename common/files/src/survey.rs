@@ -116,6 +116,7 @@ pub async fn survey(
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
     let unsupported = merger.unsupported(&schema, &order);
+    notes.check_dates(&schema, &order)?;
     let notes = notes.sentences(&schema, &order, &merger.inspect(&[]).names.unwrap_or_default(), files.len());
     Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact(), notes })
 }
@@ -134,6 +135,7 @@ async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, I
     let work = async move {
         match options.format {
             Format::Csv => crate::csv::inspect_with_notes(&file, &options, &wanted).await,
+            Format::Jsonl => crate::jsonl::inspect_with_notes(&file, &options, &wanted).await,
             _ => crate::inspect(&file, &options, &wanted).await.map(|inspection| (inspection, Vec::new())),
         }
     };

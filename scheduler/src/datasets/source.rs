@@ -11,7 +11,7 @@ use ancho_common::{
 };
 use ancho_connectors::{
     Columns,
-    file::{Listing, with_last_modified, with_unsupported_types},
+    file::{Listing, notes, with_last_modified, with_unsupported_types},
     filters::Predicate,
     remote,
 };
@@ -84,6 +84,9 @@ impl Source {
                 let table = state.table(name).filter(|table| !widens(table));
                 let session = attempt.session();
                 let files = open_files(session, spec, listing, table).await?;
+                if table.is_none() {
+                    engine.request.notices.add_all(notes(files.as_ref()));
+                }
                 let scan = files.scan(session, None, &[], None).await?;
                 let (rows, directory_columns) = match scan.downcast_ref::<FileScanExec>() {
                     Some(scan) => (row_count(scan), directory_columns(scan, &files.schema())),

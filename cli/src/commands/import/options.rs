@@ -88,12 +88,16 @@ impl FileOptions {
         ]
     }
 
+    pub(super) fn has_decimal_comma(&self) -> bool {
+        self.decimal_separator.as_deref() == Some(",")
+    }
+
     /// Sets the dialect in which the sheets of workbooks are unpacked.
     pub(super) fn read_sheets(&mut self) -> Result<()> {
         let dialect = [&self.format, &self.compression, &self.encoding, &self.delimiter, &self.quote, &self.escape];
-        if dialect.iter().any(|flag| flag.is_some()) || self.decimal_separator.as_deref() == Some(",") {
+        if dialect.iter().any(|flag| flag.is_some()) {
             return Err(Error::invalid(
-                "a workbook has no format, compression, encoding, delimiter, quote, escape or decimal comma to state",
+                "a workbook has no format, compression, encoding, delimiter, quote or escape to state",
             ));
         }
         self.delimiter = Some(",".to_owned());

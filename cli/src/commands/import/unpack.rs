@@ -27,6 +27,9 @@ pub(super) struct UnpackOptions {
     /// Limit on what archives, workbooks, standard input and --bad-rows unpack to, in TMPDIR
     #[arg(long, value_name = "MIB", default_value_t = 16_384)]
     pub(super) max_unpacked_mb: u64,
+    /// The numbers of a sheet are written as its text cells are said to have them.
+    #[arg(skip)]
+    pub(super) decimal_comma: bool,
 }
 
 /// The input as ordinary files, directories and patterns.
@@ -94,7 +97,14 @@ impl Unpacked {
                 let mut part = archive.by_index(index).with_context(reading)?;
                 io::copy(&mut part, &mut scratch.limited(io::sink())).with_context(reading)?;
             }
-            let sheet = workbook::to_csv(&path, &shown, options.sheet.as_deref(), scratch, &mut self.notes);
+            let sheet = workbook::to_csv(
+                &path,
+                &shown,
+                options.sheet.as_deref(),
+                options.decimal_comma,
+                scratch,
+                &mut self.notes,
+            );
             self.paths.push(sheet.with_context(reading)?);
             self.sheets += 1;
             return Ok(());
@@ -128,7 +138,11 @@ fn save(path: &Path, shown: &str, scratch: &mut Scratch) -> anyhow::Result<PathB
         if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let mut head = Vec::new();
     (&mut input).take(4096).read_to_end(&mut head)?;
-    let name = match head.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&head).trim_ascii_start() {
+    let start: Vec<u8> = match head.as_slice() {
+        [0xff, 0xfe, rest @ ..] | [0xfe, 0xff, _, rest @ ..] => rest.iter().copied().step_by(2).collect(),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => rest.to_vec(),
+    };
+    let name = match start.trim_ascii_start() {
         [b'P', b'A', b'R', b'1', 0x15, ..] => "input.parquet",
         [b'V', b'T', b'X', b'F', ..] => "input.vortex",
         [b'P', b'K', 3, 4, ..] => "input.zip",

@@ -25,6 +25,8 @@ struct Survey {
     columns: BTreeSet<u32>,
     /// Cells with an error, or with a formula whose result was not saved: their number, and the row of the first.
     without_value: Option<(u64, u32)>,
+    /// The first text cell that a number would not give back, such as `1.10`, and its row.
+    numeric_text: Option<(String, u32)>,
 }
 
 /// Returns the path of the CSV file. It has a line for each row, unless cells have line breaks.
@@ -32,6 +34,7 @@ pub(super) fn to_csv(
     path: &Path,
     shown: &str,
     wanted: Option<&str>,
+    decimal_comma: bool,
     scratch: &mut Scratch,
     notes: &mut Vec<String>,
 ) -> anyhow::Result<PathBuf> {
@@ -46,7 +49,7 @@ pub(super) fn to_csv(
         {
             continue;
         }
-        let Survey { columns, without_value } = survey(&mut workbook, name)?;
+        let Survey { columns, without_value, numeric_text } = survey(&mut workbook, name)?;
         if columns.is_empty() {
             continue;
         }
@@ -58,8 +61,11 @@ pub(super) fn to_csv(
             let cells = counted(count, "cell");
             format!("{shown}: an error such as #N/A, or a formula without a saved result, is NULL in {cells}, first in row {row}")
         }));
+        notes.extend(numeric_text.map(|(text, row)| {
+            format!("{shown}: text cells such as `{text}` in row {row} count as numbers; --type COLUMN=TEXT keeps them")
+        }));
         let csv = scratch.path(Path::new("sheet.csv"), &shown)?;
-        write(&mut workbook, name, &Vec::from_iter(columns), scratch.create(&csv)?)?;
+        write(&mut workbook, name, &Vec::from_iter(columns), decimal_comma, scratch.create(&csv)?)?;
         return Ok(csv);
     }
     bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
@@ -75,11 +81,26 @@ fn survey(workbook: &mut Workbook, sheet: &str) -> anyhow::Result<Survey> {
         } else if !survey.columns.contains(&cell.pos.1) && field(&cell.value).is_some() {
             survey.columns.insert(cell.pos.1);
         }
+        if survey.numeric_text.is_none() {
+            let text = match &cell.value {
+                DataRef::String(text) => text.as_str(),
+                DataRef::SharedString(text) => text,
+                _ => "",
+            };
+            let changes = text.contains(['.', 'e']) && text.parse().is_ok_and(|number| shown_digits(number) != text);
+            survey.numeric_text = changes.then(|| (text.to_owned(), cell.pos.0 + 1));
+        }
     }
     Ok(survey)
 }
 
-fn write(workbook: &mut Workbook, sheet: &str, columns: &[u32], mut out: impl Write) -> anyhow::Result<()> {
+fn write(
+    workbook: &mut Workbook,
+    sheet: &str,
+    columns: &[u32],
+    decimal_comma: bool,
+    mut out: impl Write,
+) -> anyhow::Result<()> {
     let mut cells = workbook.worksheet_cells_reader(sheet)?;
     let (mut line, mut fields) = (0, vec![String::new(); columns.len()]);
     while let Some(cell) = cells.next_cell()? {
@@ -89,6 +110,10 @@ fn write(workbook: &mut Workbook, sheet: &str, columns: &[u32], mut out: impl Wr
             fields.iter_mut().for_each(String::clear);
         }
         line = row;
+        let text = match cell.get_value() {
+            DataRef::Float(_) if decimal_comma && text.contains('.') => format!("\"{}\"", text.replace('.', ",")),
+            _ => text,
+        };
         fields[columns.binary_search(&column).ok().context("it changed while it was read")?] = text;
     }
     writeln!(out, "{}", fields.join(","))?;

@@ -1,10 +1,10 @@
 //! Detects a file's delimiter, header and columns from its first bytes.
-use std::ops::Range;
+use std::{collections::HashSet, ops::Range};
 
 use ancho_core::{convert::quoted, source::ReadOptions};
 
 use super::{
-    header,
+    header::{self, First},
     rows::RowFormat,
     sample::{Record, Sample, is_numeric},
     syntax::Syntax,
@@ -108,11 +108,13 @@ pub(super) fn head(
     if syntax.quote == b'"' && sample.has_single_quotes() {
         notes.push(Note::of_file("values keep their single quotes; to remove them, set csv_quote to \"'\""));
     }
-    if let Some(first) = sample.records.first().filter(|_| detects && !is_literal) {
+    if let Some(first) = sample.records.first().filter(|_| has_header && dialect.skip_rows != Some(0) && !is_literal) {
         let (skipped, is_new) =
             (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
         let as_header = format!("set csv_skip_rows to {skipped} if it is the header");
-        if is_new && sample.dropped.is_empty() && header::starts_with_row(&sample) {
+        let looks = if is_new && sample.dropped.is_empty() { header::first_record(&sample) } else { First::Header };
+        let repeats = || first.filled().collect::<HashSet<_>>().len() < first.filled().count();
+        if detects && looks == First::Row && (options.detects_header() || repeats()) {
             if !options.detects_header() {
                 let message = format!(
                     "this line is like the rows below; set csv_has_header to false if it is one, or {as_header}"
@@ -124,8 +126,14 @@ pub(super) fn head(
                 "line {} is read as a row, since it is like those below; {as_header}",
                 skipped + 1
             )));
-        } else if !sample.dropped.is_empty() || !is_stored_header(first, &wanted) {
+        } else if detects && (!sample.dropped.is_empty() || !is_stored_header(first, &wanted)) {
             check_title(&sample, bytes, &wanted, &lines_above)?;
+        }
+        if has_header && looks != First::Header {
+            let line = skipped + 1;
+            notes.push(Note::of_file(format!(
+                "line {line} is read as the header; if it is a row, set csv_has_header to false"
+            )));
         }
         if !sample.dropped.is_empty() {
             let (lines, title) =
@@ -155,7 +163,7 @@ fn check_title(
     let Some(first) = sample.records.first() else { return Ok(()) };
     let (own, is_known) = (lines_above(first), first.filled().all(|name| is_expected(name, wanted)));
     if let Some(top) = sample.dropped.first()
-        && (header::title_has_rows(sample) || (!is_known && header::title_may_be_list(sample)))
+        && (header::title_has_rows(sample, is_known) || (!is_known && header::title_may_be_list(sample)))
     {
         let otherwise = match top.fields.len() == first.fields.len() {
             true => format!("to {} to read them", lines_above(top)),

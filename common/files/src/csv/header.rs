@@ -32,16 +32,18 @@ fn kind(value: &str) -> Option<Kind> {
     })
 }
 
-/// Whether the first record is like the rows below it.
-pub(super) fn starts_with_row(sample: &Sample) -> bool {
-    let [first, second, ..] = sample.records.as_slice() else { return false };
-    if first.fields.len() != second.fields.len()
-        || first.fields == second.fields
-        || (has_series(first) && !has_series(second))
-    {
-        return false;
-    }
-    let (mut typed, mut recurring) = (0, 0);
+/// What the first record looks like.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum First {
+    Header,
+    /// A header of years or other numbers, which may be a row all the same.
+    Numbered,
+    Row,
+}
+
+pub(super) fn first_record(sample: &Sample) -> First {
+    let Some(first) = sample.records.first() else { return First::Header };
+    let (mut typed, mut recurring, mut apart) = (0, 0, 0);
     for (index, name) in first.fields.iter().map(|name| name.trim()).enumerate() {
         let rows = sample.rest().iter().filter(|row| row.fields != first.fields);
         let values: Vec<&str> = rows.filter_map(|row| row.fields.get(index)).map(|value| value.trim()).collect();
@@ -49,16 +51,42 @@ pub(super) fn starts_with_row(sample: &Sample) -> bool {
         let is_most = |of: &Kind| kinds.iter().filter(|kind| *kind == of).count() * 2 > kinds.len();
         match (kind(name), [Kind::Number, Kind::Digits].into_iter().find(is_most)) {
             // The unnamed index of pandas and R.
-            (None, _) if index == 0 && name.is_empty() && kinds.len() == values.len() => return false,
+            (None, _) if index == 0 && name.is_empty() && kinds.len() == values.len() => return First::Header,
             (None, _) => {}
             (Some(own), Some(below)) if own == below => {
-                typed += usize::from(!is_year(name) || values.iter().all(|value| is_year(value)))
+                typed += usize::from(!is_year(name) || values.iter().all(|value| is_year(value)));
+                apart += usize::from(is_apart(name, &values));
             }
-            (Some(own), Some(_)) if own != Kind::Number && !values.contains(&name) => return false,
+            (Some(own), Some(_)) if own != Kind::Number && !values.contains(&name) => return First::Header,
             (Some(_), _) => recurring += usize::from(values.contains(&name)),
         }
     }
-    typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len())
+    let next = sample.rest().iter().find(|row| row.fields.len() == first.fields.len());
+    let has_rows = next.is_some_and(|next| !has_series(first) || has_series(next));
+    let is_pivot = recurring == 0 && apart >= typed && ascends(first);
+    if has_rows && !is_pivot && (typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len())) {
+        First::Row
+    } else if first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
+        First::Numbered
+    } else {
+        First::Header
+    }
+}
+
+/// Whether a number is of another magnitude than all values below it, or the only integer.
+fn is_apart(name: &str, values: &[&str]) -> bool {
+    let Ok(own) = name.parse::<f64>() else { return false };
+    let below: Vec<f64> = values.iter().filter_map(|value| value.replace(',', "").parse().ok()).collect();
+    below.iter().all(|value| *value > own * 4.0)
+        || below.iter().all(|value| value * 4.0 < own)
+        || (!name.contains('.') && values.iter().all(|value| value.contains('.')))
+}
+
+/// Whether ascending numbers follow its labels, as in the header of a pivot table.
+fn ascends(record: &Record) -> bool {
+    let names = record.filled().skip_while(|name| kind(name) == Some(Kind::Text));
+    let numbers: Vec<f64> = names.map(|name| name.parse().ok()).collect::<Option<_>>().unwrap_or_default();
+    record.fields.len() > 1 && !numbers.is_empty() && numbers.is_sorted_by(|a, b| a < b)
 }
 
 /// Numbered columns, as in `0,1,2` or `age,10,20,30`.
@@ -73,13 +101,18 @@ fn has_series(record: &Record) -> bool {
 }
 
 /// Whether the dropped title is itself a table: it has names of the header above other lines, or rows of numbers.
-pub(super) fn title_has_rows(sample: &Sample) -> bool {
+/// Above the known header of a table, only an earlier form of that header counts.
+pub(super) fn title_has_rows(sample: &Sample, is_known: bool) -> bool {
     let Some(header) = sample.records.first() else { return false };
     let names: HashSet<&str> = header.filled().collect();
-    let is_numbers = |record: &Record| record.filled().count() > 1 && is_numeric(record.fields[0].trim());
+    let is_numbers = |record: &Record| !is_known && record.filled().count() > 1 && is_numeric(record.fields[0].trim());
     sample.dropped.windows(2).any(|pair| {
-        let is_header = pair[0].filled().next().is_some() && pair[0].filled().all(|name| names.contains(name));
-        (is_header && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
+        let is_header = pair[0].filled().next().is_some_and(|name| !is_known || header.filled().next() == Some(name))
+            && pair[0].filled().all(|name| names.contains(name));
+        // A title of one field may well be the name of a column.
+        let has_row =
+            pair[1].filled().count() > 1 || pair[1].filled().any(|value| is_numeric(value) && !is_year(value));
+        (is_header && has_row && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
     })
 }
 
@@ -87,10 +120,9 @@ pub(super) fn title_has_rows(sample: &Sample) -> bool {
 pub(super) fn title_may_be_list(sample: &Sample) -> bool {
     let [header, rows @ ..] = sample.records.as_slice() else { return false };
     let is_entry = |record: &Record| record.fields.len() == header.fields.len() && !record.fields[0].starts_with('#');
-    let is_sparse = rows.iter().filter(|row| row.filled().count() == 1).count() * 2 >= rows.len();
-    sample.dropped.len() > 1
-        && sample.dropped.iter().all(is_entry)
-        && (is_sparse || !(header.after_gap || sample.names_numbers(0)))
+    let entries = rows.iter().filter(|row| row.filled().count() == 1).count();
+    let is_table = header.after_gap || sample.names_numbers(0) || (entries == 0 && rows.len() > 1);
+    sample.dropped.len() > 1 && sample.dropped.iter().all(is_entry) && (entries * 2 >= rows.len() || !is_table)
 }
 
 /// If the first record leaves half of the columns without a name: a later one that names columns of numbers.

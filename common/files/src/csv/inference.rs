@@ -11,8 +11,9 @@ use ancho_core::{
 use arrow::datatypes::DataType;
 
 use super::{
-    rows::{Reading, RowFormat, Table, is_null_marker},
+    rows::{Reading, RowFormat, Table, is_missing, is_null_marker},
     sample::is_numeric,
+    spellings::{Spelling, Support},
 };
 use crate::{
     note::{Note, Subject},
@@ -23,6 +24,7 @@ use crate::{
 const LIKELY_DATES: RangeInclusive<i32> = -135_140..=84_005;
 /// Up to 2039. A later year of two digits may well be of the last century.
 const LIKELY_SHORT_DATES: RangeInclusive<i32> = -365..=25_566;
+const DECIMAL_COMMA: Spelling = Spelling::Number { decimal_comma: true };
 
 /// What the first pass finds in some rows.
 pub(super) struct Observed {
@@ -54,16 +56,11 @@ struct Stray {
 pub(super) struct Trial {
     pub column: usize,
     spelling: Spelling,
+    /// The most that a value gives.
+    support: Support,
     pub guess: Guess,
     marker: Option<String>,
     stray: Option<Stray>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Spelling {
-    Date(&'static str),
-    Number { decimal_comma: bool },
-    Time,
 }
 
 impl Stray {
@@ -112,20 +109,10 @@ impl Observed {
         let mut trials = Vec::new();
         for (column, observed) in self.columns.iter().enumerate() {
             let Some(Stray { value, .. }) = &observed.stray else { continue };
-            let is_number = |comma: &bool| {
-                options.text.decimal_comma.is_none()
-                    && value.contains([',', '.'])
-                    && spelling::number(value, *comma).is_some()
-            };
-            let numbers =
-                [false, true].into_iter().filter(is_number).map(|decimal_comma| Spelling::Number { decimal_comma });
-            let mut time = Guess::default();
-            time.observe_time(value);
-            let dates = spelling::date_formats(value).into_iter().map(Spelling::Date);
-            let spellings = dates.chain(numbers).chain(time.is_typed().then_some(Spelling::Time));
-            trials.extend(spellings.map(|spelling| Trial {
+            trials.extend(Spelling::of(value, options).into_iter().map(|spelling| Trial {
                 column,
                 spelling,
+                support: Support::None,
                 guess: Guess::default(),
                 marker: None,
                 stray: None,
@@ -164,20 +151,6 @@ fn footer(row: Table<'_>, columns: usize) -> Option<String> {
     (is_remark || is_total).then(|| quoted(first))
 }
 
-impl Spelling {
-    fn reading(self) -> Reading {
-        match self {
-            Self::Date(format) => Reading { date_format: Some(format.to_owned()), ..Reading::default() },
-            Self::Number { decimal_comma } => Reading { decimal_comma: Some(decimal_comma), ..Reading::default() },
-            Self::Time => Reading::default(),
-        }
-    }
-
-    fn date_format(self) -> Option<&'static str> {
-        if let Self::Date(format) = self { Some(format) } else { None }
-    }
-}
-
 impl Trial {
     /// Goes on with the rows of a text that starts at `line`.
     pub fn run(
@@ -200,6 +173,7 @@ impl Trial {
 
     pub fn merge(&mut self, later: Self) {
         self.guess.merge(&later.guess);
+        self.support = self.support.max(later.support);
         self.marker = self.marker.take().or(later.marker);
         self.stray = self.stray.take().or(later.stray);
     }
@@ -210,12 +184,17 @@ impl Trial {
         for (row, value) in table.column(self.column, false).enumerate() {
             let value = value.unwrap_or_default().trim_ascii();
             match self.spelling {
-                _ if value.is_empty() => {}
-                _ if options.csv.null.is_none() && is_null_marker(value) => {
+                _ if value.is_empty() => continue,
+                _ if is_missing(value, options) => {
                     self.marker.get_or_insert_with(|| value.to_owned());
+                    continue;
                 }
-                Spelling::Time => self.guess.observe_time(value),
+                // A 60th second would become the next minute.
+                Spelling::Time if !value.contains(":60") => self.guess.observe_time(value),
                 _ => self.guess.observe(value, &rules),
+            }
+            if self.support < Support::Strong {
+                self.support = self.support.max(self.spelling.support(value));
             }
             if !self.guess.is_typed() {
                 return Some((row, value));
@@ -231,6 +210,7 @@ impl Trial {
     /// Whether the values are hardly anything else. `1.2.10` may be a version, and `"1,5"` between commas a list.
     fn is_likely(&self, delimiter: u8) -> bool {
         match self.spelling {
+            _ if self.support == Support::None => false,
             Spelling::Date("%d.%m.%y" | "%y/%m/%d") => false,
             Spelling::Date(format) if format.contains("%y") => self.guess.is_within(&LIKELY_SHORT_DATES),
             Spelling::Date(_) => self.guess.is_within(&LIKELY_DATES),
@@ -253,7 +233,8 @@ pub(super) struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub fn new(fitting: &'a [Trial], delimiter: u8, options: &'a ReadOptions) -> Self {
         let alone = fitting.chunk_by(|a, b| a.column == b.column).filter(|trials| trials.len() == 1);
-        let settled = alone.flatten().filter(|trial| trial.is_likely(delimiter)).map(|trial| trial.spelling).collect();
+        let sure = alone.flatten().filter(|trial| trial.support == Support::Strong && trial.is_likely(delimiter));
+        let settled = sure.map(|trial| trial.spelling).collect();
         Self { fitting, settled, delimiter, options }
     }
 
@@ -266,9 +247,12 @@ impl<'a> Evidence<'a> {
         let with_time =
             rules.timestamp_format.as_ref().filter(|_| value.contains(':')).map(|format| ("timestamp", format));
         if let Some((kind, stated)) = with_time.or(rules.date_format.as_ref().map(|format| ("date", format))) {
-            let has_order = |format: &&str| format.contains("%m") && !format.starts_with("%Y");
+            let is_date = |trial: &&Trial| {
+                trial.spelling.has_day_first().is_some()
+                    && (trial.is_likely(self.delimiter) || has_shape(value, stated))
+            };
             let mismatch = format!("{place} does not match csv_{kind}_format, which is {}", quoted(stated));
-            if formats.iter().any(has_order) {
+            if trials.iter().any(is_date) {
                 return Err(format!("{mismatch}; {}, {or_declare}", spelling::date_advice(value, &formats)));
             }
             if formats.is_empty() && stray.is_among_numbers && has_shape(value, stated) {
@@ -280,11 +264,12 @@ impl<'a> Evidence<'a> {
             trials.iter().copied().filter(|trial| self.settled.contains(&trial.spelling)).collect();
         match settled[..] {
             [only] if only.is_likely(self.delimiter) => Ok(Some(only)),
-            _ if formats.is_empty() && !trials.is_empty() => Err(format!(
-                "{place} may be a number; {}, {or_declare}",
-                spelling::number_advice(value).unwrap_or_default()
-            )),
-            _ if likely > 1 => Err(format!(
+            _ if value.contains(',') && trials.iter().any(|trial| trial.spelling == DECIMAL_COMMA) => {
+                let advice = spelling::number_advice(value).unwrap_or_default();
+                let or_text = if trials.len() == 1 { ", or to '.' to keep the text" } else { "" };
+                Err(format!("{place} may be a number; {advice}{or_text}, {or_declare}"))
+            }
+            _ if likely > 1 && !formats.is_empty() => Err(format!(
                 "{place} may have the day or the month first; {}, {or_declare}",
                 spelling::date_advice(value, &formats)
             )),
@@ -294,16 +279,19 @@ impl<'a> Evidence<'a> {
 
     /// Why a column that looks like numbers or dates is a string.
     fn explain(&self, column: usize, stray: &Stray) -> Option<String> {
-        let trials = self.fitting.iter().filter(|trial| trial.column == column);
-        let formats: Vec<&str> = trials.filter_map(|trial| trial.spelling.date_format()).collect();
+        let mut trials = self.fitting.iter().filter(|trial| trial.column == column);
+        let formats: Vec<&str> = trials.clone().filter_map(|trial| trial.spelling.date_format()).collect();
         let Stray { value, line, is_among_numbers } = stray;
         let advice = if !formats.is_empty() {
             format!("; if it is a date, {}", spelling::date_advice(value, &formats))
+        } else if let Some(Spelling::Number { decimal_comma }) = trials.next().map(|trial| trial.spelling) {
+            format!("; if it is a number, set csv_decimal_separator to '{}'", if decimal_comma { ',' } else { '.' })
         } else if !spelling::date_formats(value).is_empty() {
             ", and no format reads all its values as dates".to_owned()
         } else if !is_among_numbers {
             return None;
-        } else if value.len() <= 20
+        } else if self.options.csv.null.is_none()
+            && value.len() <= 20
             && !value.contains(|c: char| c.is_ascii_digit() || c.is_control() || "'\",;".contains(c))
         {
             format!("; if that stands for NULL, set csv_null to '{value}'")
@@ -327,7 +315,7 @@ impl Column {
     fn observe<'t>(&mut self, table: Table<'t>, index: usize, options: &ReadOptions) -> Option<(usize, &'t str)> {
         for (row, value) in table.column(index, !options.csv.quoted_is_null).enumerate() {
             let Some(value) = value.map(str::trim_ascii) else { continue };
-            if is_null_marker(value) && options.csv.null.is_none() {
+            if is_missing(value, options) {
                 self.marker.get_or_insert_with(|| value.to_owned());
                 continue;
             }
@@ -347,16 +335,8 @@ impl Column {
             Some((_, Err(doubt))) => guess = Guess::doubtful(doubt),
             Some((_, Ok(Some(trial)))) => {
                 (guess, reading, marker) = (trial.guess.clone(), trial.spelling.reading(), trial.marker.clone());
-                match trial.spelling {
-                    Spelling::Date(format) => {
-                        note(Subject::Typed(index), format!("has dates in the format '{format}'"))
-                    }
-                    Spelling::Number { decimal_comma: true } => {
-                        note(Subject::Typed(index), "has decimal commas".into())
-                    }
-                    Spelling::Number { .. } => note(Subject::Typed(index), "has commas between thousands".into()),
-                    Spelling::Time => {}
-                }
+                let dates = trial.spelling.has_day_first().map(|day_first| Subject::Dates(index, day_first));
+                note(dates.unwrap_or(Subject::Typed(index)), trial.spelling.note());
             }
             Some((stray, Ok(None))) => {
                 // The values after the stray one were not observed.
@@ -366,11 +346,7 @@ impl Column {
                 }
                 return (guess, reading);
             }
-            None if evidence.delimiter == b';'
-                || evidence.settled.contains(&Spelling::Number { decimal_comma: true }) =>
-            {
-                guess.doubt_points()
-            }
+            None if evidence.delimiter == b';' || evidence.settled.contains(&DECIMAL_COMMA) => guess.doubt_points(),
             None => {}
         }
         if guess.data_type().is_ok_and(|found| found.is_string()) && !guess.fits(&DataType::Null) {
@@ -380,7 +356,7 @@ impl Column {
             );
         }
         if let Some(marker) = marker {
-            if guess.fits(&DataType::Null) {
+            if guess.fits(&DataType::Null) && evidence.options.csv.null.is_none() {
                 let text = format!("has only {}; if that stands for NULL, set csv_null to '{marker}'", quoted(&marker));
                 note(Subject::Text(index), text);
             }

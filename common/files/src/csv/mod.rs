@@ -8,6 +8,7 @@ mod inference;
 mod rows;
 mod sample;
 pub(crate) mod sieve;
+mod spellings;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -79,7 +80,9 @@ pub(crate) async fn inspect_with_notes(
     let evidence = Evidence::new(&trials, format.syntax.delimiter, &options);
     let (mut columns, mut readings) = (Vec::new(), Readings::new());
     for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {
-        let (guess, reading) = column.decide(index, &evidence, &mut notes);
+        let (guess, mut reading) = column.decide(index, &evidence, &mut notes);
+        // Not all its values were observed, and it may be declared or stored with another type.
+        reading.has_markers |= wanted.names.is_some() && guess.is_text();
         if reading != Reading::default() {
             readings.insert(index, reading);
         }

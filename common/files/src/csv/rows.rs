@@ -37,7 +37,7 @@ pub(super) struct RowFormat {
 pub(super) struct Reading {
     pub date_format: Option<String>,
     pub decimal_comma: Option<bool>,
-    /// Values for which [`is_null_marker`] holds are NULL, unless the column is read as a string.
+    /// Values for which [`is_missing`] holds are NULL, unless the column is read as a string.
     pub has_markers: bool,
 }
 
@@ -55,6 +55,16 @@ impl Reading {
 #[inline]
 pub(super) fn is_null_marker(value: &str) -> bool {
     matches!(value.as_bytes(), b"NA" | b"N/A" | b"#N/A" | b"NULL" | b"null" | b"\\N")
+}
+
+/// Whether a value is NULL in a column that is not a string, even with quotes or spaces around it.
+#[inline]
+pub(super) fn is_missing(value: &str, options: &ReadOptions) -> bool {
+    match &options.csv.null {
+        // Quotes tell a number from the text for NULL.
+        Some(null) => value == null && !value.is_empty() && value.parse::<f64>().is_err(),
+        None => is_null_marker(value),
+    }
 }
 
 impl RowFormat {
@@ -140,7 +150,7 @@ impl RowFormat {
                 (own.as_ref().unwrap_or(&options.text), reading.is_some_and(|reading| reading.has_markers));
             let values = table
                 .column(column, keep_empty)
-                .map(|value| value.filter(|value| !(has_markers && is_null_marker(value.trim_ascii()))));
+                .map(|value| value.filter(|value| !(has_markers && is_missing(value.trim_ascii(), options))));
             let array = match self.syntax.delimiter {
                 b';' => convert::parse_doubting_points(values, field.data_type(), rules),
                 _ => convert::parse(values, field.data_type(), rules),

@@ -10,7 +10,7 @@ mod value;
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_core::{
-    convert::TextRules,
+    convert::{TextRules, quoted, spelling},
     error::{Error, Result},
     object_stores::SourceFile,
     source::ReadOptions,
@@ -33,6 +33,7 @@ use self::{
 };
 use super::{
     format::{Column, Inspect, Inspection, ReadTask},
+    note::{Note, Subject},
     text::{self, Chunks, MAX_COLUMNS, Splits, Start, Tasks},
 };
 
@@ -64,13 +65,21 @@ fn rules(options: &ReadOptions) -> TextRules {
 /// # Errors
 /// A record is not a valid JSON object, or exceeds a limit; the message names the file and the line.
 pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
+    Ok(inspect_with_notes(file, options, wanted).await?.0)
+}
+
+pub(crate) async fn inspect_with_notes(
+    file: &SourceFile,
+    options: &ReadOptions,
+    wanted: &Inspect,
+) -> Result<(Inspection, Vec<Note>)> {
     let mut chunks = Chunks::open(file, options).await?;
     let head = chunks.window(HEAD_BYTES).await?.0;
     let (is_array, is_multiline) = (head.trim_ascii_start().starts_with(b"["), records::is_multiline(head));
     let mut records = Records::new(is_array, is_multiline);
     let mut splits = Splits::new(file, &chunks, !is_array);
     let mut tasks = Tasks::<Keys>::default();
-    let mut keys = Keys::default();
+    let (mut keys, mut dates) = (Keys::default(), None);
     loop {
         let chunk = match chunks.next(&mut records, usize::MAX).await {
             Ok(Some(chunk)) => chunk,
@@ -78,6 +87,11 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
             Err(error) => return Err(tasks.first_error(error).await),
         };
         splits.add(&chunk);
+        if dates.is_none()
+            && let Some(first) = records.found.first()
+        {
+            dates = Some(local_dates(&chunk.text()?[first.clone()]));
+        }
         let (found, rules, types) = (std::mem::take(&mut records.found), rules(options), wanted.types);
         let names = wanted.names.clone();
         let work = move || -> Result<Keys> {
@@ -101,8 +115,26 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
         .into_iter()
         .zip(shapes)
         .map(|(name, shape)| Column { name, values: shape.into_column() });
+    let notes = dates.unwrap_or_default().into_iter().filter_map(|(key, text)| {
+        Some(Note { subject: Subject::Text(keys.iter().position(|known| *known == key)?), text })
+    });
+    let notes: Vec<Note> = notes.collect();
     let layout = text::encode_layout(&Layout { keys, aliases, is_array, is_multiline, start: splits.start() })?;
-    Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
+    Ok((Inspection { columns: columns.collect(), splits: splits.finish(), layout }, notes))
+}
+
+/// The keys whose strings are dates only with a stated format, each with a note.
+fn local_dates(object: &str) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for (key, string) in value::members(object).unwrap_or_default() {
+        let Ok(text) = value::text(string) else { continue };
+        let formats = spelling::date_formats(&text);
+        if !formats.is_empty() && !formats.contains(&"%Y-%m-%d") {
+            let advice = spelling::date_advice(&text, &formats);
+            found.push((key.into_owned(), format!("stays text; if {} is a date, {advice}", quoted(&text))));
+        }
+    }
+    found
 }
 
 fn merge(file: &SourceFile, keys: &mut Keys, other: Keys) -> Result<()> {

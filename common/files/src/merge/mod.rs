@@ -17,9 +17,10 @@ use ancho_core::{
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
+use self::column::Merged;
 pub(super) use self::digits::check_digits;
 pub use self::digits::first_changed;
-use self::{column::Merged, names::match_columns};
+pub(super) use self::names::match_columns;
 use super::hive::Directory;
 use crate::{Column, Columns, Inspect, Values, scan::ColumnMapping};
 
@@ -180,6 +181,11 @@ impl Merger {
                 others.retain(|index| !is_padding(&columns[*index], *index));
             }
             if let (Columns::Given { strict: true, .. }, Some(other)) = (&self.wanted, others.first()) {
+                if others.len() == columns.len() && columns[*other].name == "column_1" {
+                    return Err(Error::invalid(format!(
+                        "file {file} names no column of the table; if it has no header, set csv_has_header to false"
+                    )));
+                }
                 return Err(Error::invalid(format!(
                     "file {file} has a column `{}`, which the table does not have; name the columns to load, as in \
                      COPY t (a, b)",

@@ -47,7 +47,7 @@ pub trait Siftable: Cutter + Clone {
 pub async fn sift<C: Siftable>(
     mut chunks: Chunks,
     mut cutter: C,
-    check: impl Fn(&C, &str, usize) -> Result<(), Fault>,
+    mut check: impl FnMut(&C, &str, usize) -> Result<(), Fault>,
     on_bad_row: &mut OnBadRow<'_>,
 ) -> Result<Sifted> {
     let (mut sifted, mut rows, mut window) = (Sifted::default(), 1, WINDOW_BYTES);

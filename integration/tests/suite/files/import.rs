@@ -86,6 +86,15 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
         failure.error.message.contains("null.csv at line 4, column k") && failure.error.sqlstate() == "23502",
         "{failure:?}"
     );
+    user.write("days.json", r#"{"d": "9/30/2023"}"#)?;
+    user.import("days.json --dry-run", true, &["`d` stays text", "'%m/%d/%Y'"]).await?;
+    user.import("days.json --dry-run --date-format %m/%d/%Y", true, &["d DATE", "2023-09-30"]).await?;
+    user.write("bare.csv", "3,d\n4\n5,e\n")?;
+    user.import("bare.csv --null-padding --table 東京", false, &["--no-header"]).await?;
+    user.import("bare.csv --skip 2 --dry-run", true, &["line 3 is read as the header"]).await?;
+    let sql = format!("SELECT * FROM read_csv('{}/bare.csv', null_padding => true)", user.dir.display());
+    let shell = Command::new(binary()?).args(["sql", "-c", &sql]).env("ANCHO_URL", user.client.url()).output().await?;
+    ensure!(String::from_utf8_lossy(&shell.stderr).contains("line 1 is read as the header"), "{shell:?}");
     assert_eq!(user.rows("SELECT * FROM 東京").await?, ["1|b", "2|c"]);
     Ok(())
 }
@@ -97,6 +106,10 @@ async fn unpacks(user: &User) -> Result<()> {
     let sql = "SELECT zip, day, hour(seen), coalesce(amount, -1.5), note FROM book";
     assert_eq!(user.rows(sql).await?, ["01234|2024-02-29|13|1200.5|a, \"b\"", "80331|1999-12-31|0|-1.5|c"]);
     user.import("book.xlsx --sheet other --dry-run --table other", true, &["n BIGINT", "1 row"]).await?;
+    // The text cells `1.10` and `2,5`, and below the second the number 1.125.
+    user.write("text.xlsx", include_bytes!("text.xlsx"))?;
+    user.import("text.xlsx --decimal-separator , --table cells", true, &["`1.10` in row 2"]).await?;
+    assert_eq!(user.rows("SELECT x FROM cells").await?, ["1.125", "2.5"]);
 
     let large = "1\n".repeat(1 << 20);
     let files =
@@ -108,6 +121,8 @@ async fn unpacks(user: &User) -> Result<()> {
     user.import("two.zip --member a.csv", true, &["created two: 1 row"]).await?;
     user.write("stdin", r#"{"n": 2}"#)?;
     user.import("- --table two", true, &["appended to two: 1 row"]).await?;
+    user.write("stdin", super::data::utf16_le("\u{feff}{\"n\": 3}"))?;
+    user.import("- --table two --dry-run", true, &["appended to two: 1 row"]).await?;
     assert_eq!(user.rows("SELECT * FROM two").await?, ["1", "2"]);
     Ok(())
 }
@@ -129,5 +144,11 @@ async fn sets_bad_rows_aside(user: &User) -> Result<()> {
     user.import("bad.csv --table t --bad-rows bad.csv", false, &["exists"]).await?;
     user.import("bad.csv --table t --replace --type v=INT --bad-rows all.out", false, &["all rows are bad"]).await?;
     assert_eq!(user.rows("SELECT k FROM t").await?, ["1", "4", "5", "6", "7"]);
+
+    // Bad rows do not hide how the good ones are written.
+    user.write("us.csv", "d,n\n1/2/2023,NA\nsoon,1\n1/3/2023,x\n,,3\n9/30/2023,\"1,200\"\n1/4/2023,\"1,000,000\"\n")?;
+    user.import("us.csv --type d=DATE --type n=INT --bad-rows us.out", true, &["3 bad rows"]).await?;
+    let rows = user.rows("SELECT d, coalesce(n, 0) FROM us").await?;
+    assert_eq!(rows, ["2023-01-02|0", "2023-01-04|1000000", "2023-09-30|1200"]);
     Ok(())
 }

@@ -52,6 +52,17 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("land,1/22/20\na,1", "land|1/22/20 BIGINT / a|1", ""),
     (",Sales,,\nshop,q1,q2,q3\na,1,2,3", "shop|q1 BIGINT|q2 BIGINT|q3 BIGINT / a|1|2|3", "skipped 1 line"),
     ("a,a\nx,y", "a|a_2 / x|y", "`a_2`"),
+    ("ip;x\n10.100.200.254;0,5", "ip|x DOUBLE / 10.100.200.254|0.5", "`ip` stays text"),
+    ("ip,rgb\n10.100.200.254,\"64,128,255\"", "ip|rgb / 10.100.200.254|64,128,255", "`rgb` stays text"),
+    ("ids,v,w\n\"301,302,303\",2023.1.2,1.13.2000", "ids|v|w / 301,302,303|2023.1.2|1.13.2000", "`v` stays text"),
+    ("d,x,y\n2023.01.02,\"301,302\",\"1,200.5\"", "d DATE|x BIGINT|y DOUBLE / 2023-01-02|301302|1200.5", ""),
+    ("t,ratio\n10:10:10,10:26:60", "t TIME|ratio / 10:10:10|10:26:60", "`t` has times of day"),
+    ("sex,0,1\nf,81,233", "sex|0 BIGINT|1 BIGINT / f|81|233", "line 1 is read as the header"),
+    ("shop,202412,202501\na,1,2", "shop|202412 BIGINT|202501 BIGINT / a|1|2", "line 1 is read as the header"),
+    ("1,2\n1,2\n3,4", "column_1 BIGINT|column_2 BIGINT / 1|2 / 1|2 / 3|4", "line 1 is read as a row"),
+    ("1,2.5", "1|2.5", "line 1 is read as the header"),
+    ("Report,,\nby me,,\na,b,c\nx,y,z\nu,v,w", "a|b|c / x|y|z / u|v|w", "skipped 2 lines"),
+    ("Sales\nAll shops\n\nshop,Sales\na,1", "shop|Sales BIGINT / a|1", "skipped 3 lines"),
 ];
 
 /// The file, part of the error or the notes, the option that it advises, and the table with that option.
@@ -67,7 +78,12 @@ const ADVISED: &[(&str, &str, (&str, &str), &str)] = &[
     ("d\n3.4.2024 9:05", "'%d.%m.%Y'", ("date_format", "%d.%m.%Y"), "d TIMESTAMP(0) / 2024-04-03T09:05:00"),
     ("x\n?\n5", "csv_null to '?'", ("null", "?"), "x BIGINT / NULL / 5"),
     ("a,5\nb,7", "to false", ("has_header", "false"), "column_1|column_2 BIGINT / a|5 / b|7"),
-    ("a,5\nb,7", "to 0", ("skip_rows", "0"), "a|5 BIGINT / b|7"),
+    ("a,5\nb,7", "read as the header", ("has_header", "true"), "a|5 BIGINT / b|7"),
+    ("5,5\n6,7", "to 0", ("skip_rows", "0"), "5 BIGINT|5_2 BIGINT / 6|7"),
+    ("x\n\"2,2\"", "'.' to keep the text", ("decimal_separator", "."), "x / 2,2"),
+    ("x\n\"301,302,303\"", "to '.'", ("decimal_separator", "."), "x BIGINT / 301302303"),
+    ("x\n1.200.300", "to ','", ("decimal_separator", ","), "x BIGINT / 1200300"),
+    ("x\n\"5\"\n\"-\"\n -", "csv_null to '-'", ("null", "-"), "x BIGINT / 5 / NULL / NULL"),
     (
         "n,,\nA,,\nB,x,y\nC,,",
         "to 0 to read",
@@ -129,6 +145,22 @@ pub fn cases() -> Vec<Case> {
             .gives("SELECT k, coalesce(x, 0) FROM $t", &["\"a|1", "b|0"]),
         everywhere("thousands", "k,x\na,\"1,200\"\n").holds(&["a|1200"]).or_needs("csv_decimal_separator", "."),
         everywhere("a log that gained columns", "k,x\na,5\nb,6\n\nk,x,y,z\nc,7,1,2\n").fails(&["csv_skip_rows"]),
+        case("files with different orders of day and month")
+            .file("d/a.csv", "d\n1/13/2023\n")
+            .file("d/b.csv", "d\n13/1/2023\n")
+            .at("d/")
+            .format("csv")
+            .dataset()
+            .fails(&["day first", "a.csv", "b.csv"]),
+        case("a version beside dates in a stated format")
+            .csv("d,v\n20240113,1.2.10\n")
+            .option("csv_date_format", "%Y%m%d")
+            .dataset()
+            .holds(&["2024-01-13|1.2.10"]),
+        case("a summary above the header of the table")
+            .csv("x,y\n1,2\n3,4\n\nk,x,y,z\nc,7,1,2\n")
+            .copy("k TEXT, x INT, y INT, z INT")
+            .holds(&["c|7|1|2"]),
         case("other spellings").csv(spelled).dataset().gives("SELECT max(d), sum(x) FROM $t", &["2024-01-02|1200000"]),
         case("other spellings in columns of strings")
             .csv(spelled)

@@ -129,6 +129,13 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(ordered.data()?)
 }
 
+/// What was decided about a table of files without being stated.
+#[doc(hidden)]
+#[must_use]
+pub fn notes(table: &dyn TableProvider) -> &[String] {
+    table.downcast_ref::<FileTable>().map(|table| table.notes.as_slice()).unwrap_or_default()
+}
+
 /// The rows and stored bytes of a table of files. Rows that were not counted are guessed.
 #[doc(hidden)]
 #[must_use]

@@ -1,0 +1,91 @@
+//! The ways to write a value that are detected, and how much a value speaks for each.
+use ancho_core::{
+    convert::{Guess, spelling},
+    source::ReadOptions,
+};
+
+use super::rows::Reading;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Spelling {
+    Date(&'static str),
+    Number { decimal_comma: bool },
+    Time,
+}
+
+/// How much a value that a spelling reads speaks for it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Support {
+    /// Such as the address `10.100.200.254` or the color `64,128,255`.
+    None,
+    /// Such as the list `301,302,303` or the version `2024.1.2`. It is enough if another column has the spelling.
+    Weak,
+    Strong,
+}
+
+impl Spelling {
+    /// Those that read the value.
+    pub fn of(value: &str, options: &ReadOptions) -> Vec<Self> {
+        let is_number = |comma: &bool| {
+            options.text.decimal_comma.is_none()
+                && value.contains([',', '.'])
+                && spelling::number(value, *comma).is_some()
+        };
+        let numbers = [false, true].into_iter().filter(is_number).map(|decimal_comma| Self::Number { decimal_comma });
+        let mut time = Guess::default();
+        time.observe_time(value);
+        let dates = spelling::date_formats(value).into_iter().map(Self::Date);
+        dates.chain(numbers).chain(time.is_typed().then_some(Self::Time)).collect()
+    }
+
+    pub fn reading(self) -> Reading {
+        match self {
+            Self::Date(format) => Reading { date_format: Some(format.to_owned()), ..Reading::default() },
+            Self::Number { decimal_comma } => Reading { decimal_comma: Some(decimal_comma), ..Reading::default() },
+            Self::Time => Reading::default(),
+        }
+    }
+
+    pub fn date_format(self) -> Option<&'static str> {
+        if let Self::Date(format) = self { Some(format) } else { None }
+    }
+
+    /// `None` unless day and month could be confused.
+    pub fn has_day_first(self) -> Option<bool> {
+        let format = self.date_format().filter(|format| format.contains("%m") && !format.starts_with("%Y"))?;
+        Some(format.starts_with("%d"))
+    }
+
+    pub fn support(self, value: &str) -> Support {
+        match self {
+            Self::Date("%Y.%m.%d" | "%m.%d.%Y") if value.len() < "2024.01.02".len() => Support::Weak,
+            Self::Number { decimal_comma } => {
+                let groups: Vec<&str> = value.split(if decimal_comma { '.' } else { ',' }).collect();
+                let is_byte = |group: &&str| group.parse::<u8>().is_ok();
+                match groups.len() {
+                    _ if !value.contains([',', '.']) => Support::None,
+                    _ if groups.iter().any(|group| group.starts_with('0') || group.parse::<u16>().is_err()) => {
+                        Support::Strong
+                    }
+                    3.. if groups.iter().all(is_byte) => Support::None,
+                    _ if groups[0].len() == 3 => Support::Weak,
+                    _ => Support::Strong,
+                }
+            }
+            _ => Support::Strong,
+        }
+    }
+
+    /// What is said of a column that is read so.
+    pub fn note(self) -> String {
+        match self {
+            Self::Date(format) if format.contains("%y") => {
+                format!("has dates in the format '{format}', where the years 00 to 39 are 2000 to 2039")
+            }
+            Self::Date(format) => format!("has dates in the format '{format}'"),
+            Self::Number { decimal_comma: true } => "has decimal commas, or points between thousands".to_owned(),
+            Self::Number { .. } => "has commas between thousands".to_owned(),
+            Self::Time => "has times of day".to_owned(),
+        }
+    }
+}
