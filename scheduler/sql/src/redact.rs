@@ -2,7 +2,7 @@
 use std::ops::Range;
 
 use ancho_core::{
-    error::Error,
+    error::{Error, ErrorKind, is_misspelling},
     redact::{HIDDEN, hide, is_secret_name, tokens, urls},
     sql_text::{self, Scanner, skip_comments},
     table_options::SNAPSHOTS_PARAMS,
@@ -17,6 +17,47 @@ const MAX_SEARCHED: usize = 64;
 #[must_use]
 pub fn redacted(sql: &str) -> String {
     tokens(&urls(&hide(sql, secrets(sql)))).into_owned()
+}
+
+/// A [`redacted`] text up to where a password may follow. In a statement that was refused, the quotes or keywords that
+/// mark one may be wrong.
+#[doc(hidden)]
+#[must_use]
+pub fn cut_before_secrets(shown: &str) -> String {
+    const HARMLESS: [&str; 9] = [HIDDEN, "with", "password", "null", "role", "read", "write", "admin", "none"];
+    let is_gap = |c: char| !c.is_alphanumeric() && !"_*".contains(c);
+    let (folded, mut words, mut start) = (shown.to_ascii_lowercase(), Vec::new(), 0);
+    for part in folded.split_inclusive(is_gap) {
+        let word = part.trim_end_matches(is_gap);
+        if !["", "if", "not", "exists"].contains(&word) {
+            words.push((word, start + word.len()));
+        }
+        start += part.len();
+    }
+    let precedes_secret = |&at: &usize| {
+        let word = words[at].0;
+        matches!(words[..at], [.., ("create" | "alter" | "replace", _), ("user" | "role", _)])
+            || is_misspelling(word, "password")
+            || word.split('_').any(|part| ["password", "passwd", "pwd", "secret", "identified"].contains(&part))
+    };
+    match (0..words.len()).find(precedes_secret) {
+        Some(at) if words[at + 1..].iter().any(|(word, _)| !HARMLESS.contains(word)) => {
+            format!("{} {HIDDEN}", &shown[..words[at].1])
+        }
+        _ => shown.to_owned(),
+    }
+}
+
+/// The error of a statement as later statements may repeat it: they cannot tell its secrets.
+#[doc(hidden)]
+#[must_use]
+pub fn repeatable_error(mut error: Error, sql: &str) -> Error {
+    const MAX_SCANNED_BYTES: usize = 1 << 20;
+    let may_quote = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported);
+    if may_quote && (sql.len() > MAX_SCANNED_BYTES || cut_before_secrets(&redacted(sql)) != sql) {
+        "the error of a statement that may hold a secret is not repeated".clone_into(&mut error.message);
+    }
+    error
 }
 
 /// The error of a statement without the secrets of that statement, which parsers quote.

@@ -13,7 +13,7 @@ use ancho_common::{
     usage::StatementTotals,
 };
 use ancho_frontend::request::{Principal, RequestContext};
-use ancho_sql::redact::redacted;
+use ancho_sql::redact::{cut_before_secrets, redacted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
@@ -224,7 +224,13 @@ impl Entry {
             Some(_) => State::Failed,
         });
         status.error = error.map(|error| Error::new(error.kind, shortened(&error.message)));
-        status.queued
+        let (queued, has_failed) = (status.queued, status.state == State::Failed);
+        drop(status);
+        if has_failed && tracing::enabled!(tracing::Level::DEBUG) {
+            let QueryInfo { id, user, sql, error, .. } = self.info(0);
+            tracing::debug!(query_id = %id, ?user, ?sql, error = ?error.unwrap_or_default(), "a statement failed");
+        }
+        queued
     }
 
     /// Counts a statement that has ended.
@@ -248,6 +254,9 @@ impl Entry {
         let queued = status.queued + if state == State::Queued { now - status.since } else { Duration::ZERO };
         let (rows, error) = (status.rows, status.error.clone());
         drop(status);
+        let is_mistake = error.as_ref().is_some_and(|e| matches!(e.kind, ErrorKind::Invalid | ErrorKind::Unsupported));
+        let was_refused = state == State::Failed && (is_mistake || profile.is_none());
+        let sql = if was_refused { cut_before_secrets(sql) } else { sql.clone() };
         let progress = match state {
             State::Finished => Some(1.0),
             State::Queued => Some(0.0),
@@ -269,7 +278,7 @@ impl Entry {
             progress,
             error_code: error.as_ref().map(|error| error.kind.code().to_owned()),
             // An error may quote the statement, secrets included.
-            error: error.filter(|_| *sql == self.text).map(|error| error.message),
+            error: error.filter(|_| sql == self.text).map(|error| error.message),
             killed: None,
             plans: None,
             tasks: None,

@@ -10,6 +10,7 @@ use ancho_frontend::{
     service::{Operation, Outcome, QueryStream},
     session::commands::{SessionCommand, failed_transaction},
 };
+use ancho_sql::redact::repeatable_error;
 use arrow::array::RecordBatch;
 use datafusion::{error::DataFusionError, physical_plan::stream::RecordBatchStreamAdapter};
 use futures::TryStreamExt;
@@ -55,7 +56,7 @@ impl StatementContext {
             // This time is lost if the transaction has a conflict.
             self.transactions.note_outcome(transaction, started.elapsed(), outcome.as_ref().err());
         }
-        let outcome = outcome.inspect_err(|error| transaction.fail(error))?;
+        let outcome = outcome.inspect_err(|error| transaction.fail(&repeatable_error(error.clone(), sql)))?;
         let Outcome::Rows(QueryStream { schema, stream }) = outcome else { return Ok(outcome) };
         let transaction = Arc::clone(transaction);
         let rows = stream.map_err(move |error| {

@@ -14,7 +14,27 @@ fn a_statement_that_cannot_be_planned_is_listed_once_as_failed() {
         }
         let failed = sorted_rows(&client.query("SELECT sql, error FROM system.queries WHERE state = 'failed'").await?)?;
         ensure!(failed.len() == 3 && failed.iter().any(|row| row[1].contains("nowhere")), "{failed:?}");
-        ensure!(!format!("{failed:?}").contains("sesame"), "{failed:?}");
+        for sql in [
+            "CREAT USER u PASWORD sesame",
+            "CREATE USER u \"sesame\"",
+            "CREATE USER u PASSWORD ‘open sesame’",
+            "CREATE USER u PASSWORD 'it's sesame'",
+            "CREATE USER 'u PASSWORD 'sesame'",
+            "CREATE OR REPLACE USER u PASSWORD \"sesame\"",
+            "SET PASSWORD FOR u = 'sesame'",
+            "SET s3_secret_access_key = \"sesame\"",
+            "ATTACH 'host=h password=sesame' AS p (TYPE postgres)",
+            "SELECT * FROM dblink('Server=h;Pwd=sesame', 'SELECT 1')",
+        ] {
+            ensure!(client.query(sql).await.is_err() && client.update(sql).await.is_err(), "{sql}");
+        }
+        let transaction = client.begin().await?;
+        for sql in ["CREATE OR REPLACE USER u PASSWORD \"sesame\"", "SELECT 1"] {
+            ensure!(transaction.query(sql).await.is_err(), "{sql}");
+        }
+        transaction.roll_back().await?;
+        let all = format!("{:?}", sorted_rows(&client.query("SELECT sql, error FROM system.queries").await?)?);
+        ensure!(all.contains("CREAT USER u PASWORD ***") && !all.contains("sesame"), "{all}");
         cluster.stop().await
     });
 }
@@ -22,9 +42,23 @@ fn a_statement_that_cannot_be_planned_is_listed_once_as_failed() {
 mod full {
     use std::process::Command;
 
+    use ancho_integration::cluster::processes::ProcessBuilder;
     use anyhow::Context;
 
     use super::*;
+
+    #[test]
+    fn failed_statements_can_be_logged() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let builder = ProcessBuilder::default().env("RUST_LOG", "info,ancho_scheduler::queries=debug");
+            let cluster = builder.schedulers(1).executors(1).start().await?;
+            ensure!(cluster.client(0)?.query("CREAT USER u PASSWORD sesame").await.is_err());
+            let log = cluster.log("scheduler-1")?;
+            ensure!(log.contains("CREAT USER u PASSWORD ***") && !log.contains("sesame"), "{log}");
+            cluster.stop().await
+        });
+    }
 
     #[test]
     fn the_javascript_sdk_works_over_flight_and_http() {
