@@ -32,6 +32,8 @@ def for_spice(apis: list[Api], stranger: Api) -> None:
     stranger.call("getChunk", id=query, offset=0, expect=404)
     equal(apis[1].call("getChunk", id=query, offset=0).json["data_array"], [{"n": 3}])
     equal(apis[1].call("cancelStatement", id=query).json["status"], "finished")
+    either = "application/vnd.spiceai.sql.v1+json, application/json"
+    equal(apis[0].call("runSql", "SELECT 1 AS a_$b, 2 AS c$$d", accept=either).json, [{"a_$b": 1, "c$$d": 2}])
     equal(stranger.call("listActiveStatements").json["queries"], [])
     equal([port["name"] for port in stranger.call("getSpiceStatus").json], ["http", "flight"])
 

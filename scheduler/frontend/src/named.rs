@@ -44,9 +44,10 @@ pub(crate) fn replaced(sql: &str, sign: &str, mut by: impl FnMut(&str) -> Option
         } else {
             text.push_str(token.text);
         }
-        // Not in a cast, a slice or a struct.
-        after_sign = token.text == sign
-            && !sql[..token.start].ends_with(|c: char| c.is_alphanumeric() || (sign == ":" && "_:'\")]".contains(c)));
+        // Not in a name, a cast, a slice or a struct.
+        let joins = if sign == ":" { "_:'\")]" } else { "_$#@" };
+        after_sign =
+            token.text == sign && !sql[..token.start].ends_with(|c: char| c.is_alphanumeric() || joins.contains(c));
     }
     text
 }

@@ -114,6 +114,8 @@ fn datasets_refresh_on_schedule_on_request_and_after_a_failure() {
         becomes(&client, "SELECT sum(v) FROM t", 9).await?;
         let (code, done) = http(&at, "POST", refresh, "").await?;
         ensure!(code == 201 && done["rows"] == 2 && done["message"].is_string(), "{code} {done}");
+        let (code, done) = http(&at, "POST", refresh, r#"{"refresh_mode": "append"}"#).await?;
+        ensure!(code == 201 && done["notices"].to_string().contains("takes no options"), "{code} {done}");
         // The table may now lack columns of its source, so the names are checked there.
         ensure!(patch(&at, "t", "SELECT v FROM t WHERE v > 4").await? == 200);
         becomes(&client, "SELECT sum(v) FROM t", 5).await?;

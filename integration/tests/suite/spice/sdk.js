@@ -29,6 +29,7 @@ async function statements(client) {
 }
 
 async function queries(client) {
+  await assert.rejects(client.refreshAcceleration("t", { refresh_mode: "append" }), /takes no options/);
   const long = await client.query("SELECT value AS n FROM generate_series(1, 25000) ORDER BY 1");
   assert.deepEqual(numbers(await long.results()), Array.from({ length: 25000 }, (_, at) => at + 1));
   assert.deepEqual(numbers(await (await client.queryWithParams("SELECT 1::int + :int AS n", { int: 2 })).results()), [3]);

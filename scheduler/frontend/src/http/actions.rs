@@ -62,9 +62,22 @@ async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Res
 pub(super) async fn refresh(
     Extension(statements): Extension<Arc<Statements>>,
     Name(name): Name,
+    headers: http::HeaderMap,
+    WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
-    let done = acted(&statements, "ancho.refresh", json!({ "table": name }).to_string().into()).await?;
-    Ok((StatusCode::CREATED, done).into_response())
+    const NO_OPTIONS: &str = "a refresh takes no options; set them in the spec, or refresh_sql by PATCH";
+    let options: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let has_options = options.as_object().is_some_and(|options| !options.values().all(Value::is_null));
+    if has_options && super::spice::is_sdk(&headers) {
+        return Err(Error::invalid(NO_OPTIONS).into());
+    }
+    let done = statements.action("ancho.refresh", json!({ "table": name }).to_string().into()).await?;
+    let mut done: Value = super::spice::parsed(&done)?;
+    // Earlier releases accepted any body.
+    if has_options {
+        done["notices"] = json!([NO_OPTIONS]);
+    }
+    Ok((StatusCode::CREATED, Json(done)).into_response())
 }
 
 pub(super) async fn cancel_refresh(

@@ -642,7 +642,7 @@ paths:
       operationId: refreshDataset
       tags: [datasets]
       summary: Loads a dataset from its source, and answers when that is done
-      description: Needs the role admin.
+      description: Needs the role admin. It takes no options; if the body has some, the answer has `notices`.
       responses:
         "201": { $ref: "#/components/responses/Refresh" }
         "404": { $ref: "#/components/responses/NotFound" }
@@ -961,6 +961,7 @@ components:
               table: { type: string }
               message: { type: string }
               cancelled: { type: boolean, description: "After a request to cancel, whether a refresh was running." }
+              notices: { type: array, items: { type: string } }
     CurrentSnapshot:
       description: The snapshot that readers are given now.
       content:

@@ -16,6 +16,7 @@ use super::{
     error::HttpError,
     extract::Name,
     render::{Format, Renderer, media_ranges},
+    typed::TYPED_JSON,
 };
 use crate::statements::Statements;
 
@@ -29,8 +30,10 @@ pub(super) fn is_sdk(headers: &HeaderMap) -> bool {
     agent.is_some_and(|agent| agent.split(' ').any(|product| product.starts_with("spice.js/")))
 }
 
+/// A request that also accepts one of Ancho's own formats gets that, as from earlier releases.
 pub(super) fn wants_schema(headers: &HeaderMap) -> bool {
-    media_ranges(headers).next() == Some(SQL_JSON)
+    media_ranges(headers).any(|range| range == SQL_JSON)
+        && !media_ranges(headers).any(|range| range == TYPED_JSON || Format::of_media_range(range).is_some())
 }
 
 /// JSON on one line, since the SDK reads each line as a document.
