@@ -117,11 +117,13 @@ fn print_addresses(cluster: &ClusterFile, dir: &Path, out: &mut dyn Write) -> an
         }
     }
     for e in &cluster.executors {
+        writeln!(out, "{:<12} http://{}", e.name, e.address)?;
         // The cluster knows an executor by its ID.
         let identity = fs::read(dir.join(&e.name).join("executor.json")).unwrap_or_default();
         let identity: serde_json::Value = serde_json::from_slice(&identity).unwrap_or_default();
-        let id = identity["executor_id"].as_str().map(|id| format!("   ID {id}")).unwrap_or_default();
-        writeln!(out, "{:<12} http://{}{id}", e.name, e.address)?;
+        if let Some(id) = identity["executor_id"].as_str() {
+            writeln!(out, "{:<12} ID {id}", "")?;
+        }
     }
     Ok(())
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    sql_text::{Verb, after_word, quoted_identifier},
+    sql_text::{Verb, after_word},
 };
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, StringArray},
@@ -61,9 +61,11 @@ pub(super) async fn run(connection: &mut Connection, sql: &str, id: &str) -> Res
 
 /// One row with each statistic of each column, so that the query runs once.
 fn summary(query: &str, schema: &Schema) -> String {
+    // The columns of a join may share a name.
+    let aliases: Vec<String> = (0..schema.fields().len()).map(|at| format!("column_{at}")).collect();
     let mut list = Vec::new();
     for (name, sql) in STATISTICS {
-        for field in schema.fields() {
+        for (field, alias) in schema.fields().iter().zip(&aliases) {
             let is_opaque =
                 field.data_type().is_nested() || field.data_type().is_binary() || field.data_type().is_null();
             let sql = match name {
@@ -72,8 +74,8 @@ fn summary(query: &str, schema: &Schema) -> String {
                 "avg" | "std" if !field.data_type().is_numeric() => "CAST(NULL AS DOUBLE)",
                 _ => sql,
             };
-            list.push(format!("{} AS statistic_{}", sql.replace('?', &quoted_identifier(field.name())), list.len()));
+            list.push(format!("{} AS statistic_{}", sql.replace('?', alias), list.len()));
         }
     }
-    format!("SELECT {} FROM ({query}\n) AS summarized", list.join(", "))
+    format!("SELECT {} FROM ({query}\n) AS summarized ({})", list.join(", "), aliases.join(", "))
 }

@@ -175,10 +175,15 @@ def the_editor_colours_and_completes(world: World) -> None:
     expect(tab.page.locator(".CodeMirror-code .CodeMirror-linenumber")).to_have_text(["1", "2"])
     tab.page.keyboard.type("line")
     expect(suggestions).to_have_text(["lineitem"])
-    tab.page.keyboard.press("Enter")
-    tab.page.keyboard.type(" AS l, orders WHERE l.")
+    tab.page.keyboard.press("Tab")
+    tab.page.keyboard.type(" AS l, orders ord")
+    expect(suggestions.first).to_have_text("orders")
+    tab.page.keyboard.type("\nWHERE l.")
     expect(suggestions).to_have_text(["l_orderkey", "l_extendedprice", "l_discount"])
     tab.screenshot("completion")
+    tab.page.keyboard.press("ArrowDown")
+    tab.page.keyboard.press("Enter")
+    tab.expect_draft("SELECT 'from'\nFROM lineitem AS l, orders ord\nWHERE l.l_extendedprice")
     tab.write(f"SELECT * FROM {name(TABLE)} ORDER BY c")
     tab.editor.press("Control+Space")
     expect(suggestions.first).to_have_text(name(COLUMN))
@@ -186,6 +191,21 @@ def the_editor_colours_and_completes(world: World) -> None:
     tab.page.keyboard.press("Tab")
     tab.editor.press("Control+Enter")
     expect(tab.result.locator("td")).to_have_text([VALUE])
+
+
+def a_plan_is_shown_whole(world: World) -> None:
+    world.admin.run(f"EXPLAIN {REVENUE}")
+    expect(world.admin.result).to_contain_text("TableScan: lineitem")
+    expect(world.admin.button("Show all")).to_have_count(0)
+
+
+def an_empty_table_with_one_copy_is_not_called_safe(world: World) -> None:
+    tab = world.admin
+    world.cluster.sql("CREATE TABLE unfilled (id INT)")
+    tab.go("Tables")
+    tab.page.get_by_role("link", name="unfilled").click()
+    expect(tab.region("Protection")).to_contain_text("1 of 1")
+    expect(tab.region("Protection")).not_to_contain_text("would lose no rows")
 
 
 def queries_are_searched_and_sorted(world: World) -> None:
@@ -412,6 +432,8 @@ ALL: list[Callable[[World], None]] = [
     a_script_runs_in_turn_and_its_draft_is_kept,
     all_rows_are_downloaded_and_formulas_stay_text,
     the_editor_colours_and_completes,
+    a_plan_is_shown_whole,
+    an_empty_table_with_one_copy_is_not_called_safe,
     queries_are_searched_and_sorted,
     a_query_and_a_table_show_their_skew,
     a_statement_is_cancelled,

@@ -37,7 +37,7 @@ mod full {
             }
             command.env("ANCHO_PASSWORD", ADMIN_PASSWORD).kill_on_drop(true);
             command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python"));
-            let output = timeout(Duration::from_secs(300), command.output()).await??;
+            let output = timeout(Duration::from_secs(900), command.output()).await??;
             ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
             without_auth.stop().await?;
             cluster.stop().await

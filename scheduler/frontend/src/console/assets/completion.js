@@ -38,7 +38,6 @@ export async function suggest(catalog, sql, before) {
     ...(owner ? [] : KEYWORDS.map((word) => entry(word, "", word.toUpperCase()))),
     ...(owner ? [] : catalog.all().map((table) => entry(table.table_schema, "schema"))),
   ].filter(({ name }) => name.startsWith(prefix.toLowerCase()));
-  // After a whole word, Enter must begin a new line.
   if (all.some(({ text }) => text.toLowerCase() === prefix.toLowerCase())) return { prefix, list: [] };
   return { prefix, list: [...new Map(all.map((one) => [one.text, one])).values()].slice(0, MAX_SUGGESTIONS) };
 }

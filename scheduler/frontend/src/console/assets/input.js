@@ -23,12 +23,18 @@ function codeMirror({ text, onChange, catalog }) {
     smartIndent: false,
     screenReaderLabel: "SQL",
     // Tab leaves the field, as it does any other.
-    extraKeys: { "Ctrl-Space": complete, Tab: false, "Shift-Tab": false },
+    extraKeys: { "Ctrl-Space": () => complete(true), Tab: false, "Shift-Tab": false },
   });
   const beforeCursor = () => editor.getLine(editor.getCursor().line).slice(0, editor.getCursor().ch);
 
-  function complete() {
-    editor.showHint({ hint, completeSingle: false });
+  /** Enter takes a suggestion only if the user has asked for the list or moved in it: the word may be an alias. */
+  function complete(isWanted) {
+    const move = (by) => (_, list) => {
+      isWanted = true;
+      list.moveFocus(by);
+    };
+    const Enter = (_, list) => (isWanted ? list.pick() : CodeMirror.Pass);
+    editor.showHint({ hint, completeSingle: false, extraKeys: { Up: move(-1), Down: move(1), Enter } });
   }
 
   async function hint() {
@@ -41,7 +47,7 @@ function codeMirror({ text, onChange, catalog }) {
 
   editor.on("changes", onChange);
   editor.on("inputRead", (_, { text }) => {
-    if (text.join("\n").length === 1 && /([\p{L}\d_]{3}|\.)$/u.test(beforeCursor())) complete();
+    if (text.join("\n").length === 1 && /([\p{L}\d_]{3}|\.)$/u.test(beforeCursor())) complete(false);
   });
   new ResizeObserver(() => editor.refresh()).observe(element);
   return {

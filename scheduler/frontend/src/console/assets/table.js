@@ -103,6 +103,8 @@ function renderTable({ stored, partitions, snapshot, grants, definition, protect
 
 function renderProtection(stored, snapshot, protection) {
   const lag = protection?.lag_ms ? `, ${duration(protection.lag_ms)} behind` : "";
+  // An empty or temporary table is never called at risk, however it is stored.
+  const isSafe = protection?.at_risk === false && !lag && (protection.copies > 1 || protection.journal !== "none");
   return [
     facts({
       Replicas: protection ? `${protection.copies} of ${stored.replicas}` : count(stored.replicas),
@@ -116,7 +118,7 @@ function renderProtection(stored, snapshot, protection) {
     }),
     !protection && empty("Whether it is at risk needs the role read."),
     protection?.at_risk && notice(`One lost disk would lose rows: ${protection.advice}.`, "bad"),
-    protection?.at_risk === false && !lag && notice("One lost disk would lose no rows.", "good"),
+    isSafe && notice("One lost disk would lose no rows.", "good"),
   ];
 }
 
