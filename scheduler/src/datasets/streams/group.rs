@@ -17,7 +17,7 @@ use super::{
     Fault, Streamed,
     backlog::Batch,
     echoes::as_conflict,
-    horizon::{Standing, drop_late, horizon},
+    horizon::{Outage, Standing, drop_late, horizon},
     log::Log,
     member::Member,
     reader::Readers,
@@ -43,7 +43,7 @@ const STAGED_AT_ONCE: usize = 64;
 /// The shortest and the longest time between two rounds.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
-/// The time of a commit that takes longer does not count as waiting for another dataset.
+/// A round counts as waiting for another dataset for at most this long.
 const LONG_COMMIT: Duration = Duration::from_secs(5);
 
 struct Group {
@@ -53,13 +53,22 @@ struct Group {
     readers: Arc<Readers>,
     next_commit: Instant,
     next_idle_move: Instant,
+    last_round: Instant,
+    outage: Outage,
 }
 
 /// Follows the tables that `datasets` lists by ID, for as long as it is polled.
 pub(super) async fn run(engine: Arc<StatementContext>, mut datasets: watch::Receiver<Vec<Arc<Streamed>>>) {
     let now = Instant::now();
-    let mut group =
-        Group { engine, members: Vec::new(), readers: Arc::default(), next_commit: now, next_idle_move: now };
+    let mut group = Group {
+        engine,
+        members: Vec::new(),
+        readers: Arc::default(),
+        next_commit: now,
+        next_idle_move: now,
+        last_round: now,
+        outage: Outage::default(),
+    };
     datasets.mark_changed();
     loop {
         if datasets.has_changed().unwrap_or(false) {
@@ -126,19 +135,27 @@ impl Group {
     /// Where the members stand, once those that are late have fallen out of step.
     async fn standings(&mut self) -> Vec<Standing> {
         let now = Instant::now();
+        let stalled = now.duration_since(std::mem::replace(&mut self.last_round, now)).saturating_sub(LONG_COMMIT);
+        for member in self.members.iter_mut().filter(|_| !stalled.is_zero()) {
+            (member.excused_until, member.busy_until) = (now.min(member.excused_until + stalled), now);
+        }
         let index_of = |table| self.members.binary_search_by_key(&table, |member| member.dataset.table).ok();
         let standing =
             |member: &Member| Standing { replaces: member.replaces.and_then(index_of), ..member.standing(now) };
         let mut standings: Vec<Standing> = self.members.iter().map(standing).collect();
         let any_works = standings.iter().any(|standing| standing.works);
+        let is_excused = self.outage.excuses(&standings);
         let mut replaced = BTreeSet::new();
         for (member, standing) in self.members.iter_mut().zip(&mut standings) {
             // Only one copy can take a table's place.
             standing.works = standing.works && member.replaces.is_none_or(|former| replaced.insert(former));
-            if standing.works || !any_works {
+            if is_excused {
+                (member.busy_until, standing.overdue) = (now, 0);
+            }
+            if standing.works || !any_works || (is_excused && !standing.is_broken) {
                 member.excused_until = now;
             }
-            standing.away = now.saturating_duration_since(member.excused_until.max(member.busy_until));
+            standing.away = now.saturating_duration_since(member.excused_until);
         }
         drop_late(&mut standings);
         let mut has_dropped = false;
@@ -220,7 +237,7 @@ impl Group {
             self.members[index].fail(fault).await;
         }
         if !positions.is_empty() && started.elapsed() > LONG_COMMIT {
-            self.members.iter_mut().for_each(|member| member.busy_until = Instant::now());
+            self.members.iter_mut().for_each(|member| member.excused_until = Instant::now());
         }
         for ((index, batch), position) in batches.into_iter().zip(positions) {
             let member = &mut self.members[index];

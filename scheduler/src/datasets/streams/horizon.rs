@@ -17,6 +17,8 @@ pub(super) struct Standing {
     pub(super) ready: bool,
     /// It is ready, and its last attempt did not fail.
     pub(super) works: bool,
+    /// It has changes to commit, or is a copy to show.
+    pub(super) waits: bool,
     /// Trying again is unlikely to help.
     pub(super) is_broken: bool,
     /// How long it has not worked while others did.
@@ -41,6 +43,25 @@ pub(super) struct Horizon {
     pub(super) joining: Vec<usize>,
     /// The order up to which the rest commit. One that ran ahead might never meet the others.
     pub(super) apart: u64,
+}
+
+/// Tells the trouble of single datasets from that of all, in which going apart would help none.
+#[derive(Default)]
+pub(super) struct Outage {
+    /// The most datasets that have worked since none waited.
+    most_working: usize,
+}
+
+impl Outage {
+    /// Whether none could commit by itself, or they are still coming back.
+    pub(super) fn excuses(&mut self, members: &[Standing]) -> bool {
+        let working = members.iter().filter(|member| member.in_step && member.works).count();
+        let excuses = working > self.most_working || !members.iter().any(|member| member.ready && member.waits);
+        if excuses {
+            self.most_working = working;
+        }
+        excuses
+    }
 }
 
 fn overdue(members: &[Standing]) -> u64 {
@@ -104,6 +125,22 @@ mod tests {
             drop_late(&mut members);
             assert_eq!(horizon(&members).together, expected, "{slow:?}");
             assert_eq!((members[0].in_step, members[1].in_step), (expected == 10, true));
+        }
+    }
+
+    #[test]
+    fn an_outage_lasts_until_a_dataset_could_commit_and_no_more_come_back() {
+        let (idle, mut outage) = (at(10, 30), Outage::default());
+        let (held, down) = (Standing { waits: true, ..at(10, 30) }, Standing { waits: true, ..away(0, false) });
+        for (members, excuses) in [
+            ([&idle, &down, &down], true),
+            ([&idle, &down, &down], true),
+            ([&held, &down, &down], false),
+            ([&held, &held, &down], true),
+            ([&held, &down, &down], false),
+            ([&held, &held, &down], false),
+        ] {
+            assert_eq!(outage.excuses(&members.map(Standing::clone)), excuses, "{members:?}");
         }
     }
 

@@ -68,7 +68,7 @@ pub(super) struct Member {
     retry_at: Instant,
     /// The status may show an error, also one from an earlier scheduler.
     shows_error: bool,
-    /// Until then it worked, or no other member did.
+    /// Until then it worked, or held up no other member.
     pub(super) excused_until: Instant,
     /// Until then its transactions did not wait for other datasets.
     pub(super) busy_until: Instant,
@@ -237,6 +237,7 @@ impl Member {
         let overdue = waiting.partition_point(|t| now.saturating_duration_since(t.arrived.max(since)) > PATIENCE);
         Standing {
             ready,
+            waits: self.is_hidden || !waiting.is_empty(),
             works: ready && self.failures == 0,
             receives_large: backlog.receives_large,
             reached: waiting.front().filter(|_| !ready).map_or(received, |first| first.order().saturating_sub(1)),
