@@ -39,7 +39,7 @@ pub(super) struct Table {
     source_table: String,
     pub(super) name: String,
     pub(super) status: String,
-    refresh_mode: Option<String>,
+    pub(super) refresh_mode: Option<String>,
     pub(super) rows: Option<u64>,
     problem: Option<String>,
     remedy: Option<String>,

@@ -24,6 +24,8 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the cluster may be unavailable while the copy is awaited.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(60);
+/// A stream shows its last error until it has tried again, as with a new password.
+const STREAM_RETRY: Duration = Duration::from_secs(15);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -104,8 +106,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         && !params.contains_key("pg_publication")
     {
         eprintln!(
-            "if the user may, following creates event triggers, so that the publication fails no migration; \
-             `--param pg_event_triggers=disabled` turns that off"
+            "as a superuser, following creates event triggers; `--param pg_event_triggers=disabled` turns that off\n\
+             without them, set REPLICA IDENTITY FULL before you drop a primary key, or that table's updates and deletes can fail"
         );
     }
     if args.check || !checked.obstacles.is_empty() {
@@ -127,6 +129,10 @@ fn print_check(Checked { name, obstacles, tables }: &Checked) -> anyhow::Result<
 /// Shows the progress until each table has been tried: a bar on a terminal, else a line for each table.
 async fn first_copy(connection: &mut Connection, name: &str) -> anyhow::Result<Catalog> {
     let (progress, mut shown, mut answered) = (Progress::new(), BTreeSet::new(), Instant::now());
+    let retried = Instant::now() + STREAM_RETRY;
+    let may_recover = |table: &Table| {
+        table.status == "Error" && table.refresh_mode.as_deref() == Some("changes") && Instant::now() < retried
+    };
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let reply = match connection.act(catalogs::ACTION, Vec::new()).await {
@@ -136,7 +142,7 @@ async fn first_copy(connection: &mut Connection, name: &str) -> anyhow::Result<C
         answered = Instant::now();
         let catalog = catalogs::parse(&reply)?.into_iter().find(|it| it.name == name && it.status != "Stopped");
         let catalog = catalog.with_context(|| format!("catalog {name} was stopped meanwhile"))?;
-        if catalog.status != "Initializing" {
+        if catalog.status != "Initializing" && !catalog.tables.iter().any(may_recover) {
             return Ok(catalog);
         }
         let (total, done) =

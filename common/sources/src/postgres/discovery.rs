@@ -59,10 +59,14 @@ struct Relation {
     quoted_name: String,
     user: String,
     is_view: bool,
+    has_columns: bool,
+    has_deferrable_key: bool,
     has_usage: bool,
     has_select: bool,
     is_owned: bool,
     is_published: bool,
+    /// It is partitioned, and the publication sends changes under the names of partitions.
+    lacks_root: bool,
     row_security: bool,
     inherited: bool,
     /// These name the table itself, or partitions of it.
@@ -80,8 +84,14 @@ impl Relation {
         let unreadable = together(&[
             (!self.has_usage, "the user may not use its schema", format!("GRANT USAGE ON SCHEMA {schema} TO {user};")),
             (!self.has_select, "the user may not read it", format!("GRANT SELECT ON {table} TO {user};")),
+            (!self.has_columns, "it has no columns", String::new()),
         ]);
         let unpublished = match publication.map(escape_identifier) {
+            Some(name) if self.lacks_root => (
+                true,
+                "the publication sends partitions under their own names, which its other subscribers may need",
+                format!("ALTER PUBLICATION {name} SET (publish_via_partition_root = true);"),
+            ),
             Some(name) => {
                 (!self.is_published, "the publication lacks it", format!("ALTER PUBLICATION {name} ADD TABLE {table};"))
             }
@@ -94,6 +104,7 @@ impl Relation {
         let unstreamable = match self.is_view {
             true => Some(Obstacle::new("it is a view or a foreign table", "")),
             false if self.inherited => Some(Obstacle::new("other tables inherit from it", "")),
+            false if self.has_deferrable_key => Some(Obstacle::new("its primary key is deferrable", "")),
             false => together(&[
                 (!self.unlogged.is_empty(), "it is unlogged", alter(&self.unlogged, "SET LOGGED")),
                 (

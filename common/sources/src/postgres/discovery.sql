@@ -27,11 +27,15 @@ SELECT pg_catalog.json_build_object(
     'name', c.relname,
     'user', pg_catalog.quote_ident(current_user),
     'is_view', c.relkind NOT IN ('r', 'p'),
+    'has_columns', (SELECT true FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped LIMIT 1) IS TRUE,
+    'has_deferrable_key', c.oid IN (SELECT indrelid FROM pg_catalog.pg_index WHERE indisprimary AND NOT indimmediate),
     'has_usage', pg_catalog.has_schema_privilege(n.oid, 'USAGE') IS TRUE,
     'has_select', pg_catalog.has_table_privilege(c.oid, 'SELECT') IS TRUE,
     'is_owned', pg_catalog.pg_has_role(c.relowner, 'USAGE') IS TRUE,
     'is_published', $1::text <> '' AND (n.nspname, c.relname) IN (
         SELECT schemaname, tablename FROM pg_catalog.pg_publication_tables WHERE pubname::text = $1::text),
+    'lacks_root', c.relkind = 'p' AND EXISTS (SELECT FROM pg_catalog.pg_publication p
+        WHERE pubname::text = $1::text AND pg_catalog.to_jsonb(p) ->> 'pubviaroot' = 'false'),
     'row_security', c.relrowsecurity AND pg_catalog.row_security_active(c.oid),
     'inherited', c.relkind = 'r' AND members > 1,
     'unlogged', COALESCE(unlogged, '{}'),

@@ -34,7 +34,8 @@ fn one_entry_follows_a_database_and_touches_no_other_table() {
         let client = cluster.client()?;
         let tables = "CREATE SCHEMA sales; CREATE TABLE sales.t (id int PRIMARY KEY, words tsvector); \
                       CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF t DEFAULT; \
-                      CREATE TABLE sales.log AS SELECT 1 AS n; CREATE VIEW v AS TABLE t; \
+                      CREATE TABLE sales.log AS SELECT 1 AS n; CREATE VIEW v AS TABLE t; CREATE TABLE bare (); \
+                      CREATE TABLE late (id int PRIMARY KEY DEFERRABLE); \
                       CREATE TABLE mine (id int PRIMARY KEY); CREATE TABLE tmp_1 (id int PRIMARY KEY)";
         postgres.execute(tables).await?;
         client.update("CREATE TABLE mine AS SELECT 7 AS n").await?;
@@ -44,12 +45,13 @@ fn one_entry_follows_a_database_and_touches_no_other_table() {
         );
         for action in ["created", "unchanged"] {
             let actions = Vec::from_iter(client.apply(&spec).await?.into_iter().map(|change| change.action));
-            ensure!(actions == [action; 3], "{actions:?}");
+            ensure!(actions == [action; 4], "{actions:?}");
         }
-        expect(&client, STATUS, "mine Skipped NULL, sales.log Ready full, sales.t Ready changes, t Ready changes")
-            .await?;
+        let status = "bare Skipped NULL, late Ready full, mine Skipped NULL, sales.log Ready full, \
+                      sales.t Ready changes, t Ready changes";
+        expect(&client, STATUS, status).await?;
         let remedy = "SELECT remedy FROM system.catalogs WHERE refresh_mode = 'full'";
-        expect(&client, remedy, "ALTER TABLE sales.log REPLICA IDENTITY FULL;").await?;
+        expect(&client, remedy, "ALTER TABLE sales.log REPLICA IDENTITY FULL;, NULL").await?;
         ensure!(slots(&postgres).await? == 1);
 
         postgres

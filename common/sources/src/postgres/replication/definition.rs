@@ -67,6 +67,8 @@ pub(super) struct Attribute {
     pub stored: bool,
     /// The OID of the expression of a virtual column.
     pub expression: Option<u32>,
+    /// The fields of each composite in its type, then the versions of the enum labels in it, oldest label first.
+    pub members: Vec<String>,
     /// The transaction that last altered it.
     pub version: String,
 }

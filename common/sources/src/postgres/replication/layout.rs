@@ -62,6 +62,34 @@ pub(super) struct Layout {
     /// A hash of the expressions of virtual columns, which change without a rewrite.
     expressions: u32,
     details: Vec<u32>,
+    members: Vec<Members>,
+}
+
+/// The members of a column's type. `ALTER TYPE` changes the text of stored values, unless it only adds a label.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Members {
+    column: i16,
+    count: usize,
+    hash: u32,
+}
+
+impl Members {
+    fn of(column: &Attribute) -> Option<Self> {
+        (!column.members.is_empty()).then(|| Self::first(column.members.len(), column))
+    }
+
+    fn first(count: usize, column: &Attribute) -> Self {
+        Self { column: column.number, count, hash: hash(column.members.iter().take(count).cloned()) }
+    }
+
+    fn differ_from(&self, column: &Attribute) -> bool {
+        self.column == column.number && *self != Self::first(self.count, column)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let [column, count, hash] = <[u32; 3]>::try_from(numbers(text)?).ok()?;
+        Some(Self { column: i16::try_from(column).ok()?, count: usize::try_from(count).ok()?, hash })
+    }
 }
 
 impl Layout {
@@ -83,11 +111,17 @@ impl Layout {
             families: hash(columns().map(family)),
             expressions: hash(old().filter_map(|column| column.expression.map(|oid| oid.to_string()))),
             details: columns().filter_map(|column| extent(column).detail).collect(),
+            members: columns().filter_map(Members::of).collect(),
         }
     }
 
     /// For the same columns, of which fewer may be followed than were copied.
     pub(super) fn advance(&self, definition: &Definition, followed: &Schema) -> Result<Self, String> {
+        for column in definition.columns.iter().filter(|column| followed.index_of(&column.name).is_ok()) {
+            if self.members.iter().any(|members| members.differ_from(column)) {
+                return Err(format!("the type of column `{}` was altered", column.name));
+            }
+        }
         let now = Self { copied: self.copied, ..Self::up_to(definition, followed, self.last) };
         if now.expressions == self.expressions { Ok(now) } else { Err("a generated column was altered".to_owned()) }
     }
@@ -113,12 +147,18 @@ impl Layout {
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let number = |field: &str| if field.is_empty() { Some(UNLIMITED) } else { u32::from_str_radix(field, 16).ok() };
-        let numbers: Vec<u32> = text.split('.').map(number).collect::<Option<_>>()?;
+        let mut parts = text.split(',');
+        let numbers = numbers(parts.next()?)?;
+        let members = parts.map(Members::parse).collect::<Option<Vec<_>>>()?;
         let (&[copied, last, families, expressions], details) = numbers.split_first_chunk::<4>()?;
         let (copied, last) = (i16::try_from(copied).ok()?, i16::try_from(last).ok()?);
-        Some(Self { copied, last, families, expressions, details: details.to_vec() })
+        Some(Self { copied, last, families, expressions, details: details.to_vec(), members })
     }
+}
+
+fn numbers(text: &str) -> Option<Vec<u32>> {
+    let number = |field: &str| if field.is_empty() { Some(UNLIMITED) } else { u32::from_str_radix(field, 16).ok() };
+    text.split('.').map(number).collect()
 }
 
 impl fmt::Display for Layout {
@@ -126,6 +166,7 @@ impl fmt::Display for Layout {
         write!(f, "{:x}.{:x}.{:x}.{:x}", self.copied, self.last, self.families, self.expressions)?;
         self.details
             .iter()
-            .try_for_each(|detail| if *detail == UNLIMITED { f.write_str(".") } else { write!(f, ".{detail:x}") })
+            .try_for_each(|detail| if *detail == UNLIMITED { f.write_str(".") } else { write!(f, ".{detail:x}") })?;
+        self.members.iter().try_for_each(|Members { column, count, hash }| write!(f, ",{column:x}.{count:x}.{hash:x}"))
     }
 }

@@ -242,6 +242,7 @@ mod tests {
     use arrow::datatypes::{DataType, Field, Schema};
 
     use super::*;
+    use crate::postgres::replication::definition::Publication;
 
     fn column(name: &str, number: i16) -> Attribute {
         Attribute { name: name.into(), number, ..Attribute::default() }
@@ -267,6 +268,38 @@ mod tests {
         assert_eq!(token.check_server(&of(0xfe), token.lsn).unwrap_err().kind, ErrorKind::Corrupt);
         assert_eq!(token.check_server(&of(0xff), Lsn(9)).unwrap_err().kind, ErrorKind::Corrupt);
         assert_eq!(Token::parse("1/A0 ff 1").unwrap_err().kind, ErrorKind::Corrupt);
+    }
+
+    /// Another hash of the same table would have every stored dataset copied again.
+    #[test]
+    fn stored_positions_still_match_their_table() {
+        let typed = |name: &str, number: i16, type_oid: u32, type_modifier: i32, version: &str| Attribute {
+            type_oid,
+            type_modifier,
+            version: version.into(),
+            ..column(name, number)
+        };
+        let table = Definition {
+            last_column: 4,
+            columns: vec![
+                typed("id", 1, 23, -1, "701"),
+                typed("name", 2, 1043, 14, "701"),
+                Attribute { expression: Some(11), ..typed("note", 3, 25, -1, "702") },
+                Attribute { members: vec!["690".into(), "695".into()], ..typed("mood", 4, 16400, -1, "703") },
+            ],
+            unique_keys: serde_json::from_str(r#"[{"primary": true, "deferrable": false, "columns": ["id"]}]"#)
+                .unwrap(),
+            heaps: vec![Heap { oid: 8, file: 9, ..Heap::default() }],
+            publication: Some(Publication { version: "5 700 6".into(), ..Publication::default() }),
+            ..table()
+        };
+        let fields: Vec<Field> = table.columns.iter().map(|it| Field::new(&it.name, DataType::Utf8, true)).collect();
+        let followed = Followed { schema: Arc::new(Schema::new(fields)), ..only_id() };
+        for text in include_str!("../../../../../integration/golden/v3/positions/postgres.txt").lines() {
+            let token = Token::parse(text).unwrap();
+            assert_eq!(token.position().token, text);
+            assert_eq!(token.fingerprint.advance(&table, &followed).unwrap(), token.fingerprint);
+        }
     }
 
     #[test]

@@ -107,7 +107,12 @@ pub(super) async fn retain(server: &Server, name: &str, tables: &[String]) -> Re
 }
 
 async fn drop_table(server: &Server, name: &str, table: &str) -> Result<()> {
-    server.run(&format!("{}; ALTER PUBLICATION \"{name}\" DROP TABLE ONLY {table}", lock(table))).await
+    let sql = format!("ALTER PUBLICATION \"{name}\" DROP TABLE ONLY {table}");
+    match server.run(&format!("{}; {sql}", lock(table))).await {
+        // Only the lock needs a privilege on the table, which may have a new owner.
+        Err(error) if error.kind == ErrorKind::Invalid => server.run(&sql).await,
+        result => result,
+    }
 }
 
 /// Removes the tables whose updates and deletes fail because they are published.

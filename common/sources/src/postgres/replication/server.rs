@@ -38,6 +38,7 @@ const SESSION: &str = "SELECT current_setting('server_version_num')::int4, pg_is
     current_setting('wal_level'), current_setting('hot_standby_feedback')::bool, set_config('jit', 'off', false), \
     set_config('lock_timeout', '500ms', false), set_config('synchronous_commit', 'local', false), \
     set_config('idle_in_transaction_session_timeout', '10s', false), \
+    (SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'idle_session_timeout'), \
     set_config('default_transaction_isolation', 'read committed', false)";
 
 pub(super) struct Server {

@@ -15,8 +15,22 @@ SELECT (SELECT pg_catalog.json_build_object(
             'name', attname, 'number', attnum, 'type_oid', atttypid::int8, 'type_modifier', atttypmod,
             'generated', attgenerated <> '', 'stored', attgenerated = 's', 'version', xmin::text,
             'expression', CASE WHEN attgenerated = 'v' THEN
-                (SELECT oid::int8 FROM pg_catalog.pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) END)
-        FROM pg_catalog.pg_attribute
+                (SELECT oid::int8 FROM pg_catalog.pg_attrdef WHERE adrelid = attrelid AND adnum = attnum) END,
+            'members', CASE WHEN atttypid < 16384 THEN '{}' ELSE (
+                WITH RECURSIVE used (id) AS (
+                    SELECT a.atttypid
+                    UNION
+                    SELECT pg_catalog.unnest(ARRAY[typelem, typbasetype]
+                        || ARRAY(SELECT atttypid FROM pg_catalog.pg_attribute WHERE attrelid = typrelid AND attnum > 0)
+                        || ARRAY(SELECT rngsubtype FROM pg_catalog.pg_range WHERE id IN (rngtypid, rngmultitypid)))
+                    FROM used, LATERAL (SELECT * FROM pg_catalog.pg_type WHERE oid = id AND id >= 16384 LIMIT 1) t)
+                SELECT ARRAY(
+                    SELECT ARRAY(SELECT attnum FROM pg_catalog.pg_attribute
+                        WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text
+                    FROM pg_catalog.pg_type WHERE oid = ANY (ids) AND typtype = 'c' ORDER BY oid)
+                    || ARRAY(SELECT xmin::text FROM pg_catalog.pg_enum WHERE enumtypid = ANY (ids) ORDER BY oid)
+                FROM (SELECT pg_catalog.array_agg(id) FROM used) types (ids)) END)
+        FROM pg_catalog.pg_attribute a
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
         ORDER BY attnum),
     'unique_keys', ARRAY(

@@ -3,6 +3,7 @@
 SELECT ARRAY(
     SELECT hashtextextended(concat_ws(' ',
         (SELECT xmin FROM pg_publication WHERE pubname::text = $2),
+        (SELECT sum(xmin::text::int8) FROM pg_enum),
         ARRAY(SELECT oid FROM pg_publication_rel WHERE prrelid = id),
         (SELECT (c.xmin, (SELECT xmin FROM pg_namespace n WHERE n.oid = c.relnamespace), CASE WHEN c.relhassubclass THEN ARRAY(
             WITH RECURSIVE tree (member) AS (SELECT id UNION ALL SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = member)

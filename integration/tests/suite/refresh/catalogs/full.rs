@@ -71,6 +71,8 @@ fn one_command_checks_follows_and_stops_and_keeps_the_password_to_one_file() {
         // A new password makes no new copy, and a wrong one does not replace it.
         let rotated = follow.replace("%2F%40", "2");
         postgres.execute("ALTER USER app PASSWORD 'sesame2'").await?;
+        postgres.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'").await?;
+        expect(&client, "SELECT status FROM system.catalogs WHERE table_name = 't'", "Error").await?;
         local.run(&rotated, true, &["1 table"]).await?;
         local.run(&follow, false, &["password authentication failed"]).await?;
         local.run(&rotated.replace("127.0.0.1", "localhost"), false, &["another database"]).await?;
@@ -89,7 +91,12 @@ fn one_command_checks_follows_and_stops_and_keeps_the_password_to_one_file() {
         local.run(&rotated, true, &["3 rows"]).await?;
         local.run(&format!("{rotated} --stop --drop"), true, &["dropped 1 table"]).await?;
         ensure!(slots(&postgres).await? == 0);
-        Ok(())
+
+        let partitioned = "CREATE TABLE p (id int PRIMARY KEY) PARTITION BY LIST (id); GRANT SELECT ON p TO app; \
+            CREATE PUBLICATION whole FOR ALL TABLES";
+        postgres.execute(partitioned).await?;
+        let remedy = r#"ALTER PUBLICATION "whole" SET (publish_via_partition_root = true);"#;
+        local.run(&format!("{rotated} --check --param pg_publication=whole"), true, &[remedy]).await
     });
 }
 

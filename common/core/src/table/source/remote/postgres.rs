@@ -137,6 +137,20 @@ impl ConnectOptions {
             }
             "publication" => self.publication = Some(value.to_owned()),
             "connections" => self.max_connections = number("the number of connections", 256)?.into(),
+            // The URLs of hosted services have these. Values that demand nothing are accepted.
+            "channel_binding" | "gssencmode" if matches!(value, "disable" | "prefer") => {}
+            "target_session_attrs" if matches!(value, "any" | "prefer-standby") => {}
+            "channel_binding" | "gssencmode" => {
+                return Err(format!("requiring {setting} is not supported; replace it by sslmode=verify-full"));
+            }
+            "target_session_attrs" => {
+                return Err(
+                    "target_session_attrs is not supported; remove it, and name the server that you want".to_owned()
+                );
+            }
+            "options" => {
+                return Err("options is not supported; remove it, and use ALTER ROLE … SET for settings".to_owned());
+            }
             // Not named, since it may be part of a badly quoted password.
             _ => {
                 return Err(

@@ -1,7 +1,11 @@
 //! DDL that needs no copy, generated columns, and tables without a key, on PostgreSQL 15 and 18.
+use ancho_common::source::remote::mapping::read_unsupported_as_text;
 use ancho_sources::changes::shared_log::SharedLog;
 
-use super::{shared::join, *};
+use super::{
+    shared::{join, native},
+    *,
+};
 
 #[tokio::test]
 async fn on_postgres_15() {
@@ -24,9 +28,21 @@ async fn on_postgres_18() {
     assert!(!evolve(&mut table).await);
 }
 
+#[tokio::test]
+async fn a_stream_outlasts_the_timeout_for_idle_sessions() {
+    let (postgres, log) = (Postgres::start().await.unwrap(), SharedLog::default());
+    let create = "CREATE TABLE t (id int PRIMARY KEY); ALTER ROLE postgres SET idle_session_timeout = '1500ms'";
+    postgres.execute(create).await.unwrap();
+    let mut table = join(&postgres, "t").await;
+    let mut stream = table.share(&log).await.unwrap();
+    postgres.execute("SELECT pg_sleep(2.5); INSERT INTO t VALUES (1)").await.unwrap();
+    assert_eq!(table.read(&mut stream).await, ["Upsert 1", "Commit"]);
+}
+
 async fn all_cases(postgres: &Postgres) {
     let log = SharedLog::default();
     columns(postgres, &log).await;
+    altered_types(postgres, &log).await;
     partitions(postgres, &log).await;
     unlogged_ddl(postgres, &log).await;
     generated_columns_and_no_key(postgres, &log).await;
@@ -85,6 +101,36 @@ async fn columns(postgres: &Postgres, log: &SharedLog) {
     }
 }
 
+/// `ALTER TYPE` changes values without a trace in the log.
+async fn altered_types(postgres: &Postgres, log: &SharedLog) {
+    let rename = "ALTER TYPE @_enum RENAME VALUE 'new' TO 'z'";
+    let cases = [
+        ("@_enum", rename),
+        ("@_domain[]", rename),
+        ("@_pair", rename),
+        ("@_pair", "ALTER TYPE @_pair ADD ATTRIBUTE z int"),
+        ("@_pair[]", "ALTER TYPE @_pair DROP ATTRIBUTE n"),
+    ];
+    for (index, (column, ddl)) in cases.into_iter().enumerate() {
+        let name = format!("e{index}");
+        let create = format!(
+            "CREATE TYPE @_enum AS ENUM ('a'); CREATE DOMAIN @_domain AS @_enum; \
+             CREATE TYPE @_pair AS (e @_enum, n int); CREATE TABLE @ (id int PRIMARY KEY, v {column})"
+        );
+        postgres.execute(&create.replace('@', &name)).await.unwrap();
+        let mut source = native(postgres, &name);
+        read_unsupported_as_text(&mut source);
+        let mut table = Subscription::join(&source, &format!("c_{name}")).await.unwrap();
+        let harmless = "ALTER TYPE @_enum ADD VALUE 'new' BEFORE 'a'; INSERT INTO @ VALUES (1)";
+        postgres.execute(&harmless.replace('@', &name)).await.unwrap();
+        assert_eq!(table.catch_up(log).await, ["Upsert 1,", "Commit"], "{column}");
+        postgres.execute(&ddl.replace('@', &name)).await.unwrap();
+        let cause = schema_change(&mut table.share(log).await.unwrap()).await;
+        assert_eq!(cause, "the type of column `v` was altered", "{column}: {ddl}");
+        assert!(!evolve(&mut table).await, "{column}: {ddl}");
+    }
+}
+
 /// A table never reports progress past a transaction that follows DDL of which the log says nothing.
 async fn unlogged_ddl(postgres: &Postgres, log: &SharedLog) {
     postgres.execute("CREATE TABLE witness (id serial PRIMARY KEY)").await.unwrap();
@@ -95,10 +141,12 @@ async fn unlogged_ddl(postgres: &Postgres, log: &SharedLog) {
         "ALTER TABLE @ ALTER n TYPE int USING n + 1",
         "ALTER TABLE @ DETACH PARTITION @_1",
         "TRUNCATE @_1",
+        "ALTER TYPE @_enum RENAME VALUE 'a' TO 'b'",
     ];
     for (index, ddl) in cases.into_iter().enumerate() {
         let name = format!("u{index}");
-        let create = "CREATE TABLE @ (id int PRIMARY KEY, n int) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ DEFAULT";
+        let create = "CREATE TYPE @_enum AS ENUM ('a'); \
+            CREATE TABLE @ (id int PRIMARY KEY, n int, e @_enum) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ DEFAULT";
         postgres.execute(&create.replace('@', &name)).await.unwrap();
         let mut stream = join(postgres, &name).await.share(log).await.unwrap();
         let mut last_change = None;

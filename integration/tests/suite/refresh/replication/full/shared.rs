@@ -259,3 +259,16 @@ async fn a_partition_that_is_followed_beside_its_table_gets_its_own_slot() {
         assert_eq!(table.catch_up(&log).await, ["Upsert 1", "Commit"]);
     }
 }
+
+#[tokio::test]
+async fn a_table_with_a_new_owner_leaves_the_publication() {
+    let postgres = Postgres::start().await.unwrap();
+    let create = "CREATE USER app REPLICATION PASSWORD 'p'; GRANT CREATE ON DATABASE postgres TO app; \
+        CREATE TABLE a (id int PRIMARY KEY); ALTER TABLE a OWNER TO app";
+    postgres.execute(create).await.unwrap();
+    let of = |table: &str| remote(&postgres, table, &[("pg_user", "app"), ("pg_pass", "p")]);
+    let (table, rest) = (Subscription::join(&of("a"), "c_a").await.unwrap(), vec![of("b")]);
+    postgres.execute("ALTER TABLE a OWNER TO postgres").await.unwrap();
+    table.source.leave(&table.name, &|| rest.clone()).await.unwrap();
+    assert_eq!(value(&postgres, "SELECT count(*) FROM pg_publication_rel").await, "0");
+}

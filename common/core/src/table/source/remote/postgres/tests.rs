@@ -72,3 +72,16 @@ fn bad_parameters_are_named() {
         assert_eq!(named, [Some(key.to_owned())]);
     }
 }
+
+#[test]
+fn settings_of_hosted_services_are_accepted_or_named() {
+    let mut options = ConnectOptions::defaults();
+    for (setting, value) in [("channel_binding", "prefer"), ("gssencmode", "disable"), ("target_session_attrs", "any")]
+    {
+        assert_eq!(options.set(setting, value), Ok(()));
+    }
+    for (setting, value) in [("channel_binding", "require"), ("target_session_attrs", "primary"), ("options", "-c a=b")]
+    {
+        assert!(options.set(setting, value).unwrap_err().contains(setting));
+    }
+}
