@@ -31,13 +31,13 @@ enum Origin {
 }
 
 impl Columns {
-    pub(super) fn of(snapshot: &Snapshot) -> Self {
+    pub(super) fn of(snapshot: &Snapshot, as_text: bool) -> Self {
         let configuration = snapshot.table_configuration();
         let mode = configuration.column_mapping_mode();
         let declared = snapshot.schema();
         let (mut fields, mut origins, mut unsupported) = (Vec::new(), Vec::new(), Vec::new());
         for field in declared.fields() {
-            let Some((data_type, mapping)) = convert_field(field, mode) else {
+            let Some((data_type, mapping)) = convert_field(field, mode, as_text) else {
                 unsupported
                     .push(UnsupportedColumn { name: field.name.clone(), source_type: field.data_type.to_string() });
                 continue;
@@ -51,6 +51,13 @@ impl Columns {
             });
         }
         Self { schema: Arc::new(Schema::new(fields)), unsupported, origins }
+    }
+
+    /// The columns by which files can be skipped.
+    pub(super) fn with_statistics(&self) -> Schema {
+        let all = self.schema.fields().iter().zip(&self.origins);
+        let kept = all.filter(|(_, origin)| !matches!(origin, Origin::File(Mapping { as_text: true, .. })));
+        Schema::new(kept.map(|(field, _)| Arc::clone(field)).collect::<Vec<_>>())
     }
 
     /// The projected columns of a file with these partition values.
@@ -67,8 +74,8 @@ impl Columns {
     }
 }
 
-fn convert_field(field: &StructField, mode: ColumnMappingMode) -> Option<(DataType, Mapping)> {
-    let (data_type, mut mapping) = convert_type(&field.data_type, mode)?;
+fn convert_field(field: &StructField, mode: ColumnMappingMode, as_text: bool) -> Option<(DataType, Mapping)> {
+    let (data_type, mut mapping) = convert_type(&field.data_type, mode, as_text)?;
     match mode {
         ColumnMappingMode::None => {}
         ColumnMappingMode::Name => mapping.names = Some(vec![field.physical_name(mode).to_owned()]),
@@ -77,21 +84,25 @@ fn convert_field(field: &StructField, mode: ColumnMappingMode) -> Option<(DataTy
     Some((data_type, mapping))
 }
 
-fn convert_type(data_type: &DeltaType, mode: ColumnMappingMode) -> Option<(DataType, Mapping)> {
+fn convert_type(data_type: &DeltaType, mode: ColumnMappingMode, as_text: bool) -> Option<(DataType, Mapping)> {
     let (data_type, children) = match data_type {
+        DeltaType::Variant(_) | DeltaType::Primitive(PrimitiveType::Void) if as_text => {
+            return Some((DataType::Utf8, Mapping { as_text, ..Mapping::default() }));
+        }
         DeltaType::Primitive(primitive) => (primitive_type(primitive)?, Vec::new()),
         DeltaType::Array(array) => {
-            let (element, mapping) = convert_type(&array.element_type, mode)?;
+            let (element, mapping) = convert_type(&array.element_type, mode, as_text)?;
             (DataType::new_list(element, true), vec![mapping])
         }
         DeltaType::Map(map) => {
-            let (key, value) = (convert_type(&map.key_type, mode)?, convert_type(&map.value_type, mode)?);
+            let (key, value) =
+                (convert_type(&map.key_type, mode, as_text)?, convert_type(&map.value_type, mode, as_text)?);
             (map_type(key.0, value.0), vec![key.1, value.1])
         }
         DeltaType::Struct(members) if members.fields().next().is_some() => {
             let (mut fields, mut children) = (Vec::new(), Vec::new());
             for member in members.fields() {
-                let (data_type, mapping) = convert_field(member, mode)?;
+                let (data_type, mapping) = convert_field(member, mode, as_text)?;
                 fields.push(Field::new(member.name.clone(), data_type, true));
                 children.push(mapping);
             }

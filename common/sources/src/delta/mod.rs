@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    source::remote::Remote,
+    source::remote::{Remote, mapping::reads_unsupported_as_text},
 };
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -65,7 +65,7 @@ pub(crate) async fn open_at(remote: &Remote, storage: Storage, location: &str) -
         Ok(snapshot)
     });
     let snapshot = snapshot.await.map_err(|error| error.context(&remote.from))?;
-    let columns = Columns::of(&snapshot);
+    let columns = Columns::of(&snapshot, reads_unsupported_as_text(remote));
     Ok(Arc::new(DeltaTable { storage, snapshot, columns }))
 }
 
@@ -106,7 +106,7 @@ impl SourceTable for DeltaTable {
     }
 
     async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
-        let condition = Condition::of_all(request.filters, &self.columns.schema);
+        let condition = Condition::of_all(request.filters, &self.columns.with_statistics());
         let predicate = condition.as_ref().and_then(|condition| predicate::translate(condition, &self.columns.schema));
         let snapshot = Arc::clone(&self.snapshot);
         let files = with_engine(&self.storage, move |engine| files::list(engine, snapshot, predicate)).await?;

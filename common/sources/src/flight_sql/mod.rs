@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::Result,
-    source::remote::{Remote, flight_sql},
+    source::remote::{Remote, flight_sql, mapping::reads_unsupported_as_text},
     sql_text::quoted_identifier,
 };
 use arrow::{
     array::RecordBatch,
-    datatypes::{Schema, SchemaRef},
+    datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -45,6 +45,9 @@ pub(crate) async fn open(remote: &Remote) -> Result<SourceTableRef> {
     for field in sent.fields() {
         match columns::stored(field) {
             Some(stored) => fields.push(stored),
+            None if reads_unsupported_as_text(remote) => {
+                fields.push(Field::new(field.name(), DataType::Utf8View, true))
+            }
             None => unsupported
                 .push(UnsupportedColumn { name: field.name().clone(), source_type: field.data_type().to_string() }),
         }

@@ -22,8 +22,8 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    pub(super) fn of(metadata: &Metadata) -> Self {
-        let mut converter = Converter::default();
+    pub(super) fn of(metadata: &Metadata, as_text: bool) -> Self {
+        let mut converter = Converter { as_text, ..Converter::default() };
         let (mut fields, mut mappings, mut unsupported) = (Vec::new(), Vec::new(), Vec::new());
         for field in &metadata.fields {
             match converter.field(field, metadata.name_mapping.as_deref()) {
@@ -130,6 +130,8 @@ fn constant(value: &Value, is_uuid: bool) -> Value {
 /// Its errors name the type that is not supported.
 #[derive(Default)]
 struct Converter {
+    /// `unsupported_type_action: string`.
+    as_text: bool,
     primitives: HashMap<i64, String>,
 }
 
@@ -149,13 +151,16 @@ impl Converter {
         let names = mapped.map(|field| field.map(|field| field.names.clone()).unwrap_or_default());
         let inner = mapped.map(|field| field.and_then(|field| field.fields.as_deref()).unwrap_or_default());
         let (data_type, children) = match of {
+            Type::Primitive(name) if self.as_text && has_text(name) => {
+                return Ok((DataType::Utf8, Mapping { id: Some(id), names, as_text: true, ..Mapping::default() }));
+            }
             Type::Primitive(name) => {
                 self.primitives.insert(id, name.clone());
                 (primitive_type(name).ok_or_else(|| name.clone())?, Vec::new())
             }
             Type::Nested(nested) => self.nested(nested, inner)?,
         };
-        Ok((data_type, Mapping { id: Some(id), names, constant: None, children }))
+        Ok((data_type, Mapping { id: Some(id), names, children, ..Mapping::default() }))
     }
 
     fn nested(&mut self, nested: &Nested, names: Option<&[MappedField]>) -> Result<(DataType, Vec<Mapping>), String> {
@@ -180,6 +185,10 @@ impl Converter {
             }
         }
     }
+}
+
+fn has_text(name: &str) -> bool {
+    matches!(name.split('(').next(), Some("variant" | "unknown" | "geometry" | "geography"))
 }
 
 pub(super) fn primitive_type(name: &str) -> Option<DataType> {

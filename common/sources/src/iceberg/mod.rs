@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, lake::Catalog},
+    source::remote::{Remote, lake::Catalog, mapping::reads_unsupported_as_text},
 };
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -83,7 +83,7 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
         None => Box::pin(directory::load(remote)).await,
     };
     let (storage, metadata) = loaded.map_err(|error| error.context(&remote.from))?;
-    let columns = Arc::new(Columns::of(&metadata));
+    let columns = Arc::new(Columns::of(&metadata, reads_unsupported_as_text(remote)));
     Ok(Arc::new(IcebergTable { storage, metadata: Arc::new(metadata), columns, after: None }))
 }
 

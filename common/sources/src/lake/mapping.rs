@@ -13,7 +13,7 @@ use arrow::{
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use serde::{Deserialize, Serialize};
 
-use super::value::Value;
+use super::{text, value::Value};
 
 /// Where a file has a column or a nested field. The default finds it by its name in the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +31,9 @@ pub struct Mapping {
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub children: Vec<Mapping>,
+    /// Its type is not supported, and is read as text. Statistics say nothing about that text.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub as_text: bool,
 }
 
 impl Mapping {
@@ -56,6 +59,7 @@ impl Mapping {
             return self.constant.as_ref().map_or_else(|| Ok(new_null_array(to, rows)), |value| value.repeat(to, rows));
         };
         match (array.data_type(), to) {
+            _ if self.as_text => text::of(array, to).map_err(|error| Error::invalid(error.to_string())),
             (DataType::Struct(stored), DataType::Struct(fields)) => {
                 let array = array.as_struct();
                 let mut columns = Vec::with_capacity(fields.len());
@@ -92,7 +96,8 @@ impl Mapping {
     }
 
     fn child(&self, index: usize) -> &Self {
-        static BY_NAME: Mapping = Mapping { id: None, names: None, constant: None, children: Vec::new() };
+        static BY_NAME: Mapping =
+            Mapping { id: None, names: None, constant: None, children: Vec::new(), as_text: false };
         self.children.get(index).unwrap_or(&BY_NAME)
     }
 }

@@ -7,6 +7,7 @@ pub mod reader;
 pub mod rest;
 pub mod split;
 pub mod storage;
+mod text;
 pub mod value;
 #[cfg(any(feature = "databricks", feature = "iceberg"))]
 pub mod vending;

@@ -1,4 +1,4 @@
-//! Iceberg's row-level deletes, format version 3 and partition transforms.
+//! Iceberg's row-level deletes, format version 3 and partition transforms; types that arrive as text.
 use ancho_integration::client::{single_integer, sorted_rows};
 
 use super::*;
@@ -40,6 +40,25 @@ fn deletes_defaults_and_transforms() {
             fs::write(&puffin, damaged)?;
             refused(&client, &lake.source("vectors"), COPY, "deletes.puffin is corrupt or truncated").await?;
         }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn variants_and_geometries_arrive_as_text() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let lake = Lake::create("as_text", "iceberg").await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        for name in ["iceberg", "delta_lake"] {
+            let from = format!("{name}:{}/t", lake.dir.path().display());
+            refused(&client, &from, COPY, "unsupported_type_action: string").await?;
+            client.apply(&spec(name, &from, "unsupported_type_action: string, acceleration: {enabled: false}")).await?;
+            let sql = format!("SELECT id, v FROM {name} WHERE (v >= '5' OR v IS NULL) AND n IS NULL");
+            assert_eq!(sorted_rows(&client.query(&sql).await?)?, [["1", r#"{"a":7}"#], ["2", "5"], ["3", "NULL"]]);
+        }
+        assert_eq!(single_integer(&client.query("SELECT id FROM iceberg WHERE g = '01ff'").await?)?, 1);
         cluster.stop().await
     });
 }
