@@ -21,7 +21,15 @@ impl Origin {
         match spec.source.remote_table() {
             Some(_) if spec.is_query() => Ok(Self::Query),
             Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
-            None => engine.attempts(|_, _| async move { Ok(Self::Files(Listing::of(&spec.source).await?)) }).await,
+            None => {
+                let listing: Listing =
+                    engine.attempts(|_, _| async move { Ok(Listing::of(&spec.source).await?) }).await?;
+                if let Some(warning) = listing.warning() {
+                    tracing::warn!(dataset = spec.name, "{warning}");
+                    engine.request.notices.warn(format!("dataset {}: {warning}", spec.name));
+                }
+                Ok(Self::Files(listing))
+            }
         }
     }
 

@@ -64,7 +64,7 @@ pub(crate) fn check_takes_writes(table: &Table, kind: WriteKind<'_>) -> Result<(
         // No later change would undo the write.
         (Writes::Default, _) if table.is_streamed() || table.is_pushed() => format!(
             "dataset {name} follows the changes of {from} and is read-only; write to the source, set `access: read_write` \
-             or a `write_mode`, or copy it: CREATE TABLE … AS SELECT * FROM {name}"
+             for PostgreSQL or `write_mode: acceleration`, or copy it: CREATE TABLE … AS SELECT * FROM {name}"
         ),
         (Writes::Default, _) => return Ok(()),
         (_, WriteKind::Overwrite) => {

@@ -2,7 +2,7 @@
 use std::collections::HashMap;
 
 use ancho_common::error::{Error, Result};
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::ScalarValue;
 
 use super::{
@@ -66,6 +66,10 @@ impl Cells {
         let advice = match encoding {
             Some(Encoding::Schemaless) if to.is_numeric() && json.starts_with('"') => {
                 "; without schemas, decimals need the connector's `decimal.handling.mode=string`"
+            }
+            Some(Encoding::Schemaless) if matches!(to, DataType::Timestamp(..)) && !json.starts_with('"') => {
+                "; the number seems to have another unit: declare TIMESTAMP(3) for milliseconds and TIMESTAMP(6) for \
+                 microseconds, or send events with schemas"
             }
             Some(Encoding::Schemaless | Encoding::Extended) => "; `columns` can declare another type",
             _ => "",

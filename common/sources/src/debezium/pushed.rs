@@ -216,3 +216,15 @@ fn is_other_message(json: &[u8]) -> bool {
         || has(&["source", "tableChanges"])
         || has(&["status", "id", "event_count"])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Received;
+
+    #[test]
+    fn stored_positions_are_read() {
+        for token in include_str!("../../../../integration/golden/v3/positions/cdc.jsonl").lines() {
+            assert_eq!(serde_json::to_string(&serde_json::from_str::<Received>(token).unwrap()).unwrap(), token);
+        }
+    }
+}

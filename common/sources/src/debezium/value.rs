@@ -20,6 +20,8 @@ const PLACEHOLDERS: [&str; 3] =
 const MICROS_PER_DAY: i64 = 86_400_000_000;
 /// The end of the year 9999. A later time without a schema is more likely in another unit.
 const LAST_SECOND: u64 = 253_402_300_799;
+/// The start of 1971, and the end of 2099.
+const LIKELY_SECONDS: (u64, u64) = (31_536_000, 4_102_444_799);
 
 #[derive(Deserialize)]
 struct VariableScale {
@@ -65,6 +67,8 @@ pub(super) fn read(encoding: &Encoding, json: &str, to: &DataType) -> Option<Sca
 fn schemaless(json: &str, to: &DataType) -> Option<ScalarValue> {
     let encoding = match (to, json.parse::<i64>().ok()) {
         _ if json == "null" => return ScalarValue::try_new_null(to).ok(),
+        (DataType::Boolean, Some(0 | 1)) => Encoding::Int8,
+        (DataType::Timestamp(unit, _), Some(count)) if is_in_coarser_unit(*unit, count) => return None,
         (DataType::Float32, None) => Encoding::Float32,
         (DataType::Float64, None) => Encoding::Float64,
         (DataType::Binary | DataType::LargeBinary | DataType::BinaryView, _) => Encoding::Bytes,
@@ -94,6 +98,18 @@ fn schemaless(json: &str, to: &DataType) -> Option<ScalarValue> {
         _ => return documents::convert(&extended_json::parse(json, false)?, to),
     };
     convert(decode(&encoding, json)?, to)
+}
+
+/// Whether a count is an odd time within 48 days of 1970-01-01, and a likely one in a coarser unit. Real times of those
+/// days, such as birthdays, are whole minutes.
+fn is_in_coarser_unit(unit: TimeUnit, count: i64) -> bool {
+    let per_second: u64 = match unit {
+        TimeUnit::Microsecond => 1_000_000,
+        TimeUnit::Nanosecond => 1_000_000_000,
+        TimeUnit::Second | TimeUnit::Millisecond => return false,
+    };
+    let (count, (first, last)) = (count.unsigned_abs(), LIKELY_SECONDS);
+    (first * 1000..=last * (per_second / 1000)).contains(&count) && !count.is_multiple_of(60 * per_second)
 }
 
 /// A value of the encoding's own type; `None` if it is malformed or does not fit.

@@ -43,12 +43,21 @@ pub struct Part {
 /// # Errors
 /// `Unavailable` if trying again may help; `NotFound`; `Invalid` if the server refuses the request.
 pub async fn open(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta)> {
+    open_with_warning(remote).await.map(|(store, meta, _)| (store, meta))
+}
+
+/// [`open`], with a warning if the file is only a part of the answer.
+#[doc(hidden)]
+pub async fn open_with_warning(remote: &Remote) -> Result<(Arc<dyn ObjectStore>, ObjectMeta, Option<&'static str>)> {
     let options = Options::of(remote)?;
-    let store = Box::pin(FileStore::open(&options, max_pages(remote).is_some()))
-        .await
-        .map_err(|error| source_error(error.context(&remote.from)))?;
+    let (store, has_next_page) =
+        Box::pin(FileStore::open(&options)).await.map_err(|error| source_error(error.context(&remote.from)))?;
     let meta = store.meta.clone();
-    Ok((Arc::new(store) as Arc<dyn ObjectStore>, meta))
+    let warning = (has_next_page && max_pages(remote).is_some()).then_some(
+        "the response links to a next page, and only the first is read; read it as an API with \
+         `request_query_filters: enabled`, or accept that with `pagination: disabled`",
+    );
+    Ok((Arc::new(store) as Arc<dyn ObjectStore>, meta, warning))
 }
 
 /// The splits of a scan, at most `parallelism`. `store` is from [`open`].

@@ -56,26 +56,23 @@ fn max_bytes(options: &Options) -> u64 {
 
 impl FileStore {
     /// The current version. It is downloaded, unless it is large and can be read in ranges.
-    pub(super) async fn open(options: &Options, refuses_pages: bool) -> Result<Self> {
+    /// Also returns whether the response links to a next page.
+    pub(super) async fn open(options: &Options) -> Result<(Self, bool)> {
         let client = Client::new(options)?;
         let first = get(&client, options, Some(0..SMALL_BYTES)).await?;
-        if refuses_pages && links::next(&first.headers).is_some() {
-            return Err(Error::invalid(
-                "the response links to a next page, and a file has only one; read it as an API with \
-                 `request_query_filters: enabled`, or load just this page with `pagination: disabled`",
-            ));
-        }
+        let has_next_page = links::next(&first.headers).is_some();
         let size = content_range(&first.headers).map(|(_, size)| size);
         let tag = text(&first.headers, &ETAG).map(str::to_owned);
-        match (first.status, size) {
-            (StatusCode::OK, _) => Ok(Self::downloaded(first)),
-            (StatusCode::PARTIAL_CONTENT, Some(size)) if size == first.body.size() => Ok(Self::downloaded(first)),
+        let store = match (first.status, size) {
+            (StatusCode::OK, _) => Self::downloaded(first),
+            (StatusCode::PARTIAL_CONTENT, Some(size)) if size == first.body.size() => Self::downloaded(first),
             (StatusCode::PARTIAL_CONTENT, Some(size)) if size > SMALL_BYTES && has_ranges(tag.as_deref()) => {
                 let content = Content::Ranges(Box::new(client), max_bytes(options));
-                Ok(Self { meta: describe(&first.headers, size, tag), content })
+                Self { meta: describe(&first.headers, size, tag), content }
             }
-            _ => Self::download(options).await,
-        }
+            _ => Self::download(options).await?,
+        };
+        Ok((store, has_next_page))
     }
 
     /// The current version, by one request.

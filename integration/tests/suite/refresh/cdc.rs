@@ -102,6 +102,11 @@ async fn bad_events_apply_nothing(client: &Client, sender: &Sender) -> Result<()
         sender.expect(&[], json!([event(7, "c", 7, "x"), bad]).to_string(), &["400 ", "event 2", cause]).await?;
     }
     sender.expect(&[], "{", &["400 ", "not JSON"]).await?;
+    let status = "SELECT table_name, lag_ms, error_message LIKE '%not JSON%' FROM system.change_streams";
+    sender.send(&json!({"ts_ms": 1})).await?;
+    assert_eq!(rows(client, status).await?, ["t|NULL|true"]);
+    sender.send(&event(6, "u", 4, "a")).await?;
+    assert_eq!(rows(client, status).await?, ["t|NULL|NULL"]);
     assert_eq!(rows(client, "SELECT * FROM t").await?, ["4|a"]);
     Ok(())
 }
@@ -125,7 +130,8 @@ async fn no_apply_discards_rows(client: &Client) -> Result<()> {
 async fn types_and_avro(client: &Client, sender: &Sender) -> Result<()> {
     let registry = Server::start().await?;
     avro::register(&registry);
-    let more = "{name: amount, type: 'DECIMAL(20, 2)'}, {name: day, type: DATE}, {name: seen, type: 'TIMESTAMP(3)'}";
+    let more = "{name: amount, type: 'DECIMAL(20, 2)'}, {name: day, type: DATE}, {name: seen, type: 'TIMESTAMP(3)'}, \
+                {name: micros, type: 'TIMESTAMP(6)'}, {name: nanos, type: TIMESTAMP}, {name: ok, type: BOOLEAN}";
     let params = format!("cdc_schema_registry_url: '{}', cdc_tables: public.t", registry.url);
     client.apply(&spec(&format!("{COLUMNS}, {more}"), "", &params)).await?;
     sender.send(&json!({"op": "t", "source": {"schema": "public", "table": "other"}})).await?;
@@ -137,6 +143,7 @@ async fn types_and_avro(client: &Client, sender: &Sender) -> Result<()> {
     sender
         .expect(&[], r#"{"op": "c", "after": {"id": 1, "amount": "MDk="}}"#, &["400 ", "decimal.handling.mode"])
         .await?;
+    numbers_have_the_unit_of_their_column(client, sender).await?;
 
     let (media_type, schema) = (("content-type", "application/avro"), avro::schema().to_string());
     for id in [1, 2] {
@@ -149,4 +156,28 @@ async fn types_and_avro(client: &Client, sender: &Sender) -> Result<()> {
     sender.expect(&[media_type, ("x-avro-schema", endless)], "x", &["400 ", "contains itself"]).await?;
     sender.expect(&[media_type], &avro::event(3)[..9], &["400 ", "does not match"]).await?;
     sender.expect(&[media_type], [0_u8, 0, 0, 0, 9], &["400 ", "schema 9"]).await
+}
+
+async fn numbers_have_the_unit_of_their_column(client: &Client, sender: &Sender) -> Result<()> {
+    const MILLIS: i64 = 1_700_000_000_000;
+    for (column, number, expected) in [
+        ("seen", MILLIS * 1000, None),
+        ("micros", MILLIS, None),
+        ("nanos", -MILLIS, None),
+        ("nanos", MILLIS * 1000, None),
+        ("nanos", MILLIS * 1_000_000, Some("2023-11-14T22:13:20")),
+        ("micros", 1_000_000, Some("1970-01-01T00:00:01")),
+        ("micros", 20 * 86_400_000_000, Some("1970-01-21T00:00:00")),
+        ("ok", 1, Some("true")),
+    ] {
+        let mut event = json!({"op": "c", "after": {"id": 1}});
+        event["after"][column] = number.into();
+        if let Some(expected) = expected {
+            sender.send(&event).await?;
+            assert_eq!(rows(client, &format!("SELECT {column} FROM t")).await?, [expected]);
+        } else {
+            sender.expect(&[], event.to_string(), &["400 ", "another unit"]).await?;
+        }
+    }
+    Ok(())
 }

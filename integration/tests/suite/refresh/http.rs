@@ -99,8 +99,13 @@ async fn only_whole_answers_are_loaded(client: &Client, server: &Server) -> anyh
 
     client.apply(&dataset("chosen", &url, "params: {request_query_filters: enabled}")).await?;
     check(client, "SELECT content FROM chosen WHERE request_query = 'page=1'", &["1"]).await?;
-    let refused = client.apply(&dataset("one", &url, "params: {file_format: csv}")).await.err();
-    ensure!(refused.as_ref().is_some_and(|failure| failure.error.message.contains("next page")), "{refused:?}");
+    server.set("/p.csv", &[page("n\n1\n", "2")]);
+    for (params, warns) in [("", true), ("pagination: disabled", false)] {
+        let options = format!("params: {{{params}}}, acceleration: {{enabled: true}}");
+        let reply = client.action("ancho.apply", dataset("part", &format!("{}/p.csv", server.url), &options)).await?;
+        ensure!(String::from_utf8_lossy(&reply).contains("next page") == warns, "{reply:?}");
+        check(client, "SELECT n FROM part", &["1"]).await?;
+    }
     client.apply(&dataset("one", &url, "params: {pagination: disabled}")).await?;
     check(client, "SELECT content FROM one", &["1"]).await
 }

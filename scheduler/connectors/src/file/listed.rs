@@ -18,6 +18,7 @@ pub struct Listing {
     source: Arc<SourceSpec>,
     store: Arc<dyn ObjectStore>,
     files: Vec<ObjectMeta>,
+    warning: Option<&'static str>,
 }
 
 impl Listing {
@@ -27,12 +28,19 @@ impl Listing {
     /// As [`list`].
     pub async fn of(source: &SourceSpec) -> Result<Self> {
         if let Some(remote) = source.remote() {
-            let (store, file) = ancho_sources::http::file::open(remote).await?;
-            return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file] });
+            let (store, file, warning) = ancho_sources::http::file::open_with_warning(remote).await?;
+            return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file], warning });
         }
         let store = open_store(source)?;
         let files = list(store.as_ref(), source).await?;
-        Ok(Self { source: Arc::new(source.clone()), store, files })
+        Ok(Self { source: Arc::new(source.clone()), store, files, warning: None })
+    }
+
+    /// Why the files may lack rows of the source.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warning(&self) -> Option<&'static str> {
+        self.warning
     }
 
     /// Sorted by path.
@@ -45,7 +53,7 @@ impl Listing {
     #[must_use]
     pub fn modified_since(&self, time: DateTime<Utc>) -> Self {
         let files = self.files.iter().filter(|file| file.last_modified >= time).cloned().collect();
-        Self { source: Arc::clone(&self.source), store: Arc::clone(&self.store), files }
+        Self { source: Arc::clone(&self.source), store: Arc::clone(&self.store), files, warning: self.warning }
     }
 
     /// Inspects the files.

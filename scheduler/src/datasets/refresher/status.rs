@@ -40,7 +40,8 @@ impl Freshness {
         let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
         let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
         let next = dataset.next(policy, now).filter(|_| policy.is_scheduled());
-        Self { last_refresh_ms, next_refresh_ms: next.map(|next| next.due_ms), lag_ms: measured.or(age) }
+        let lag_ms = measured.or(age).filter(|_| !spec.is_pushed());
+        Self { last_refresh_ms, next_refresh_ms: next.map(|next| next.due_ms), lag_ms }
     }
 }
 
@@ -48,14 +49,16 @@ impl Freshness {
 pub(crate) fn fields(engine: &StatementContext, state: &ClusterState) -> BTreeMap<String, Value> {
     let (mut specs, all) = (Specs::default(), refresh::datasets(state));
     let (all, graph) = (specs.of(&all), Graph::of(state, &[]));
-    let described = all.iter().copied().map(|(dataset, spec, policy)| { let mut freshness = Freshness::of(engine, &dataset, spec, policy);
-if spec.follows_inputs() {
-let ancestors = graph.ancestors(&TableName::of_dataset(dataset.name)).unwrap_or_default();
-let above = all.iter().filter(|(other, ..)| ancestors.contains(&TableName::of_dataset(other.name)));
-let times = above.filter_map(|(other, spec, policy)| Freshness::of(engine, other, spec, policy).next_refresh_ms);
-freshness.next_refresh_ms = times.chain(freshness.next_refresh_ms).min();
-}
-        let options = spec.refresh();
+    let described = all.iter().copied().map(|(dataset, spec, policy)| {
+        let mut freshness = Freshness::of(engine, &dataset, spec, policy);
+        if spec.follows_inputs() {
+            let ancestors = graph.ancestors(&TableName::of_dataset(dataset.name)).unwrap_or_default();
+            let above = all.iter().filter(|(other, ..)| ancestors.contains(&TableName::of_dataset(other.name)));
+            let times =
+                above.filter_map(|(other, spec, policy)| Freshness::of(engine, other, spec, policy).next_refresh_ms);
+            freshness.next_refresh_ms = times.chain(freshness.next_refresh_ms).min();
+        }
+        let (options, stream) = (spec.refresh(), dataset.table.and_then(|table| state.stream_status(table.id)));
         let fields = json!({
             "acceleration_enabled": options.accelerated,
             "refresh_mode": options.accelerated.then_some(&spec.acceleration.refresh_mode),
@@ -64,7 +67,7 @@ freshness.next_refresh_ms = times.chain(freshness.next_refresh_ms).min();
             "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
             "warning": dataset.table.and_then(|table| crate::datasets::streams::warning(state, spec, table.id)),
             "lag_ms": freshness.lag_ms,
-            "commits_apart": dataset.table.and_then(|table| state.stream_status(table.id)).is_some_and(|s| s.commits_apart),
+            "commits_apart": stream.is_some_and(|stream| stream.commits_apart),
             "source_log_bytes": dataset.table.and_then(|table| state.source_log_bytes(table.id)),
             "refresh_sql_override": state.refresh_sql_override(dataset.name),
         });

@@ -50,16 +50,19 @@ pub(crate) async fn apply(engine: &StatementContext, spec: &DatasetSpec, refresh
     decoder(spec, &schema)?;
     aggregates::check(engine, spec, &schema)?;
     retention::check(engine, spec, &schema)?;
+    let restored = Box::pin(Applier::new(engine).bootstrap(spec)).await?;
+    let state = if restored.is_some() { engine.node().linearizable().await? } else { state };
     let Some(table) = state.table(&name) else {
         let table = table_of(spec, name, schema, Dataset { refreshed_at_ms: Some(now_ms()), ..dataset_of(spec) })?;
         engine.define(Command::CreateTable(Box::new(table)), &Caller::default()).await?;
         return Ok(done(spec, "created", 0));
     };
-    if declared(table)?.definition == spec.definition() {
-        return Ok(done(spec, "unchanged", table.rows()));
+    // A snapshot may have other columns than the definition that it was restored with.
+    if declared(table)?.definition == spec.definition() && column_changes(table, &schema)?.is_empty() {
+        return Ok(restored.unwrap_or_else(|| done(spec, "unchanged", table.rows())));
     }
     Box::pin(adjust(engine, (&state, table), spec, &schema)).await?;
-    Ok(done(spec, "adjusted", table.rows()))
+    Ok(restored.unwrap_or_else(|| done(spec, "adjusted", table.rows())))
 }
 
 async fn adjust(

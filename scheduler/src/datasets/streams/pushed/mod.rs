@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     context::StatementContext,
-    datasets::apply::declared,
+    datasets::{apply::declared, note},
     retry::{passes, surface},
     write::{pushes::Turn, transaction::StreamTransaction},
 };
@@ -61,6 +61,11 @@ pub(crate) fn receive(engine: StatementContext, name: String, push: Push) -> Box
             let table = table_of(&state, &name)?;
             let error = match commit(&engine, &mut turn, (&state, &table), &push).boxed().await {
                 Err(error) if error.kind != ErrorKind::Unknown => error,
+                // A heartbeat does not show that refused events now pass.
+                Ok(events @ 1..) => {
+                    note(engine.node(), &name.to_string(), None).boxed().await;
+                    return Ok(events);
+                }
                 ended => return ended,
             };
             sleep(CONFLICT_PAUSE).await;
@@ -72,7 +77,9 @@ pub(crate) fn receive(engine: StatementContext, name: String, push: Push) -> Box
                 sleep(OWNER_PAUSE).await;
             } else if !is_overtaken && error.kind != ErrorKind::Conflict {
                 metrics::failed(&name.to_string());
-                return Err(surface(error));
+                let error = surface(error);
+                note(engine.node(), &name.to_string(), Some(&error)).boxed().await;
+                return Err(error);
             }
             state = newest;
         }
