@@ -227,6 +227,8 @@ fn the_shell_explains_and_helps() {
         ("select * from generate_series(1, 500);", "500 rows, 100 shown"),
         ("\\e\r", "7 rows"),
         ("\\dn", "public"),
+        ("\\copy t from a.csv", "ancho import"),
+        ("select 'gold' as plan_type, 'x' as plan;", "│ gold"),
         ("begin; select 1 / (customer_id - 1) from customers;", "ancho!> "),
     ] {
         shell.send(&format!("{keys}\r"));
@@ -238,6 +240,13 @@ fn the_shell_explains_and_helps() {
     );
     let summary = cluster.sql("csv", "summarize customers");
     assert!(summary.ends_with(",1,5,3,3.0,2.0,3,0.0\ns,VARCHAR,a,a,1,,,3,33.33\n"), "{summary}");
+    let summary = cluster.sql("csv", "summarize select * from (select 1 as a) x, (select 2 as a) y");
+    assert!(summary.contains("\na,BIGINT,1,1,") && summary.contains("\na,BIGINT,2,2,"), "{summary}");
+    // A pipe gets tables, and whole lines.
+    let wide = "x".repeat(200);
+    let script = write(cluster.dir.path(), "wide.sql", &format!("explain select '{wide}'"));
+    let plan = cluster.sql("table", &format!("\\i {}", script.display()));
+    assert!(plan.contains("│ logical_plan ") && plan.contains(&wide), "{plan}");
 }
 
 #[test]

@@ -74,6 +74,10 @@ pub async fn primary_key(connection: &mut Connection, table: &TableEntry) -> Res
         db_schema: Some(table.schema.clone()),
         table: table.name.clone(),
     };
+    key_columns(connection, request).await
+}
+
+pub(crate) async fn key_columns(connection: &mut Connection, request: CommandGetPrimaryKeys) -> Result<Vec<String>> {
     let asked = connection.read(|mut client| {
         let request = request.clone();
         async move { client.get_primary_keys(request).await }

@@ -1,18 +1,15 @@
 //! The interactive loop: reads statements over several lines, runs them, and keeps going after errors.
+mod tables;
+
 use std::{
     fs,
-    io::{self, IsTerminal, Write},
+    io::{self, IsTerminal},
     path::PathBuf,
     process::Command,
 };
 
 use ancho_sql::redact::redacted;
 use anyhow::Context;
-use arrow::{
-    array::{ArrayRef, BooleanArray, RecordBatch, StringArray},
-    datatypes::Schema,
-};
-use datafusion::common::TableReference;
 use rustyline::{CompletionType, Config, Editor, error::ReadlineError, history::FileHistory};
 use tokio::runtime::Handle;
 
@@ -20,13 +17,13 @@ use super::{
     catalog,
     complete::{Names, PromptHelper},
     hints::caret,
-    render::{Expanded, Format, Renderer},
+    render::{Expanded, Format},
     runner::{self, Extras, Settings},
     split::split,
 };
 use crate::{
     connection::{Connection, Outcome},
-    output::{escaped, one_line},
+    output::one_line,
 };
 
 /// The shell's own commands: name, arguments, what it does.
@@ -116,6 +113,7 @@ impl Repl {
         println!("ancho {}, connected to {}", env!("CARGO_PKG_VERSION"), self.connection.url());
         println!("End statements with `;`. \\? lists commands, \\q leaves.");
         self.refresh_names();
+        self.settings.width = Some(terminal_width());
         self.extras.max_rows = io::stdout().is_terminal().then_some(MAX_ROWS);
         let mut pending = String::new();
         loop {
@@ -186,7 +184,7 @@ impl Repl {
 
     /// Runs one statement; Ctrl-C ends it. Tells errors itself; `false` means that those behind it are left out.
     fn statement(&mut self, sql: &str) -> bool {
-        self.settings.width = Some(terminal_width());
+        self.settings.width = self.settings.width.map(|_| terminal_width());
         let handle = self.handle.clone();
         let ran = handle.block_on(async {
             let mut out = io::stdout();
@@ -277,13 +275,14 @@ impl Repl {
             }
             "\\d" | "\\dt" if argument.is_empty() => self.list_tables()?,
             "\\d" => self.describe(argument)?,
+            "\\dt" | "\\dn" | "\\e" if !argument.is_empty() => anyhow::bail!("{name} takes no argument"),
+            "\\copy" => anyhow::bail!("`\\copy` is no command; use `ancho import`, or `ancho sql --format csv`"),
             "\\dn" => {
                 let sql = "SELECT schema_name FROM information_schema.schemata ORDER BY 1";
                 self.handle.block_on(runner::run(&mut self.connection, sql, &self.settings, &mut io::stdout()))?;
             }
             "\\i" => self.include(argument.trim_matches('\''))?,
-            "\\e" if argument.is_empty() => self.edit()?,
-            "\\e" => anyhow::bail!("\\e takes no argument"),
+            "\\e" => self.edit()?,
             "\\maxrows" if argument == "all" => self.extras.max_rows = None,
             "\\maxrows" => {
                 self.extras.max_rows = Some(argument.parse::<u64>().ok().context("\\maxrows takes a number, or all")?)
@@ -317,51 +316,6 @@ impl Repl {
         Ok(Next::Prompt)
     }
 
-    fn list_tables(&mut self) -> anyhow::Result<()> {
-        let handle = self.handle.clone();
-        let tables = handle.block_on(catalog::tables(&mut self.connection, None))?;
-        let tables: Vec<_> = tables.iter().filter(|t| !t.is_system()).collect();
-        if tables.is_empty() {
-            println!("there are no tables yet");
-            return Ok(());
-        }
-        let column = |text: fn(&catalog::TableEntry) -> String| -> ArrayRef {
-            std::sync::Arc::new(StringArray::from_iter_values(tables.iter().map(|t| text(t))))
-        };
-        show(RecordBatch::try_from_iter([
-            ("schema", column(|t| t.schema.clone())),
-            ("name", column(|t| t.name.clone())),
-            ("type", column(|t| t.kind.to_lowercase())),
-            ("columns", column(|t| t.columns.fields().len().to_string())),
-        ])?)
-    }
-
-    fn describe(&mut self, name: &str) -> anyhow::Result<()> {
-        let handle = self.handle.clone();
-        let tables = handle.block_on(catalog::tables(&mut self.connection, None))?;
-        let Some(table) = find(&tables, name) else {
-            anyhow::bail!("there is no table {}; \\d lists those there are", TableReference::parse_str(name).table());
-        };
-        let key = handle.block_on(catalog::primary_key(&mut self.connection, table)).unwrap_or_default();
-        println!("{} {}.{}", table.kind.to_lowercase(), table.schema, escaped(&table.name));
-        show(columns_of(&table.columns)?)?;
-        if !key.is_empty() {
-            println!("primary key: {}", escaped(&key.join(", ")));
-        }
-        let status = handle.block_on(self.connection.cluster_status());
-        let name =
-            if table.schema == "public" { table.name.clone() } else { format!("{}.{}", table.schema, table.name) };
-        if let Some(found) = status.ok().and_then(|s| s.tables.into_iter().find(|t| t.name == name)) {
-            println!(
-                "{} in {}, {}",
-                crate::output::counted(found.rows, "row"),
-                crate::output::counted(found.partitions, "partition"),
-                crate::output::size(found.bytes)
-            );
-        }
-        Ok(())
-    }
-
     /// Completion without names is no failure, so errors are kept silent. On a clone, so that a lost session is
     /// left for the next statement to report.
     fn refresh_names(&mut self) {
@@ -370,36 +324,6 @@ impl Repl {
             self.names.set(&tables);
         }
     }
-}
-
-fn columns_of(schema: &Schema) -> anyhow::Result<RecordBatch> {
-    let fields = schema.fields();
-    let names: ArrayRef = std::sync::Arc::new(StringArray::from_iter_values(fields.iter().map(|f| f.name().as_str())));
-    let types: ArrayRef =
-        std::sync::Arc::new(StringArray::from_iter_values(fields.iter().map(|f| catalog::sql_type(f.data_type()))));
-    let nullable: ArrayRef =
-        std::sync::Arc::new(fields.iter().map(|f| Some(f.is_nullable())).collect::<BooleanArray>());
-    Ok(RecordBatch::try_from_iter([("column", names), ("type", types), ("nullable", nullable)])?)
-}
-
-fn show(batch: RecordBatch) -> anyhow::Result<()> {
-    let mut out = io::stdout();
-    let mut renderer = Renderer::new(&mut out, Format::Table, Expanded::Off, Some(terminal_width()), batch.schema())?;
-    renderer.add(&batch)?;
-    renderer.finish()?;
-    Ok(out.flush()?)
-}
-
-/// The table with exactly this name, else the one that SQL would read, else the name in lower case; `public` first.
-fn find<'t>(tables: &'t [catalog::TableEntry], name: &str) -> Option<&'t catalog::TableEntry> {
-    let readings =
-        [TableReference::bare(name), TableReference::parse_str(name), TableReference::parse_str(&name.to_lowercase())];
-    // Quotes keep the case.
-    let readings = &readings[..if name.contains('"') { 2 } else { 3 }];
-    readings.iter().find_map(|wanted| {
-        let named = tables.iter().filter(|t| t.name == wanted.table() && wanted.schema().is_none_or(|s| s == t.schema));
-        named.min_by_key(|t| (t.schema != "public", t.schema.clone()))
-    })
 }
 
 fn on_or_off(argument: &str, otherwise: bool) -> anyhow::Result<bool> {
@@ -431,28 +355,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exact_name_comes_before_the_folded_one() {
-        let tables = ["orders", "Mixed", "mixed", "a.b", "Odd\"Name"].map(|name| catalog::TableEntry {
-            catalog: None,
-            schema: "public".into(),
-            name: name.into(),
-            kind: "TABLE".into(),
-            columns: Schema::empty(),
-        });
-        for (written, found) in [
-            ("Orders", Some("orders")),
-            ("PUBLIC.orders", Some("orders")),
-            ("\"Orders\"", None),
-            ("Mixed", Some("Mixed")),
-            ("MIXED", Some("mixed")),
-            ("a.b", Some("a.b")),
-            ("\"a.b\"", Some("a.b")),
-            ("public.\"a.b\"", Some("a.b")),
-            ("\"Odd\"\"Name\"", Some("Odd\"Name")),
-            ("system.orders", None),
-        ] {
-            assert_eq!(find(&tables, written).map(|table| table.name.as_str()), found, "{written}");
-        }
+    fn a_switch_is_on_or_off() {
         assert!(on_or_off("maybe", true).is_err());
     }
 }

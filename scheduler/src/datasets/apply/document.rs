@@ -1,0 +1,105 @@
+//! Applies a whole spec: its settings, its catalogs and then each dataset.
+use ancho_common::{
+    error::{Error, Result},
+    release::ClusterVersion,
+    spec::{DatasetSpec, Document, environment_notices, results_cache::ResultsCacheOptions},
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, TableName},
+};
+use serde_json::{Value, json};
+
+use super::Applier;
+use crate::{
+    datasets::{self, column_types, comparisons, local_writes, queries},
+    snapshot,
+};
+
+impl Applier<'_> {
+    /// Applies a YAML spec; the answer lists each dataset with what happened to it. One that cannot be loaded is listed
+    /// as `failed`, with the error, and keeps no other from being applied.
+    ///
+    /// # Errors
+    /// `Invalid` with every problem of the spec.
+    pub async fn apply(&self, yaml: &str) -> Result<Value> {
+        let Document { cluster: mut spec, catalogs, mut warnings, results_cache } =
+            Document::parse(yaml).map_err(|problems| {
+                let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
+                Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
+            })?;
+        Box::pin(self.engine.check_spec(&spec)).await?;
+        Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
+        if let Some(options) = results_cache {
+            warnings.extend(Box::pin(self.set_results_cache(options)).await?);
+        }
+        Box::pin(datasets::catalogs::admit(self.engine, &catalogs)).await?;
+        for dataset in &mut spec.datasets {
+            Box::pin(column_types::settle(self.engine, dataset)).await?;
+        }
+        let mut new_location = None;
+        if let Some(location) = &spec.snapshots {
+            let state = self.engine.node().linearizable().await?;
+            if state.snapshots.location.as_ref() != Some(location) {
+                propose(self.engine.node(), Command::SetSnapshotLocation { location: location.clone() }).await?;
+                new_location = Some(location.to_string());
+            }
+        }
+        let state = self.engine.node().linearizable().await?;
+        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
+        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_padding(&state, dataset)));
+        warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
+        warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &catalogs));
+        drop(state);
+        warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
+        for warning in &warnings {
+            tracing::warn!("{warning}");
+        }
+        let mut changes = Vec::new();
+        for catalog in &catalogs {
+            changes.extend(Box::pin(datasets::catalogs::apply(self.engine.node(), catalog, &mut warnings)).await?);
+        }
+        if !catalogs.is_empty() {
+            // Views can name the tables of a catalog by now.
+            Box::pin(queries::applying::resolve(&self.engine.node().state(), &mut spec.datasets)).await?;
+        }
+        for dataset in &spec.datasets {
+            let former = self.engine.node().state().table(&TableName::of_dataset(&dataset.name)).cloned();
+            let swaps = former.as_ref().map_or(0, |table| self.engine.node().state().swap_count(table.id));
+            let work = Box::pin(self.dataset(dataset, false));
+            let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
+            datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
+            warnings.extend(self.engine.request.notices.take());
+            if applied.is_ok() {
+                warnings.extend(Box::pin(comparisons::warnings(self.engine, dataset)).await);
+            }
+            let change = applied.unwrap_or_else(|error| failed(dataset, &error));
+            let action = change["action"].as_str().unwrap_or_default();
+            if let Some(warning) = former.and_then(|table| local_writes::warning(&table, swaps, dataset, action)) {
+                tracing::warn!("{warning}");
+                warnings.push(warning);
+            }
+            changes.push(change);
+        }
+        Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location }))
+    }
+
+    /// Returns a warning if the cluster is too old for it: earlier releases accepted the keys with one.
+    async fn set_results_cache(&self, options: Option<ResultsCacheOptions>) -> Result<Option<String>> {
+        let state = self.engine.node().state();
+        if state.cluster_version() < ClusterVersion::V3 {
+            return Ok(Some("runtime.caching: it has no effect before cluster version 3".to_owned()));
+        }
+        if state.results_cache() != options {
+            propose(self.engine.node(), Command::SetResultsCache { options }).await?;
+        }
+        Ok(None)
+    }
+}
+
+fn failed(spec: &DatasetSpec, error: &Error) -> Value {
+    json!({
+        "table": TableName::of_dataset(&spec.name).to_string(), "action": "failed", "detail": error.message,
+        "error": error.kind,
+    })
+}
