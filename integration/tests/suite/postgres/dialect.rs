@@ -62,6 +62,7 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             "SELECT json_each('{}')",
             "SELECT INTERVAL(0) '1.5 s'",
             "CREATE TABLE spans (i INTERVAL[])",
+            "CREATE TABLE spans (i INTERVAL(3))",
             "SELECT k AS a, k AS b FROM docs GROUP BY a, ROLLUP (b)",
         ] {
             assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");

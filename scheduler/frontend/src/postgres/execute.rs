@@ -105,7 +105,7 @@ impl Connection {
             (Statement::Copy(copy), _) => {
                 let mut meter = StatementMeter::start(FRONTEND, Measured::Update);
                 let copied = Box::pin(self.copy(copy, &mut meter)).await;
-                let rows = copied.inspect_err(|failure| meter.fail(failure.kind))?;
+                let rows = copied.inspect_err(|failure| meter.fail(failure.cause.kind))?;
                 Ok(meter.finish_counted(Ok((complete(format!("COPY {rows}")), rows)))?)
             }
         }
@@ -115,7 +115,7 @@ impl Connection {
         let (statements, mut meter) = (self.statements(), StatementMeter::start(FRONTEND, Measured::Query));
         let query = Box::pin(statements.run_query(planned.text.clone(), handle));
         let started = self.wire.unless_cancelled(&self.cancel.token, query).await;
-        let result = started.inspect_err(|failure| meter.fail(failure.kind))?;
+        let result = started.inspect_err(|failure| meter.fail(failure.cause.kind))?;
         if planned.columns.as_ref().is_some_and(|columns| columns.fields().len() != result.schema.fields().len()) {
             return Err(Failure::changed_result());
         }
@@ -127,7 +127,7 @@ impl Connection {
         // A cancel request reaches the write itself, which alone knows whether it has committed.
         let update = Box::pin(statements.apply_one(planned.text.clone(), handle, RequestId::default(), usize::MAX));
         let applied = self.wire.while_open(update).await;
-        let done = applied.inspect_err(|failure| meter.fail(failure.kind))?;
+        let done = applied.inspect_err(|failure| meter.fail(failure.cause.kind))?;
         self.cancel.reset();
         if let Some(returned) = done.parameters {
             let batches = stream::iter(split_batch(returned, SLICE_BYTES)).map(Ok).boxed();

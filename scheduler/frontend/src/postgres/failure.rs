@@ -31,23 +31,16 @@ pub(super) type Result<T> = std::result::Result<T, Failure>;
 #[derive(Debug)]
 pub(super) struct Failure {
     pub sqlstate: &'static str,
-    pub kind: ErrorKind,
     /// It ends the connection.
     pub is_fatal: bool,
-    cause: Error,
+    pub cause: Error,
     /// The optional fields, each with its type.
     details: Vec<(u8, String)>,
 }
 
 impl Failure {
     pub fn new(sqlstate: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            sqlstate,
-            kind: ErrorKind::Invalid,
-            is_fatal: false,
-            cause: Error::invalid(message),
-            details: Vec::new(),
-        }
+        Self { sqlstate, ..Error::invalid(message).into() }
     }
 
     pub fn fatal(self) -> Self {
@@ -59,7 +52,8 @@ impl Failure {
     }
 
     pub fn disconnected() -> Self {
-        Self { kind: ErrorKind::Cancelled, ..Self::new(CONNECTION_FAILURE, "the client disconnected").fatal() }
+        Self { sqlstate: CONNECTION_FAILURE, ..Error::new(ErrorKind::Cancelled, "the client disconnected").into() }
+            .fatal()
     }
 
     pub fn cancelled() -> Self {
@@ -74,7 +68,7 @@ impl Failure {
     /// If rows do not fit their description, this routine's name makes drivers prepare the statement again.
     pub fn of_encoding(error: Error) -> Self {
         let mut failure = Self::from(error);
-        if failure.kind == ErrorKind::Unsupported {
+        if failure.cause.kind == ErrorKind::Unsupported {
             failure.details.push((b'R', "RevalidateCachedQuery".to_owned()));
         }
         failure
@@ -105,7 +99,7 @@ pub(super) fn fields(severity: &str, sqlstate: &str, message: &str) -> Vec<(u8, 
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self { sqlstate: error.sqlstate(), kind: error.kind, is_fatal: false, cause: error, details: Vec::new() }
+        Self { sqlstate: error.sqlstate(), is_fatal: false, cause: error, details: Vec::new() }
     }
 }
 

@@ -81,7 +81,7 @@ impl Portal {
         let sent = rows.advance(wire, cancel, encoder, most).await;
         if let Err(failure) = &sent {
             if let Some((_, meter)) = &mut rows.source {
-                meter.fail(failure.kind);
+                meter.fail(failure.cause.kind);
             }
             // Going on would leave rows out.
             self.state = State::Done;
