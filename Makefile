@@ -18,7 +18,7 @@
 #   make bench-scale-out  speed-up of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
 #   make bench-clients    TPC-H from concurrent clients, against the peers          (CLIENTS=8 PEERS=duckdb)
 #   make bench-secure     TPC-H with TLS and authentication against without        (SCALE=1 EXECUTORS=2)
-#   make bench-refresh    the copy of a PostgreSQL table, and the lag of its changes (SCALE=1 RATE=5000 DURATION=2m)
+#   make bench-refresh    the copy of PostgreSQL tables, and the lag of their changes (SCALE=1 RATE=5000 DURATION=2m)
 #   make bench-short      look-ups and small writes, against DuckDB and PostgreSQL  (SCALE=1 EXECUTORS=2 SHORT_ARGS="--only inserts")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
@@ -38,7 +38,7 @@ TEST_PROFILE := $(or $(PROFILE),gate)
 PROFILE ?= quick
 ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
-# Of postgres, mysql, kafka, delta and iceberg, `make build` has `all`, `none` or a list. Tests and releases have all.
+# Of the connectors (the features in cli/Cargo.toml), `make build` has `all`, `none` or a list. Tests and releases have all.
 CONNECTORS ?= $(if $(filter quick,$(PROFILE)),none,all)
 BENCH ?= $(if $(filter quick,$(PROFILE)),no,yes)
 CHOSEN = $(filter-out none,$(CONNECTORS)) $(if $(filter yes,$(BENCH)),,no-bench)

@@ -14,7 +14,7 @@ mod transaction;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, error::Result};
+use ancho_common::{compute::Compute, error::Result, source::remote::cdc::Push};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -103,6 +103,19 @@ impl Service for SchedulerSql {
             }
             statement.copied_columns(table).await
         })
+    }
+
+    fn push_changes<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        dataset: String,
+        push: Push,
+    ) -> BoxFuture<'a, Result<usize>> {
+        Box::pin(self.computed(crate::datasets::streams::pushed::receive(
+            self.engine.for_request(context),
+            dataset,
+            push,
+        )))
     }
 
     fn action<'a>(&'a self, context: &'a RequestContext, name: &'a str, body: Bytes) -> BoxFuture<'a, Result<Bytes>> {

@@ -176,7 +176,7 @@ fn an_incomplete_retention_policy_is_reported_and_not_checked() {
 fn remote_sources_have_their_modes() {
     for (from, kind, default, refused) in [
         ("postgres:shop.orders", RemoteKind::Postgres, "full", "caching"),
-        ("mysql:orders", RemoteKind::Mysql, "full", "changes"),
+        ("mysql:orders", RemoteKind::Mysql, "full", "caching"),
         ("debezium:orders", RemoteKind::Debezium, "changes", "full"),
         ("delta_lake:file:///lake/orders", RemoteKind::DeltaLake, "full", "changes"),
         ("http://127.0.0.1:1/orders.csv", RemoteKind::Http, "full", "append"),

@@ -37,9 +37,10 @@ pub(super) fn check_is_text(name: &str, head: &[u8]) -> Result<()> {
         [0x04, 0x22, 0x4d, 0x18, ..] => ("lz4 data, which is not supported", RECOMPRESS),
         [0xff, 6, 0, 0, b's', b'N', ..] => ("snappy data, which is not supported", RECOMPRESS),
         [b'7', b'z', 0xbc, 0xaf, ..] => ("a 7z archive, which is not supported", "extract it"),
-        [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => {
-            ("a zip archive or an xlsx workbook, which are not supported", "extract it, or save the sheet as CSV")
-        }
+        [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => (
+            "a zip archive or an xlsx workbook, which are not supported here",
+            "load it with `ancho import`, extract it, or save the sheet as CSV",
+        ),
         [0xd0, 0xcf, 0x11, 0xe0, ..] => ("an xls workbook, which is not supported", "save the sheet as CSV"),
         [b'P', b'A', b'R', b'1', 0x15, ..] => ("Parquet, not text", "set file_format to parquet"),
         [b'V', b'T', b'X', b'F', rest @ ..] if rest.contains(&0) => ("Vortex, not text", "set file_format to vortex"),
