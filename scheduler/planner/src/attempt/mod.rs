@@ -309,7 +309,7 @@ impl Attempt {
     }
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.
-    pub async fn blame(&self, failure: PlanError) -> PlanError {
+    pub async fn blame(&self, mut failure: PlanError) -> PlanError {
         let Error { kind, condition, .. } = failure.error;
         if kind != ErrorKind::Unavailable || condition == Some(Condition::SourceUnavailable) {
             return failure;
@@ -318,7 +318,7 @@ impl Attempt {
         reads.sort_by(|a, b| a.url.cmp(&b.url));
         reads.dedup_by(|a, b| a.url == b.url);
         let suspects = self.session.config().get_extension::<Suspects>();
-        for read in reads {
+        for read in &reads {
             if suspects.as_ref().is_some_and(|suspects| suspects.is_silent(&read.url)) || !answers(&read.url).await {
                 if let Some(suspects) = &suspects {
                     suspects.add(&read.url);
@@ -329,6 +329,11 @@ impl Attempt {
                 ))
                 .into();
             }
+        }
+        // A killed process can still accept the probe after its connections have closed.
+        let callee = failure.error.failed_call().map(|(_, url)| url);
+        if let Some(read) = reads.iter().find(|read| Some(read.url.as_str()) == callee) {
+            failure.error = failure.error.context(&format!("table {}: partition {}", read.table, read.partition));
         }
         failure
     }
