@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-use ancho_sql::redact::redacted;
+use ancho_sql::redact::{cut_before_secrets, redacted};
 use anyhow::Context;
 use rustyline::{CompletionType, Config, Editor, error::ReadlineError, history::FileHistory};
 use tokio::runtime::Handle;
@@ -129,9 +129,9 @@ impl Repl {
                         self.last_statement = std::mem::take(&mut pending);
                     }
                     let text = std::mem::take(&mut pending) + &line;
-                    let (next, rest, complete) = self.take(&text);
+                    let (next, rest, is_recalled) = self.take(&text);
                     // A statement with a secret is left out: recalled with `***`, it would make that the password.
-                    if complete && !text.trim().is_empty() && redacted(&text) == text {
+                    if is_recalled && !text.trim().is_empty() && redacted(&text) == text {
                         editor.add_history_entry(text.trim_end())?;
                         if let Some(path) = &history {
                             // A history that cannot be kept is no reason to stop.
@@ -155,7 +155,7 @@ impl Repl {
         Ok(())
     }
 
-    /// Runs what is complete in a text. Gives the rest to be continued, and whether everything was taken.
+    /// Runs what is complete in a text. Gives the rest to be continued, and whether the text may enter the history.
     fn take(&mut self, text: &str) -> (Next, String, bool) {
         let text = match text.trim().trim_end_matches(';').to_ascii_lowercase().as_str() {
             "quit" | "exit" => "\\q",
@@ -172,7 +172,8 @@ impl Repl {
         let found = split(text);
         for statement in &found.statements {
             if !self.statement(&statement.sql) {
-                return (Next::Prompt, String::new(), true);
+                // The mistake may be in the quotes of a password.
+                return (Next::Prompt, String::new(), cut_before_secrets(text) == text);
             }
         }
         match found.rest {

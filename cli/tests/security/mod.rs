@@ -102,6 +102,8 @@ mod full {
         let id: String = shell.told().split("running ").nth(1).expect("the progress").chars().take(36).collect();
         as_admin(&cluster, &format!("kill query '{id}'"));
         shell.wait_for("error: ", 2);
+        shell.send("creat user bob pasword 'hunter2';\r");
+        shell.wait_for("error: ", 3);
         shell.send("\\q\r");
         assert!(shell.ends(), "{}", shell.told());
         let history = fs::read_to_string(cluster.dir.path().join("ancho/sql_history")).expect("the history");
