@@ -110,9 +110,13 @@ fn wrap(expr: &mut Expr, mark: &str) {
 
 fn has_candidate(expr: &Expr) -> bool {
     match expr {
-        Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => may_be_typed(a) || may_be_typed(b),
+        Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => {
+            may_be_typed(a) || may_be_typed(b) || is_boolean(b)
+        }
         Expr::Between { expr, low, high, .. } => may_be_typed(expr) || may_be_typed(low) || may_be_typed(high),
-        Expr::InList { expr, list, .. } => may_be_typed(expr) || list.iter().any(may_be_typed),
+        Expr::InList { expr, list, .. } => {
+            may_be_typed(expr) || list.iter().any(|item| may_be_typed(item) || is_boolean(item))
+        }
         Expr::Case { operand, conditions, else_result, .. } => {
             operand.as_deref().into_iter().chain(else_result.as_deref()).any(may_be_typed)
                 || conditions.iter().any(|when| may_be_typed(&when.condition) || may_be_typed(&when.result))
@@ -123,6 +127,10 @@ fn has_candidate(expr: &Expr) -> bool {
         }
         _ => false,
     }
+}
+
+fn is_boolean(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(value) if matches!(value.value, Value::Boolean(_)))
 }
 
 fn may_be_typed(expr: &Expr) -> bool {
@@ -183,9 +191,17 @@ fn compared_with(expr: Planned, other: &Planned, schema: &DFSchema) -> Planned {
 
 fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {
     match expr {
-        Planned::BinaryExpr(pair) if compares(pair.op) => unify(vec![pair.left.as_mut(), pair.right.as_mut()], schema),
+        Planned::BinaryExpr(pair) if compares(pair.op) => {
+            *pair.right = compared_with(std::mem::take(pair.right.as_mut()), &pair.left, schema);
+            unify(vec![pair.left.as_mut(), pair.right.as_mut()], schema)
+        }
         Planned::Between(range) => unify(vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()], schema),
-        Planned::InList(list) => unify(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), schema),
+        Planned::InList(list) => {
+            for item in &mut list.list {
+                *item = compared_with(std::mem::take(item), &list.expr, schema);
+            }
+            unify(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), schema)
+        }
         Planned::ScalarFunction(call) => unify(call.args.iter_mut().collect(), schema),
         // A function that was called by another of its names.
         Planned::Alias(alias) => adapt(&mut alias.expr, schema),

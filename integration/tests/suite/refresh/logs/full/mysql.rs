@@ -269,7 +269,9 @@ async fn types_are_equal(mysql: &Mysql, client: &Client) -> anyhow::Result<()> {
     converge(client, "SELECT count(*) FROM typed", &["3"]).await?;
     let (streamed, scanned) = (rows(client, "SELECT * FROM typed").await?, rows(client, "SELECT * FROM direct").await?);
     ensure!(streamed == scanned && copies(client).await? == first, "{streamed:#?}, and a scan gives {scanned:#?}");
-    for condition in ["c0", "NOT c0", "c0 = true", "c0 = 1", "c0 IS TRUE", "c0 IS NOT TRUE", "c0 AND id > 1"] {
+    for condition in
+        ["c0", "NOT c0", "c0 = true", "c0 = 1", "c0 IS TRUE", "c0 IS NOT TRUE", "c0 AND id > 1", "c0 IN (true, false)"]
+    {
         let sql = format!("SELECT id FROM typed WHERE {condition}");
         ensure!(rows(client, &sql).await? == rows(client, &sql.replace("typed", "direct")).await?, "{sql}");
         mysql.compare(client, &sql).await?;
