@@ -35,7 +35,7 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Records in `params` how the types of a remote source are mapped. A dataset that exists goes on as it was loaded unless
 /// the spec says otherwise: its types stay, and keys with and without padding would be different rows. Returns a warning
 /// if it has to.
-pub(super) fn settle_padding(state: &ClusterState, spec: &mut DatasetSpec) -> Option<String> {
+pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Option<String> {
     let keeps_rows = spec.appends() && !spec.acceleration.recreate;
     let is_current = state.cluster_version() >= ClusterVersion::V3;
     let wants_text = is_current

@@ -47,7 +47,7 @@ impl Applier<'_> {
         }
         let state = self.engine.node().linearizable().await?;
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
-        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_padding(&state, dataset)));
+        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_mapping(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         warnings.extend(datasets::streams::triggers_notice(&state, &spec.datasets, &catalogs));
         drop(state);

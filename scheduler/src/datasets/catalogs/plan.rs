@@ -11,7 +11,7 @@ use ancho_control::state::{
 };
 use ancho_sources::discovery::{ListedTable, Listing, Obstacle};
 
-use crate::datasets::{apply::protected, comparisons::settle_padding, decision::stores_rows};
+use crate::datasets::{apply::protected, comparisons::settle_mapping, decision::stores_rows};
 
 /// Each is in every copy of the cluster state.
 const MAX_TABLES: usize = 2000;
@@ -54,7 +54,7 @@ impl Plan {
                     dataset = spec.fallback(dataset);
                     note(&mut entry, Obstacle::new(not_streamed(spec, &obstacle.problem), obstacle.remedy.as_str()));
                 }
-                settle_padding(state, &mut dataset);
+                settle_mapping(state, &mut dataset);
                 let definition = protected(state, &dataset)?.definition();
                 let loaded = state.table(&table_name).filter(|table| table.load.is_none());
                 if loaded.and_then(|table| table.dataset.as_ref()).is_some_and(|now| now.definition == definition) {
