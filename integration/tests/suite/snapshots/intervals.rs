@@ -53,13 +53,12 @@ fn intervals_survive_a_restart_compaction_a_restore_and_exports() {
         assert!(definition.contains(" INTERVAL,"), "{definition}");
 
         client.update("CREATE TABLE copied (k INT, i INTERVAL, pause INTERVAL)").await?;
-        for format in ["csv", "jsonl"] {
+        for format in ["csv", "jsonl", "parquet"] {
             let file = format!("'{dir}/files/laps.{format}'");
             script(&client, &format!("COPY (SELECT * FROM laps WHERE k < 10) TO {file}; COPY copied FROM {file}"))
                 .await?;
         }
-        assert_eq!(checked_rows(&client.query("SELECT * FROM copied").await?.batches), 40);
-        fails(client.update(&format!("COPY laps TO '{dir}/files/laps.parquet'")).await, "cannot be stored as Parquet")?;
+        assert_eq!(checked_rows(&client.query("SELECT * FROM copied").await?.batches), 60);
         let columns: [(&str, ArrayRef); 2] =
             [("k", Arc::new(Int32Array::from(vec![77]))), ("i", Arc::new(DurationSecondArray::from(vec![90])))];
         client.append("copied", RecordBatch::try_from_iter(columns)?).await?;
