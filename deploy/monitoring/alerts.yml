@@ -144,7 +144,7 @@ groups:
           runbook: system.change_streams shows the cause, and system.loads the progress of a new copy (docs/sources.md).
       - alert: AnchoSourceLogGrowing
         expr: |
-          max by (job) (ancho_dataset_cdc_source_log_bytes{job=~"ancho.*"} / ancho_dataset_cdc_source_log_limit_bytes) > 0.5
+          max by (job) (ancho_dataset_cdc_source_log_bytes{job=~"ancho.*"} / ancho_dataset_cdc_source_log_limit_bytes{job=~"ancho.*"}) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
