@@ -10,6 +10,7 @@ from pathlib import Path
 import duckdb
 import pyarrow as pa
 import pyarrow.csv
+import pyarrow.dataset
 import pyarrow.json
 import pyarrow.parquet
 
@@ -170,12 +171,48 @@ def check_names_and_formulas(ancho: Ancho) -> list[str]:
     return problems
 
 
+def check_other_separators(ancho: Ancho) -> list[str]:
+    """No cell is a formula for a spreadsheet that splits at semicolons or tabs."""
+    problems = []
+    query = """SELECT 1 AS "n;=1", 'a;=1+1' AS a, 'a\t@b\n+c' AS b, 'a;"=1' AS c, 'a;b-c' AS d"""
+    for export in ["copy.csv", "shell.csv", "http.csv"]:
+        nested = export != "copy.csv"
+        with ancho.export(query + ", ['-a;=1'] AS e" * nested, export, True).open(newline="") as file:
+            names, row = csv.reader(file)
+        expected = ["1", "a;'=1+1", "a\t'@b\n'+c", "a;'\"=1", "a;b-c"] + ['["-a;\'=1"]'] * nested
+        if names[0] != "n;'=1" or row != expected:
+            problems.append(f"{export}: {names} {row}")
+    return problems
+
+
+def check_partitions(ancho: Ancho) -> list[str]:
+    keys = [None, "", "null", "../a/b", "x=y%2F", "ü *?[#+\\"]
+    cases = " ".join(f"WHEN {n} THEN '{key}'" for n, key in enumerate(keys) if key is not None)
+    columns = f"CASE value % 6 {cases} END AS k, value AS v, value / 54000 AS n"
+    ancho.post(f"CREATE OR REPLACE TABLE keyed AS SELECT {columns} FROM range(54006)")
+    expected = [(v, keys[v % 6], v // 54000) for v in range(54006)]
+    problems = []
+    for suffix, rows in [("csv", "keyed"), ("parquet", "(SELECT * FROM keyed ORDER BY v DESC)")]:
+        path = Path(ancho.directory, f"hive-{suffix}")
+        ancho.post(f"COPY {rows} TO '{path}' (format {suffix}, partition_by (k, n))")
+        if duckdb.execute(f"SELECT v, k, n FROM '{path}/**/*.{suffix}' ORDER BY v").fetchall() != expected:
+            problems.append(f"{path.name} has other rows in DuckDB")
+        dataset = pyarrow.dataset.dataset(path, format=suffix, partitioning="hive")
+        if [tuple(row.values()) for row in dataset.to_table().sort_by("v").to_pylist()] != expected:
+            problems.append(f"{path.name} has other rows in pyarrow")
+        files = [file.to_table()["v"].to_pylist() for file in dataset.get_fragments()]
+        if len(files) != 2 * len(keys) or ("ORDER" in rows and any(v != sorted(v, reverse=True) for v in files)):
+            problems.append(f"{path.name} lacks one file for each partition, in the order of the query")
+    return problems
+
+
 def main(ancho: Ancho) -> None:
     values = ", ".join(f"{own} AS {name}" for name, (own, _, _) in COLUMNS.items())
     ancho.post(f"CREATE OR REPLACE TABLE typed AS SELECT 1 AS n, {values}")
     ancho.post("INSERT INTO typed (n) VALUES (2)")
     problems = [problem for export in EXPORTS for problem in check_types(ancho, export)]
-    if problems := problems + check_names_and_formulas(ancho):
+    problems += check_names_and_formulas(ancho) + check_other_separators(ancho) + check_partitions(ancho)
+    if problems:
         sys.exit("\n".join(problems))
 
 

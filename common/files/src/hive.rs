@@ -1,8 +1,9 @@
 //! Columns in the names of Hive directories, as in `year=2024/region=north/part-0.parquet`.
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// What Hive and Spark write for NULL.
 const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// A `key=value` directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +23,19 @@ pub(super) fn directories(path: &str) -> Vec<Directory> {
         found.push(Directory { key, value: (!value.is_empty() && value != NULL).then(|| decoded(value)) });
     }
     found
+}
+
+/// The name of the directory for a value, with its `/`.
+pub(super) fn directory_name(key: &str, value: Option<&str>) -> String {
+    let value = match value {
+        None => NULL.to_owned(),
+        // DuckDB takes both for NULL, unless a letter is escaped.
+        Some(text) if text == NULL || text.eq_ignore_ascii_case("null") => {
+            format!("%{:02X}{}", text.as_bytes()[0], &text[1..])
+        }
+        Some(text) => utf8_percent_encode(text, ESCAPED).to_string(),
+    };
+    format!("{}={value}/", utf8_percent_encode(key, ESCAPED))
 }
 
 /// Escapes that do not give UTF-8 are kept as written.

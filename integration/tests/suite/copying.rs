@@ -297,13 +297,24 @@ mod full {
             let binary = ancho_integration::cluster::processes::binary()?.display().to_string();
             let http = cluster.http_address().context("no HTTP")?;
             crate::python::python(&["exports", &binary, &cluster.flight_url(), &http, &dir]).await?;
-            for (target, advice) in [
-                ("STDOUT", "ancho sql --format csv"),
-                ("'/d/' (format parquet, partition_by (k))", "write each partition"),
-                ("'/d/a.parquet' (escape_formulas)", "for writing CSV"),
-            ] {
+            for (target, advice) in
+                [("STDOUT", "ancho sql --format csv"), ("'/d/a.parquet' (escape_formulas)", "for writing CSV")]
+            {
                 refused(client.update(&format!("COPY (SELECT 1 AS k) TO {target}")).await, ErrorKind::Invalid, advice)?;
             }
+            for (query, keys, cause) in [
+                ("SELECT 1 AS k", "k", "all columns"),
+                ("SELECT 1 AS k, 2", "(x)", "not among"),
+                ("SELECT 1 AS k, 2", "(k, K)", "twice"),
+                ("SELECT [1] AS k, 2", "k", "nested"),
+                ("SELECT 1 AS _k, 2", "_k", "readers skip"),
+                ("SELECT 1 AS k, 2 FROM range(3) ORDER BY value", "k", "ORDER BY"),
+                ("SELECT value AS k, 2 FROM range(10001)", "k", "more than 10000"),
+            ] {
+                let copy = format!("COPY ({query}) TO '{dir}/refused' (format csv, partition_by {keys})");
+                refused(client.update(&copy).await, ErrorKind::Invalid, cause)?;
+            }
+            assert_eq!(fs::read_dir(format!("{dir}/refused"))?.count(), 0);
             cluster.stop().await
         });
     }

@@ -2,7 +2,7 @@
 use std::{borrow::Cow, collections::HashSet, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, AsArray, LargeStringArray, RecordBatch, RecordBatchOptions},
+    array::{Array, ArrayRef, AsArray, LargeStringArray, RecordBatch, RecordBatchOptions, make_array},
     compute::cast,
     datatypes::{DataType, Schema, SchemaRef},
 };
@@ -29,28 +29,50 @@ pub fn with_distinct_names(schema: &Schema) -> SchemaRef {
 /// The columns with names that a spreadsheet does not take for formulas.
 #[must_use]
 pub fn escape_formula_names(schema: &Schema) -> SchemaRef {
-    renamed(schema, |name| escaped(name).into_owned())
+    renamed(schema, |name| escaped(name, false).into_owned())
 }
 
-/// The same for the values of string columns.
+/// The same for strings, also in lists and structs.
 pub fn escape_formulas(batch: &RecordBatch) -> Result<RecordBatch> {
-    let escape = |column: &ArrayRef| -> Result<ArrayRef> {
-        if !value_type(column.data_type()).is_string() {
-            return Ok(Arc::clone(column));
-        }
-        let strings = cast(column, &DataType::LargeUtf8)?;
-        let strings: LargeStringArray = strings.as_string::<i64>().iter().map(|value| value.map(escaped)).collect();
-        Ok(cast(&strings, column.data_type())?)
-    };
-    let columns = batch.columns().iter().map(escape).collect::<Result<_>>()?;
+    let columns = batch.columns().iter().map(|column| escape_strings(column, false)).collect::<Result<_>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     Ok(RecordBatch::try_new_with_options(batch.schema(), columns, &options)?)
 }
 
-fn escaped(text: &str) -> Cow<'_, str> {
-    // Some spreadsheets skip leading white space.
-    let is_formula = text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']);
-    if is_formula { format!("'{text}").into() } else { text.into() }
+fn escape_strings(values: &ArrayRef, is_nested: bool) -> Result<ArrayRef> {
+    if value_type(values.data_type()).is_string() {
+        let strings = cast(values, &DataType::LargeUtf8)?;
+        let strings: LargeStringArray =
+            strings.as_string::<i64>().iter().map(|value| value.map(|text| escaped(text, is_nested))).collect();
+        return Ok(cast(&strings, values.data_type())?);
+    }
+    if !values.data_type().is_nested() {
+        return Ok(Arc::clone(values));
+    }
+    let (data, mut children) = (values.to_data(), Vec::new());
+    for child in data.child_data() {
+        children.push(escape_strings(&make_array(child.clone()), true)?.to_data());
+    }
+    Ok(make_array(data.into_builder().child_data(children).build()?))
+}
+
+/// A spreadsheet that splits at `;` or tabs ignores the quotes of a field, so its cells also begin inside of strings.
+fn escaped(text: &str, is_nested: bool) -> Cow<'_, str> {
+    // A nested string is written as JSON, which escapes the others.
+    let separators: &[char] = if is_nested { &[';'] } else { &[';', '\t', '\r', '\n'] };
+    let is_formula = |index: usize, cell: &str| {
+        // Some spreadsheets skip leading white space, and stray quotes.
+        let rest = cell.trim_start_matches(|c: char| c.is_whitespace() || (index > 0 && c == '"'));
+        let has_sign = rest.starts_with(['=', '+', '-', '@']);
+        if index == 0 { !is_nested && (has_sign || cell.starts_with(['\t', '\r'])) } else { has_sign }
+    };
+    let cells = || text.split_inclusive(separators).enumerate();
+    if !cells().any(|(index, cell)| is_formula(index, cell)) {
+        return text.into();
+    }
+    Cow::Owned(
+        cells().flat_map(|(index, cell)| [if is_formula(index, cell) { "'" } else { "" }, cell]).collect::<String>(),
+    )
 }
 
 fn renamed(schema: &Schema, mut name: impl FnMut(&str) -> String) -> SchemaRef {

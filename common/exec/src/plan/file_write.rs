@@ -12,7 +12,7 @@ use ancho_core::{
     source::{ReadOptions, SourceSpec},
 };
 use ancho_files::write::suffix;
-pub use ancho_files::write::write_file;
+pub use ancho_files::write::{HiveLayout, write_file};
 use arrow::{
     array::{ArrayRef, AsArray, RecordBatch, StringArray, UInt64Array},
     datatypes::{DataType, Field, Schema, SchemaRef, UInt64Type},
@@ -35,7 +35,7 @@ use uuid::Uuid;
 use super::exchange::only_input;
 
 /// Where files go, and in what form.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct FileTarget {
     /// Its secrets are references, which each process resolves.
     pub directory: SourceSpec,

@@ -309,7 +309,10 @@ fn timestamps(
         }
         _ => {}
     }
-    let ticks = in_units(1000).map_err(|row| BadValue { row, message: "the timestamp is out of range".to_owned() })?;
+    let ticks = in_units(1000).map_err(|row| BadValue {
+        row,
+        message: "the timestamp is out of range; a table holds the years -9999 to 99999".to_owned(),
+    })?;
     Ok(Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)))
 }
 

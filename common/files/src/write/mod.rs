@@ -2,6 +2,7 @@
 mod csv_lines;
 mod encoding;
 mod json_lines;
+mod partitions;
 
 use ancho_core::{
     error::Result,
@@ -15,6 +16,8 @@ use datafusion::{
 use futures::TryStreamExt;
 
 use self::encoding::Encoding;
+#[doc(hidden)]
+pub use self::partitions::HiveLayout;
 use crate::listing::names::extensions;
 
 /// Writes the rows with the names and types of `schema`, finishes the file, and says how many they were.

@@ -1,12 +1,11 @@
-//! `COPY … TO` a directory in an object store. Tasks write the files; the scheduler removes those of failed attempts, and
-//! writes the manifest last.
+//! `COPY … TO` a directory. The scheduler removes the files of failed attempts, and writes the manifest last.
 use std::{collections::HashSet, sync::Arc};
 
 use ancho_common::{
     compute::network,
     error::{Error, Result},
     object_stores::{NewFile, open_store, store_error},
-    plan::file_write::{FileTarget, WrittenFile, decode_written},
+    plan::file_write::{FileTarget, HiveLayout, WrittenFile, decode_written},
     spec::source::{Location, ReadOptions, SourceSpec},
 };
 use ancho_planner::{attempt::Attempt, file_write::writing_files, refusal::PlanResult, write::is_sorted};
@@ -15,6 +14,8 @@ use datafusion::{logical_expr::LogicalPlan, physical_plan::EmptyRecordBatchStrea
 use futures::TryStreamExt;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use uuid::Uuid;
+
+use super::{Copy, partitioned};
 
 /// Readers of a directory skip names that begin with an underscore.
 const MANIFEST: &str = "_manifest.json";
@@ -33,6 +34,7 @@ struct OwnFiles {
     store: Arc<dyn ObjectStore>,
     path: Path,
     prefix: String,
+    is_local: bool,
 }
 
 impl NewDirectory {
@@ -60,7 +62,12 @@ impl NewDirectory {
                 )));
             }
         }
-        let files = OwnFiles { store, path, prefix: format!("part-{}-", Uuid::new_v4().simple()) };
+        let files = OwnFiles {
+            store,
+            path,
+            prefix: format!("part-{}-", Uuid::new_v4().simple()),
+            is_local: matches!(location, Location::File(_)),
+        };
         Ok(Self { directory: directory.clone(), options: options.clone(), files, is_settled: false })
     }
 
@@ -70,17 +77,28 @@ impl NewDirectory {
         attempt: &Attempt,
         rows: LogicalPlan,
         schema: SchemaRef,
-        escapes_formulas: bool,
+        copy: &Copy,
     ) -> PlanResult<Vec<WrittenFile>> {
         let (directory, options, prefix) = (self.directory.clone(), self.options.clone(), self.files.prefix.clone());
-        let target = Arc::new(FileTarget { directory, options, escapes_formulas, prefix, schema: Arc::clone(&schema) });
-        if is_sorted(&rows) {
-            let rows = attempt.stream(rows).await?;
-            return Ok(vec![target.write(rows).await?]);
-        }
+        let target = Arc::new(FileTarget {
+            directory,
+            options,
+            escapes_formulas: copy.escapes_formulas,
+            prefix,
+            schema: Arc::clone(&schema),
+        });
         let mut written = Vec::new();
-        for report in attempt.collect(writing_files(rows, Arc::clone(&target))?).await? {
-            written.extend(decode_written(&report)?);
+        if !copy.partition_by.is_empty() {
+            let layout = HiveLayout::new(&schema, &copy.partition_by)?;
+            let rows = attempt.stream(partitioned::sorted(rows, &layout)?).await?;
+            written = Box::pin(partitioned::write(&target, &layout, rows)).await?;
+        } else if is_sorted(&rows) {
+            let rows = attempt.stream(rows).await?;
+            written.push(target.write(rows).await?);
+        } else {
+            for report in attempt.collect(writing_files(rows, Arc::clone(&target))?).await? {
+                written.extend(decode_written(&report)?);
+            }
         }
         // Readers need one file for the columns.
         if written.is_empty() {
@@ -104,7 +122,7 @@ impl NewDirectory {
 
     async fn publish(&mut self, mut written: Vec<WrittenFile>) -> Result<u64> {
         written.sort();
-        let kept: HashSet<&str> = written.iter().map(|file| file.name.as_str()).collect();
+        let kept: HashSet<&str> = written.iter().filter_map(|file| file.name.rsplit('/').next()).collect();
         let removed = self.files.remove_except(&kept).await;
         removed.map_err(|e| store_error("the files of a failed attempt cannot be removed", &e))?;
         let rows: u64 = written.iter().map(|file| file.rows).sum();
@@ -123,9 +141,22 @@ impl OwnFiles {
         for ObjectMeta { location, .. } in found {
             if location.filename().is_some_and(|name| name.starts_with(&self.prefix) && !kept.contains(name)) {
                 self.store.delete(&location).await?;
+                if self.is_local {
+                    self.remove_empty_parents(&location).await;
+                }
             }
         }
         Ok(())
+    }
+
+    async fn remove_empty_parents(&self, file: &Path) {
+        let mut path: &str = file.as_ref();
+        while let Some((parent, _)) = path.rsplit_once('/')
+            && parent != self.path.as_ref()
+            && tokio::fs::remove_dir(format!("/{parent}")).await.is_ok()
+        {
+            path = parent;
+        }
     }
 
     async fn remove_all(self) {

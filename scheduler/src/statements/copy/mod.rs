@@ -3,10 +3,11 @@
 //! Rows come from files as they do for a dataset: the tasks that read them run on the executors, and a local path is one on
 //! every machine. They are written as one `INSERT`. Rows that go to a file are written by the scheduler that runs the
 //! statement; the file is there when it is whole, and takes no other one's place. The files of a directory in an object
-//! store are written by the tasks.
+//! store are written by the tasks, unless they are partitioned.
 mod directory;
 mod from;
 mod parquet_types;
+mod partitioned;
 mod to;
 
 use ancho_common::{
@@ -17,18 +18,20 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{parse::statement::standard, passes};
 use arrow::record_batch::RecordBatch;
-use datafusion::logical_expr::sqlparser::{
-    ast::{Ident, ObjectName, Query, Statement as Sql},
-    keywords::Keyword,
-    parser::{IsOptional, Parser, ParserError},
-    tokenizer::Token,
+use datafusion::{
+    logical_expr::sqlparser::{
+        ast::{Ident, ObjectName, Query, Statement as Sql},
+        keywords::Keyword,
+        parser::{IsOptional, Parser, ParserError},
+        tokenizer::Token,
+    },
+    sql::planner::IdentNormalizer,
 };
 
 use crate::{context::StatementContext, files};
 
 const NO_STREAM: &str = "COPY with STDIN or STDOUT needs a PostgreSQL client; here, name a file in quotes, or use \
     `ancho import -` or `ancho sql --format csv`";
-const NO_PARTITIONS: &str = "partition_by is not supported in COPY; write each partition by COPY (SELECT … WHERE k = 1) TO '…/k=1/part.parquet'";
 
 /// A `COPY` statement.
 #[derive(Debug, Clone)]
@@ -39,6 +42,8 @@ pub struct Copy {
     /// The files, their format, and how their store is reached.
     files: SourceSpec,
     escapes_formulas: bool,
+    /// The columns that name Hive directories.
+    partition_by: Vec<String>,
 }
 
 /// What is copied.
@@ -76,13 +81,15 @@ impl Copy {
     /// # Errors
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
-        let wrong = |e: ParserError| match e {
-            ParserError::ParserError(text) if [NO_STREAM, NO_PARTITIONS].contains(&text.as_str()) => {
-                Error::invalid(text)
-            }
-            other => Error::invalid(other.to_string()),
-        };
-        let (mut what, from, location, mut options) = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
+        let wrong = |e: ParserError| Error::invalid(e.to_string());
+        let found = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
+        let Read { mut what, from, location, mut options, partition_by } =
+            found.ok_or_else(|| Error::invalid(NO_STREAM))?;
+        if from && !partition_by.is_empty() {
+            return Err(Error::invalid(
+                "partition_by is an option of COPY TO; COPY FROM finds Hive directories itself",
+            ));
+        }
         if let What::Query(query) = what {
             let mut statement = Sql::Query(query);
             passes::run_on_statement(&mut statement)?;
@@ -104,7 +111,7 @@ impl Copy {
                 value.to_lowercase().parse().map_err(|_| Error::invalid("escape_formulas: expected true or false"))?
             }
         };
-        Ok(Self { what, from, files, escapes_formulas })
+        Ok(Self { what, from, files, escapes_formulas, partition_by })
     }
 
     /// The same, with the schema in each name of a table or view.
@@ -117,9 +124,16 @@ impl Copy {
     }
 }
 
-type Read = (What, bool, String, Vec<(String, String)>);
+struct Read {
+    what: What,
+    from: bool,
+    location: String,
+    options: Vec<(String, String)>,
+    partition_by: Vec<String>,
+}
 
-fn read(parser: &mut Parser<'_>) -> Result<Read, ParserError> {
+/// `None` for `STDIN` and `STDOUT`.
+fn read(parser: &mut Parser<'_>) -> Result<Option<Read>, ParserError> {
     parser.expect_keyword(Keyword::COPY)?;
     let what = if parser.consume_token(&Token::LParen) {
         let query = parser.parse_query()?;
@@ -134,27 +148,28 @@ fn read(parser: &mut Parser<'_>) -> Result<Read, ParserError> {
         parser.expect_keyword(Keyword::TO)?;
     }
     if parser.peek_one_of_keywords(&[Keyword::STDIN, Keyword::STDOUT]).is_some() {
-        return Err(ParserError::ParserError(NO_STREAM.to_owned()));
+        return Ok(None);
     }
     let location = parser.parse_literal_string()?;
-    let mut options = Vec::new();
+    let (mut options, mut partition_by) = (Vec::new(), Vec::new());
     if parser.parse_keywords(&[Keyword::STORED, Keyword::AS]) {
         options.push(("format".to_owned(), word(parser)?));
     }
-    if parser.peek_keyword(Keyword::PARTITIONED) {
-        return Err(ParserError::ParserError(NO_PARTITIONS.to_owned()));
+    if parser.parse_keywords(&[Keyword::PARTITIONED, Keyword::BY]) {
+        partition_by = column_names(parser)?;
     }
     let _ = parser.parse_keyword(Keyword::WITH) || parser.parse_keyword(Keyword::OPTIONS);
     if parser.consume_token(&Token::LParen) {
         while !parser.consume_token(&Token::RParen) {
             let name = word(parser)?.to_lowercase();
-            if name == "partition_by" {
-                return Err(ParserError::ParserError(NO_PARTITIONS.to_owned()));
-            }
             let _ = parser.consume_token(&Token::Eq);
-            let bare = matches!(parser.peek_token().token, Token::Comma | Token::RParen);
-            let value = if bare { "true".to_owned() } else { word(parser)? };
-            options.push((name, value));
+            if name == "partition_by" {
+                partition_by = column_names(parser)?;
+            } else {
+                let bare = matches!(parser.peek_token().token, Token::Comma | Token::RParen);
+                let value = if bare { "true".to_owned() } else { word(parser)? };
+                options.push((name, value));
+            }
             if !parser.consume_token(&Token::Comma) {
                 parser.expect_token(&Token::RParen)?;
                 break;
@@ -165,7 +180,16 @@ fn read(parser: &mut Parser<'_>) -> Result<Read, ParserError> {
     }
     let _ = parser.consume_token(&Token::SemiColon);
     parser.expect_token(&Token::EOF)?;
-    Ok((what, from, location, options))
+    Ok(Some(Read { what, from, location, options, partition_by }))
+}
+
+/// One name, or several in parentheses.
+fn column_names(parser: &mut Parser<'_>) -> Result<Vec<String>, ParserError> {
+    let names = match parser.peek_token().token {
+        Token::LParen => parser.parse_parenthesized_column_list(IsOptional::Mandatory, false)?,
+        _ => vec![parser.parse_identifier()?],
+    };
+    Ok(names.into_iter().map(|name| IdentNormalizer::default().normalize(name)).collect())
 }
 
 /// Options in PostgreSQL's older form. As there, `CSV` without `HEADER` means that the first line is a row.

@@ -27,12 +27,12 @@ impl StatementContext {
         };
         let (query, options) = (&query, &write_options(&copy.files)?);
         let doing = &format!("copying to {}", copy.files.from);
-        if NewDirectory::is_named_by(&copy.files.from) {
+        if NewDirectory::is_named_by(&copy.files.from) || !copy.partition_by.is_empty() {
             let directory = caller.unless_gone(Box::pin(NewDirectory::create(&copy.files, options))).await?;
             let target = &directory;
             let written = Box::pin(self.attempts(|_, attempt| async move {
                 let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format)).await?;
-                caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy.escapes_formulas))).await
+                caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy))).await
             }))
             .await;
             return Box::pin(directory.finish(written)).await.map_err(|e| e.context(doing));
