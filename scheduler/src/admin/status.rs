@@ -152,7 +152,8 @@ pub fn readiness(node: &RaftNode) -> Readiness {
     if state.live_executors().next().is_none() {
         reasons.push("no executor is up".to_owned());
     }
-    for table in state.tables.values().filter(|table| table.layout_owner().is_none()) {
+    // Any user can leave a materialized view that cannot be computed again.
+    for table in state.tables.values().filter(|table| table.layout_owner().is_none() && !table.is_materialized_view()) {
         let waiting = table.partitions.values().filter(|p| p.version > 0 && state.serving_owner(p).is_none()).count();
         if waiting > 0 {
             reasons.push(format!("table {}: {waiting} partitions are not served", table.name));

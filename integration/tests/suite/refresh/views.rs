@@ -1,11 +1,19 @@
 //! Datasets over queries. `postgres/materialized.sql` compares the statements with PostgreSQL's.
 use std::{fs, path::Path, time::Duration};
 
-use ancho_integration::{Client, client::first_column, cluster::in_process::ClusterBuilder, run, turns, wait_until};
-use anyhow::{Result, ensure};
-use serde_json::Value;
+use ancho_integration::{
+    Client,
+    client::first_column,
+    cluster::in_process::{Cluster, ClusterBuilder},
+    run, turns, wait_until,
+};
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 
-use super::loads::{becomes, is};
+use super::{
+    loads::{becomes, is},
+    scheduling::http,
+};
 
 /// A diamond below `base`, with every child before its parents.
 fn diamond(dir: &Path) -> String {
@@ -113,15 +121,32 @@ async fn materialized_views_refresh_as_their_options_say(client: &Client) -> Res
     is(client, "SELECT n FROM fixed", 2).await
 }
 
+async fn lost_views_do_not_count_for_readiness(cluster: &mut Cluster) -> Result<()> {
+    let (client, at) = (&cluster.client()?, cluster.http_address().context("no HTTP")?);
+    client.update("DROP TABLE u, joined, doubled, child, base").await?;
+    while !cluster.executors().is_empty() {
+        cluster.stop_executor(0).await;
+    }
+    wait_until("the views are not served", Duration::from_secs(30), || async move {
+        let listed: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+        Ok(listed.iter().all(|view| view["ready"] == false).then_some(()))
+    })
+    .await?;
+    let (_, probe) = http(&at, "GET", "/v1/ready", "").await?;
+    assert_eq!(probe["reasons"], json!(["no executor is up"]));
+    Ok(())
+}
+
 #[test]
 fn datasets_over_queries_are_loaded_and_refreshed_in_order() {
     run(async {
         let _turn = turns::shared().await?;
-        let cluster = ClusterBuilder::default().start().await?;
+        let mut cluster = ClusterBuilder::default().start().await?;
         let client = cluster.client()?;
         children_follow_their_parents(&client).await?;
         materialized_views_refresh_as_their_options_say(&client).await?;
         bad_specs_change_nothing(&client).await?;
+        lost_views_do_not_count_for_readiness(&mut cluster).await?;
         cluster.stop().await
     });
 }
