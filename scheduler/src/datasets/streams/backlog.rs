@@ -1,185 +1,19 @@
 //! The source transactions of one table that are received and not yet committed, in bounded memory.
 use std::{
     collections::{HashSet, VecDeque},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::Arc,
 };
 
-use ancho_common::error::Result;
-use ancho_sources::{
-    changes::{Changes, Operation, Position},
-    writes::Receipt,
-};
-use arrow::{
-    array::{Array, ArrayRef, AsArray},
-    datatypes::DataType,
-};
+use ancho_sources::changes::{Changes, Position};
 use tokio::time::Instant;
 
-use super::spill::{SpillFile, Spilled};
+use super::{
+    budget::Budget,
+    change_set::{ChangeSet, Chunk},
+};
 
 /// The stream is not read while whole transactions of this size wait.
 const BACKLOG_BYTES: usize = 32 << 20;
-/// What a transaction has beyond this size goes to disk.
-const TRANSACTION_BYTES: usize = 16 << 20;
-/// Once the tables of a group have so much in memory, both limits fall to [`SHARE_BYTES`]. With less, a table that the
-/// others wait for could not catch up.
-const GROUP_BYTES: usize = 128 << 20;
-const SHARE_BYTES: usize = 256 << 10;
-/// About what merging takes for each row.
-const MERGE_ROW_BYTES: usize = 128;
-/// About what an array takes besides its values.
-const ARRAY_BYTES: usize = 128;
-
-/// The bytes that the tables of a group have in memory.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Budget(Arc<AtomicUsize>);
-
-impl Budget {
-    fn limit(&self, usual: usize) -> usize {
-        if self.0.load(Ordering::Relaxed) < GROUP_BYTES { usual } else { SHARE_BYTES }
-    }
-}
-
-/// A transaction's part of a [`Budget`].
-#[derive(Debug, Default)]
-struct Charge {
-    budget: Budget,
-    bytes: usize,
-}
-
-impl Charge {
-    fn add(&mut self, bytes: usize) {
-        self.bytes += bytes;
-        self.budget.0.fetch_add(bytes, Ordering::Relaxed);
-    }
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        self.budget.0.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
-/// Consecutive changes.
-#[derive(Debug)]
-pub(super) struct Chunk {
-    /// Their size in memory while they are merged.
-    bytes: usize,
-    pub(super) has_deletes: bool,
-    pub(super) lacks_values: bool,
-    place: Place,
-}
-
-#[derive(Debug)]
-enum Place {
-    Memory(Changes),
-    Disk(Spilled),
-}
-
-impl Chunk {
-    pub(super) fn load(&self) -> Result<Changes> {
-        match &self.place {
-            Place::Memory(changes) => Ok(changes.clone()),
-            Place::Disk(spilled) => spilled.read(),
-        }
-    }
-}
-
-/// The changes of one transaction.
-#[derive(Debug, Default)]
-pub(super) struct ChangeSet {
-    /// All rows are deleted before the chunks apply.
-    truncates: bool,
-    chunks: Vec<Chunk>,
-    rows: u64,
-    bytes: usize,
-    charge: Charge,
-    file: Option<SpillFile>,
-    /// The outbox entries that it delivered.
-    delivered: Vec<i64>,
-    /// The delivered rows that the source had already, each batch with one of those entries.
-    kept: Vec<(i64, Changes)>,
-    /// A statement waits for it to be committed.
-    is_awaited: bool,
-}
-
-impl ChangeSet {
-    pub(super) fn within(budget: &Budget) -> Self {
-        Self { charge: Charge { budget: budget.clone(), bytes: 0 }, ..Self::default() }
-    }
-
-    pub(super) fn push(&mut self, changes: Changes) -> Result<()> {
-        if changes.operations.is_empty() {
-            return Ok(());
-        }
-        let values: usize = changes.rows.columns().iter().map(|column| ARRAY_BYTES + slice_bytes(column)).sum();
-        let unchanged: usize = changes.unchanged.iter().map(|u| size_of_val(u) + size_of_val(&u.columns[..])).sum();
-        let bytes = values + changes.operations.len() + unchanged;
-        self.rows += changes.operations.len() as u64;
-        self.bytes += bytes;
-        if self.bytes > self.charge.budget.limit(TRANSACTION_BYTES) && self.file.is_none() {
-            self.file = Some(SpillFile::create()?);
-        }
-        let (has_deletes, lacks_values) = (changes.operations.contains(&Operation::Delete), unchanged > 0);
-        let merge_bytes = bytes + changes.operations.len() * MERGE_ROW_BYTES;
-        let place = match &mut self.file {
-            Some(file) => Place::Disk(file.append(&changes)?),
-            None => {
-                self.charge.add(bytes);
-                Place::Memory(changes)
-            }
-        };
-        self.chunks.push(Chunk { bytes: merge_bytes, has_deletes, lacks_values, place });
-        Ok(())
-    }
-
-    pub(super) fn truncate(&mut self) {
-        let (delivered, is_awaited) = (std::mem::take(&mut self.delivered), self.is_awaited);
-        *self = Self { truncates: true, delivered, is_awaited, ..Self::within(&self.charge.budget) };
-    }
-
-    pub(super) fn acknowledge(&mut self, receipt: Receipt) {
-        self.is_awaited |= receipt.entries.is_empty();
-        self.bytes += size_of_val(&receipt.entries[..]);
-        self.delivered.extend(receipt.entries);
-    }
-
-    pub(super) fn keep(&mut self, entry: i64, changes: Changes) {
-        self.bytes += changes.rows.get_array_memory_size();
-        self.kept.push((entry, changes));
-    }
-
-    pub(super) fn is_large(&self) -> bool {
-        self.file.is_some()
-    }
-
-    fn is_empty(&self) -> bool {
-        self.chunks.is_empty() && !self.truncates && self.delivered.is_empty() && !self.is_awaited
-    }
-
-    /// A transaction without rows takes memory too.
-    fn weight(&self) -> usize {
-        self.bytes + size_of::<SourceTransaction>()
-    }
-}
-
-/// The size of an array's own values. Small transactions are slices of one batch, whose buffers they share.
-fn slice_bytes(array: &ArrayRef) -> usize {
-    if let Some(list) = array.as_list_opt::<i32>() {
-        let offsets = list.value_offsets();
-        let (first, end) = (offsets[0] as usize, offsets[list.len()] as usize);
-        return size_of_val(offsets) + slice_bytes(&list.values().slice(first, end - first));
-    }
-    let viewed = match array.data_type() {
-        DataType::Utf8View => array.as_string_view().total_buffer_bytes_used(),
-        DataType::BinaryView => array.as_binary_view().total_buffer_bytes_used(),
-        _ => 0,
-    };
-    viewed + array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_array_memory_size())
-}
 
 /// A transaction that the source has committed.
 #[derive(Debug)]
@@ -194,6 +28,11 @@ pub(super) struct SourceTransaction {
 impl SourceTransaction {
     pub(super) fn order(&self) -> u64 {
         order_of(&self.position)
+    }
+
+    /// One without rows takes memory too.
+    fn weight(&self) -> usize {
+        self.changes.bytes + size_of::<Self>()
     }
 }
 
@@ -225,12 +64,11 @@ impl Backlog {
     pub(super) fn push(&mut self, mut changes: ChangeSet, position: Position, time_ms: u64) {
         self.receives_large = false;
         if !changes.is_empty() {
-            self.bytes += changes.weight();
             self.awaited += usize::from(changes.is_awaited);
-            changes.chunks.shrink_to_fit();
-            changes.charge.add(size_of::<SourceTransaction>() + position.token.len());
+            changes.seal(size_of::<SourceTransaction>() + position.token.len());
             let transaction =
                 SourceTransaction { changes, position: position.clone(), time_ms, arrived: Instant::now() };
+            self.bytes += transaction.weight();
             self.transactions.push_back(Arc::new(transaction));
         } else if self.reached().is_some_and(|reached| reached > order_of(&position)) {
             // A source that reads its log again may report places before the one that it resumes from.
@@ -268,7 +106,7 @@ impl Backlog {
 
     pub(super) fn remove(&mut self, committed: &Batch) {
         for transaction in self.transactions.drain(..committed.transactions.len()) {
-            self.bytes -= transaction.changes.weight();
+            self.bytes -= transaction.weight();
             self.awaited -= usize::from(transaction.changes.is_awaited);
         }
     }
@@ -344,10 +182,13 @@ impl Batch {
 
 #[cfg(test)]
 mod tests {
-    use ancho_sources::changes::Unchanged;
-    use arrow::array::{Int64Array, RecordBatch};
+    use ancho_sources::changes::{Operation, Unchanged};
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
-    use super::*;
+    use super::{
+        super::{budget::GROUP_BYTES, change_set::MERGE_ROW_BYTES},
+        *,
+    };
 
     fn changes(value: i64, rows: usize) -> Changes {
         let column: ArrayRef = Arc::new(Int64Array::from(vec![value; rows]));
@@ -411,17 +252,19 @@ mod tests {
             backlog.push(set, at(1), 0);
         }
         assert!(backlogs.iter().all(Backlog::is_full));
-        assert!(budget.0.load(Ordering::Relaxed) < GROUP_BYTES + (5 << 20));
+        assert!(budget.used() < GROUP_BYTES + (5 << 20));
         drop(backlogs);
-        assert_eq!(budget.0.load(Ordering::Relaxed), 0);
+        assert_eq!(budget.used(), 0);
     }
 
     #[test]
     fn a_large_transaction_waits_on_disk_and_comes_back_in_pieces() {
         // Each chunk has a little over 4.5 MiB.
         let rows = 1 << 19;
-        let large = set(&[0, 1, 2, 3, 4, 5, 6, 7], rows);
-        assert_eq!(large.chunks.iter().filter(|chunk| matches!(chunk.place, Place::Memory(_))).count(), 3);
+        let budget = Budget::default();
+        let mut large = ChangeSet::within(&budget);
+        (0..8).for_each(|value| large.push(changes(value, rows)).unwrap());
+        assert_eq!(budget.used() >> 20, 13, "three chunks are in memory");
         let mut backlog = Backlog::default();
         backlog.push(large, at(1), 0);
         assert!(backlog.is_full());

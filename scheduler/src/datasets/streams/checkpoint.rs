@@ -21,6 +21,10 @@ pub(super) struct Checkpoint {
     pub(super) lag_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) halt: Option<Halt>,
+    /// The schema version that the table left here. A commit of rows in those columns expects the checkpoint without it,
+    /// and so fails even if the position is the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    altered_from: Option<u64>,
 }
 
 /// Why a stream has ended for good. It is replicated, so that every scheduler knows.
@@ -35,7 +39,7 @@ pub(super) enum Halt {
 
 impl Checkpoint {
     pub(super) fn at(position: &Position) -> Self {
-        Self { token: position.token.clone(), order: position.order, lag_ms: 0, halt: None }
+        Self { token: position.token.clone(), order: position.order, lag_ms: 0, halt: None, altered_from: None }
     }
 
     /// `None` if it is not known which changes the table has: before its first copy, and after a loss or a restore.
@@ -51,6 +55,10 @@ impl Checkpoint {
 
     pub(super) fn position(&self) -> Position {
         Position { token: self.token.clone(), order: self.order }
+    }
+
+    pub(super) fn altered_from(self, schema_version: u64) -> Self {
+        Self { altered_from: Some(schema_version), ..self }
     }
 
     pub(super) fn halted(self, mut halt: Halt) -> Self {
@@ -83,6 +91,8 @@ mod tests {
         let halted = checkpoint.clone().halted(Halt::Gap("no slot".into()));
         assert_eq!(text(&halted), r#"{"token":"0/1A","order":26,"lag_ms":0,"halt":{"gap":"no slot"}}"#);
         assert_eq!(serde_json::from_str::<Checkpoint>(&text(&halted)).unwrap(), halted);
+        let altered = checkpoint.clone().altered_from(0);
+        assert_eq!(text(&altered), r#"{"token":"0/1A","order":26,"lag_ms":0,"altered_from":0}"#);
         let long = checkpoint.halted(Halt::Outdated("€".repeat(200)));
         assert_eq!(long.halt, Some(Halt::Outdated("€".repeat(133))));
     }

@@ -21,7 +21,8 @@ use futures::{FutureExt, TryStreamExt};
 
 use super::{
     Fault,
-    backlog::{Batch, Chunk},
+    backlog::Batch,
+    change_set::Chunk,
     checkpoint::Halt,
     keyed::{Keys, failed, filtered, listed},
     merge::{self, Merged},

@@ -11,9 +11,9 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, PositionUpdate, Table, streams::StreamChange},
+    state::{ClusterState, Command, Table, streams::StreamChange},
 };
-use ancho_sources::changes::{ChangeSource, Evolution};
+use ancho_sources::changes::{ChangeSource, Evolution, Position};
 use arrow::datatypes::{Field, Schema};
 
 use super::{checkpoint::Checkpoint, columns, copy::table_for, subscription};
@@ -75,21 +75,16 @@ async fn try_evolve(
     if changes.is_empty() && evolution.position == position {
         return Err(unknown());
     }
-    let update = Checkpoint::at(&evolution.position).replacing(id, state.position(id).map(str::to_owned))?;
-    alter(engine, &table, changes, update).await
+    alter(engine, (state, &table), changes, &evolution.position).await
 }
 
 /// Changes the columns of a dataset together with its position.
 pub(super) async fn alter(
     engine: &StatementContext,
-    table: &Table,
+    (state, table): (&ClusterState, &Table),
     changes: Vec<ColumnChange>,
-    mut position: PositionUpdate,
+    position: &Position,
 ) -> Result<()> {
-    // Another text fences commits of rows in the former columns.
-    if position.expected.as_ref() == Some(&position.token) {
-        position.token.push(' ');
-    }
     if changes.len() > MAX_CHANGES {
         return Err(Error::invalid(format!("more than {MAX_CHANGES} columns have changed at once")));
     }
@@ -102,6 +97,8 @@ pub(super) async fn alter(
     // Owners that are away could fall behind by more than the state remembers.
     engine.writer().check_owners(&engine.node().state(), table)?;
     let changes = changes.into_iter().map(|change| (WriteId::new(), change)).collect();
+    let checkpoint = Checkpoint::at(position).altered_from(table.schema_version);
+    let position = checkpoint.replacing(table.id, state.position(table.id).map(str::to_owned))?;
     let change = StreamChange::Alter { schema_version: table.schema_version, changes, position };
     Box::pin(propose(engine.node(), Command::Streams(Box::new(change)))).await.map(drop)
 }

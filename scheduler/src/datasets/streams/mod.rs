@@ -17,7 +17,8 @@
 //! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
 //! * `log` – what its tables share; `status` – their lag; `limits` – when they give up
 //! * `evolution` – changes of columns without a new copy
-//! * `reader`, `backlog`, `spill` – transactions that are received and not yet committed
+//! * `reader`, `backlog` – transactions that are received and not yet committed
+//! * `change_set` – one of them; `budget`, `spill` – its memory and its file
 //! * `merge` – one change per key; `keyless` – the same without one; `stage` – from there to the executors
 //! * `pushed` – changes that a client sends
 //! * `through` – writes that commit in the source
@@ -26,6 +27,8 @@
 mod applying;
 pub(crate) mod assignment;
 mod backlog;
+mod budget;
+mod change_set;
 mod checkpoint;
 mod columns;
 mod copy;

@@ -12,12 +12,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
-    Fault, Streamed,
-    backlog::{Backlog, Budget, ChangeSet},
-    checkpoint::Halt,
-    columns,
-    evolution::evolve,
-    subscription,
+    Fault, Streamed, backlog::Backlog, budget::Budget, change_set::ChangeSet, checkpoint::Halt, columns,
+    evolution::evolve, subscription,
 };
 use crate::context::StatementContext;
 

@@ -21,7 +21,8 @@ use futures::{FutureExt, TryStreamExt};
 
 use super::{
     Fault,
-    backlog::{Batch, Chunk},
+    backlog::Batch,
+    change_set::Chunk,
     checkpoint::Halt,
     echoes, keyless,
     merge::{self, Merged},

@@ -84,11 +84,8 @@ async fn adjust(
     }
     let changes = column_changes(table, schema)?;
     if !changes.is_empty() {
-        // Another text for the same position fences requests that were decoded with the former columns.
-        let token = Checkpoint::of(state, table.id).map(|stored| stored.position().token).unwrap_or_default() + " ";
-        let fence = Checkpoint::at(&Position { token, order: None });
-        let position = fence.replacing(table.id, state.position(table.id).map(str::to_owned))?;
-        Box::pin(evolution::alter(engine, table, changes, position)).await?;
+        let token = Checkpoint::of(state, table.id).map(|stored| stored.position().token).unwrap_or_default();
+        Box::pin(evolution::alter(engine, (state, table), changes, &Position { token, order: None })).await?;
     }
     let table = loadable(&*engine.node().linearizable().await?, table.id)?;
     Applier::new(engine).adjust(&table, &kept, Some(spec.definition())).await

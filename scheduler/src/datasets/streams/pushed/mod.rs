@@ -22,13 +22,7 @@ use futures::{FutureExt, future::BoxFuture};
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub(crate) use self::applying::{apply, check_source};
-use super::{
-    Fault,
-    backlog::{Backlog, ChangeSet},
-    checkpoint::Checkpoint,
-    metrics, remote_of,
-    stage::stage,
-};
+use super::{Fault, backlog::Backlog, change_set::ChangeSet, checkpoint::Checkpoint, metrics, remote_of, stage::stage};
 use crate::{
     context::StatementContext,
     datasets::{apply::declared, note},
