@@ -63,6 +63,7 @@ pub(crate) struct Args {
 #[derive(Deserialize)]
 struct Checked {
     name: String,
+    notice: Option<String>,
     obstacles: Vec<Obstacle>,
     tables: Vec<Table>,
 }
@@ -101,14 +102,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     });
     let reply = connection.act("ancho.follow", body.to_string()).await?;
     let checked: Checked = serde_json::from_slice(&reply).context("read the cluster's answer")?;
-    if url.starts_with("postgres")
-        && !params.contains_key("pg_event_triggers")
-        && !params.contains_key("pg_publication")
-    {
-        eprintln!(
-            "as a superuser, following creates event triggers; `--param pg_event_triggers=disabled` turns that off\n\
-             without them, set REPLICA IDENTITY FULL before you drop a primary key, or that table's updates and deletes can fail"
-        );
+    if let Some(notice) = &checked.notice {
+        eprintln!("{}", escaped(notice));
     }
     if args.check || !checked.obstacles.is_empty() {
         return print_check(&checked);
@@ -116,7 +111,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     print_result(&first_copy(&mut connection, &checked.name).await?)
 }
 
-fn print_check(Checked { name, obstacles, tables }: &Checked) -> anyhow::Result<()> {
+fn print_check(Checked { name, obstacles, tables, .. }: &Checked) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     for Obstacle { problem, remedy } in obstacles {
         writeln!(out, "{}\n    {}", escaped(problem), escaped(remedy))?;

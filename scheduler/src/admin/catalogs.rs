@@ -20,7 +20,10 @@ use self::{password::Password, url::DatabaseUrl};
 use super::read;
 use crate::{
     context::StatementContext,
-    datasets::catalogs::{Plan, admit, change, inspect},
+    datasets::{
+        catalogs::{Plan, admit, change, inspect},
+        streams::triggers_notice,
+    },
 };
 
 /// How long a stop waits for the source to release the next table.
@@ -85,6 +88,7 @@ pub(super) async fn follow(engine: &StatementContext, body: &[u8]) -> Result<Val
         )));
     }
     let (obstacles, plan) = Box::pin(inspect(engine.node(), &trial, &Plan::default())).await?;
+    let notice = triggers_notice(&engine.node().state(), &[], std::slice::from_ref(&trial));
     if obstacles.is_empty() && !asked.check {
         let reference = password.map(|password| password.keep(&url.account())).transpose()?;
         let spec = asked.spec(&url, reference.as_deref())?;
@@ -94,7 +98,7 @@ pub(super) async fn follow(engine: &StatementContext, body: &[u8]) -> Result<Val
     let tables = plan.tables.values().map(|table| {
         json!({ "source_table": table.source, "name": table.dataset, "problem": table.problem, "remedy": table.remedy })
     });
-    Ok(json!({ "name": trial.name, "obstacles": obstacles, "tables": Vec::from_iter(tables) }))
+    Ok(json!({ "name": trial.name, "notice": notice, "obstacles": obstacles, "tables": Vec::from_iter(tables) }))
 }
 
 impl Follow {

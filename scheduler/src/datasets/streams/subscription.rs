@@ -120,23 +120,31 @@ fn source_of(subscription: &Subscription) -> Result<Remote> {
     serde_json::from_str(&subscription.source).map_err(|e| Error::internal(e.to_string()))
 }
 
-/// What `apply` says if new datasets or catalogs may create event triggers in their source.
+/// What `apply` and `follow` say if Ancho will publish the tables of new datasets or catalogs.
 pub(crate) fn triggers_notice(
     state: &ClusterState,
     datasets: &[DatasetSpec],
     catalogs: &[CatalogSpec],
 ) -> Option<String> {
-    let creates = |spec: &DatasetSpec| {
+    let wants_triggers = |spec: &DatasetSpec| {
         let remote = spec.source.remote().filter(|remote| spec.is_streamed() && remote.kind == RemoteKind::Postgres);
-        remote.is_some_and(|remote| wants_event_triggers(remote) && !remote.params.contains_key("pg_publication"))
+        remote.filter(|remote| !remote.params.contains_key("pg_publication")).map(wants_event_triggers)
     };
-    let mut datasets = datasets.iter().filter(|spec| state.table(&TableName::of_dataset(&spec.name)).is_none());
-    let mut catalogs = catalogs.iter().filter(|spec| state.datasets_of_catalog(&spec.name).is_empty());
-    let is_due = datasets.any(creates) || catalogs.any(|spec| spec.template().is_ok_and(|template| creates(&template)));
-    (is_due && state.cluster_version() >= ClusterVersion::V3).then(|| {
-        "if its user may, Ancho creates event triggers in PostgreSQL, so that its publication fails no migration; \
-         `pg_event_triggers: disabled` turns that off"
-            .to_owned()
+    let datasets = datasets.iter().filter(|spec| state.table(&TableName::of_dataset(&spec.name)).is_none());
+    let catalogs = catalogs.iter().filter(|spec| state.datasets_of_catalog(&spec.name).is_empty());
+    let of_catalogs = catalogs.filter_map(|spec| wants_triggers(&spec.template().ok()?));
+    let triggers = match datasets.filter_map(wants_triggers).chain(of_catalogs).max()? {
+        true => {
+            "if its user may, Ancho creates event triggers in PostgreSQL, unless `pg_event_triggers` is `disabled`; \
+             without them"
+        }
+        false => "without event triggers",
+    };
+    (state.cluster_version() >= ClusterVersion::V3).then(|| {
+        format!(
+            "{triggers}, set REPLICA IDENTITY FULL before you drop a primary key, or PostgreSQL rejects that table's \
+             updates and deletes until Ancho notices"
+        )
     })
 }
 

@@ -42,6 +42,10 @@ pub(super) async fn protect(server: &Server, name: &str) {
     }
 }
 
+pub(super) async fn has_triggers(server: &Server, name: &str) -> Result<bool> {
+    server.holds(HAS_TRIGGERS, name).await
+}
+
 pub(super) fn check_harmless(table: &str, definition: &Definition) -> Result<()> {
     let Some(cause) = definition.blocked_writes() else { return Ok(()) };
     Err(Error::unsupported(format!(
@@ -147,7 +151,7 @@ pub(super) async fn in_use(server: &Server, pattern: &str) -> Result<Vec<String>
 /// Whether the table's last rewrite by `ALTER TABLE` replaced this file, and only cast values.
 pub(super) async fn was_cast(server: &Server, name: &str, table: u32, file: u32) -> Result<bool> {
     let sql = format!("SELECT was_cast FROM \"{name}\".rewrites WHERE relation = {table} AND old_file = $1::oid");
-    Ok(!server.is_standby && server.holds(HAS_TRIGGERS, name).await? && server.holds(&sql, &file.to_string()).await?)
+    Ok(!server.is_standby && has_triggers(server, name).await? && server.holds(&sql, &file.to_string()).await?)
 }
 
 /// Drops it with its triggers, if they exist.

@@ -3,7 +3,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::ConnectOptions,
+    source::remote::postgres::ConnectSettings,
 };
 use async_trait::async_trait;
 use futures::future::{BoxFuture, OptionFuture};
@@ -18,6 +18,7 @@ use super::{
     generated::{self, Evaluator},
     pgoutput,
     position::{Fingerprint, History, Token},
+    publication,
     router::Router,
     server::Server,
     slot::Slot,
@@ -35,13 +36,15 @@ use crate::{
 };
 
 pub(super) const CATALOG_INTERVAL: Duration = Duration::from_secs(2);
+/// Without event triggers, the least time between two looks for tables whose writes fail.
+const UNBLOCK_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the server may leave our requests for a reply unanswered.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Verdicts = Result<Vec<(usize, Result<Fingerprint, Stop>)>>;
 
 struct Reader {
-    options: ConnectOptions,
+    options: ConnectSettings,
     slot: Slot,
     server: Arc<Server>,
     history: History,
@@ -58,17 +61,20 @@ struct Reader {
     behind: HashMap<usize, Decoder>,
     poll: Option<AbortOnDropHandle<Verdicts>>,
     next_poll: Instant,
+    /// If our publication has no event triggers: where the log was at the last look for failing writes, and when.
+    unblocked: Option<(Lsn, Instant)>,
 }
 
 pub(super) fn open(follower: Follower) -> BoxFuture<'static, Result<Box<dyn LogReader>>> {
     Box::pin(async move {
-        let options = ConnectOptions::resolve(&follower.remote)?;
+        let options = ConnectSettings::resolve(&follower.remote)?;
         let slot =
             Slot::of(&Token::parse(&follower.position.token)?, &follower.subscriber, &follower.remote, &options)?;
         let server = Arc::new(Server::checked(&options).await?);
         let mut connection = Some(Box::pin(ReplicationConnection::open(&options)).await?);
         let history = history(&mut connection).await?;
         let versions = Versions::new(&server).await?;
+        let lacks_triggers = slot.owns_publication && !publication::has_triggers(&server, &slot.publication).await?;
         let reader: Box<dyn LogReader> = Box::new(Reader {
             router: Router::default(),
             versions,
@@ -83,6 +89,7 @@ pub(super) fn open(follower: Follower) -> BoxFuture<'static, Result<Box<dyn LogR
             watches: HashMap::new(),
             behind: HashMap::new(),
             poll: None,
+            unblocked: lacks_triggers.then(|| (Lsn(0), Instant::now())),
             next_poll: Instant::now() + CATALOG_INTERVAL,
         });
         Ok(reader)
@@ -287,9 +294,20 @@ impl Reader {
         Ok(has_read)
     }
 
+    /// Any progress of the log may be DDL that took a replica identity, and the application cannot wait for the poll.
+    async fn unblock_writes(&mut self) -> Result<()> {
+        let received = self.router.received();
+        if self.unblocked.is_some_and(|(lsn, at)| lsn != received && at.elapsed() >= UNBLOCK_INTERVAL) {
+            publication::unblock_writes(&self.server, &self.slot.publication).await?;
+            self.unblocked = Some((received, Instant::now()));
+        }
+        Ok(())
+    }
+
     /// Stops the tables that DDL has outdated, before they report progress past the transactions of this batch.
     async fn validate(&mut self) -> Result<()> {
         let committed = self.router.take_committed();
+        self.unblock_writes().await?;
         if committed.is_empty() {
             return Ok(());
         }
