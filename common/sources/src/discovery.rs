@@ -29,6 +29,8 @@ pub struct ListedTable {
     pub name: String,
     /// The `from` of its dataset.
     pub from: String,
+    /// What stays the same when it is renamed, if the source tells.
+    pub identity: Option<String>,
     /// Views are stored only if `include` names them without a wildcard.
     pub is_view: bool,
     pub unreadable: Option<Obstacle>,

@@ -35,6 +35,7 @@ impl SourceCatalog for Catalog {
                         .is_none()
                         .then(|| Obstacle::new(format!("it is a {}", collection.kind), "")),
                     name: collection.name,
+                    identity: collection.uuid,
                 });
             }
         }

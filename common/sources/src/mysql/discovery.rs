@@ -47,6 +47,7 @@ impl SourceCatalog for Catalog {
             };
             tables.push(ListedTable {
                 from: format!("mysql:{quoted}"),
+                identity: None,
                 schema,
                 name,
                 is_view,

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, postgres::ConnectOptions},
+    source::remote::{Remote, postgres::ConnectSettings},
 };
 use async_trait::async_trait;
 use postgres_protocol::escape::escape_identifier;
@@ -17,10 +17,10 @@ use super::{
 use crate::discovery::{ListedTable, Listing, Obstacle, SourceCatalog};
 
 pub(crate) fn catalog(remote: &Remote) -> Result<Arc<dyn SourceCatalog>> {
-    Ok(Arc::new(Database(ConnectOptions::resolve(remote)?)))
+    Ok(Arc::new(Database(ConnectSettings::resolve(remote)?)))
 }
 
-struct Database(ConnectOptions);
+struct Database(ConnectSettings);
 
 impl Database {
     /// It takes no pooled connection, which would not prove the password.
@@ -55,6 +55,7 @@ impl SourceCatalog for Database {
 struct Relation {
     schema: String,
     name: String,
+    identity: Option<String>,
     quoted_schema: String,
     quoted_name: String,
     user: String,
@@ -117,7 +118,15 @@ impl Relation {
             ]),
         };
         let from = format!("postgres:{}.{}", quoted(&self.schema), quoted(&self.name));
-        ListedTable { schema: self.schema, name: self.name, from, is_view: self.is_view, unreadable, unstreamable }
+        ListedTable {
+            schema: self.schema,
+            name: self.name,
+            from,
+            identity: self.identity,
+            is_view: self.is_view,
+            unreadable,
+            unstreamable,
+        }
     }
 }
 

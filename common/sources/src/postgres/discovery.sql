@@ -25,6 +25,8 @@ WITH RECURSIVE tree(root, oid) AS (
 SELECT pg_catalog.json_build_object(
     'schema', n.nspname,
     'name', c.relname,
+    -- With the transaction that created it, since another table may get its OID when a dump is restored.
+    'identity', (SELECT attrelid::text || ':' || xmin::text FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum = -1),
     'user', pg_catalog.quote_ident(current_user),
     'is_view', c.relkind NOT IN ('r', 'p'),
     'has_columns', (SELECT true FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped LIMIT 1) IS TRUE,

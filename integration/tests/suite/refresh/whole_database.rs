@@ -24,6 +24,9 @@ const GROUP: i64 = 4;
 /// A new table has the IDs below this, with the amount 0.
 pub(super) const FIRST_ROWS: i64 = 10;
 
+/// The tables for which the others have waited their 10 s. Whether a new copy is done by then depends on the machine.
+const APART: &str = "SELECT count(*) FROM system.change_streams WHERE commits_apart AND lag_ms >= 9000";
+
 /// A statement on a table with the integer columns `id`, its key, and `amount`.
 pub(super) enum Write {
     Insert { table: String, id: i64, amount: i64 },
@@ -50,7 +53,7 @@ pub(super) trait Database: Send + Sync {
     fn url(&self) -> String;
     async fn create(&self, table: &str) -> anyhow::Result<()>;
     async fn transact(&self, writes: &[Write]) -> anyhow::Result<()>;
-    /// Runs the migrations of round 0, 1 or 2, on `t0` to `t3`.
+    /// Runs the migrations of round 0, 1 or 2, on `t0` to `t3`. Those of round 0 need no new copy.
     async fn migrate(&self, round: usize) -> anyhow::Result<()>;
     /// A select list for Ancho, and the rows that it must give, with `NULL` for nulls.
     async fn rows(&self, table: &str) -> anyhow::Result<(String, Vec<Vec<String>>)>;
@@ -79,6 +82,8 @@ struct Trial {
     /// The ID of the newest row that the application has committed in the first group.
     newest: AtomicI64,
     is_readable: AtomicBool,
+    /// A migration that needs a new copy is under way.
+    is_copying: AtomicBool,
     is_over: AtomicBool,
 }
 
@@ -99,6 +104,7 @@ pub(super) async fn follow(database: Box<dyn Database>, tables: i64) -> anyhow::
         started: Instant::now(),
         newest: AtomicI64::new(0),
         is_readable: AtomicBool::new(false),
+        is_copying: AtomicBool::new(false),
         is_over: AtomicBool::new(false),
     };
     tokio::try_join!(trial.write(), trial.read(), Box::pin(trial.disturb(&mut cluster)))?;
@@ -167,13 +173,21 @@ impl Trial {
             turn += 1;
             // A group that was written just now.
             let group = self.group((self.newest.load(SeqCst) - turn % 32).max(0));
-            let (client, sql) = (&self.clients[usize::try_from(turn)? % 3], of_group("sum(amount)", group));
+            let (client, was_copying) = (&self.clients[usize::try_from(turn)? % 3], self.is_copying.load(SeqCst));
+            // One statement, so that rows and status are of one moment.
+            let sql = format!("SELECT ({}) AS total, ({APART}) AS apart", of_group("sum(amount)", group));
             // A query may fail while a node is down.
             if self.is_readable.load(SeqCst)
                 && let Ok(answer) = client.query(&sql).await
             {
-                ensure!(single_integer(&answer)? == 0, "half a transaction after {:?}: {sql}", self.started.elapsed());
-                answered += 1;
+                let row = sorted_rows(&answer)?.concat();
+                let is_announced = row[1] != "0" && group == 0 && (was_copying || self.is_copying.load(SeqCst));
+                ensure!(
+                    row[0] == "0" || is_announced,
+                    "half a transaction after {:?}: {row:?} from {sql}",
+                    self.started.elapsed()
+                );
+                answered += i32::from(row[0] == "0");
             }
         }
         self.note(&format!("{answered} reads saw whole transactions"));
@@ -188,8 +202,10 @@ impl Trial {
         self.is_readable.store(true, SeqCst);
         self.catch_up("the first copy").await?;
         for round in 0..3 {
+            self.is_copying.store(round > 0, SeqCst);
             self.database.read().await.migrate(round).await.context("a migration")?;
             self.catch_up("a migration").await?;
+            self.is_copying.store(false, SeqCst);
             self.database.read().await.create(&format!("later{round}")).await?;
             match round {
                 0 => {

@@ -41,6 +41,19 @@ pub struct CatalogTable {
     pub remedy: Option<String>,
     /// Those that an apply of its dataset gives.
     pub warnings: Vec<String>,
+    /// What stays the same when the source renames it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+}
+
+impl CatalogTable {
+    /// The entry that it has under a new name, unless that gets no dataset.
+    #[must_use]
+    pub fn successor<'a>(&self, tables: &'a BTreeMap<String, Self>) -> Option<&'a Self> {
+        let identity = self.identity.as_ref()?;
+        let mut same = tables.values().filter(|it| it.identity.as_ref() == Some(identity) && it.source != self.source);
+        same.find(|it| !matches!(it.phase, CatalogPhase::Skipped | CatalogPhase::Missing))
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +76,8 @@ pub enum SourceCatalogChange {
     Apply(CatalogSpec),
     /// What has changed since the leader's last report. It is ignored after a later apply.
     Report { name: String, applied: u64, error: Option<String>, tables: BTreeMap<String, Option<CatalogTable>> },
-    /// Drops those of these datasets that still belong to it. It is ignored after a later apply.
+    /// Drops those of these datasets that still belong to it; renamed ones pass their grants on. It is ignored
+    /// after a later apply.
     Prune { name: String, applied: u64, datasets: Vec<String> },
     /// Its datasets keep their rows, and are no longer refreshed.
     Stop { name: String },
@@ -76,7 +90,7 @@ pub enum SourceCatalogChange {
 pub struct TableStatus<'a> {
     pub entry: &'a CatalogTable,
     pub status: &'static str,
-    pub problem: Option<&'a str>,
+    pub problem: Option<String>,
     pub refresh_mode: Option<&'a str>,
     pub rows: Option<u64>,
 }
@@ -107,7 +121,9 @@ impl SourceCatalog {
         for entry in self.tables.values() {
             let name = TableName::of_dataset(&entry.dataset);
             let table = loaded.get(&name).copied().filter(|_| entry.phase != CatalogPhase::Skipped);
-            let trouble = state.troubles.get(&entry.dataset).filter(|_| entry.phase == CatalogPhase::Applied);
+            let trouble =
+                table.map_or_else(|| state.troubles.get(&entry.dataset).cloned(), |table| state.dataset_error(table));
+            let trouble = trouble.filter(|_| entry.phase == CatalogPhase::Applied && !self.is_stopped);
             let status = match entry.phase {
                 CatalogPhase::Skipped => "Skipped",
                 _ if self.is_stopped => "Stopped",
@@ -120,7 +136,7 @@ impl SourceCatalog {
             statuses.push(TableStatus {
                 entry,
                 status,
-                problem: trouble.or(entry.problem.as_ref()).map(String::as_str),
+                problem: trouble.or_else(|| entry.problem.clone()),
                 refresh_mode: table.and_then(|table| Some(table.dataset.as_ref()?.refresh_mode.as_str())),
                 rows: table.map(|table| table.rows()),
             });
@@ -185,7 +201,12 @@ impl ClusterState {
             SourceCatalogChange::Prune { name, applied, datasets } => {
                 if self.source_catalogs().get(&name).is_some_and(|now| now.applied == applied && !now.is_stopped) {
                     let own = self.datasets_of_catalog(&name);
-                    datasets.iter().filter(|name| own.contains_key(*name)).for_each(|name| self.drop_member(name));
+                    for dataset in datasets.iter().filter(|dataset| own.contains_key(*dataset)) {
+                        if let Some(new) = self.renamed_member(&name, dataset).filter(|new| own.contains_key(new)) {
+                            self.grants.rename(&TableName::of_dataset(dataset), &TableName::of_dataset(&new));
+                        }
+                        self.drop_member(dataset);
+                    }
                 }
             }
             SourceCatalogChange::Stop { name } => {
@@ -217,6 +238,11 @@ impl ClusterState {
     fn source_catalog_mut(&mut self, name: &str) -> Result<&mut SourceCatalog> {
         let found = self.objects_mut().source_catalogs.get_mut(name).map(Arc::make_mut);
         found.ok_or_else(|| Error::not_found(format!("catalog {name} does not exist; `ancho catalogs` lists them")))
+    }
+
+    fn renamed_member(&self, catalog: &str, dataset: &str) -> Option<String> {
+        let tables = &self.source_catalogs().get(catalog)?.tables;
+        Some(tables.values().find(|entry| entry.dataset == dataset)?.successor(tables)?.dataset.clone())
     }
 
     fn drop_member(&mut self, dataset: &str) {

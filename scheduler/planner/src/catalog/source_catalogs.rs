@@ -37,7 +37,7 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
         (
             "problem",
             text(&|(catalog, table)| {
-                table.as_ref().map_or(catalog.error.as_deref(), |it| it.problem).map(String::from)
+                table.as_ref().map_or(catalog.error.as_deref(), |it| it.problem.as_deref()).map(String::from)
             }),
         ),
         ("remedy", text(&|(_, table)| table.as_ref()?.entry.remedy.clone())),

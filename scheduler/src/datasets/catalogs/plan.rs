@@ -34,7 +34,12 @@ impl Plan {
         let mut plan = Self::default();
         for (name, table) in names(spec, listing, selected(spec, &template, listing)?, &own) {
             let source = format!("{}.{}", table.schema, table.name);
-            let mut entry = CatalogTable { source, dataset: name.clone(), ..CatalogTable::default() };
+            let mut entry = CatalogTable {
+                source,
+                dataset: name.clone(),
+                identity: last.identity_of(table),
+                ..CatalogTable::default()
+            };
             let (stored, table_name) = (own.get(&name), TableName::of_dataset(&name));
             if spec.declared.contains(&name) {
                 entry.phase = CatalogPhase::Skipped;
@@ -77,6 +82,14 @@ impl Plan {
         Self { tables, ..Self::default() }
     }
 
+    /// A table that takes the name of another one has none while its former entry lasts. The dataset of that name may
+    /// still have the other's rows, and must not get its grants.
+    fn identity_of(&self, table: &ListedTable) -> Option<String> {
+        let is_replaced = self.tables.get(&table.from).is_some_and(|was| was.identity != table.identity);
+        let has_moved_in = is_replaced && self.tables.values().any(|other| other.identity == table.identity);
+        table.identity.clone().filter(|_| !has_moved_in)
+    }
+
     fn confirms(&mut self, dataset: &str, last: &Self) -> bool {
         self.doubted.insert(dataset.to_owned());
         last.doubted.contains(dataset)
@@ -90,17 +103,25 @@ impl Plan {
             if entry.dataset != *name && entry.phase == CatalogPhase::Applied {
                 self.unwanted.push(name.clone());
             }
-        } else if listing.tables.iter().any(|table| table.from == from) || (is_conclusive && self.confirms(name, last))
+            return;
+        }
+        // A renamed table keeps its grants until there is a dataset to pass them to.
+        let was = last.tables.get(from);
+        let awaits_copy =
+            was.and_then(|was| was.successor(&self.tables)).is_some_and(|new| new.phase != CatalogPhase::Applied);
+        if listing.tables.iter().any(|table| table.from == from)
+            || (is_conclusive && self.confirms(name, last) && !awaits_copy)
         {
             self.unwanted.push(name.clone());
         } else {
             let entry = CatalogTable {
-                source: last.tables.get(from).map_or(from, |was| was.source.as_str()).to_owned(),
+                source: was.map_or(from, |was| was.source.as_str()).to_owned(),
                 dataset: name.clone(),
                 phase: CatalogPhase::Missing,
                 problem: Some("the source no longer lists it".to_owned()),
                 remedy: (!is_conclusive).then(|| "if it is gone for good, drop its table in Ancho".to_owned()),
                 warnings: Vec::new(),
+                identity: was.and_then(|was| was.identity.clone()),
             };
             self.tables.insert(from.to_owned(), entry);
         }

@@ -55,6 +55,8 @@ struct Group {
     next_idle_move: Instant,
     last_round: Instant,
     outage: Outage,
+    /// A member has fallen out of step, and the status does not say so yet.
+    must_report: bool,
 }
 
 /// Follows the tables that `datasets` lists by ID, for as long as it is polled.
@@ -68,6 +70,7 @@ pub(super) async fn run(engine: Arc<StatementContext>, mut datasets: watch::Rece
         next_idle_move: now,
         last_round: now,
         outage: Outage::default(),
+        must_report: false,
     };
     datasets.mark_changed();
     loop {
@@ -118,8 +121,10 @@ impl Group {
         }
         // What a stream delivered before it ended still gets its chance.
         let ended: Vec<bool> = self.members.iter().map(Member::has_ended).collect();
-        let standings = self.standings().await;
-        let has_committed = self.commit_what_is_due(&standings, &ended).await;
+        let standings = self.standings();
+        // The status tells before a read can.
+        self.must_report = self.must_report && !Box::pin(status::report(&self.engine)).await;
+        let has_committed = !self.must_report && self.commit_what_is_due(&standings, &ended).await;
         let is_held_up = standings.iter().any(|standing| standing.in_step && !standing.works);
         for ((member, ended), standing) in self.members.iter_mut().zip(ended).zip(standings) {
             if ended {
@@ -133,7 +138,7 @@ impl Group {
     }
 
     /// Where the members stand, once those that are late have fallen out of step.
-    async fn standings(&mut self) -> Vec<Standing> {
+    fn standings(&mut self) -> Vec<Standing> {
         let now = Instant::now();
         let stalled = now.duration_since(std::mem::replace(&mut self.last_round, now)).saturating_sub(LONG_COMMIT);
         for member in self.members.iter_mut().filter(|_| !stalled.is_zero()) {
@@ -158,17 +163,12 @@ impl Group {
             standing.away = now.saturating_duration_since(member.excused_until);
         }
         drop_late(&mut standings);
-        let mut has_dropped = false;
         for (member, standing) in self.members.iter_mut().zip(&standings) {
             if member.in_step && !standing.in_step {
                 tracing::warn!(dataset = member.dataset.spec.name, "the dataset commits apart until it catches up");
-                (member.in_step, has_dropped) = (false, true);
+                (member.in_step, self.must_report) = (false, true);
                 member.report();
             }
-        }
-        // The status says so before a read can tell.
-        if has_dropped {
-            Box::pin(status::report(&self.engine)).await;
         }
         standings
     }

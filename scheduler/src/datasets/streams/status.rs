@@ -57,16 +57,17 @@ pub(crate) async fn run(engine: Arc<StatementContext>) {
     }
 }
 
-/// Brings the state in line with what this scheduler measures.
-pub(super) async fn report(engine: &StatementContext) {
+/// Brings the state in line with what this scheduler measures, and says whether that worked.
+pub(super) async fn report(engine: &StatementContext) -> bool {
     let _turn = engine.writer().streams().reporting.lock().await;
     let commands = news(engine, &engine.node().state());
     for command in commands {
         if let Err(error) = propose(engine.node(), command).await {
             tracing::debug!(%error, "the status of change streams could not be reported");
-            return;
+            return false;
         }
     }
+    true
 }
 
 fn news(engine: &StatementContext, state: &ClusterState) -> Vec<Command> {

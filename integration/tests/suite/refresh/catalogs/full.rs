@@ -64,6 +64,8 @@ fn one_command_checks_follows_and_stops_and_keeps_the_password_to_one_file() {
         }
         postgres.restart().await?;
         local.run(&format!("{follow} --check"), true, &["only its owner can publish it"]).await?;
+        let advice = "without event triggers, set REPLICA IDENTITY FULL";
+        local.run(&format!("{follow} --check --param pg_event_triggers=disabled"), true, &[advice]).await?;
         local.run("catalogs", true, &["no catalogs"]).await?;
         postgres.execute("ALTER TABLE t OWNER TO app").await?;
         local.run(&follow, true, &["following postgres: 1 table, 1 row"]).await?;
@@ -123,11 +125,28 @@ fn tables_come_and_go_with_the_source_but_not_with_its_failures() {
         expect(&client, STATUS, status).await?;
         expect(&client, r#"SELECT * FROM shop.public."a.b""#, "1").await?;
 
+        for sql in [
+            "CREATE USER ann ROLE none",
+            "GRANT SELECT ON a_b TO ann",
+            r#"GRANT ALTER ON source_system."Größe" TO ann"#,
+        ] {
+            client.update(sql).await?;
+        }
         postgres.execute("DROP SCHEMA system CASCADE; ALTER TABLE a_b RENAME TO b; ALTER TABLE u SET LOGGED").await?;
         expect(&client, STATUS, "a_b_2 Ready changes, b Ready changes, d Ready full, u Ready changes").await?;
+        let grants = "SELECT grantee, table_name, privilege_type FROM system.grants WHERE table_name IS NOT NULL";
+        expect(&client, grants, "ann b SELECT").await?;
         client.apply(&spec.replace("name: shop", "name: shop, exclude: [d]")).await?;
         postgres.execute("ALTER TABLE u DROP CONSTRAINT u_pkey; INSERT INTO u VALUES (1); UPDATE u SET id = 2").await?;
         expect(&client, STATUS, "a_b_2 Ready changes, b Ready changes, u Ready full").await?;
+
+        // An open transaction delays the new copy.
+        let session = postgres.connect().await?;
+        let error = "SELECT table_name, status FROM system.catalogs WHERE problem LIKE '%commits apart%'";
+        session.batch_execute("BEGIN; ALTER TABLE b RENAME id TO n; COMMIT; BEGIN; INSERT INTO b VALUES (1)").await?;
+        expect(&client, error, "b Error").await?;
+        session.batch_execute("COMMIT").await?;
+        expect(&client, "SELECT n FROM b", "1").await?;
 
         lose_schedulers(&mut cluster, false).await?;
         let (restored, output) = restore(&cluster, &format!("--from {location}")).await?;
