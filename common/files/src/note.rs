@@ -1,7 +1,6 @@
 //! What a reader decided without being told, for the user to check.
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
-use ancho_core::error::{Error, Result};
 use arrow::datatypes::Schema;
 
 /// Of all files together.
@@ -38,7 +37,7 @@ pub(crate) struct Notes {
     notes: Vec<(Note, String, usize)>,
     omitted: usize,
     /// The first file with each [`Subject::Dates`].
-    dates: HashMap<(usize, bool), String>,
+    dates: BTreeMap<(usize, bool), String>,
 }
 
 impl Notes {
@@ -65,18 +64,18 @@ impl Notes {
         }
     }
 
-    /// Fails if files disagree on the order of day and month: one mistyped date would turn round all of its file.
-    pub(crate) fn check_dates(&self, schema: &Schema, order: &[usize]) -> Result<()> {
-        for (field, column) in schema.fields().iter().zip(order).filter(|(field, _)| field.data_type().is_temporal()) {
-            if let [Some(day), Some(month)] = [true, false].map(|day_first| self.dates.get(&(*column, day_first))) {
-                return Err(Error::invalid(format!(
-                    "column `{}` has the day first in file {day} and the month first in file {month}; load the files \
-                     separately, or declare the column as TEXT",
-                    field.name()
-                )));
+    /// The columns on whose order of day and month the files disagree: one mistyped date would turn round all of its file.
+    pub(crate) fn mixed_dates(&mut self) -> Vec<(usize, String)> {
+        let mut mixed = Vec::new();
+        for ((column, _), day) in self.dates.iter().filter(|((_, day_first), _)| *day_first) {
+            if let Some(month) = self.dates.get(&(*column, false)) {
+                let why = format!("has the day first in file {day} and the month first in file {month}");
+                let text = format!("stays text, since it {why}; for dates, load the files separately");
+                self.notes.push((Note { subject: Subject::Text(*column), text }, month.clone(), 0));
+                mixed.push((*column, why));
             }
         }
-        Ok(())
+        mixed
     }
 
     /// `order` has the merged column of each field, and `given` the names whose types were not inferred.

@@ -6,7 +6,7 @@ use ancho_core::{
     object_stores::SourceFile,
     source::{Format, ReadOptions},
 };
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::runtime::SpawnedTask;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectMeta, ObjectStore};
@@ -111,14 +111,29 @@ pub async fn survey(
         return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
     }
 
+    let mixed = notes.mixed_dates();
+    for (column, _) in &mixed {
+        merger.keep_text(*column);
+    }
     let (schema, order) = merger.finish(&from.to_string())?;
     let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
     let unsupported = merger.unsupported(&schema, &order);
-    notes.check_dates(&schema, &order)?;
+    check_dates(&schema, &order, &mixed)?;
     let notes = notes.sentences(&schema, &order, &merger.inspect(&[]).names.unwrap_or_default(), files.len());
     Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact(), notes })
+}
+
+/// Fails if a column must be read as dates although the files disagree on their order.
+fn check_dates(schema: &Schema, order: &[usize], mixed: &[(usize, String)]) -> Result<()> {
+    for (field, column) in schema.fields().iter().zip(order).filter(|(field, _)| field.data_type().is_temporal()) {
+        if let Some((_, why)) = mixed.iter().find(|(mixed, _)| mixed == column) {
+            let advice = "load the files separately, or declare the column as TEXT";
+            return Err(Error::invalid(format!("column `{}` {why}; {advice}", field.name())));
+        }
+    }
+    Ok(())
 }
 
 /// Inspects files in parallel, and returns them in order.

@@ -164,12 +164,13 @@ pub(super) fn column(field: &Field) -> String {
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }
 
-/// The SQL type that is stored as exactly this Arrow type.
+/// The SQL type that is stored as exactly this Arrow type, except that clients see `Utf8` and its views as one.
 fn sql_type(data_type: &DataType) -> Option<String> {
     let nested = |field: &Field| sql_type(field.data_type()).filter(|_| field.is_nullable());
     match data_type {
         DataType::Boolean
         | DataType::Float64
+        | DataType::Utf8
         | DataType::Utf8View
         | DataType::Binary
         | DataType::Date32

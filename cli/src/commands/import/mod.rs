@@ -101,7 +101,7 @@ async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> an
     let start = Instant::now();
     let mut connection = args.target.connect().await?;
     let target = Target::of(&mut connection, &args, &files).await?;
-    args.unpack.decimal_comma = args.options.has_decimal_comma();
+    args.unpack.cells = args.options.of_sheets();
     let (options, (sender, receiver)) = (args.unpack.clone(), oneshot::channel());
     // Not a task of the runtime, which would wait for standard input at its end.
     std::thread::spawn(move || {

@@ -6,6 +6,8 @@ use ancho_common::{
     source::SourceSpec,
 };
 
+use super::workbook::SheetOptions;
+
 /// Each flag has an alias named after the dataset parameter.
 #[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "File options")]
@@ -88,11 +90,12 @@ impl FileOptions {
         ]
     }
 
-    pub(super) fn has_decimal_comma(&self) -> bool {
-        self.decimal_separator.as_deref() == Some(",")
+    pub(super) fn of_sheets(&self) -> SheetOptions {
+        let footer_rows = self.skip_footer.map_or(0, |rows| u32::try_from(rows).unwrap_or(u32::MAX));
+        SheetOptions { decimal_comma: self.decimal_separator.as_deref() == Some(","), footer_rows }
     }
 
-    /// Sets the dialect in which the sheets of workbooks are unpacked.
+    /// Sets the dialect in which the sheets of workbooks are unpacked, without their footers.
     pub(super) fn read_sheets(&mut self) -> Result<()> {
         let dialect = [&self.format, &self.compression, &self.encoding, &self.delimiter, &self.quote, &self.escape];
         if dialect.iter().any(|flag| flag.is_some()) {
@@ -101,6 +104,7 @@ impl FileOptions {
             ));
         }
         self.delimiter = Some(",".to_owned());
+        self.skip_footer = None;
         Ok(())
     }
 

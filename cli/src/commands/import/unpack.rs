@@ -27,9 +27,8 @@ pub(super) struct UnpackOptions {
     /// Limit on what archives, workbooks, standard input and --bad-rows unpack to, in TMPDIR
     #[arg(long, value_name = "MIB", default_value_t = 16_384)]
     pub(super) max_unpacked_mb: u64,
-    /// The numbers of a sheet are written as its text cells are said to have them.
     #[arg(skip)]
-    pub(super) decimal_comma: bool,
+    pub(super) cells: workbook::SheetOptions,
 }
 
 /// The input as ordinary files, directories and patterns.
@@ -97,14 +96,8 @@ impl Unpacked {
                 let mut part = archive.by_index(index).with_context(reading)?;
                 io::copy(&mut part, &mut scratch.limited(io::sink())).with_context(reading)?;
             }
-            let sheet = workbook::to_csv(
-                &path,
-                &shown,
-                options.sheet.as_deref(),
-                options.decimal_comma,
-                scratch,
-                &mut self.notes,
-            );
+            let sheet =
+                workbook::to_csv(&path, &shown, options.sheet.as_deref(), options.cells, scratch, &mut self.notes);
             self.paths.push(sheet.with_context(reading)?);
             self.sheets += 1;
             return Ok(());

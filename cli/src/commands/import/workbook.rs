@@ -1,12 +1,13 @@
 //! Writes a sheet of an `.xlsx` workbook as CSV, so that titles, headers and types are found as in any other file.
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     fs::File,
     io::{BufReader, Write},
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, bail, ensure};
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::scratch::Scratch;
@@ -15,14 +16,28 @@ use crate::output::counted;
 /// Excel's limits.
 const MAX_ROWS: u32 = 1 << 20;
 const MAX_DAYS: f64 = 2_958_466.0;
+/// The year 1. Other programs than Excel write dates before 1900 as negative days.
+const MIN_DAYS: f64 = -693_593.0;
+/// Day 0 of the two date systems, 1899-12-30 and 1904-01-01, in milliseconds since 1970.
+const EPOCHS: [i64; 2] = [-2_209_161_600_000, -2_082_844_800_000];
 
 type Workbook = Xlsx<BufReader<File>>;
+
+/// The file options that apply while a sheet is written.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SheetOptions {
+    /// Numbers are written as the text cells are said to have them.
+    pub(super) decimal_comma: bool,
+    pub(super) footer_rows: u32,
+}
 
 /// What a first pass over a sheet finds.
 #[derive(Default)]
 struct Survey {
-    /// Those that have a value.
-    columns: BTreeSet<u32>,
+    /// Those that have a value, with the row of the first.
+    columns: BTreeMap<u32, u32>,
+    /// Up to the last one with a value.
+    rows: u32,
     /// Cells with an error, or with a formula whose result was not saved: their number, and the row of the first.
     without_value: Option<(u64, u32)>,
     /// The first text cell that a number would not give back, such as `1.10`, and its row.
@@ -34,7 +49,7 @@ pub(super) fn to_csv(
     path: &Path,
     shown: &str,
     wanted: Option<&str>,
-    decimal_comma: bool,
+    options: SheetOptions,
     scratch: &mut Scratch,
     notes: &mut Vec<String>,
 ) -> anyhow::Result<PathBuf> {
@@ -49,10 +64,13 @@ pub(super) fn to_csv(
         {
             continue;
         }
-        let Survey { columns, without_value, numeric_text } = survey(&mut workbook, name)?;
+        let Survey { mut columns, rows, without_value, numeric_text } = survey(&mut workbook, name)?;
         if columns.is_empty() {
             continue;
         }
+        let rows = rows.saturating_sub(options.footer_rows);
+        columns.retain(|_, first| *first < rows);
+        ensure!(!columns.is_empty(), "--skip-footer leaves no row of the sheet `{name}`");
         if wanted.is_none() && sheets.len() > 1 {
             notes.push(format!("of {shown}, it reads the sheet `{name}`; --sheet chooses among {names}"));
         }
@@ -65,7 +83,14 @@ pub(super) fn to_csv(
             format!("{shown}: text cells such as `{text}` in row {row} count as numbers; --type COLUMN=TEXT keeps them")
         }));
         let csv = scratch.path(Path::new("sheet.csv"), &shown)?;
-        write(&mut workbook, name, &Vec::from_iter(columns), decimal_comma, scratch.create(&csv)?)?;
+        write(
+            &mut workbook,
+            name,
+            &Vec::from_iter(columns.into_keys()),
+            rows,
+            options.decimal_comma,
+            scratch.create(&csv)?,
+        )?;
         return Ok(csv);
     }
     bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
@@ -78,8 +103,11 @@ fn survey(workbook: &mut Workbook, sheet: &str) -> anyhow::Result<Survey> {
         last = Some(cell.pos);
         if matches!((&cell.value, &cell.formula), (DataRef::Error(_), _) | (DataRef::Empty, Some(_))) {
             survey.without_value.get_or_insert((0, cell.pos.0 + 1)).0 += 1;
-        } else if !survey.columns.contains(&cell.pos.1) && field(&cell.value).is_some() {
-            survey.columns.insert(cell.pos.1);
+        } else if (survey.rows <= cell.pos.0 || !survey.columns.contains_key(&cell.pos.1))
+            && field(&cell.value).is_some()
+        {
+            survey.columns.entry(cell.pos.1).or_insert(cell.pos.0);
+            survey.rows = cell.pos.0 + 1;
         }
         if survey.numeric_text.is_none() {
             let text = match &cell.value {
@@ -98,12 +126,13 @@ fn write(
     workbook: &mut Workbook,
     sheet: &str,
     columns: &[u32],
+    rows: u32,
     decimal_comma: bool,
     mut out: impl Write,
 ) -> anyhow::Result<()> {
     let mut cells = workbook.worksheet_cells_reader(sheet)?;
     let (mut line, mut fields) = (0, vec![String::new(); columns.len()]);
-    while let Some(cell) = cells.next_cell()? {
+    while let Some(cell) = cells.next_cell()?.filter(|cell| cell.get_position().0 < rows) {
         let ((row, column), Some(text)) = (cell.get_position(), field(cell.get_value())) else { continue };
         for _ in line..row {
             writeln!(out, "{}", fields.join(","))?;
@@ -143,13 +172,21 @@ fn shown_digits(number: f64) -> String {
 }
 
 fn time(value: &ExcelDateTime) -> Option<String> {
-    let days = Some(value.as_f64()).filter(|days| (0.0..MAX_DAYS).contains(days))?;
-    let moment = value.as_datetime()?;
-    Some(if value.is_duration() || days < 1.0 {
-        format!("{:02}{}", value.as_duration()?.num_hours(), moment.format(":%M:%S%.f"))
-    } else if days.fract() == 0.0 {
-        moment.date().to_string()
-    } else {
-        moment.to_string()
-    })
+    let days = Some(value.as_f64()).filter(|days| (MIN_DAYS..MAX_DAYS).contains(days))?;
+    let span = value.as_duration()?;
+    if value.is_duration() || days.abs() < 1.0 {
+        let (sign, span) = (if days < 0.0 { "-" } else { "" }, span.abs());
+        return Some(format!(
+            "{sign}{:02}{}",
+            span.num_hours(),
+            timestamp_ms_to_datetime(span.num_milliseconds())?.format(":%M:%S%.f")
+        ));
+    }
+    let mut moment = value.as_datetime()?;
+    // Before March 1900, calamine moves the epoch by a day for Excel's 29 February. Negative days are counted without it.
+    if days < 0.0 {
+        let moved = (moment - span).and_utc().timestamp_millis();
+        moment = timestamp_ms_to_datetime(EPOCHS.into_iter().min_by_key(|epoch| epoch.abs_diff(moved))?)? + span;
+    }
+    Some(if days.fract() == 0.0 { moment.date().to_string() } else { moment.to_string() })
 }

@@ -8,6 +8,7 @@ use super::{
     rows::RowFormat,
     sample::{Record, Sample, is_numeric},
     syntax::Syntax,
+    title,
 };
 use crate::{
     format::Inspect,
@@ -127,9 +128,11 @@ pub(super) fn head(
                 skipped + 1
             )));
         } else if detects && (!sample.dropped.is_empty() || !is_stored_header(first, &wanted)) {
-            check_title(&sample, bytes, &wanted, &lines_above)?;
+            let is_known = first.filled().all(|name| is_expected(name, &wanted));
+            notes.extend(title::check_dropped(&sample, is_known, &lines_above)?);
+            notes.extend(title::check_kept(&sample, bytes, wanted.types && !is_known, &lines_above)?);
         }
-        if has_header && looks != First::Header {
+        if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header()) {
             let line = skipped + 1;
             notes.push(Note::of_file(format!(
                 "line {line} is read as the header; if it is a row, set csv_has_header to false"
@@ -151,35 +154,6 @@ pub(super) fn head(
 fn is_stored_header(record: &Record, wanted: &Inspect) -> bool {
     record.names().any(str::is_empty)
         && fill_names(record.names().map(str::to_owned).collect()).iter().all(|name| is_expected(name, wanted))
-}
-
-/// Refuses first lines of which a wrong reading would lose rows or make one of the header.
-fn check_title(
-    sample: &Sample,
-    bytes: &[u8],
-    wanted: &Inspect,
-    lines_above: &dyn Fn(&Record) -> u64,
-) -> Result<(), Fault> {
-    let Some(first) = sample.records.first() else { return Ok(()) };
-    let (own, is_known) = (lines_above(first), first.filled().all(|name| is_expected(name, wanted)));
-    if let Some(top) = sample.dropped.first()
-        && (header::title_has_rows(sample, is_known) || (!is_known && header::title_may_be_list(sample)))
-    {
-        let otherwise = match top.fields.len() == first.fields.len() {
-            true => format!("to {} to read them", lines_above(top)),
-            false => "put them into a file of their own".to_owned(),
-        };
-        let message = format!(
-            "this may be the header, but the lines above it may be rows; set csv_skip_rows to {own} to drop them, or {otherwise}"
-        );
-        return Err(Fault::new(first.range.start, message));
-    }
-    let is_new = wanted.types && !is_known;
-    let is_doubtful = sample.doubtful_title().is_some() || (is_new && sample.title_of_several_fields(bytes).is_some());
-    let header = if is_doubtful { sample.records.get(1) } else { header::later_header(sample).filter(|_| is_new) };
-    let Some(below) = header.map(lines_above) else { return Ok(()) };
-    let message = format!("this may be a title or a header with empty names; set csv_skip_rows to {below} or {own}");
-    Err(Fault::new(first.range.start, message))
 }
 
 /// Refuses a file of one column that another delimiter shows as a table below a title.

@@ -1,4 +1,4 @@
-//! Whether the first record of a file is a header, and whether a title is above it.
+//! Whether the first record of a file is a header.
 use std::collections::{HashMap, HashSet};
 
 use ancho_core::convert::quoted;
@@ -36,8 +36,10 @@ fn kind(value: &str) -> Option<Kind> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum First {
     Header,
-    /// A header of years or other numbers, which may be a row all the same.
-    Numbered,
+    /// Strings above strings: nothing speaks for a header or against it.
+    Unknown,
+    /// A header of numbers, or with a name that recurs below it, which may be a row all the same.
+    Doubtful,
     Row,
 }
 
@@ -66,10 +68,10 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let is_pivot = recurring == 0 && apart >= typed && ascends(first);
     if has_rows && !is_pivot && (typed > 0 || (recurring > 2 && recurring * 2 > first.fields.len())) {
         First::Row
-    } else if first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
-        First::Numbered
+    } else if recurring > 0 || first.filled().filter_map(kind).any(|kind| kind != Kind::Text) {
+        First::Doubtful
     } else {
-        First::Header
+        First::Unknown
     }
 }
 
@@ -98,43 +100,6 @@ fn has_series(record: &Record) -> bool {
     let is_labelled = others > 0 && numbers.len() > 2 && record.fields[..others].iter().all(|field| !is_numeric(field));
     let is_counted = others == 0 && (start, next) == (0, 1);
     (is_labelled || is_counted) && next > start && numbers.windows(2).all(|pair| pair[1] - pair[0] == next - start)
-}
-
-/// Whether the dropped title is itself a table: it has names of the header above other lines, or rows of numbers.
-/// Above the known header of a table, only an earlier form of that header counts.
-pub(super) fn title_has_rows(sample: &Sample, is_known: bool) -> bool {
-    let Some(header) = sample.records.first() else { return false };
-    let names: HashSet<&str> = header.filled().collect();
-    let is_numbers = |record: &Record| !is_known && record.filled().count() > 1 && is_numeric(record.fields[0].trim());
-    sample.dropped.windows(2).any(|pair| {
-        let is_header = pair[0].filled().next().is_some_and(|name| !is_known || header.filled().next() == Some(name))
-            && pair[0].filled().all(|name| names.contains(name));
-        // A title of one field may well be the name of a column.
-        let has_row =
-            pair[1].filled().count() > 1 || pair[1].filled().any(|value| is_numeric(value) && !is_year(value));
-        (is_header && has_row && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
-    })
-}
-
-/// Whether the dropped title may be the start of a list, and the header an entry with remarks.
-pub(super) fn title_may_be_list(sample: &Sample) -> bool {
-    let [header, rows @ ..] = sample.records.as_slice() else { return false };
-    let is_entry = |record: &Record| record.fields.len() == header.fields.len() && !record.fields[0].starts_with('#');
-    let entries = rows.iter().filter(|row| row.filled().count() == 1).count();
-    let is_table = header.after_gap || sample.names_numbers(0) || (entries == 0 && rows.len() > 1);
-    sample.dropped.len() > 1 && sample.dropped.iter().all(is_entry) && (entries * 2 >= rows.len() || !is_table)
-}
-
-/// If the first record leaves half of the columns without a name: a later one that names columns of numbers.
-pub(super) fn later_header(sample: &Sample) -> Option<&Record> {
-    let named = sample.records.first()?.filled().count();
-    let mut records = sample.records.iter().enumerate().skip(1).take(20);
-    let found = records.find(|(index, record)| {
-        record.filled().count() >= (named * 2).max(3)
-            && record.filled().all(|name| !is_numeric(name) || is_year(name))
-            && sample.names_numbers(*index)
-    });
-    found.map(|(_, record)| record)
 }
 
 /// Numbers the names that occur again.

@@ -2,29 +2,27 @@
 //!
 //! One pass observes the values as the options describe them. If the first value that a column fails at is a date, time or
 //! number in another spelling, a second pass tries those spellings on that column.
+mod decision;
+
 use std::ops::RangeInclusive;
 
 use ancho_core::{
-    convert::{Guess, quoted, spelling},
+    convert::{Guess, quoted},
     source::ReadOptions,
 };
-use arrow::datatypes::DataType;
 
+pub(super) use self::decision::Evidence;
 use super::{
-    rows::{Reading, RowFormat, Table, is_missing, is_null_marker},
+    rows::{RowFormat, Table, is_missing, is_null_marker},
     sample::is_numeric,
     spellings::{Spelling, Support},
 };
-use crate::{
-    note::{Note, Subject},
-    text::{Fault, count_lines},
-};
+use crate::text::{Fault, count_lines};
 
 /// In days, the years 1600 to 2199. What is outside of them is more likely a code.
 const LIKELY_DATES: RangeInclusive<i32> = -135_140..=84_005;
 /// Up to 2039. A later year of two digits may well be of the last century.
 const LIKELY_SHORT_DATES: RangeInclusive<i32> = -365..=25_566;
-const DECIMAL_COMMA: Spelling = Spelling::Number { decimal_comma: true };
 
 /// What the first pass finds in some rows.
 pub(super) struct Observed {
@@ -40,6 +38,10 @@ pub(super) struct Column {
     /// The first of the values that may stand for NULL. They are not in `guess`.
     marker: Option<String>,
     stray: Option<Stray>,
+    /// Kept if a format is stated, to tell which column that is meant for.
+    first: Option<String>,
+    /// A value has spaces around it.
+    is_padded: bool,
 }
 
 /// The first value that left a column no other type than a string.
@@ -80,8 +82,9 @@ impl Observed {
         format.visit(text, options, |table, starts| {
             for (index, column) in observed.columns.iter_mut().enumerate() {
                 if open[index]
-                    && column.stray.is_none()
+                    && !column.guess.is_text()
                     && let Some((row, value)) = column.observe(table, index, options)
+                    && column.stray.is_none()
                 {
                     let line = line + count_lines(&text.as_bytes()[..starts[row]]);
                     column.stray = Some(Stray::new(value, line, looks_numeric(table, index)));
@@ -97,6 +100,8 @@ impl Observed {
         for (column, later) in self.columns.iter_mut().zip(later.columns) {
             column.guess.merge(&later.guess);
             column.marker = column.marker.take().or(later.marker);
+            column.first = column.first.take().or(later.first);
+            column.is_padded |= later.is_padded;
             column.stray = column.stray.take().or(later.stray);
         }
         if later.has_rows {
@@ -178,7 +183,7 @@ impl Trial {
         self.stray = self.stray.take().or(later.stray);
     }
 
-    /// As [`Column::observe`].
+    /// Stops at the first value that leaves it no type, and returns that with its row.
     fn observe<'t>(&mut self, table: Table<'t>, options: &ReadOptions) -> Option<(usize, &'t str)> {
         let rules = self.spelling.reading().rules(&options.text);
         for (row, value) in table.column(self.column, false).enumerate() {
@@ -220,150 +225,31 @@ impl Trial {
     }
 }
 
-/// What decides between the spellings of a file's columns.
-pub(super) struct Evidence<'a> {
-    /// Those that read all values, by column.
-    fitting: &'a [Trial],
-    /// Those that are the only one of some column.
-    settled: Vec<Spelling>,
-    delimiter: u8,
-    options: &'a ReadOptions,
-}
-
-impl<'a> Evidence<'a> {
-    pub fn new(fitting: &'a [Trial], delimiter: u8, options: &'a ReadOptions) -> Self {
-        let alone = fitting.chunk_by(|a, b| a.column == b.column).filter(|trials| trials.len() == 1);
-        let sure = alone.flatten().filter(|trial| trial.support == Support::Strong && trial.is_likely(delimiter));
-        let settled = sure.map(|trial| trial.spelling).collect();
-        Self { fitting, settled, delimiter, options }
-    }
-
-    /// The spelling of a column, or the message if the user has to choose one. Another column can settle a doubt.
-    fn choose(&self, column: usize, stray: &Stray) -> Result<Option<&'a Trial>, String> {
-        let (value, place) = (stray.value.as_str(), format!("{} in line {}", quoted(&stray.value), stray.line));
-        let trials: Vec<&Trial> = self.fitting.iter().filter(|trial| trial.column == column).collect();
-        let formats: Vec<&str> = trials.iter().filter_map(|trial| trial.spelling.date_format()).collect();
-        let (rules, or_declare) = (&self.options.text, "or declare the column's type");
-        let with_time =
-            rules.timestamp_format.as_ref().filter(|_| value.contains(':')).map(|format| ("timestamp", format));
-        if let Some((kind, stated)) = with_time.or(rules.date_format.as_ref().map(|format| ("date", format))) {
-            let is_date = |trial: &&Trial| {
-                trial.spelling.has_day_first().is_some()
-                    && (trial.is_likely(self.delimiter) || has_shape(value, stated))
-            };
-            let mismatch = format!("{place} does not match csv_{kind}_format, which is {}", quoted(stated));
-            if trials.iter().any(is_date) {
-                return Err(format!("{mismatch}; {}, {or_declare}", spelling::date_advice(value, &formats)));
-            }
-            if formats.is_empty() && stray.is_among_numbers && has_shape(value, stated) {
-                return Err(format!("{mismatch}; correct it, {or_declare}"));
-            }
-        }
-        let likely = trials.iter().filter(|trial| trial.is_likely(self.delimiter)).count();
-        let settled: Vec<&Trial> =
-            trials.iter().copied().filter(|trial| self.settled.contains(&trial.spelling)).collect();
-        match settled[..] {
-            [only] if only.is_likely(self.delimiter) => Ok(Some(only)),
-            _ if value.contains(',') && trials.iter().any(|trial| trial.spelling == DECIMAL_COMMA) => {
-                let advice = spelling::number_advice(value).unwrap_or_default();
-                let or_text = if trials.len() == 1 { ", or to '.' to keep the text" } else { "" };
-                Err(format!("{place} may be a number; {advice}{or_text}, {or_declare}"))
-            }
-            _ if likely > 1 && !formats.is_empty() => Err(format!(
-                "{place} may have the day or the month first; {}, {or_declare}",
-                spelling::date_advice(value, &formats)
-            )),
-            _ => Ok(None),
-        }
-    }
-
-    /// Why a column that looks like numbers or dates is a string.
-    fn explain(&self, column: usize, stray: &Stray) -> Option<String> {
-        let mut trials = self.fitting.iter().filter(|trial| trial.column == column);
-        let formats: Vec<&str> = trials.clone().filter_map(|trial| trial.spelling.date_format()).collect();
-        let Stray { value, line, is_among_numbers } = stray;
-        let advice = if !formats.is_empty() {
-            format!("; if it is a date, {}", spelling::date_advice(value, &formats))
-        } else if let Some(Spelling::Number { decimal_comma }) = trials.next().map(|trial| trial.spelling) {
-            format!("; if it is a number, set csv_decimal_separator to '{}'", if decimal_comma { ',' } else { '.' })
-        } else if !spelling::date_formats(value).is_empty() {
-            ", and no format reads all its values as dates".to_owned()
-        } else if !is_among_numbers {
-            return None;
-        } else if self.options.csv.null.is_none()
-            && value.len() <= 20
-            && !value.contains(|c: char| c.is_ascii_digit() || c.is_control() || "'\",;".contains(c))
-        {
-            format!("; if that stands for NULL, set csv_null to '{value}'")
-        } else {
-            String::new()
-        };
-        Some(format!("stays text because of {} in line {line}{advice}", quoted(value)))
-    }
-}
-
-/// Whether a value is made of numbers between the punctuation of a format.
-fn has_shape(value: &str, format: &str) -> bool {
-    let marks = |text: &str| text.chars().filter(|c| matches!(c, '/' | '.' | '-')).collect::<String>();
-    let digits = value.split(' ').next().unwrap_or(value).bytes().filter(u8::is_ascii_digit).count();
-    is_numeric(value) && (6..=8).contains(&digits) && marks(format).len() == 2 && marks(value) == marks(format)
-}
-
 impl Column {
-    /// Stops at the first value that leaves it no type, and returns that with its row.
+    /// Returns the first value that leaves it no type, with its row. Later ones tell whether it is ambiguous or a string.
     #[inline]
     fn observe<'t>(&mut self, table: Table<'t>, index: usize, options: &ReadOptions) -> Option<(usize, &'t str)> {
-        for (row, value) in table.column(index, !options.csv.quoted_is_null).enumerate() {
-            let Some(value) = value.map(str::trim_ascii) else { continue };
+        if self.first.is_none() && (options.text.date_format.is_some() || options.text.timestamp_format.is_some()) {
+            let mut values = table.column(index, false).flatten().map(str::trim_ascii);
+            self.first = values.find(|value| !value.is_empty() && !is_missing(value, options)).map(str::to_owned);
+        }
+        let mut stray = None;
+        for (row, field) in table.column(index, !options.csv.quoted_is_null).enumerate() {
+            let Some(field) = field else { continue };
+            let value = field.trim_ascii();
+            self.is_padded |= value.len() < field.len();
             if is_missing(value, options) {
                 self.marker.get_or_insert_with(|| value.to_owned());
                 continue;
             }
             self.guess.observe(value, &options.text);
             if !self.guess.is_typed() {
-                return Some((row, value));
-            }
-        }
-        None
-    }
-
-    pub fn decide(self, index: usize, evidence: &Evidence<'_>, notes: &mut Vec<Note>) -> (Guess, Reading) {
-        let Self { mut guess, mut marker, stray } = self;
-        let (mut reading, rules) = (Reading::default(), &evidence.options.text);
-        let mut note = |subject: Subject, text: String| notes.push(Note { subject, text });
-        match stray.as_ref().map(|stray| (stray, evidence.choose(index, stray))) {
-            Some((_, Err(doubt))) => guess = Guess::doubtful(doubt),
-            Some((_, Ok(Some(trial)))) => {
-                (guess, reading, marker) = (trial.guess.clone(), trial.spelling.reading(), trial.marker.clone());
-                let dates = trial.spelling.has_day_first().map(|day_first| Subject::Dates(index, day_first));
-                note(dates.unwrap_or(Subject::Typed(index)), trial.spelling.note());
-            }
-            Some((stray, Ok(None))) => {
-                // The values after the stray one were not observed.
-                guess.observe("a string", rules);
-                if let Some(text) = evidence.explain(index, stray) {
-                    note(Subject::Text(index), text);
+                stray = stray.or(Some((row, value)));
+                if self.guess.is_text() {
+                    break;
                 }
-                return (guess, reading);
             }
-            None if evidence.delimiter == b';' || evidence.settled.contains(&DECIMAL_COMMA) => guess.doubt_points(),
-            None => {}
         }
-        if guess.data_type().is_ok_and(|found| found.is_string()) && !guess.fits(&DataType::Null) {
-            note(
-                Subject::Text(index),
-                "stays text, since no type keeps all its digits, time zones or kinds of values".into(),
-            );
-        }
-        if let Some(marker) = marker {
-            if guess.fits(&DataType::Null) && evidence.options.csv.null.is_none() {
-                let text = format!("has only {}; if that stands for NULL, set csv_null to '{marker}'", quoted(&marker));
-                note(Subject::Text(index), text);
-            }
-            guess.observe("", rules);
-            reading.has_markers = true;
-            note(Subject::Typed(index), format!("has NULL where the file has {}", quoted(&marker)));
-        }
-        (guess, reading)
+        stray
     }
 }

@@ -12,6 +12,7 @@ mod spellings;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod title;
 mod tokenizer;
 
 use std::sync::Arc;
@@ -77,12 +78,12 @@ pub(crate) async fn inspect_with_notes(
         );
         notes.push(Note::of_file(text));
     }
-    let evidence = Evidence::new(&trials, format.syntax.delimiter, &options);
+    let evidence = Evidence::new(&observed.columns, &trials, format.syntax.delimiter, &options);
     let (mut columns, mut readings) = (Vec::new(), Readings::new());
     for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {
         let (guess, mut reading) = column.decide(index, &evidence, &mut notes);
         // Not all its values were observed, and it may be declared or stored with another type.
-        reading.has_markers |= wanted.names.is_some() && guess.is_text();
+        reading.has_markers |= wanted.names.is_some() && !guess.is_typed();
         if reading != Reading::default() {
             readings.insert(index, reading);
         }
@@ -110,7 +111,7 @@ async fn observe(
         };
         splits.add(&chunk);
         if wanted.types {
-            let open: Vec<bool> = observed.columns.iter().map(|column| column.guess.is_typed()).collect();
+            let open: Vec<bool> = observed.columns.iter().map(|column| !column.guess.is_text()).collect();
             let options = Arc::clone(options);
             let work = move || {
                 Observed::of(&format, chunk.text()?, chunk.line(), &open, &options).map_err(|fault| chunk.error(fault))

@@ -156,10 +156,13 @@ impl RowFormat {
                 _ => convert::parse(values, field.data_type(), rules),
             };
             if let Some(row) = array.as_ref().ok().and_then(|array| refused_null(field, array.as_ref())) {
+                let marker =
+                    table.column(column, false).nth(row).flatten().filter(|value| is_null_marker(value.trim_ascii()));
+                let advice = marker.map(|marker| format!("; to keep {}, declare it as TEXT", convert::quoted(marker)));
                 return Err(Fault {
                     at: starts[row],
                     column: Some(field.name().clone()),
-                    message: NULL_REFUSED.to_owned(),
+                    message: NULL_REFUSED.to_owned() + &advice.unwrap_or_default(),
                     condition: Some(Condition::NotNull),
                 });
             }

@@ -2,6 +2,7 @@
 use std::{collections::HashSet, ops::Range};
 
 use super::{
+    rows::is_null_marker,
     syntax::Syntax,
     tokenizer::{Fields, Kind, Tokenizer},
 };
@@ -169,6 +170,20 @@ impl Sample {
         (is_table && has_one_name && (self.is_all_names(1) || self.stands_out(1))).then_some(first)
     }
 
+    /// Whether a [doubtful title](Self::doubtful_title) is in the first field, above a record that is full or stands out.
+    pub fn has_plain_title(&self) -> bool {
+        self.doubtful_title().is_some_and(|first| !first.fields[0].trim().is_empty())
+            && (self.records[1].filled().count() == self.width() || self.stands_out(1))
+    }
+
+    /// Whether the record has a value that stands for NULL, or one that recurs in its column.
+    pub fn is_like_rows(&self, index: usize) -> bool {
+        let record = &self.records[index];
+        let mut rows = self.records[index + 1..].iter().filter(|row| row.fields != record.fields);
+        record.filled().any(|value| is_null_marker(&value.to_uppercase()) || matches!(value, "-" | "?" | "NaN"))
+            || rows.any(|row| row.fields.iter().zip(&record.fields).any(|(a, b)| a == b && !a.trim().is_empty()))
+    }
+
     /// The first record, if it has empty fields and an empty row parts it from a full row of names.
     pub fn title_of_several_fields(&self, bytes: &[u8]) -> Option<&Record> {
         let [first, next, ..] = self.records.as_slice() else { return None };
@@ -204,7 +219,8 @@ impl Sample {
         }
         // A single line as wide as the table may be a header with empty names.
         let is_typed = header.filled().count() > 2 && self.is_all_names(index) && self.names_numbers(index);
-        first.filled().count() == 1 && (header.after_gap || is_typed)
+        let has_unnamed_index = first.fields[0].trim().is_empty() && self.is_like_rows(index);
+        first.filled().count() == 1 && (header.after_gap || (is_typed && !has_unnamed_index))
     }
 
     /// Whether a field of the record is a name above nothing but numbers or dates.

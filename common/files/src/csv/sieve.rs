@@ -7,21 +7,27 @@ use ancho_core::{
     object_stores::SourceFile,
     source::ReadOptions,
 };
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::{
+    array::AsArray,
+    datatypes::{DataType, FieldRef, Schema},
+};
 
 use super::{
     read_head,
-    rows::{Reading, Readings},
+    rows::{Reading, Readings, is_missing},
     spellings::Spelling,
     syntax::Syntax,
 };
 use crate::{
     format::{Inspect, ReadTask, Split},
     text::{
-        Chunks,
+        Chunks, Fault, NULL_REFUSED,
         sift::{BadRow, OnBadRow, Siftable, Sifted, sift},
     },
 };
+
+/// So many values tell whether an inferred key is a string.
+const KEY_SAMPLE: usize = 1000;
 
 /// `place` gives the columns to check, with their positions among the file's names.
 pub(crate) async fn run(
@@ -37,27 +43,47 @@ pub(crate) async fn run(
         return Ok(Sifted::default());
     }
     let placed = place(&head.names);
-    let readings = Box::pin(commonest_readings(file, options, wanted, &placed)).await?;
+    let (readings, typed_keys) = Box::pin(commonest_readings(file, options, wanted, &placed)).await?;
     let (columns, fields): (Vec<usize>, Vec<FieldRef>) = placed.into_iter().unzip();
     let split = Split { range: 0..0, first: 1, rows: None, bytes: 0 };
     let task = ReadTask { split, layout: String::new(), schema: Arc::new(Schema::new(fields)), columns, batch_size: 0 };
-    let check =
-        |_: &Syntax, text: &str, rows: usize| head.format.arrays(text, rows, &task, options, &readings).map(drop);
+    let check = |_: &Syntax, text: &str, rows: usize| -> Result<(), Fault> {
+        let arrays = head.format.arrays(text, rows, &task, options, &readings)?;
+        for key in &typed_keys {
+            if arrays[*key].as_string::<i32>().iter().flatten().any(|value| is_null(value, options)) {
+                return Err(Fault {
+                    column: Some(task.schema.field(*key).name().clone()),
+                    ..Fault::new(0, NULL_REFUSED)
+                });
+            }
+        }
+        Ok(())
+    };
     sift(chunks, head.format.syntax, check, on_bad_row).await
 }
 
 /// Inference wants one spelling for all values, which a single bad row prevents. Here the majority decides.
+/// Also returns which of `placed` are keys that are checked as strings, but will be inferred as another type.
 async fn commonest_readings(
     file: &SourceFile,
     options: &ReadOptions,
     wanted: &Inspect,
     placed: &[(usize, FieldRef)],
-) -> Result<Readings> {
+) -> Result<(Readings, Vec<usize>)> {
     let mut chunks = Chunks::open(file, options).await?;
     let format = read_head(&mut chunks, options, wanted).await?.format;
     let mut votes = vec![BTreeMap::<Option<Spelling>, u64>::new(); placed.len()];
+    let is_inferred =
+        |index: &usize| wanted.names.as_ref().is_none_or(|names| !names.contains(placed[*index].1.name()));
+    let mut keys: Vec<(usize, Vec<bool>)> =
+        (0..placed.len()).filter(is_inferred).map(|key| (key, Vec::new())).collect();
     let count = |_: &Syntax, text: &str, _: usize| {
         format.visit(text, options, |table, _| {
+            for (key, typed) in &mut keys {
+                let values = table.column(placed[*key].0, false).flatten().filter(|value| !is_null(value, options));
+                let room = KEY_SAMPLE - typed.len();
+                typed.extend(values.take(room).map(|value| has_type(value.trim_ascii(), options)));
+            }
             for ((column, field), votes) in placed.iter().zip(&mut votes) {
                 for value in table.column(*column, false).flatten() {
                     for found in spellings_as(field.data_type(), value.trim_ascii(), format.syntax.delimiter, options) {
@@ -73,7 +99,20 @@ async fn commonest_readings(
         let most = votes.into_iter().min_by_key(|(_, count)| Reverse(*count)).and_then(|(found, _)| found);
         (*column, Reading { has_markers: true, ..most.map(Spelling::reading).unwrap_or_default() })
     });
-    Ok(readings.collect())
+    keys.retain(|(_, typed)| typed.iter().filter(|typed| **typed).count() * 2 > typed.len());
+    Ok((readings.collect(), keys.into_iter().map(|(key, _)| key).collect()))
+}
+
+/// In a column that is not a string.
+fn is_null(value: &str, options: &ReadOptions) -> bool {
+    let value = value.trim_ascii();
+    value.is_empty() || is_missing(value, options)
+}
+
+fn has_type(value: &str, options: &ReadOptions) -> bool {
+    let mut guess = Guess::default();
+    guess.observe(value, &options.text);
+    guess.is_typed() || !Spelling::of(value, options).is_empty()
 }
 
 /// Those in which the value is one of the type. `None` is the spelling that the options give.

@@ -63,6 +63,12 @@ impl Merged {
         self.add_text(file, &directory_guess(value));
     }
 
+    pub(super) fn keep_text(&mut self) {
+        if let Some((guess, _)) = &mut self.text {
+            guess.observe("a string", &TextRules::default());
+        }
+    }
+
     fn add_text(&mut self, file: &str, more: &Guess) {
         let (guess, decided_by) = self.text.get_or_insert_default();
         let before = guess.data_type().ok();

@@ -143,6 +143,11 @@ impl Merger {
         (mapping, (0..columns.len()).filter(|index| !used[*index]).collect())
     }
 
+    /// Makes a column of text files a string, unless its type is given.
+    pub(super) fn keep_text(&mut self, column: usize) {
+        self.columns[column].keep_text();
+    }
+
     /// Whether any of these columns is known already.
     pub(super) fn knows_any(&self, columns: &[Column]) -> bool {
         self.by_name(columns).1.len() < columns.len()

@@ -34,7 +34,10 @@ async fn shown(client: &Client, table: &str) -> anyhow::Result<String> {
 
 /// Drops a table and creates it from what was shown, which is returned.
 async fn round_trip(client: &Client, table: &str) -> anyhow::Result<String> {
-    let types = format!("SELECT data_type || is_nullable FROM information_schema.columns WHERE table_name = '{table}'");
+    let types = format!(
+        "SELECT replace(data_type, 'Utf8View', 'Utf8') || is_nullable \
+         FROM information_schema.columns WHERE table_name = '{table}'"
+    );
     let (text, before) = (shown(client, table).await?, first_column(&client.query(&types).await?)?);
     client.update(&format!("DROP TABLE {table}")).await?;
     client.update(&text).await.with_context(|| text.clone())?;
@@ -67,7 +70,10 @@ fn o13_what_is_shown_creates_the_same_table() {
         let dataset = format!("from: 'file://{}', name: loaded, acceleration: {{enabled: true}}", source.display());
         client.apply(&format!("datasets: [{{{dataset}}}]")).await?;
         let text = round_trip(&client, "loaded").await?;
-        ensure!(text.starts_with("-- A dataset from") && text.contains("loaded.csv"), "{text}");
+        ensure!(
+            text.starts_with("-- A dataset from") && text.contains("loaded.csv") && text.contains("s VARCHAR"),
+            "{text}"
+        );
 
         ensure!(client.query("SHOW CREATE TABLE nothing").await.is_err_and(|f| f.kind() == ErrorKind::NotFound));
         let wrong = client.update("CREATE TABLE wrong (a ARROW('Nothing'))").await;

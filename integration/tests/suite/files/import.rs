@@ -95,6 +95,12 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     let sql = format!("SELECT * FROM read_csv('{}/bare.csv', null_padding => true)", user.dir.display());
     let shell = Command::new(binary()?).args(["sql", "-c", &sql]).env("ANCHO_URL", user.client.url()).output().await?;
     ensure!(String::from_utf8_lossy(&shell.stderr).contains("line 1 is read as the header"), "{shell:?}");
+    user.write("pod.yaml", format!("datasets: [{{name: direct, from: 'file://{}/days.json'}}]", user.dir.display()))?;
+    let mut apply = Command::new(binary()?);
+    apply.args(["apply", "-f", "pod.yaml"]).current_dir(&user.dir).env("ANCHO_URL", user.client.url());
+    let applied = apply.output().await?;
+    ensure!(String::from_utf8_lossy(&applied.stderr).contains("`d` stays text"), "{applied:?}");
+    ensure!(user.rows("SHOW CREATE TABLE 東京").await?.concat().contains("x VARCHAR"));
     assert_eq!(user.rows("SELECT * FROM 東京").await?, ["1|b", "2|c"]);
     Ok(())
 }
@@ -110,6 +116,10 @@ async fn unpacks(user: &User) -> Result<()> {
     user.write("text.xlsx", include_bytes!("text.xlsx"))?;
     user.import("text.xlsx --decimal-separator , --table cells", true, &["`1.10` in row 2"]).await?;
     assert_eq!(user.rows("SELECT x FROM cells").await?, ["1.125", "2.5"]);
+    // Written by openpyxl: dates around 1900, and a footer of two lines in one cell beside the table.
+    user.write("old.xlsx", include_bytes!("old.xlsx"))?;
+    user.import("old.xlsx --skip-footer 1 --table births", true, &["born DATE"]).await?;
+    assert_eq!(user.rows("SELECT * FROM births").await?, ["a|1815-12-10", "b|1900-01-15", "c|1912-06-23"]);
 
     let large = "1\n".repeat(1 << 20);
     let files =
@@ -150,5 +160,12 @@ async fn sets_bad_rows_aside(user: &User) -> Result<()> {
     user.import("us.csv --type d=DATE --type n=INT --bad-rows us.out", true, &["3 bad rows"]).await?;
     let rows = user.rows("SELECT d, coalesce(n, 0) FROM us").await?;
     assert_eq!(rows, ["2023-01-02|0", "2023-01-04|1000000", "2023-09-30|1200"]);
+
+    // `NA` is NULL among numbers, and a value among strings.
+    user.write("na.csv", "k,land\n1,NA\nNA,DE\n3,FR\n")?;
+    user.import("na.csv --primary-key k,land", false, &["line 3", "to keep `NA`"]).await?;
+    user.import("na.csv --primary-key k,land --type k=TEXT --dry-run", true, &["3 rows"]).await?;
+    user.import("na.csv --primary-key k,land --bad-rows na.out", true, &["k BIGINT", "1 bad row"]).await?;
+    assert_eq!(user.rows("SELECT * FROM na").await?, ["1|NA", "3|FR"]);
     Ok(())
 }

@@ -63,6 +63,17 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("1,2.5", "1|2.5", "line 1 is read as the header"),
     ("Report,,\nby me,,\na,b,c\nx,y,z\nu,v,w", "a|b|c / x|y|z / u|v|w", "skipped 2 lines"),
     ("Sales\nAll shops\n\nshop,Sales\na,1", "shop|Sales BIGINT / a|1", "skipped 3 lines"),
+    ("Ann,Bonn\nBo,Rome", "Ann|Bonn / Bo|Rome", "line 1 is read as the header; if it is a row, set csv_has_header"),
+    // Earlier releases load these, so their doubts are notes.
+    ("d\n1-2-2000", "d / 1-2-2000", "'%d-%m-%Y' for 2000-02-01 or '%m-%d-%Y' for 2000-01-02"),
+    ("d\n03/04/2024\nNA", "d / 03/04/2024 / NA", "day or the month first"),
+    ("x\n\"1,200\"\nNA", "x / 1,200 / NA", "'.' for 1200 or ',' for 1.2"),
+    ("k;x\na;1.200\nb;NA", "k|x / a|1.200 / b|NA", "'.' for 1.2 or ',' for 1200"),
+    ("k;x\na;  1.200", "k|x / a|  1.200", "'.' for 1.2 or ',' for 1200"),
+    (",,v\na,x,p\nb,y,q", "column_1|column_2|v / a|x|p / b|y|q", "csv_skip_rows to 1 or 0"),
+    (",,v\na,x,NA\nb,y,1", "column_1|column_2|v BIGINT / a|x|NULL / b|y|1", "csv_skip_rows to 1 or 0"),
+    ("Report,,\nby me,,\na,b,c\nx,y,z", "a|b|c / x|y|z", "to 2 to drop them, or to 0"),
+    ("1,draft\n2,final\n\na,b,c,d\nw,x,y,z", "a|b|c|d / w|x|y|z", "to 3 to drop them"),
 ];
 
 /// The file, part of the error or the notes, the option that it advises, and the table with that option.
@@ -76,6 +87,9 @@ const ADVISED: &[(&str, &str, (&str, &str), &str)] = &[
     ("d\n03/04/24", "'%m/%d/%y' for 2024-03-04", ("date_format", "%m/%d/%y"), "d DATE / 2024-03-04"),
     ("d\n31/12/24", "'%y/%m/%d' for 2031-12-24", ("date_format", "%y/%m/%d"), "d DATE / 2031-12-24"),
     ("d\n3.4.2024 9:05", "'%d.%m.%Y'", ("date_format", "%d.%m.%Y"), "d TIMESTAMP(0) / 2024-04-03T09:05:00"),
+    ("d\n1-2-2000\nNA", "'%d-%m-%Y'", ("date_format", "%d-%m-%Y"), "d DATE / 2000-02-01 / NULL"),
+    ("d,e\n3.4.2024,9/30/2023", "'%d.%m.%Y'", ("date_format", "%d.%m.%Y"), "d DATE|e DATE / 2024-04-03|2023-09-30"),
+    ("k;x\na;1.200\nb;NA", "',' for 1200", ("decimal_separator", ","), "k|x BIGINT / a|1200 / b|NULL"),
     ("x\n?\n5", "csv_null to '?'", ("null", "?"), "x BIGINT / NULL / 5"),
     ("a,5\nb,7", "to false", ("has_header", "false"), "column_1|column_2 BIGINT / a|5 / b|7"),
     ("a,5\nb,7", "read as the header", ("has_header", "true"), "a|5 BIGINT / b|7"),
@@ -133,10 +147,29 @@ fn what_is_detected_is_said_and_what_is_advised_works() {
     });
 }
 
+#[test]
+fn a_second_format_of_dates_has_its_own_option() {
+    run(async {
+        let (text, first) = (b"d,e,f\n3/4/2024,5.6.2024,9/30/2023", ("date_format", "%d/%m/%Y"));
+        let (table, said) = load(text, &[first]).await;
+        assert_eq!(table, "d DATE|e|f / 2024-04-03|5.6.2024|9/30/2023", "{said}");
+        ensure!(
+            said.contains("csv_timestamp_format to '%d.%m.%Y'") && said.contains("to_date with '%m/%d/%Y'"),
+            "{said}"
+        );
+        let (table, said) = load(text, &[first, ("timestamp_format", "%d.%m.%Y")]).await;
+        assert_eq!(table, "d DATE|e DATE|f / 2024-04-03|2024-06-05|9/30/2023", "{said}");
+        Ok(())
+    });
+}
+
 /// The same in each way of loading.
 pub fn cases() -> Vec<Case> {
     let everywhere = |name: &str, text: &str| case(name).csv(text).dataset().function("read_csv").copy("k TEXT, x INT");
     let spelled = "d,x\n9/30/2023,NA\n1/2/2024,\"1,200,000\"\n";
+    let beside_month_first = |name: &str, text: &str| {
+        case(name).file("d/a.csv", "d\n1/13/2023\n").file("d/b.csv", text).at("d/").format("csv")
+    };
     vec![
         everywhere("short rows, a footer and no quotes", "k,x\n\"a,1\nb\n\nSource: survey\n")
             .option("csv_null_padding", "true")
@@ -145,13 +178,16 @@ pub fn cases() -> Vec<Case> {
             .gives("SELECT k, coalesce(x, 0) FROM $t", &["\"a|1", "b|0"]),
         everywhere("thousands", "k,x\na,\"1,200\"\n").holds(&["a|1200"]).or_needs("csv_decimal_separator", "."),
         everywhere("a log that gained columns", "k,x\na,5\nb,6\n\nk,x,y,z\nc,7,1,2\n").fails(&["csv_skip_rows"]),
-        case("files with different orders of day and month")
-            .file("d/a.csv", "d\n1/13/2023\n")
-            .file("d/b.csv", "d\n13/1/2023\n")
-            .at("d/")
-            .format("csv")
+        beside_month_first("a file in either order", "d\n1/2/2023\n").dataset().holds(&["1/13/2023", "1/2/2023"]),
+        beside_month_first("a file with the day first", "d\n13/1/2023\n").dataset().holds(&["1/13/2023", "13/1/2023"]),
+        beside_month_first("declared dates in both orders", "d\n13/1/2023\n")
+            .declare(&[("d", "DATE")])
             .dataset()
             .fails(&["day first", "a.csv", "b.csv"]),
+        case("dates that are converted in SQL")
+            .csv("d\n1-2-2000\n")
+            .dataset()
+            .gives("SELECT to_date(d, '%m-%d-%Y') FROM $t", &["2000-01-02"]),
         case("a version beside dates in a stated format")
             .csv("d,v\n20240113,1.2.10\n")
             .option("csv_date_format", "%Y%m%d")

@@ -197,8 +197,12 @@ fn read_text_rules(params: &mut Fields<'_>, problems: &mut Problems) -> TextRule
         }),
         timestamp_format: checked(params, "csv_timestamp_format", problems, |format| {
             refuse_zone_name(format)?;
+            // Without a time, it serves a file with two formats of dates.
+            let is_date = |text: &str| {
+                !format.contains(['H', 'I', 'M', 'S', 'k', 'l']) && NaiveDate::parse_from_str(text, format).is_ok()
+            };
             example(format)
-                .filter(|text| NaiveDateTime::parse_from_str(text, format).is_ok())
+                .filter(|text| NaiveDateTime::parse_from_str(text, format).is_ok() || is_date(text))
                 .map(|_| format.to_owned())
                 .ok_or("write a strftime format with a date and a time, such as `%d.%m.%Y %H:%M:%S`")
         }),

@@ -1,4 +1,7 @@
 //! Infers the type of a text column from all its values. A type is chosen only if it keeps every one.
+mod instants;
+mod numbers;
+
 use std::ops::RangeInclusive;
 
 use arrow::{
@@ -6,15 +9,15 @@ use arrow::{
     datatypes::{DataType, TimeUnit},
 };
 
+use self::{instants::Instants, numbers::Numbers};
 use super::{
     TextRules,
     message::quoted,
-    number::{MAX_COMMA_NUMBER, MAX_EXACT_INTEGER, Number, is_comma_number, plain, short_integer},
-    spelling::{date_advice, date_formats, number_advice},
+    number::{MAX_COMMA_NUMBER, is_comma_number, plain, short_integer},
+    spelling::{date_advice, date_formats, number, number_advice},
     time::{Written, is_date_in_either_order},
-    types::{decimal_digits, integer_range},
 };
-use crate::values::calendar::instants::{DAY, tick};
+use crate::values::calendar::instants::DAY;
 
 // The readings of a column.
 const BOOLEAN: u8 = 1;
@@ -26,8 +29,6 @@ const INSTANT: u8 = 1 << 3;
 const EITHER_ORDER: u8 = 1 << 4;
 const TIME: u8 = 1 << 5;
 const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER | TIME;
-
-const MAX_PRECISION: u8 = 38;
 
 /// What is known of a text column.
 #[derive(Debug, Clone, Default)]
@@ -48,6 +49,8 @@ pub struct Guess {
     /// Such a number is in a file that may well have decimal commas.
     doubts_points: bool,
     doubt: Option<Box<str>>,
+    /// Values with two readings make a string, not an error.
+    is_lenient: bool,
 }
 
 impl Guess {
@@ -89,6 +92,12 @@ impl Guess {
     #[must_use]
     pub fn doubtful(message: String) -> Self {
         Self { ruled_out: ALL, has_value: true, doubt: Some(message.into()), ..Self::default() }
+    }
+
+    /// Makes the column a string if its values have two readings.
+    #[doc(hidden)]
+    pub fn keep_ambiguous_text(&mut self) {
+        self.is_lenient = true;
     }
 
     /// Whether the values so far leave another type than a string, without a further option.
@@ -169,6 +178,7 @@ impl Guess {
         let has_strings = [&*self, other].iter().any(|guess| guess.is_text() && guess.doubt.is_none());
         self.doubt = self.doubt.take().or_else(|| other.doubt.clone()).filter(|_| !has_strings);
         self.ruled_out |= other.ruled_out;
+        self.is_lenient |= other.is_lenient;
         self.has_value |= other.has_value;
         self.has_empty |= other.has_empty;
         self.numbers.merge(&other.numbers);
@@ -209,15 +219,21 @@ impl Guess {
             _ if self.may_be(INSTANT) => self.instants.data_type(),
             _ if self.may_be(NUMBER) => {
                 if let Some(value) = self.doubtful_point() {
-                    return Err(number_advice(value).unwrap_or_default());
+                    return if self.is_lenient {
+                        Ok(DataType::Utf8)
+                    } else {
+                        Err(number_advice(value).unwrap_or_default())
+                    };
                 }
                 self.numbers.data_type()
             }
             _ if self.may_be(BOOLEAN) => Some(DataType::Boolean),
+            _ if self.is_lenient => None,
             Some(value) if self.may_be(COMMA) => {
+                let or_text = if number(value, false).is_none() { ", or to '.' to keep the text" } else { "" };
                 let advice = number_advice(value).unwrap_or_default();
                 return Err(format!(
-                    "values such as {} may be numbers; {advice}, or declare the column's type",
+                    "values such as {} may be numbers; {advice}{or_text}, or declare the column's type",
                     quoted(value)
                 ));
             }
@@ -257,178 +273,5 @@ impl Guess {
     #[inline]
     fn may_be(&self, readings: u8) -> bool {
         self.ruled_out & readings != readings
-    }
-}
-
-/// What the numbers of a column need.
-#[derive(Debug, Clone, Default)]
-struct Numbers {
-    has_finite: bool,
-    has_nan_or_infinity: bool,
-    /// One is written with a point or an exponent.
-    has_point: bool,
-    beyond_double: bool,
-    /// Bounds that include 0 and, unless one has a fraction, all numbers.
-    min: i128,
-    max: i128,
-    /// Most digits before the point, of the numbers that the bounds do not cover.
-    whole: i64,
-    /// Most digits after the point, without and with trailing zeros.
-    scale: i64,
-    written_scale: i64,
-}
-
-impl Numbers {
-    #[inline]
-    fn observe_integer(&mut self, value: i64) {
-        self.has_finite = true;
-        self.beyond_double |= value.unsigned_abs() > MAX_EXACT_INTEGER;
-        self.include(i128::from(value));
-    }
-
-    /// False if the text is not a number, or no numeric type keeps it.
-    fn observe(&mut self, text: &str) -> bool {
-        let Some(number) = Number::scan(text) else {
-            self.has_nan_or_infinity = true;
-            return matches!(text, "NaN" | "nan" | "inf" | "-inf" | "Inf" | "-Inf" | "Infinity" | "-Infinity");
-        };
-        let (whole, scale) = number.extent();
-        self.has_finite = true;
-        self.has_point |= !number.is_plain_integer();
-        self.whole = self.whole.max(whole);
-        self.scale = self.scale.max(scale);
-        self.written_scale = self.written_scale.max(number.written_scale());
-        if self.scale == 0 {
-            self.include(number.integer().unwrap_or(i128::MAX));
-        }
-        let is_ordinary = whole + scale <= 15 && (-15..=15).contains(&whole);
-        self.beyond_double = self.beyond_double || (!is_ordinary && !number.survives_as_double());
-        !number.is_code()
-    }
-
-    #[inline]
-    fn include(&mut self, value: i128) {
-        self.min = self.min.min(value);
-        self.max = self.max.max(value);
-    }
-
-    fn merge(&mut self, other: &Self) {
-        self.has_finite |= other.has_finite;
-        self.has_nan_or_infinity |= other.has_nan_or_infinity;
-        self.has_point |= other.has_point;
-        self.beyond_double |= other.beyond_double;
-        self.include(other.min);
-        self.include(other.max);
-        self.whole = self.whole.max(other.whole);
-        self.scale = self.scale.max(other.scale);
-        self.written_scale = self.written_scale.max(other.written_scale);
-    }
-
-    fn data_type(&self) -> Option<DataType> {
-        let room = (i64::from(MAX_PRECISION) - self.whole_digits()).max(0);
-        let decimal = DataType::Decimal128(MAX_PRECISION, self.written_scale.min(room) as i8);
-        let integer = (!self.has_point).then_some(DataType::Int64);
-        integer
-            .into_iter()
-            .chain([DataType::Float64, decimal])
-            .find(|candidate| self.has_finite && self.fits(candidate))
-    }
-
-    fn fits(&self, data_type: &DataType) -> bool {
-        if let Some((min, max)) = integer_range(data_type) {
-            return !self.has_nan_or_infinity && self.scale == 0 && min <= self.min && self.max <= max;
-        }
-        if let Some((whole, scale)) = decimal_digits(data_type) {
-            return !self.has_nan_or_infinity && self.whole_digits() <= whole && self.scale <= scale;
-        }
-        match data_type {
-            DataType::Float64 => !self.beyond_double,
-            DataType::Float32 => self.whole_digits() + self.scale <= 6,
-            _ => false,
-        }
-    }
-
-    fn whole_digits(&self) -> i64 {
-        let largest = self.min.unsigned_abs().max(self.max.unsigned_abs());
-        largest.checked_ilog10().map_or(0, |log| i64::from(log) + 1).max(self.whole)
-    }
-}
-
-/// What the dates and timestamps of a column need.
-#[derive(Debug, Clone, Default)]
-struct Instants {
-    has_time: bool,
-    after_midnight: bool,
-    zoned: bool,
-    unzoned: bool,
-    /// One has an offset other than zero.
-    shifted: bool,
-    beyond_nanoseconds: bool,
-    /// Most digits of a fraction, with trailing zeros and in the steps of the units without.
-    written_digits: usize,
-    digits: usize,
-    /// Bounds that include 0.
-    first_day: i32,
-    last_day: i32,
-}
-
-impl Instants {
-    /// False if the text is neither a date nor a timestamp.
-    #[inline]
-    fn observe(&mut self, text: &str, rules: &TextRules) -> bool {
-        let Some(value) = Written::read(text, rules) else {
-            return false;
-        };
-        (self.first_day, self.last_day) = (self.first_day.min(value.day()), self.last_day.max(value.day()));
-        self.has_time |= value.has_time;
-        self.zoned |= value.offset.is_some();
-        self.unzoned |= value.offset.is_none();
-        self.shifted |= value.offset.is_some_and(|offset| offset != 0);
-        self.after_midnight = self.after_midnight || value.days().is_err();
-        self.written_digits = self.written_digits.max(value.digits);
-        self.digits = self.digits.max(match value.nanoseconds {
-            0 => 0,
-            fraction if fraction.is_multiple_of(1_000_000) => 3,
-            fraction if fraction.is_multiple_of(1_000) => 6,
-            _ => 9,
-        });
-        let is_distant = value.ticks(TimeUnit::Nanosecond, None).is_err();
-        self.beyond_nanoseconds |= is_distant;
-        // `%s` reads any integer, so it applies only to columns that are declared as timestamps.
-        let is_epoch = rules.timestamp_format.as_deref() == Some("%s") && Number::scan(text).is_some();
-        !value.irregular && !is_epoch && (!is_distant || value.ticks(TimeUnit::Second, None).is_ok())
-    }
-
-    fn merge(&mut self, other: &Self) {
-        (self.first_day, self.last_day) = (self.first_day.min(other.first_day), self.last_day.max(other.last_day));
-        self.has_time |= other.has_time;
-        self.after_midnight |= other.after_midnight;
-        self.zoned |= other.zoned;
-        self.unzoned |= other.unzoned;
-        self.shifted |= other.shifted;
-        self.beyond_nanoseconds |= other.beyond_nanoseconds;
-        self.written_digits = self.written_digits.max(other.written_digits);
-        self.digits = self.digits.max(other.digits);
-    }
-
-    fn data_type(&self) -> Option<DataType> {
-        let unit = match self.written_digits.min(6).max(self.digits) {
-            0 => TimeUnit::Second,
-            1..=3 => TimeUnit::Millisecond,
-            4..=6 => TimeUnit::Microsecond,
-            _ => TimeUnit::Nanosecond,
-        };
-        let timestamp = DataType::Timestamp(unit, self.zoned.then(|| "UTC".into()));
-        Some(if self.has_time { timestamp } else { DataType::Date32 }).filter(|data_type| self.fits(data_type))
-    }
-
-    fn fits(&self, data_type: &DataType) -> bool {
-        let DataType::Timestamp(unit, zone) = data_type else {
-            return !self.after_midnight && !self.shifted;
-        };
-        // A timestamp without a zone is read as UTC, so it keeps times that are written in UTC.
-        let keeps_zones = if zone.is_some() { !self.unzoned } else { !self.shifted };
-        let in_range = *unit != TimeUnit::Nanosecond || !self.beyond_nanoseconds;
-        keeps_zones && in_range && self.digits + tick(*unit).ilog10() as usize <= 9
     }
 }

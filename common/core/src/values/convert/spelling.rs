@@ -37,17 +37,29 @@ pub fn date_formats(text: &str) -> Vec<&'static str> {
     if !(6..=64).contains(&text.len()) {
         return Vec::new();
     }
-    DATE_FORMATS.into_iter().filter(|format| Written::stated_date(text, format).is_some()).collect()
+    DATE_FORMATS.into_iter().filter(|format| is_date(text, format)).collect()
+}
+
+/// Whether the format reads the text, or the date before its time.
+#[must_use]
+pub fn is_date(text: &str, format: &str) -> bool {
+    Written::stated_date(text, format).is_some()
+}
+
+/// The option for each of the [`date_readings`].
+#[must_use]
+pub fn date_advice(text: &str, formats: &[&str]) -> String {
+    format!("set csv_date_format to {}", date_readings(text, formats))
 }
 
 /// Each format with the date that it makes of the text.
 #[must_use]
-pub fn date_advice(text: &str, formats: &[&str]) -> String {
+pub fn date_readings(text: &str, formats: &[&str]) -> String {
     let choices = formats.iter().filter_map(|format| {
         let date = date32_to_datetime(Written::stated_date(text, format)?.day())?.date();
         Some(format!("'{format}' for {date}"))
     });
-    format!("set csv_date_format to {}", choices.collect::<Vec<_>>().join(" or "))
+    choices.collect::<Vec<_>>().join(" or ")
 }
 
 /// The text in digits and a point, if it is a number with this decimal separator.

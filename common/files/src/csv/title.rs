@@ -1,0 +1,90 @@
+//! Doubts about the first lines of a file: an error if the table would most likely be wrong, otherwise a note.
+use std::collections::HashSet;
+
+use super::sample::{Record, Sample, is_numeric, is_year};
+use crate::{note::Note, text::Fault};
+
+type LinesAbove<'a> = &'a dyn Fn(&Record) -> u64;
+
+/// The lines that were dropped as a title may be rows. `is_known` if the header has the names of a table.
+pub(super) fn check_dropped(sample: &Sample, is_known: bool, above: LinesAbove<'_>) -> Result<Option<Note>, Fault> {
+    let (Some(top), Some(header)) = (sample.dropped.first(), sample.records.first()) else { return Ok(None) };
+    let may_be_list = !is_known && title_may_be_list(sample);
+    if !may_be_list && !title_has_rows(sample, is_known) {
+        return Ok(None);
+    }
+    let list_goes_on = sample.rest().iter().any(|row| row.filled().count() == 1);
+    let is_list = may_be_list && list_goes_on && !header.after_gap && !sample.names_numbers(0);
+    let otherwise = match top.fields.len() == header.fields.len() {
+        true => format!("to {} to read them", above(top)),
+        false => "put them into a file of their own".to_owned(),
+    };
+    let own = above(header);
+    let doubt = format!("the lines above it may be rows; set csv_skip_rows to {own} to drop them, or {otherwise}");
+    if is_list || title_has_rows(sample, true) {
+        return Err(Fault::new(header.range.start, format!("this may be the header, but {doubt}")));
+    }
+    Ok(Some(Note::of_file(format!("line {} is read as the header, but {doubt}", own + 1))))
+}
+
+/// The line that was kept as the header may be a title. `is_new` if it is to name new columns.
+pub(super) fn check_kept(
+    sample: &Sample,
+    bytes: &[u8],
+    is_new: bool,
+    above: LinesAbove<'_>,
+) -> Result<Option<Note>, Fault> {
+    let is_plain = sample.has_plain_title() || (is_new && sample.title_of_several_fields(bytes).is_some());
+    let is_next = is_plain || sample.doubtful_title().is_some();
+    let index = if is_next { Some(1) } else { later_header(sample).filter(|_| is_new) };
+    let Some(index) = index else { return Ok(None) };
+    let first = &sample.records[0];
+    let (own, below) = (above(first), above(&sample.records[index]));
+    let doubt = format!("may be a title or a header with empty names; set csv_skip_rows to {below} or {own}");
+    // pandas leaves the columns of an index unnamed.
+    let has_index = first.fields[0].trim().is_empty() && first.trailing == 0 && !sample.names_numbers(index);
+    let has_rows = sample.records[1..index].iter().any(|row| row.filled().count() > 1 && row.filled().any(is_value));
+    if is_plain || (is_new && !has_index && !has_rows && !sample.is_like_rows(index)) {
+        return Err(Fault::new(first.range.start, format!("this {doubt}")));
+    }
+    Ok(Some(Note::of_file(format!("line {} names the columns, and {doubt}", own + 1))))
+}
+
+/// A number or date that hardly names a column.
+fn is_value(field: &str) -> bool {
+    is_numeric(field) && !is_year(field)
+}
+
+/// Whether the dropped title is itself a table: it has names of the header above other lines, or rows of numbers.
+/// Above the known header of a table, only an earlier form of that header counts.
+fn title_has_rows(sample: &Sample, is_known: bool) -> bool {
+    let Some(header) = sample.records.first() else { return false };
+    let names: HashSet<&str> = header.filled().collect();
+    let is_numbers = |record: &Record| !is_known && record.filled().count() > 1 && is_numeric(record.fields[0].trim());
+    sample.dropped.windows(2).any(|pair| {
+        let is_header = pair[0].filled().next().is_some_and(|name| !is_known || header.filled().next() == Some(name))
+            && pair[0].filled().all(|name| names.contains(name));
+        // A title of one field may well be the name of a column.
+        let has_row = pair[1].filled().count() > 1 || pair[1].filled().any(is_value);
+        (is_header && has_row && pair[0].filled().count() == pair[1].filled().count()) || pair.iter().all(is_numbers)
+    })
+}
+
+/// Whether the dropped title may be the start of a list, and the header an entry with remarks.
+fn title_may_be_list(sample: &Sample) -> bool {
+    let [header, rows @ ..] = sample.records.as_slice() else { return false };
+    let is_entry = |record: &Record| record.fields.len() == header.fields.len() && !record.fields[0].starts_with('#');
+    let entries = rows.iter().filter(|row| row.filled().count() == 1).count();
+    let is_table = header.after_gap || sample.names_numbers(0) || (entries == 0 && rows.len() > 1);
+    sample.dropped.len() > 1 && sample.dropped.iter().all(is_entry) && (entries * 2 >= rows.len() || !is_table)
+}
+
+/// If the first record leaves half of the columns without a name: a later one that names columns of numbers.
+fn later_header(sample: &Sample) -> Option<usize> {
+    let named = sample.records.first()?.filled().count();
+    let mut records = sample.records.iter().enumerate().skip(1).take(20);
+    let found = records.find(|(index, record)| {
+        record.filled().count() >= (named * 2).max(3) && !record.filled().any(is_value) && sample.names_numbers(*index)
+    });
+    found.map(|(index, _)| index)
+}
