@@ -55,11 +55,7 @@ pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The same task with another configuration, by which an operator reaches those below it.
 pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
-    Arc::new(copy_of(context, config))
-}
-
-pub(crate) fn copy_of(context: &TaskContext, config: SessionConfig) -> TaskContext {
-    TaskContext::new(
+    Arc::new(TaskContext::new(
         context.task_id(),
         context.session_id(),
         config,
@@ -68,7 +64,7 @@ pub(crate) fn copy_of(context: &TaskContext, config: SessionConfig) -> TaskConte
         context.aggregate_functions().clone(),
         context.window_functions().clone(),
         context.runtime_env(),
-    )
+    ))
 }
 
 /// The implementation for a node, if there is one of ours.

@@ -1,32 +1,56 @@
 //! The most memory that the operators of one task reserve at once.
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock},
+};
 
 use datafusion::execution::{TaskContext, memory_pool::PeakRecordingPool, runtime_env::RuntimeEnv};
 
-use crate::operators::copy_of;
-
 #[derive(Debug, Default)]
-pub(in crate::plan) struct TaskMemory {
-    pool: OnceLock<Arc<PeakRecordingPool>>,
-    /// The first stream's context and its copy: the other streams have the same one.
-    first: OnceLock<(Arc<TaskContext>, Arc<TaskContext>)>,
-}
+pub(in crate::plan) struct TaskMemory(OnceLock<Arc<PeakRecordingPool>>);
 
 impl TaskMemory {
-    /// The same context with a pool that records.
-    pub(in crate::plan) fn measuring(&self, context: &Arc<TaskContext>) -> Arc<TaskContext> {
-        let (first, copy) = self.first.get_or_init(|| (Arc::clone(context), self.copy(context)));
-        if Arc::ptr_eq(first, context) { Arc::clone(copy) } else { self.copy(context) }
-    }
-
-    fn copy(&self, context: &TaskContext) -> Arc<TaskContext> {
+    /// The context for a decoded plan, with a pool that records. It has no function registries: only decoding reads them,
+    /// and a copy allocates for each of their hundreds of names.
+    pub(in crate::plan) fn measuring(&self, context: &TaskContext) -> Arc<TaskContext> {
         let mut runtime = RuntimeEnv::clone(&context.runtime_env());
-        let pool = self.pool.get_or_init(|| Arc::new(PeakRecordingPool::new(Arc::clone(context.memory_pool()))));
+        let pool = self.0.get_or_init(|| Arc::new(PeakRecordingPool::new(Arc::clone(context.memory_pool()))));
         runtime.memory_pool = pool.clone();
-        Arc::new(copy_of(context, context.session_config().clone()).with_runtime(Arc::new(runtime)))
+        Arc::new(TaskContext::new(
+            context.task_id(),
+            context.session_id(),
+            context.session_config().clone(),
+            HashMap::new(),
+            HashMap::new(),
+            HashMap::new(),
+            HashMap::new(),
+            Arc::new(runtime),
+        ))
     }
 
     pub(super) fn peak_bytes(&self) -> Option<u64> {
-        Some(self.pool.get()?.peak_reserved() as u64)
+        Some(self.0.get()?.peak_reserved() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{execution::memory_pool::MemoryConsumer, prelude::SessionContext};
+
+    use super::*;
+
+    #[test]
+    fn streams_share_one_peak_and_copy_no_functions() {
+        let (memory, task) = (TaskMemory::default(), SessionContext::new().task_ctx());
+        let reservations = [10, 20].map(|bytes| {
+            let stream = memory.measuring(&task);
+            assert!(stream.scalar_functions().is_empty());
+            let reservation = MemoryConsumer::new("test").register(stream.memory_pool());
+            reservation.grow(bytes);
+            reservation
+        });
+        assert_eq!(task.memory_pool().reserved(), 30);
+        drop(reservations);
+        assert_eq!(memory.peak_bytes(), Some(30));
     }
 }
