@@ -105,23 +105,30 @@ pub struct ExecutorStatus {
     pub streams: u64,
 }
 
-/// The part of the same reply that says which executors are slow or unreachable.
+/// The part of the same reply that names the executors, and says which are slow or unreachable.
 #[derive(Debug, Deserialize)]
-pub(crate) struct ExecutorProblems {
+pub(crate) struct ExecutorDetails {
     #[serde(default)]
-    executors: Vec<ExecutorProblem>,
+    executors: Vec<ExecutorDetail>,
 }
 
 #[derive(Debug, Deserialize)]
-struct ExecutorProblem {
+struct ExecutorDetail {
+    id: String,
+    #[serde(default)]
+    name: Option<String>,
     url: String,
     #[serde(default)]
     problem: Option<String>,
 }
 
-impl ExecutorProblems {
-    /// A line for each of them.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+impl ExecutorDetails {
+    pub(crate) fn name(&self, id: &str) -> Option<&str> {
+        self.executors.iter().find(|executor| executor.id == id)?.name.as_deref()
+    }
+
+    /// A line for each executor with a problem.
+    pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
         self.executors.iter().filter_map(|e| Some(format!("AVOIDED: executor {} is {}", e.url, e.problem.as_ref()?)))
     }
 }

@@ -356,6 +356,9 @@ fn up_remembers_the_size_of_a_cluster_and_its_names_can_be_used() {
         cluster.sql("csv", "select url from system.executors where state = 'draining'"),
         format!("url\nhttp://{address}\n")
     );
+    let status = good(&["cluster", "status", "--url", &cluster.url()]);
+    assert!(status.lines().any(|line| line.contains("draining") && line.contains("executor-2")), "{status}");
+    good(&["cluster", "undrain", "executor-2", "--url", &cluster.url()]);
 }
 
 #[test]

@@ -228,6 +228,7 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
     crate::probes::serve(&calls);
+    crate::name::serve(&calls, data_dir.path());
     ancho_common::usage::serve(&calls, ancho_common::limits::memory::process_memory, || None);
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);

@@ -61,6 +61,7 @@ mod lookup;
 mod measure;
 mod metric;
 mod metrics_server;
+mod name;
 mod probes;
 mod reads;
 mod recovery;

@@ -9,6 +9,7 @@ use ancho_control::{
 use tokio::time::Instant;
 
 use crate::{
+    admin::names,
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
@@ -52,6 +53,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading(relayout::DUTY, parts, |p| relayout::run(p.cluster, p.compute));
     duties.leading("former_layouts", node, relayout::release_former);
     duties.leading(spreading::DUTY, parts, |p| spreading::run(p.cluster, p.compute));
+    duties.leading("executor_names", parts, |p| names::record(p.node, p.channels));
     duties.leading("disk_space", parts, |p| disks::record(p.node, p.channels));
 
     duties.leading(automatic::DUTY, parts, |p| automatic::run(p.node, p.engine.publisher().clone()));

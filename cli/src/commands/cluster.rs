@@ -15,7 +15,7 @@ use clap::Subcommand;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
-    cluster_status::{ClusterStatus, ExecutorProblems},
+    cluster_status::{ClusterStatus, ExecutorDetails},
     commands::connect_args::ConnectArgs,
     output::{align_right, escaped, grouped, size, table},
 };
@@ -47,7 +47,7 @@ pub enum ClusterCommand {
 /// Which executor.
 #[derive(Debug, clap::Args)]
 pub struct ExecutorArgs {
-    /// Its id, the beginning of its id, or its URL; with --data-dir also its name, such as executor-2
+    /// Its id, the beginning of its id, its URL, or its name, such as executor-2
     #[arg(value_name = "EXECUTOR")]
     executor: String,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub struct ExecutorArgs {
 }
 
 impl ExecutorArgs {
-    /// The executor as the cluster knows it: only `cluster.json` has the names.
+    /// The executor as the cluster knows it: before cluster version 3, only `cluster.json` has the names.
     fn resolve(&self) -> anyhow::Result<String> {
         let executors = self.target.local_cluster()?.map(|file| file.executors).unwrap_or_default();
         let named = executors.iter().find(|executor| executor.name == self.executor);
@@ -186,18 +186,18 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
         writeln!(out, "{}", serde_json::to_string_pretty(&value)?)?;
         return Ok(());
     }
-    print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &mut out)?;
+    let details: ExecutorDetails = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &details, &mut out)?;
     disks::print(&reply, &mut out)?;
     zones::print(&reply, &mut out)?;
     protection::print(&reply, &mut out)?;
-    let problems: ExecutorProblems = serde_json::from_slice(&reply).context("read the cluster's answer")?;
-    for line in problems.lines() {
+    for line in details.problems() {
         writeln!(out, "{line}")?;
     }
     Ok(())
 }
 
-fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print(status: &ClusterStatus, details: &ExecutorDetails, out: &mut dyn Write) -> anyhow::Result<()> {
     writeln!(out, "cluster {}", if status.cluster_id.is_empty() { "(not formed yet)" } else { &status.cluster_id })?;
     if let Some(problem) = &status.problem {
         writeln!(out, "NO LEADER: {problem}")?;
@@ -218,7 +218,7 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     align_right(&mut schedulers, &[0, 3, 4]);
     writeln!(out, "{schedulers}")?;
 
-    let mut executors = table(&["executor", "url", "state", "partitions", "size", "streams", "version"]);
+    let mut executors = table(&["executor", "url", "state", "partitions", "size", "streams", "version", "name"]);
     for e in &status.executors {
         let state = match e.state.to_ascii_lowercase().as_str() {
             "up" if e.draining => "draining".to_owned(),
@@ -233,6 +233,7 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
             size(e.bytes),
             e.streams.to_string(),
             e.version.clone(),
+            escaped(details.name(&e.id).unwrap_or("-")).into_owned(),
         ]);
     }
     align_right(&mut executors, &[3, 4, 5]);

@@ -116,12 +116,14 @@ def a_query_has_a_picture_of_its_stages(world: World) -> None:
     expect(stages.filter(has_text="Stage 0")).to_contain_text(f"{len(NATIONS)} rows")
     scan = stages.filter(has_text="lineitem").first
     expect(scan).to_be_visible()
+    expect(stages.filter(has_text="nation")).to_have_count(1)
     expect(tab.region("Stages").locator(".edge")).to_have_count(stages.count() - 1)
     tab.screenshot("readme")
     scan.press("Enter")
     expect(scan).to_have_attribute("aria-pressed", "true")
     expect(scan).to_be_focused()
     expect(tab.row("Stages", "lineitem").first).to_be_visible()
+    expect(tab.row("Stages", "Inner join").filter(has_text="l_orderkey")).to_contain_text("o_orderkey")
 
 
 def a_script_runs_in_turn_and_its_draft_is_kept(world: World) -> None:
@@ -156,7 +158,9 @@ def all_rows_are_downloaded_and_formulas_stay_text(world: World) -> None:
     tab = world.admin
     tab.run(f"""SELECT -1 - value AS n, '=1+1' AS "@f", {literal(VALUE)} AS v FROM range(1500) ORDER BY value""")
     rows = list(csv.reader(tab.download().decode("utf-8-sig").splitlines()))
-    assert rows == [["n", "'@f", "v"], *([str(-1 - n), "'=1+1", VALUE] for n in range(1500))], rows[:3]
+    # Some spreadsheets begin a cell after a semicolon.
+    escaped = VALUE.replace(";-", ";'-")
+    assert rows == [["n", "'@f", "v"], *([str(-1 - n), "'=1+1", escaped] for n in range(1500))], rows[:3]
     tab.page.get_by_label("Format", exact=True).select_option("CSV, exact text")
     assert tab.download().startswith(b"n,@f,v\r\n-1,=1+1,")
     tab.page.get_by_label("Format", exact=True).select_option("JSON")
@@ -303,7 +307,10 @@ def nodes_have_their_partitions(world: World) -> None:
     tab.go("Nodes")
     expect(tab.region("Summary")).to_contain_text("3 of 3 reachable")
     expect(tab.row("Schedulers", "leader")).to_have_count(1)
-    for executor in world.cluster.sql("SELECT executor_id, version FROM system.executors"):
+    executors = world.cluster.sql("SELECT executor_id, name, version FROM system.executors ORDER BY name")
+    assert [executor["name"] for executor in executors] == ["executor-1", "executor-2"]
+    for executor in executors:
+        expect(tab.row("Executors", executor["executor_id"][:8])).to_contain_text(executor["name"])
         expect(tab.row("Executors", executor["executor_id"][:8])).to_contain_text(executor["version"])
     expect(tab.region("Executors").locator("td:nth-child(8)")).to_have_text([re.compile(r"\d [MG]iB")] * 2)
     expect(tab.region("Moves")).to_be_visible()

@@ -35,10 +35,11 @@ fn find<'a>(state: &'a ClusterState, named: &str) -> Result<&'a Executor> {
     if let Some(executor) = exact {
         return Ok(executor);
     }
-    let mut alike = state.executors.values().filter(|e| !named.is_empty() && e.id.0.starts_with(named));
+    let is_meant = |e: &&Executor| e.id.0.starts_with(named) || state.executor_name(&e.id) == Some(named);
+    let mut alike = state.executors.values().filter(|e| !named.is_empty() && is_meant(e));
     match (alike.next(), alike.next()) {
         (Some(executor), None) => Ok(executor),
-        (Some(_), Some(_)) => Err(Error::invalid(format!("several executors begin with {named:?}; give the whole id"))),
+        (Some(_), Some(_)) => Err(Error::invalid(format!("several executors match {named:?}; give the whole id"))),
         (None, _) => Err(Error::not_found(format!(
             "executor {named} is not known; `ancho cluster status` lists ids and addresses"
         ))),

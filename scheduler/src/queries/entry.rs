@@ -9,7 +9,7 @@ use std::{
 use ancho_common::{
     clock::now_ms,
     error::{Error, ErrorKind},
-    plan::profile::{PlanProfile, Profile, TaskProfile},
+    plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile},
     usage::StatementTotals,
 };
 use ancho_frontend::request::{Principal, RequestContext};
@@ -75,6 +75,8 @@ pub(crate) struct QueryInfo {
     pub(super) plans: Option<Vec<PlanProfile>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) tasks: Option<Vec<TaskProfile>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) conditions: Option<Vec<OperatorCondition>>,
 }
 
 /// Who looks at statements.
@@ -189,6 +191,12 @@ impl Entry {
         self.status.lock().profile.clone()
     }
 
+    /// Empty for a statement with a secret, which the name of a computed column may quote.
+    pub(super) fn conditions(&self) -> Vec<OperatorCondition> {
+        let is_plain = *self.redacted.get_or_init(|| redacted(&self.text)) == self.text;
+        self.profile().filter(|_| is_plain).map(|profile| profile.conditions()).unwrap_or_default()
+    }
+
     pub(super) fn set_profile(&self, profile: Arc<Profile>) {
         self.status.lock().profile = Some(profile);
     }
@@ -282,6 +290,7 @@ impl Entry {
             killed: None,
             plans: None,
             tasks: None,
+            conditions: None,
         }
     }
 }

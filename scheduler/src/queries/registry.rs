@@ -141,6 +141,7 @@ impl Registry {
         let info = |entry: &Arc<Entry>| QueryInfo {
             plans: with_plans.then(|| entry.profile().map(|profile| profile.plans()).unwrap_or_default()),
             tasks: with_plans.then(|| entry.profile().map(|profile| profile.tasks()).unwrap_or_default()),
+            conditions: with_plans.then(|| entry.conditions()),
             ..entry.info(self.scheduler)
         };
         entries.iter().map(info).collect()

@@ -9,6 +9,9 @@ use tonic::{Status, transport::Channel};
 
 /// The node call that asks an executor which of a list of URLs do not answer it.
 pub const UNREACHABLE_CALL: &str = "Unreachable";
+/// The node call that an executor answers with its name.
+#[doc(hidden)]
+pub const NAME_CALL: &str = "Name";
 /// The node call with which a new leader tells an executor its URL.
 pub const LEADER_CALL: &str = "Leader";
 

@@ -110,6 +110,7 @@ impl ClusterState {
                 self.rooms = rooms;
                 Ok(Outcome::Done)
             }
+            Command::NameExecutor { executor, name } => self.name_executor(executor, name),
             Command::SetDraining { executor, draining } => self.set_draining(&executor, draining),
             Command::CommitWrite {
                 table,

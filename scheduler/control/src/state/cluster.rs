@@ -74,6 +74,8 @@ pub struct ClusterState {
     /// The bytes that placement may still give to each executor that is short of disk space.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) rooms: BTreeMap<ExecutorId, u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) executor_names: BTreeMap<ExecutorId, String>,
     /// The scheduler of each change stream, by the name of its dataset, which outlasts a new copy.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) stream_schedulers: BTreeMap<String, u64>,

@@ -221,6 +221,14 @@ pub enum Command {
         /// The bytes that placement may still give to each.
         rooms: BTreeMap<ExecutorId, u64>,
     },
+    /// Records the name that an executor reports.
+    #[doc(hidden)]
+    NameExecutor {
+        /// Which one.
+        executor: ExecutorId,
+        /// For people; it need not be unique.
+        name: String,
+    },
     /// Changes an entry of the spec's `catalogs`.
     #[doc(hidden)]
     SourceCatalog(Box<super::source_catalogs::SourceCatalogChange>),

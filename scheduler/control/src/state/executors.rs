@@ -111,6 +111,21 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
+    pub(super) fn name_executor(&mut self, id: ExecutorId, name: String) -> Applied {
+        if !self.executors.contains_key(&id) {
+            return Err(unknown(&id));
+        }
+        self.executor_names.insert(id, name);
+        Ok(Outcome::Done)
+    }
+
+    /// The name that an executor last reported.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn executor_name(&self, id: &ExecutorId) -> Option<&str> {
+        self.executor_names.get(id).map(String::as_str)
+    }
+
     /// Forgets an executor that is down and owns nothing.
     pub(super) fn remove_executor(&mut self, id: &ExecutorId) -> Applied {
         let Some(executor) = self.executors.get(id) else {
@@ -135,6 +150,7 @@ impl ClusterState {
             )));
         }
         self.executors.remove(id);
+        self.executor_names.remove(id);
         Ok(Outcome::Done)
     }
 

@@ -89,7 +89,9 @@ impl Command {
             | Self::DropEmptyPartitions { .. }
             | Self::ForgetColdTier { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
-            Self::SetRooms { .. } | Self::AssignStreams { .. } | Self::Streams(_) => ClusterVersion::V3,
+            Self::SetRooms { .. } | Self::NameExecutor { .. } | Self::AssignStreams { .. } | Self::Streams(_) => {
+                ClusterVersion::V3
+            }
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }

@@ -276,6 +276,7 @@ paths:
                 properties:
                   plans: { type: array, items: { $ref: "#/components/schemas/Plan" } }
                   tasks: { type: array, items: { $ref: "#/components/schemas/Task" } }
+                  conditions: { type: array, items: { $ref: "#/components/schemas/Condition" } }
         "404": { $ref: "#/components/responses/NotFound" }
   /v1/queries/{id}/kill:
     parameters:
@@ -1117,6 +1118,7 @@ components:
             required: [id, url, state, draining, partitions, bytes]
             properties:
               id: { type: string }
+              name: { type: [string, "null"], description: Null before cluster version 3. It need not be unique. }
               url: { type: string }
               state: { type: string }
               draining: { type: boolean }
@@ -1166,6 +1168,15 @@ components:
                   advice: { type: [string, "null"] }
               version: { type: integer }
     Series: { type: array, items: { type: [number, "null"] } }
+    Condition:
+      type: object
+      description: What one operator joins or filters by. A plan lists at most 64.
+      required: [plan, stage, operator, text]
+      properties:
+        plan: { type: integer, description: An index into plans. }
+        stage: { type: integer }
+        operator: { type: string }
+        text: { type: string, description: "For people: literals are question marks, and a long text is cut." }
     Task:
       type: object
       description: One node's share of a stage.

@@ -156,6 +156,7 @@ fn executors(state: &ClusterState) -> Result<RecordBatch> {
             "has_disk_space",
             Arc::new(all.iter().map(|e| Some(state.has_room(&e.id, 0))).collect::<arrow::array::BooleanArray>()),
         ),
+        ("name", text(all.iter().map(|e| state.executor_name(&e.id).unwrap_or_default().to_owned()).collect())),
     ])
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Each task adds a summary to the message that ends it, so a profile costs no call. Executors are asked about running
 //! tasks only when somebody looks.
+mod conditions;
 pub(super) mod memory;
 mod stages;
 pub(super) mod task;
@@ -18,7 +19,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 #[doc(hidden)]
-pub use self::stages::TaskProfile;
+pub use self::{conditions::OperatorCondition, stages::TaskProfile};
 use self::{
     memory::TaskMemory,
     stages::{Plan, Task},
@@ -161,6 +162,17 @@ impl Profile {
     #[must_use]
     pub fn tasks(&self) -> Vec<TaskProfile> {
         self.0.lock().all.values().enumerate().flat_map(|(index, plan)| plan.task_profiles(index)).collect()
+    }
+
+    /// The join keys and filters of [`Self::plans`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn conditions(&self) -> Vec<OperatorCondition> {
+        let mut all = Vec::new();
+        for (index, plan) in self.0.lock().all.values().enumerate() {
+            all.extend(plan.conditions.iter().map(|condition| condition.in_plan(index)));
+        }
+        all
     }
 
     /// About how much memory it takes.

@@ -10,7 +10,10 @@ use datafusion_distributed::{DistributedLeafExec, NetworkBoundaryExt, TaskKey};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::task::{Operator, Summary, TaskBytes};
+use super::{
+    conditions::{MAX_CONDITIONS, OperatorCondition},
+    task::{Operator, Summary, TaskBytes},
+};
 use crate::plan::scan::CayenneScanExec;
 
 /// The number of the stage that returns the result. The library numbers the others from 1.
@@ -70,6 +73,8 @@ pub(super) struct Plan {
     pub(super) planned_rows: u64,
     /// By stage and number.
     pub(super) tasks: BTreeMap<(usize, usize), Task>,
+    /// In pre-order.
+    pub(super) conditions: Vec<OperatorCondition>,
     stages: BTreeMap<usize, Stage>,
     started: Instant,
     /// Its duration and the rows of its result.
@@ -107,6 +112,7 @@ impl Plan {
             id: None,
             planned_rows: 0,
             tasks: BTreeMap::from([((ROOT, 0), Task::local(Some(Summary::of(physical))))]),
+            conditions: Vec::new(),
             stages: BTreeMap::from([(ROOT, Stage { tasks: 1, inputs: Vec::new() })]),
             started: Instant::now(),
             ended: None,
@@ -122,11 +128,19 @@ impl Plan {
                 let scan = leaf.original().downcast_ref::<CayenneScanExec>();
                 let rows = scan.and_then(|scan| scan.source().statistics.num_rows.get_value());
                 plan.planned_rows += rows.map_or(0, |rows| *rows as u64);
+                plan.note_condition(leaf.original(), stage);
             } else {
+                plan.note_condition(node, stage);
                 open.extend(node.children().into_iter().rev().map(|child| (child, stage)));
             }
         }
         plan
+    }
+
+    fn note_condition(&mut self, node: &Arc<dyn ExecutionPlan>, stage: usize) {
+        if self.conditions.len() < MAX_CONDITIONS {
+            self.conditions.extend(OperatorCondition::of(node, stage));
+        }
     }
 
     pub(super) fn end(&mut self, rows: u64, root: Option<String>) {
@@ -154,7 +168,8 @@ impl Plan {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.tasks.values().map(|task| 128 + task.summary.as_ref().map_or(SUMMARY_BYTES, String::capacity)).sum()
+        let tasks = self.tasks.values().map(|task| 128 + task.summary.as_ref().map_or(SUMMARY_BYTES, String::capacity));
+        tasks.chain(self.conditions.iter().map(OperatorCondition::bytes)).sum()
     }
 
     pub(super) fn profile(&self) -> PlanProfile {

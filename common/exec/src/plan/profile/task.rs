@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::memory::TaskMemory;
-use crate::plan::{pace::PacedExec, scan::CayenneScanExec};
+use crate::plan::{pace::PacedExec, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec};
 
 /// The call that takes names of tasks and returns their summaries so far.
 pub(super) const TASKS_CALL: &str = "TaskSummaries";
@@ -109,9 +109,10 @@ impl Summary {
         let scan = node.downcast_ref::<CayenneScanExec>();
         self.scanned += scan.map_or(0, |scan| scanned(scan, rows.unwrap_or(0)));
         if self.operators.len() < MAX_OPERATORS {
+            let small = node.downcast_ref::<SmallTableExec>().map(SmallTableExec::table);
             self.operators.push(Operator {
                 name: node.name().to_owned(),
-                table: scan.map(|scan| scan.source().table.clone()),
+                table: scan.map(|scan| scan.source().table.as_str()).or(small).map(str::to_owned),
                 depth,
                 rows,
                 compute_ms: metrics.elapsed_compute().map(|nanos| (nanos / 1000) as f64 / 1e3),

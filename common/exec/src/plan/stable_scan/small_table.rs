@@ -143,6 +143,10 @@ impl SmallTableExec {
         self.scan.table()
     }
 
+    pub(in crate::plan) fn predicates(&self) -> &[Arc<dyn PhysicalExpr>] {
+        self.predicate.as_slice()
+    }
+
     pub(crate) fn encode(&self, converter: &dyn PhysicalProtoConverterExtension) -> Result<Vec<u8>> {
         let codec = DefaultPhysicalExtensionCodec {};
         let node = SmallTableNode {

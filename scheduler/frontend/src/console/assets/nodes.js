@@ -14,6 +14,7 @@ FROM system.partitions ${condition} ORDER BY state = 'served', table_name, parti
 
 const shortId = (id) => (id ? h("span", { class: "mono id", title: id }, id.slice(0, 8)) : "–");
 const addressOf = (node) => address(node.url);
+const byName = (a, b) => (a.name ?? "").localeCompare(b.name ?? "", "en", { numeric: true });
 const MEMORY = [
   ["Resident memory", ({ memory }) => bytes(memory?.resident_bytes), "number"],
   ["Memory budget", ({ memory }) => bytes(memory?.budget_bytes), "number"],
@@ -24,7 +25,7 @@ const sum = (items, field) => items.reduce((total, item) => total + item[field],
 
 export function nodesPage({ signal }) {
   const status = live(signal, api.cluster, renderCluster);
-  const filter = searchField("Filter partitions", () => held.reload(), "Table or executor");
+  const filter = searchField("Filter partitions", () => held.reload(), "Table or executor ID");
   const load = () =>
     filter.value
       ? api.records(partitions("WHERE strpos(lower(table_name || ' ' || owners), CAST($1 AS VARCHAR)) > 0"), [
@@ -93,7 +94,7 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
               explanation(node.problem),
             ],
           ],
-          ["ID", (node) => shortId(node.id)],
+          ["Executor", (node) => [node.name && h("div", { class: "time" }, node.name), shortId(node.id)]],
           ["Address", addressOf, "mono"],
           ["Version", (node) => node.version],
           ["Streams", (node) => count(node.streams), "number"],
@@ -102,7 +103,7 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
           ...MEMORY,
           ["Free disk space", freeSpace, "number"],
         ],
-        executors,
+        [...executors].sort(byName),
         "No executor has joined.",
       ),
     ),

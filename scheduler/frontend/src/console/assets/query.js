@@ -64,12 +64,12 @@ export function queryPage({ path: [id], editor, signal }) {
         }),
       plans.length === 0 &&
         card("Stages", empty(isActive(query) ? "No plan is running yet." : "This statement ran no plan.")),
-      plans.map((plan, index) => planCard(plan, tasks, index, index === plans.length - 1)),
+      plans.map((plan, index) => planCard(plan, query, index, index === plans.length - 1)),
       resourcesCard(plans, tasks),
     ];
   }
 
-  function planCard({ stages }, tasks, index, isLast) {
+  function planCard({ stages }, { tasks = [], conditions = [] }, index, isLast) {
     const body = h("div", {});
     function choose(number) {
       const busiest = stages.reduce((a, b) => (b.compute_ms > a.compute_ms ? b : a));
@@ -78,8 +78,14 @@ export function queryPage({ path: [id], editor, signal }) {
       const picture = stagePicture(stages, stage, `plan ${index}`, (next) =>
         choose(chosen.set(index, next).get(index)),
       );
-      const own = tasks.filter((task) => task.plan === index && task.stage === stage.stage);
-      fill(body, h("div", { class: "scroll picture" }, picture), operators(stage), taskTable(stage.stage, own));
+      const own = (items) => items.filter((item) => item.plan === index && item.stage === stage.stage);
+      fill(
+        body,
+        h("div", { class: "scroll picture" }, picture),
+        conditionTable(stage.stage, own(conditions)),
+        operators(stage),
+        taskTable(stage.stage, own(tasks)),
+      );
       body.firstChild.scrollLeft = offset;
     }
     choose(chosen.get(index));
@@ -88,6 +94,14 @@ export function queryPage({ path: [id], editor, signal }) {
 
   const title = h("h1", {}, h("a", { href: "#/queries" }, "Queries"), " / ", h("span", { class: "mono" }, id));
   return h("div", { class: "page" }, title, outcome, view.element);
+}
+
+function conditionTable(stage, conditions) {
+  const columns = [
+    [`Joins and filters of stage ${stage}`, ({ operator }) => operator],
+    ["Condition", ({ text }) => h("span", { class: "source" }, text), "mono"],
+  ];
+  return conditions.length > 0 && table(columns, conditions);
 }
 
 function operators(stage) {

@@ -70,7 +70,7 @@ export function tablePage({ path: [schema, name = ""], user, signal }) {
       user.role ? api.cluster() : null,
     ]);
     const protection = cluster?.tables.find((entry) => entry.name === full)?.protection;
-    const executors = cluster?.executors.map(({ id, url, zone }) => ({ id, url, zone })) ?? [];
+    const executors = cluster?.executors.map(({ id, name, url, zone }) => ({ id, name, url, zone })) ?? [];
     return { stored, partitions, snapshot, grants, definition: definition?.rows[0].at(-1), protection, executors };
   }
 
@@ -133,8 +133,13 @@ function renderSpread(partitions, executors) {
     ...executors.find((executor) => executor.id === id),
     held: partitions.filter((partition) => owners(partition).includes(id)),
   }));
+  const label = ({ id, name, url, zone }) => [
+    name && h("div", {}, name),
+    url ? address(url) : id.slice(0, 8),
+    zone && ` (${zone})`,
+  ];
   const byExecutor = [
-    ["Executor", ({ id, url, zone }) => [url ? address(url) : id.slice(0, 8), zone && ` (${zone})`], "mono"],
+    ["Executor", label, "mono"],
     ["Partitions", ({ held }) => count(held.length), "number"],
     ["Rows", ({ held }) => share(sum(held, "rows")), "number"],
     ["Size", ({ held }) => bytes(sum(held, "bytes")), "number"],
