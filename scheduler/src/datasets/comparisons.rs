@@ -9,6 +9,7 @@ use ancho_common::{
         Location,
         remote::{
             Remote, RemoteKind,
+            http::pagination,
             mapping::{POSTGRES_SWITCHES, has_native_types, read_unsupported_as_text, wide_columns, widen},
         },
     },
@@ -38,9 +39,9 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Option<String> {
     let keeps_rows = spec.appends() && !spec.acceleration.recreate;
     let is_current = state.cluster_version() >= ClusterVersion::V3;
-    let wants_text = is_current
-        && UnsupportedTypeAction::of(&spec.acceleration.params) == UnsupportedTypeAction::String
-        && spec.source.remote_table().is_some();
+    let is_table = spec.source.remote_table().is_some();
+    let wants_text =
+        is_current && UnsupportedTypeAction::of(&spec.acceleration.params) == UnsupportedTypeAction::String && is_table;
     let selected = selection(spec);
     let Location::Remote(remote) = &mut spec.source.from else { return None };
     let was = state.table(&TableName::of_dataset(&spec.name)).and_then(|table| table.dataset.as_ref()?.spec().ok());
@@ -54,6 +55,9 @@ pub(super) fn settle_mapping(state: &ClusterState, spec: &mut DatasetSpec) -> Op
             switch.set(remote, is_on);
             unchanged.extend((is_on != wanted).then(|| format!("`{}` is not changed", switch.key)));
         }
+    }
+    if remote.kind == RemoteKind::Http && is_table && is_current {
+        pagination::set_default(remote, was.as_ref().and_then(|was| was.source.remote_table()));
     }
     if let Some(former) = former.filter(|_| has_native_types(remote) && !spec.acceleration.recreate) {
         wide_columns(former).for_each(|name| widen(remote, name));

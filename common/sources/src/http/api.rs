@@ -7,7 +7,7 @@ use ancho_common::{
     plan::source_scan::source_error,
     source::remote::{
         Remote,
-        http::{Options, Request, max_pages},
+        http::{Options, Request, pagination::Pagination},
     },
 };
 use arrow::{
@@ -38,10 +38,7 @@ const MAX_BYTES: u64 = 256 << 20;
 
 /// See the module.
 #[derive(Debug, Clone)]
-pub struct Api(Arc<Options>, MaxPages);
-
-/// `None` if links to a next page are ignored.
-type MaxPages = Option<usize>;
+pub struct Api(Arc<Options>, Pagination);
 
 impl Api {
     /// It does not contact the server.
@@ -49,7 +46,7 @@ impl Api {
     /// # Errors
     /// `Invalid` if the parameters are wrong.
     pub fn of(remote: &Remote) -> Result<Self> {
-        Ok(Self(Arc::new(Options::of(remote)?), max_pages(remote)))
+        Ok(Self(Arc::new(Options::of(remote)?), Pagination::of(remote)))
     }
 
     /// How many requests of one scan may run at once.
@@ -83,7 +80,17 @@ impl Api {
         let (mut batches, mut seen, mut bytes, mut count) = (Vec::new(), HashSet::new(), 0, 0);
         loop {
             let response = self.send(&client, &url, body).await?;
-            let next = if self.1.is_some() { client.next_page(&response)? } else { None };
+            let next = match self.1 {
+                Pagination::UpTo(_) => client.next_page(&response)?,
+                Pagination::Unstated if links::next(&response.headers).is_some() => {
+                    tracing::warn!(
+                        url = self.name(request),
+                        "only the first page of the response is read; set `pagination` to `auto` or `disabled`"
+                    );
+                    None
+                }
+                Pagination::Unstated | Pagination::Disabled => None,
+            };
             bytes += response.body.size();
             let (status, content, now) = (response.status, response.body.into_bytes()?, now_ms());
             let is_past_end = !seen.is_empty() && content.is_empty();
@@ -103,7 +110,7 @@ impl Api {
             if seen.contains(&next) {
                 return Err(Error::invalid("the link to the next page leads back to an earlier page"));
             }
-            if Some(seen.len()) == self.1 {
+            if Pagination::UpTo(seen.len()) == self.1 {
                 return Err(Error::invalid(format!(
                     "the response has more than {} pages; raise `pagination_max_pages`, or set `pagination: disabled`",
                     seen.len()

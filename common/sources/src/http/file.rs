@@ -15,7 +15,7 @@ use ancho_common::{
         ReadOptions,
         remote::{
             Remote,
-            http::{Options, max_pages},
+            http::{Options, pagination::Pagination},
         },
     },
 };
@@ -53,7 +53,7 @@ pub async fn open_with_warning(remote: &Remote) -> Result<(Arc<dyn ObjectStore>,
     let (store, has_next_page) =
         Box::pin(FileStore::open(&options)).await.map_err(|error| source_error(error.context(&remote.from)))?;
     let meta = store.meta.clone();
-    let warning = (has_next_page && max_pages(remote).is_some()).then_some(
+    let warning = (has_next_page && Pagination::of(remote) != Pagination::Disabled).then_some(
         "the response links to a next page, and only the first is read; read it as an API with \
          `request_query_filters: enabled`, or accept that with `pagination: disabled`",
     );

@@ -5,7 +5,10 @@ use ancho_common::{
     error::{ErrorKind, Result},
     source::{
         Secret,
-        remote::{Remote, RemoteKind, http::Request},
+        remote::{
+            Remote, RemoteKind,
+            http::{Request, pagination},
+        },
     },
 };
 use arrow::array::{AsArray, RecordBatch};
@@ -35,7 +38,7 @@ struct Seen {
     heads: Vec<String>,
 }
 
-/// The URL of a server that answers `[1, 2]` whenever `together` requests are waiting.
+/// The URL of a server that answers `[1, 2]`, with a link to a next page, whenever `together` requests are waiting.
 async fn serve(together: usize) -> (String, Arc<Mutex<Seen>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -74,7 +77,7 @@ async fn answer(socket: TcpStream, seen: &Mutex<Seen>, barrier: &Barrier) -> io:
         // A slow answer gives requests beyond a limit the time to arrive.
         sleep(Duration::from_millis(10)).await;
         seen.lock().unanswered -= 1;
-        socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\n[1, 2]").await?;
+        socket.write_all(b"HTTP/1.1 200 OK\r\nlink: </>; rel=next\r\ncontent-length: 6\r\n\r\n[1, 2]").await?;
     }
 }
 
@@ -142,6 +145,21 @@ async fn a_scan_sends_as_many_requests_at_once_as_it_may() {
         let most = seen.lock().most_unanswered;
         assert_eq!((rows, most), (16, limit), "with {parallelism} streams");
     }
+}
+
+#[tokio::test]
+async fn an_api_of_an_earlier_release_stays_at_its_first_page() {
+    let stored = remote(&serve(1).await.0, &[]);
+    let (mut applied, mut new) = (stored.clone(), stored.clone());
+    pagination::set_default(&mut applied, Some(&stored));
+    pagination::set_default(&mut new, None);
+    assert_eq!(applied, stored);
+    let batches = Api::of(&stored).unwrap().fetch(Request::default(), 100).await.unwrap();
+    assert_eq!(batches.iter().map(RecordBatch::num_rows).sum::<usize>(), 2);
+    let error = Api::of(&new).unwrap().fetch(Request::default(), 100).await.unwrap_err();
+    assert!(error.message.contains("leads back"), "{error}");
+    pagination::set_default(&mut applied, Some(&new));
+    assert_eq!(applied, new);
 }
 
 #[tokio::test]

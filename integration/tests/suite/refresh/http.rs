@@ -99,6 +99,8 @@ async fn only_whole_answers_are_loaded(client: &Client, server: &Server) -> anyh
 
     client.apply(&dataset("chosen", &url, "params: {request_query_filters: enabled}")).await?;
     check(client, "SELECT content FROM chosen WHERE request_query = 'page=1'", &["1"]).await?;
+    server.set("/p/4", &[plain("[4]")]);
+    check(client, "SELECT count(*) FROM chosen", &["4"]).await?;
     server.set("/p.csv", &[page("n\n1\n", "2")]);
     for (params, warns) in [("", true), ("pagination: disabled", false)] {
         let options = format!("params: {{{params}}}, acceleration: {{enabled: true}}");

@@ -1,5 +1,7 @@
 //! The parameters of an HTTP source: a file at a URL, or an API whose requests a query chooses.
 mod headers;
+#[doc(hidden)]
+pub mod pagination;
 mod requests;
 mod retries;
 #[cfg(test)]
@@ -58,7 +60,6 @@ const API_KEYS: &[&str] = &[
 
 const PAGINATION: &str = "pagination";
 const MAX_PAGES: &str = "pagination_max_pages";
-const DEFAULT_MAX_PAGES: usize = 100;
 
 const LONGEST_TIME: Duration = Duration::from_secs(86_400);
 
@@ -189,7 +190,7 @@ impl Options {
             "health_probe" => self.health_probe = Some(requests::decoded_path(text).map(|_| text.to_owned())?),
             "file_format" if ["auto", "json", "text"].contains(&text) => self.is_text = text == "text",
             "file_format" => return Err("with request filters, write `json` or `text`".to_owned()),
-            // `max_pages` reads these, since the fields of this struct are released.
+            // `Pagination` reads these, since the fields of this struct are released.
             PAGINATION if text == "auto" => {}
             PAGINATION => switch(text).map(drop)?,
             MAX_PAGES => number(text, 1..=100_000).map(drop)?,
@@ -204,15 +205,6 @@ impl Options {
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
     Options::read(remote).err().unwrap_or_default()
-}
-
-/// The most pages that a response may have; `None` if links to a next page are ignored.
-#[doc(hidden)]
-#[must_use]
-pub fn max_pages(remote: &Remote) -> Option<usize> {
-    let param = |key: &str| remote.params.get(key).map(as_written).unwrap_or_default();
-    let is_enabled = switch(param(PAGINATION).trim()) != Ok(false);
-    is_enabled.then(|| param(MAX_PAGES).trim().parse().unwrap_or(DEFAULT_MAX_PAGES))
 }
 
 /// The path of the URL, if the source is a file and not an API.

@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use self::http::pagination::Pagination;
 use super::Secret;
 use crate::runtime::error::Result;
 
@@ -119,7 +120,7 @@ impl RemoteKind {
                 modes: &["full", "caching", "disabled"],
                 is_database: false,
                 problems: http::problems,
-                needs_version_3: |remote, _| remote.params.keys().any(|key| key.starts_with("pagination")),
+                needs_version_3: |remote, _| Pagination::of(remote) != Pagination::Unstated,
                 is_ignored: |_| false,
                 local_paths: |remote| http::Options::of(remote)?.root_certificate.iter().map(Secret::resolve).collect(),
             },
