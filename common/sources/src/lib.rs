@@ -37,10 +37,10 @@ mod postgres;
 #[doc(hidden)]
 pub mod push;
 #[cfg(any(feature = "postgres", feature = "mysql", feature = "flightsql"))]
-#[cfg_attr(not(any(feature = "postgres", feature = "mysql")), allow(dead_code))]
 mod sql;
 pub mod table;
 pub mod tls;
+#[cfg(any(feature = "postgres", feature = "cdc"))]
 mod unsupported;
 pub mod writes;
 

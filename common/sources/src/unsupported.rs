@@ -1,14 +1,12 @@
 //! What becomes of a value that its column cannot hold: `unsupported_value_action`.
-// Each connector uses a part of it.
-#![cfg_attr(not(feature = "postgres"), allow(dead_code))]
 use std::sync::Arc;
 
 use ancho_common::{
     convert::type_name,
     error::{Error, Result},
     source::remote::{
-        Remote, RemoteKind,
-        mapping::{VALUE_ACTION, has_native_types, sets_null},
+        Remote,
+        mapping::{self, VALUE_ACTION},
     },
 };
 use arrow::datatypes::DataType;
@@ -22,6 +20,7 @@ pub(crate) struct UnsupportedValues {
     table: Arc<str>,
     sets_null: bool,
     is_key: bool,
+    #[cfg(feature = "postgres")]
     includes_infinity: bool,
 }
 
@@ -29,9 +28,10 @@ impl UnsupportedValues {
     pub(crate) fn of(remote: &Remote) -> Self {
         Self {
             table: remote.from.as_str().into(),
-            sets_null: sets_null(remote),
+            sets_null: mapping::sets_null(remote),
             is_key: false,
-            includes_infinity: remote.kind == RemoteKind::Postgres && !has_native_types(remote),
+            #[cfg(feature = "postgres")]
+            includes_infinity: !mapping::has_native_types(remote),
         }
     }
 
@@ -44,7 +44,8 @@ impl UnsupportedValues {
         self.sets_null
     }
 
-    /// Whether infinite dates and timestamps are among them, as before cluster version 3.
+    /// Whether PostgreSQL's infinite dates and timestamps are among them, as before cluster version 3.
+    #[cfg(feature = "postgres")]
     pub(crate) fn includes_infinity(&self) -> bool {
         self.includes_infinity
     }

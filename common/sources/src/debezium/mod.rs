@@ -12,6 +12,7 @@
 //! * `cursor` – one partition, message by message; `position` – their offsets
 //! * `newest` – the table as its newest message describes it; `history` – its earlier columns
 //! * `stream` – the partitions merged into the source's order; `transactions` – where that order can be cut
+// The decoder also reads what only topics need, such as the order and the transaction of an event.
 #![cfg_attr(not(feature = "kafka"), allow(dead_code))]
 mod avro;
 mod before;

@@ -2,17 +2,21 @@
 //!
 //! [`Inference`] finds a type that holds each field's values exactly. [`Rows`] refuses a value that does not fit, and
 //! keeps the fields that have no column in [`EXTRA`].
-#![cfg_attr(not(feature = "mongodb"), allow(dead_code, unused_imports))]
+mod convert;
+#[cfg(any(feature = "mongodb", feature = "dynamodb", feature = "kafka"))]
 mod inference;
+#[cfg(any(feature = "mongodb", feature = "dynamodb"))]
 mod rows;
-#[cfg(test)]
+#[cfg(all(test, feature = "mongodb"))]
 mod tests;
 mod value;
 
 #[cfg(feature = "cdc")]
-pub(crate) use self::rows::convert;
-pub(crate) use self::{
-    inference::{Inference, MAX_COLUMNS},
-    rows::Rows,
-    value::{Document, EXTRA, Value, flatten},
-};
+pub(crate) use self::convert::convert;
+#[cfg(any(feature = "mongodb", feature = "dynamodb", feature = "kafka"))]
+pub(crate) use self::inference::Inference;
+#[cfg(feature = "mongodb")]
+pub(crate) use self::inference::MAX_COLUMNS;
+#[cfg(any(feature = "mongodb", feature = "dynamodb"))]
+pub(crate) use self::rows::{Rows, flatten};
+pub(crate) use self::value::{Document, EXTRA, Value};

@@ -1,5 +1,8 @@
 //! Builds batches from documents.
-use std::{collections::HashMap, mem};
+use std::{
+    collections::{HashMap, HashSet},
+    mem,
+};
 
 use ancho_common::{
     convert::type_name,
@@ -7,14 +10,11 @@ use ancho_common::{
 };
 use arrow::{
     array::{RecordBatch, RecordBatchOptions, new_empty_array},
-    compute::kernels::cast_utils::string_to_datetime,
-    datatypes::{DataType, SchemaRef, TimeUnit},
+    datatypes::{DataType, SchemaRef},
 };
 use datafusion::common::ScalarValue;
 
-use super::value::{EXTRA, Value, object};
-
-const MICROS_PER_DAY: i64 = 86_400_000_000;
+use super::{Document, EXTRA, Value, convert::convert, value::object};
 
 pub(crate) struct Rows {
     schema: SchemaRef,
@@ -22,6 +22,7 @@ pub(crate) struct Rows {
     places: HashMap<String, Option<usize>>,
     extra: Option<usize>,
     misfits_as_null: bool,
+    key: Vec<String>,
     columns: Vec<Vec<Option<ScalarValue>>>,
     rows: usize,
     bytes: usize,
@@ -34,14 +35,15 @@ impl Rows {
         let mut places: HashMap<_, _> = columns.iter().map(|name| (name.clone(), None)).chain(read).collect();
         let extra = places.remove(EXTRA).flatten();
         let columns = vec![Vec::new(); schema.fields().len()];
-        Self { schema, places, extra, misfits_as_null: false, columns, rows: 0, bytes: 0 }
+        Self { schema, places, extra, misfits_as_null: false, key: Vec::new(), columns, rows: 0, bytes: 0 }
     }
 
-    /// Whether a value that does not fit its column is NULL there, and kept in [`EXTRA`].
-    pub(crate) fn misfits_as_null(self, misfits_as_null: bool) -> Self {
-        Self { misfits_as_null, ..self }
+    /// Whether a value that does not fit its column is NULL there, and kept in [`EXTRA`]. One of the key never is.
+    pub(crate) fn misfits_as_null(self, misfits_as_null: bool, key: Vec<String>) -> Self {
+        Self { misfits_as_null, key, ..self }
     }
 
+    #[cfg(feature = "mongodb")]
     pub(crate) fn has_column(&self, name: &str) -> bool {
         self.places.contains_key(name)
     }
@@ -59,8 +61,8 @@ impl Rows {
                     row[place] = convert(value, data_type);
                     match row[place] {
                         Some(_) => {}
-                        None if self.misfits_as_null => extra.push(field),
-                        None => return Err(misfit(name, value, data_type)),
+                        None if self.misfits_as_null && !self.key.contains(name) => extra.push(field),
+                        None => return Err(misfit(name, value, data_type, self.key.contains(name))),
                     }
                 }
                 _ => extra.push(field),
@@ -68,7 +70,7 @@ impl Rows {
         }
         if let Some(place) = self.extra.filter(|_| !extra.is_empty()) {
             let (json, data_type) = (Value::Text(object(extra.into_iter())), self.schema.field(place).data_type());
-            row[place] = Some(convert(&json, data_type).ok_or_else(|| misfit(EXTRA, &json, data_type))?);
+            row[place] = Some(convert(&json, data_type).ok_or_else(|| misfit(EXTRA, &json, data_type, false))?);
         }
         for (column, value) in self.columns.iter_mut().zip(row) {
             self.bytes += value.as_ref().map_or(size_of::<ScalarValue>(), ScalarValue::size);
@@ -78,15 +80,18 @@ impl Rows {
         Ok(())
     }
 
+    #[cfg(feature = "mongodb")]
     pub(crate) fn len(&self) -> usize {
         self.rows
     }
 
+    #[cfg(feature = "mongodb")]
     pub(crate) fn is_empty(&self) -> bool {
         self.rows == 0
     }
 
     /// The memory that the rows take.
+    #[cfg(feature = "mongodb")]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -109,68 +114,33 @@ impl Rows {
     }
 }
 
-fn misfit(name: &str, value: &Value, data_type: &DataType) -> Error {
+fn misfit(name: &str, value: &Value, data_type: &DataType, is_key: bool) -> Error {
+    let otherwise = if is_key { "" } else { ", or set `unsupported_value_action: set_null`" };
     let text = value.text();
     Error::out_of_range(format!(
-        "field `{name}` has the value {:?}, which is no {}; declare another type in `columns`, or set \
-         `unsupported_value_action: set_null`",
+        "field `{name}` has the value {:?}, which is no {}; declare another type in `columns`{otherwise}",
         &text[..text.floor_char_boundary(40)],
         type_name(data_type)
     ))
 }
 
-/// `None` if that would change the value.
-pub(crate) fn convert(value: &Value, to: &DataType) -> Option<ScalarValue> {
-    let scalar = match (value, to) {
-        (Value::Null, _) => return ScalarValue::try_from(to).ok(),
-        (_, DataType::Utf8View) => ScalarValue::Utf8View(Some(value.text().into_owned())),
-        _ if to.is_string() => ScalarValue::Utf8(Some(value.text().into_owned())),
-        (Value::Bool(value), DataType::Boolean) => ScalarValue::Boolean(Some(*value)),
-        (Value::Int(value), _) if to.is_integer() => ScalarValue::Int64(Some(*value)),
-        _ if to.is_integer() => ScalarValue::Decimal128(Some(units(value, 38, 0)?), 38, 0),
-        (_, DataType::Float64) => ScalarValue::Float64(Some(value.float()?)),
-        (_, DataType::Float32) => {
-            let (double, single) = value.float().map(|double| (double, double as f32))?;
-            let is_same = f64::from(single) == double || single.to_string() == double.to_string();
-            ScalarValue::Float32(Some(is_same.then_some(single)?))
+/// Replaces objects with their fields, named `outer.inner`. An object stays if it is empty, or if such a name is taken.
+pub(crate) fn flatten(document: Document, depth: usize) -> Document {
+    if depth == 0 {
+        return document;
+    }
+    let taken: HashSet<String> =
+        document.iter().filter_map(|(name, _)| Some(name.split_once('.')?.0.to_owned())).collect();
+    let mut flat = Vec::with_capacity(document.len());
+    for (name, value) in document {
+        match value {
+            Value::Object(fields) if !fields.is_empty() && !taken.contains(&name) => {
+                flat.extend(
+                    flatten(fields, depth - 1).into_iter().map(|(inner, value)| (format!("{name}.{inner}"), value)),
+                );
+            }
+            other => flat.push((name, other)),
         }
-        (_, DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale)) => {
-            let precision = (*precision).min(38);
-            ScalarValue::Decimal128(Some(units(value, precision, *scale)?), precision, *scale)
-        }
-        (Value::Binary(bytes), DataType::Binary | DataType::LargeBinary | DataType::BinaryView) => {
-            ScalarValue::Binary(Some(bytes.clone()))
-        }
-        (_, DataType::Date32) => ScalarValue::Date32(Some(ticks(value, MICROS_PER_DAY)?.try_into().ok()?)),
-        (_, DataType::Timestamp(unit, zone)) => match unit {
-            TimeUnit::Second => ScalarValue::TimestampSecond(Some(ticks(value, 1_000_000)?), zone.clone()),
-            TimeUnit::Millisecond => ScalarValue::TimestampMillisecond(Some(ticks(value, 1000)?), zone.clone()),
-            _ => ScalarValue::TimestampMicrosecond(Some(ticks(value, 1)?), zone.clone()),
-        },
-        (Value::Array(items), DataType::List(item)) => {
-            let items: Vec<_> = items.iter().map(|value| convert(value, item.data_type())).collect::<Option<_>>()?;
-            ScalarValue::List(ScalarValue::new_list_nullable(&items, item.data_type()))
-        }
-        _ => return None,
-    };
-    if scalar.data_type() == *to { Some(scalar) } else { scalar.cast_to(to).ok() }
-}
-
-fn units(value: &Value, precision: u8, scale: i8) -> Option<i128> {
-    let (units, own) = value.decimal()?;
-    let units = units.checked_mul(10_i128.checked_pow(u32::try_from(scale).ok()?.checked_sub(own)?)?)?;
-    (units.unsigned_abs() < 10_u128.pow(precision.into())).then_some(units)
-}
-
-/// A time in units of `micros`. JSON has times as strings.
-fn ticks(value: &Value, micros: i64) -> Option<i64> {
-    let time = match value {
-        Value::Timestamp(time) => *time,
-        Value::Text(text) => {
-            let time = string_to_datetime(&chrono::Utc, text).ok()?;
-            time.timestamp_subsec_nanos().is_multiple_of(1000).then(|| time.timestamp_micros())?
-        }
-        _ => return None,
-    };
-    (time % micros == 0).then_some(time / micros)
+    }
+    flat
 }

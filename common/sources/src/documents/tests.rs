@@ -35,7 +35,9 @@ fn nothing_is_lost_silently() {
         flatten(vec![("a".to_owned(), Value::Float(1.5)), ("b".to_owned(), Value::Object(document(Value::Int(2))))], 1);
     let mut rows = Rows::new(inference.schema(&[]), &[]);
     assert_eq!(rows.append(&later).unwrap_err().kind, ErrorKind::OutOfRange);
-    let mut rows = rows.misfits_as_null(true);
+    let mut rows = rows.misfits_as_null(true, vec!["a".to_owned()]);
+    assert_eq!(rows.append(&later).unwrap_err().kind, ErrorKind::OutOfRange);
+    let mut rows = rows.misfits_as_null(true, Vec::new());
     rows.append(&later).unwrap();
     assert_eq!(rows.finish().unwrap().column(1).as_string::<i32>().value(0), r#"{"a":1.5,"b.a":2}"#);
 }

@@ -1,5 +1,5 @@
 //! The values of documents, and their exact conversions.
-use std::{borrow::Cow, collections::HashSet};
+use std::borrow::Cow;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use chrono::{DateTime, SecondsFormat};
@@ -111,25 +111,4 @@ pub(super) fn object<'a>(fields: impl Iterator<Item = &'a (String, Value)>) -> S
 
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
-}
-
-/// Replaces objects with their fields, named `outer.inner`. An object stays if it is empty, or if such a name is taken.
-pub(crate) fn flatten(document: Document, depth: usize) -> Document {
-    if depth == 0 {
-        return document;
-    }
-    let taken: HashSet<String> =
-        document.iter().filter_map(|(name, _)| Some(name.split_once('.')?.0.to_owned())).collect();
-    let mut flat = Vec::with_capacity(document.len());
-    for (name, value) in document {
-        match value {
-            Value::Object(fields) if !fields.is_empty() && !taken.contains(&name) => {
-                flat.extend(
-                    flatten(fields, depth - 1).into_iter().map(|(inner, value)| (format!("{name}.{inner}"), value)),
-                );
-            }
-            other => flat.push((name, other)),
-        }
-    }
-    flat
 }

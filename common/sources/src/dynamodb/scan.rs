@@ -1,7 +1,7 @@
 //! Reads the pages of `Scan` and `Query` requests.
 use ancho_common::{
     error::{Error, Result},
-    source::remote::Remote,
+    source::remote::{Remote, mapping::sets_null},
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
@@ -19,7 +19,6 @@ use super::{
 use crate::{
     Batches,
     documents::{Document, Rows},
-    unsupported::UnsupportedValues,
 };
 
 /// A page has at most 1 MB, so never more items.
@@ -92,24 +91,17 @@ impl Cursor {
 /// Makes rows of items.
 pub(super) struct Decoder {
     rows: Rows,
-    key: Vec<String>,
 }
 
 impl Decoder {
     pub(super) fn new(remote: &Remote, schema: SchemaRef, columns: &[String], key: Vec<String>) -> Self {
-        Self { rows: Rows::new(schema, columns).misfits_as_null(UnsupportedValues::of(remote).sets_null()), key }
+        Self { rows: Rows::new(schema, columns).misfits_as_null(sets_null(remote), key) }
     }
 
     pub(super) fn batch(&mut self, documents: &[Document]) -> Result<RecordBatch> {
         for document in documents {
             self.rows.append(document)?;
         }
-        let batch = self.rows.finish()?;
-        match self.key.iter().find(|name| batch.column_by_name(name).is_some_and(|column| column.null_count() > 0)) {
-            Some(name) => Err(Error::out_of_range(format!(
-                "a value of the key `{name}` does not fit; declare its type in `columns`"
-            ))),
-            None => Ok(batch),
-        }
+        self.rows.finish()
     }
 }

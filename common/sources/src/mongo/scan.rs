@@ -107,7 +107,8 @@ pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch
     for (name, data_type) in split.columns.iter().zip(&split.types).filter(|(name, _)| schema.index_of(name).is_err()) {
         fields.push(Arc::new(Field::new(name, data_type.parse()?, true)));
     }
-    let rows = Rows::new(Arc::new(Schema::new(fields)), &split.columns).misfits_as_null(sets_null(remote));
+    let rows = Rows::new(Arc::new(Schema::new(fields)), &split.columns)
+        .misfits_as_null(sets_null(remote), vec![ID.to_owned()]);
     let source = Source::open(remote).await?;
     let (ids, depth) = (split.ids, source.options.unnest_depth);
     let batches =

@@ -13,8 +13,6 @@ use arrow::{
 use chrono::NaiveDate;
 use mysql_async::Value;
 
-use crate::unsupported::UnsupportedValues;
-
 const MICROS_PER_DAY: i64 = 86_400_000_000;
 
 /// Why a value has no exact Arrow form.
@@ -31,7 +29,7 @@ enum BadValue {
 pub(super) struct ColumnBuilder {
     field: FieldRef,
     zero_dates: ZeroDates,
-    unsupported: UnsupportedValues,
+    sets_null: bool,
     /// The bytes of a value; `None` for the types that have offsets.
     width: Option<usize>,
     nulls: NullBufferBuilder,
@@ -43,11 +41,12 @@ impl ColumnBuilder {
     pub(super) fn new(field: FieldRef, zero_dates: ZeroDates) -> Self {
         let width = field.data_type().primitive_width();
         let (nulls, values) = (NullBufferBuilder::new(0), MutableBuffer::new(0));
-        Self { field, zero_dates, unsupported: UnsupportedValues::default(), width, nulls, values, offsets: vec![0] }
+        Self { field, zero_dates, sets_null: false, width, nulls, values, offsets: vec![0] }
     }
 
-    pub(super) fn with(self, unsupported: UnsupportedValues) -> Self {
-        Self { unsupported, ..self }
+    /// Whether a value that the column cannot hold is read as NULL.
+    pub(super) fn misfits_as_null(self, sets_null: bool) -> Self {
+        Self { sets_null, ..self }
     }
 
     /// # Errors
@@ -56,16 +55,14 @@ impl ColumnBuilder {
         let present = match value {
             Value::NULL => false,
             Value::Bytes(text)
-                if self.unsupported.sets_null()
-                    && self.field.data_type().is_string()
-                    && std::str::from_utf8(text).is_err() =>
+                if self.sets_null && self.field.data_type().is_string() && std::str::from_utf8(text).is_err() =>
             {
                 false
             }
             _ => match decode(self.field.data_type(), value, &mut self.values) {
                 Ok(()) => true,
                 Err(BadValue::ZeroDate) if self.zero_dates == ZeroDates::Null => false,
-                Err(BadValue::ZeroDate | BadValue::NoTimeOfDay) if self.unsupported.sets_null() => false,
+                Err(BadValue::ZeroDate | BadValue::NoTimeOfDay) if self.sets_null => false,
                 Err(cause) => return Err(self.refused(cause)),
             },
         };

@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Error, Result, panic_text},
     source::remote::{
         Remote,
+        mapping::sets_null,
         mysql::{ConnectOptions, SslMode, ZeroDates, is_verify_ca},
     },
 };
@@ -15,10 +16,7 @@ use rustls::RootCertStore;
 use tokio::time::timeout;
 
 use super::error::{is_other_host, of_client};
-use crate::{
-    tls::{Verify, client_config},
-    unsupported::UnsupportedValues,
-};
+use crate::tls::{Verify, client_config};
 
 /// For the connection, TLS and authentication together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +45,7 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn resolve(remote: &Remote) -> Result<Self> {
         let mut options = ConnectOptions::resolve(remote)?;
-        if UnsupportedValues::of(remote).sets_null() {
+        if sets_null(remote) {
             options.zero_dates = ZeroDates::Null;
         }
         // The system's authorities sign for anybody, so they prove nothing without the host.

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, mysql::ConnectOptions},
+    source::remote::{Remote, mapping::sets_null, mysql::ConnectOptions},
 };
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
@@ -17,7 +17,7 @@ use super::{
     column::ColumnBuilder,
     connection::{Connection, Server, within},
 };
-use crate::{Batches, unsupported::UnsupportedValues};
+use crate::Batches;
 
 /// A batch ends early once its texts and blobs take this many bytes.
 const BATCH_BYTES: usize = 8 << 20;
@@ -36,13 +36,13 @@ pub(super) async fn run(
     schema: SchemaRef,
     batch_rows: usize,
 ) -> Result<Batches> {
-    let (options, unsupported) = (ConnectOptions::resolve(remote)?, UnsupportedValues::of(remote));
+    let options = ConnectOptions::resolve(remote)?;
     // The result is only a handle: its rows stay pending on the connection.
     within(ROW_TIMEOUT, connection.conn()?.exec_iter(split.to_vec(), ())).await?;
     let columns = schema
         .fields()
         .iter()
-        .map(|field| ColumnBuilder::new(field.clone(), options.zero_dates).with(unsupported.clone()))
+        .map(|field| ColumnBuilder::new(field.clone(), options.zero_dates).misfits_as_null(sets_null(remote)))
         .collect();
     let reader = Reader { connection: Some(connection), schema, columns, batch_rows: batch_rows.max(1) };
     let batches = stream::try_unfold(reader, |mut reader| async move {

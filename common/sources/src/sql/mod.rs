@@ -2,6 +2,7 @@
 //!
 //! [`Translator`] takes a filter apart into comparisons of one column with constants. A [`Dialect`] writes those that
 //! its database evaluates as Ancho does, or that keep more rows.
+#[cfg(any(feature = "postgres", feature = "mysql"))]
 mod aggregate;
 #[cfg(test)]
 mod tests;

@@ -26,7 +26,8 @@ pub struct S3Options {
 }
 
 impl S3Options {
-    /// `s3_auth: public` is stored as an empty key and an empty secret, which no spec can state.
+    /// `s3_auth: public` is stored as an empty key and an empty secret, which no spec can state. A new field would
+    /// break the literals of this released struct.
     pub(crate) fn is_anonymous(&self) -> bool {
         self.secret == Some(Secret::new("")) && self.key == self.secret
     }

@@ -31,6 +31,14 @@ pub struct Follower {
     pub columns: Followed,
 }
 
+#[cfg(any(feature = "mysql", feature = "mongodb"))]
+impl Follower {
+    pub(crate) fn new(remote: &Remote, subscriber: &str, position: &Position, columns: &Followed) -> Self {
+        let (remote, subscriber) = (remote.clone(), subscriber.to_owned());
+        Self { remote, subscriber, position: position.clone(), columns: columns.clone() }
+    }
+}
+
 /// Connects to the database of a follower, without attaching it.
 pub type Open = fn(Follower) -> BoxFuture<'static, Result<Box<dyn LogReader>>>;
 

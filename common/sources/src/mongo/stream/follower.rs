@@ -20,7 +20,7 @@ use super::{
 use crate::{
     changes::{Changes, Event, Operation, shared_log::Follower},
     documents::{EXTRA, Inference, MAX_COLUMNS, Rows, Value},
-    mongo::values::{self, Ids},
+    mongo::values::{self, ID, Ids},
 };
 
 pub(super) struct Table {
@@ -51,7 +51,7 @@ impl Table {
             events: Vec::new(),
             depth: Options::resolve(remote)?.unnest_depth,
             spare_columns: if columns.all_columns { (MAX_COLUMNS + 1).saturating_sub(fields.len()) } else { 0 },
-            rows: Rows::new(Arc::new(Schema::new(fields)), &[]).misfits_as_null(sets_null(remote)),
+            rows: Rows::new(Arc::new(Schema::new(fields)), &[]).misfits_as_null(sets_null(remote), vec![ID.to_owned()]),
             operations: Vec::new(),
         })
     }

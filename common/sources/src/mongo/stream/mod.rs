@@ -41,17 +41,6 @@ struct Oplog {
     described: Mutex<Option<Arc<MongoTable>>>,
 }
 
-impl Oplog {
-    fn follower(&self, subscriber: &str, position: &Position, columns: &Followed) -> Follower {
-        Follower {
-            remote: self.remote.clone(),
-            subscriber: subscriber.to_owned(),
-            position: position.clone(),
-            columns: columns.clone(),
-        }
-    }
-}
-
 #[async_trait]
 impl ChangeSource for Oplog {
     fn group(&self) -> Option<String> {
@@ -95,7 +84,7 @@ impl ChangeSource for Oplog {
     }
 
     async fn follow(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Box<dyn ChangeStream>> {
-        SharedLog::follow_alone(reader::open, self.follower(subscriber, position, columns)).await
+        SharedLog::follow_alone(reader::open, Follower::new(&self.remote, subscriber, position, columns)).await
     }
 
     async fn follow_shared(
@@ -105,7 +94,7 @@ impl ChangeSource for Oplog {
         position: &Position,
         columns: &Followed,
     ) -> Result<Box<dyn ChangeStream>> {
-        log.follow(reader::open, self.follower(subscriber, position, columns)).await
+        log.follow(reader::open, Follower::new(&self.remote, subscriber, position, columns)).await
     }
 
     async fn evolve(&self, _: &str, position: &Position, columns: &Followed) -> Result<Option<Evolution>> {

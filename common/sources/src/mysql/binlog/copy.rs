@@ -97,8 +97,7 @@ pub(in crate::mysql) async fn read(
         End::Outdated(detail) => changed(&detail),
         End::Failed(error) => error,
     })?;
-    let (select, name, mut decoder) =
-        (table.select(), table.definition.name.clone(), Decoder::new(settings.ignores_case()));
+    let (select, name, mut decoder) = (table.select(), table.definition.name.clone(), Decoder::new(&settings));
     decoder.tables.insert(0, table);
     decoder.start();
     let mut window = Window {

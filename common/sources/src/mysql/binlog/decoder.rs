@@ -12,6 +12,7 @@ use super::{
     gtid::GtidSet,
     images::{self, Logged},
     position::BinlogToken,
+    server::Settings,
     statement::{Name, Statement},
 };
 use crate::changes::Event;
@@ -22,6 +23,7 @@ const XA_BYTES: usize = 64 << 20;
 #[derive(Default)]
 pub(super) struct Decoder {
     ignores_case: bool,
+    logs_cascades: bool,
     pub(super) tables: BTreeMap<usize, Table>,
     /// The whole transactions before this point.
     executed: GtidSet,
@@ -51,8 +53,8 @@ struct Xa {
 }
 
 impl Decoder {
-    pub(super) fn new(ignores_case: bool) -> Self {
-        Self { ignores_case, ..Self::default() }
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { ignores_case: settings.ignores_case(), logs_cascades: settings.logs_cascades(), ..Self::default() }
     }
 
     /// Begins at the oldest of the tables' positions. Returns the transactions that need not be sent.
@@ -110,9 +112,11 @@ impl Decoder {
             }
             _ if self.preparing.is_some() => self.keep(event),
             EventData::XidEvent(_) => self.commit(),
-            EventData::QueryEvent(query) => self.statement(Statement::parse(&query.query(), &query.schema()))?,
+            EventData::QueryEvent(query) => {
+                self.statement(Statement::parse(&query.query(), &query.schema(), self.logs_cascades))?
+            }
             EventData::ExecuteLoadQueryEvent(load) => {
-                self.statement(Statement::parse(&load.query(), &load.schema()))?
+                self.statement(Statement::parse(&load.query(), &load.schema(), self.logs_cascades))?
             }
             EventData::TableMapEvent(map) => {
                 let name = Name { database: map.database_name().into_owned(), table: map.table_name().into_owned() };

@@ -11,12 +11,12 @@ use mysql_async::Row;
 use super::{
     cascades::{Parent, parents},
     charset::Encoding,
+    labels,
     server::Settings,
     statement::Name,
 };
 use crate::mysql::{
     connection::{Connection, text_at},
-    quote,
     types::MysqlType,
 };
 
@@ -32,8 +32,8 @@ pub(super) struct Column {
     /// `None` if it is not supported.
     pub(super) mysql_type: Option<MysqlType>,
     pub(super) encoding: Option<Encoding>,
-    /// Of an `ENUM` or `SET`, as a scan reads them.
-    pub(super) labels: Vec<Vec<u8>>,
+    /// Of an `ENUM` or `SET`, as a scan reads them; `None` for one that is not known.
+    pub(super) labels: Vec<Option<Vec<u8>>>,
     /// Whether adding it as it is now leaves NULL in the existing rows.
     pub(super) starts_null: bool,
     /// Of the columns up to this one.
@@ -91,22 +91,12 @@ impl Column {
         let (name, declared) = (text_at(row, 0).unwrap_or_default(), text_at(row, 1).unwrap_or_default());
         let collation = text_at(row, 2);
         let mysql_type = MysqlType::parse(declared, collation);
-        let mut labels = labels(declared);
-        // The catalog shows emoji as `?`, and garbles bytes. A recursive query converts numbers to its column's type.
-        if let Some(mysql_type) =
-            mysql_type.as_ref().filter(|_| !labels.is_empty() && (declared.contains('?') || collation.is_none()))
-        {
-            let (column, count) = (quote::identifier(name), labels.len());
-            let number = if declared.starts_with("set") { "1 << n" } else { "n + 1" };
-            let sql = format!(
-                "WITH RECURSIVE labels (n, label) AS (SELECT 0, t.{column} FROM (SELECT 1) one LEFT JOIN {table} t ON FALSE \
-                 UNION ALL SELECT n + 1, {number} FROM labels WHERE n < {count}) \
-                 SELECT /*+ SET_VAR(cte_max_recursion_depth = 70000) */ {} FROM labels WHERE n > 0 ORDER BY n",
-                mysql_type.select("label")
-            );
-            let rows = connection.rows(sql).await?;
-            labels = rows.iter().map_while(|row| row.get_opt::<Vec<u8>, usize>(0)?.ok()).collect();
-        }
+        let labels = match &mysql_type {
+            Some(mysql_type) => {
+                labels::read(connection, table, name, declared, mysql_type, collation.is_none()).await?
+            }
+            None => Vec::new(),
+        };
         let is_text = matches!(mysql_type, Some(MysqlType::Text(_)));
         Ok(Self {
             name: name.to_owned(),
@@ -126,26 +116,4 @@ pub(super) fn extend_hash(hash: u32, name: &str, declared: &str, collation: Opti
     let mut hasher = crc32fast::Hasher::new_with_initial(hash);
     hasher.update(format!("{name}\0{declared}\0{}\0", collation.unwrap_or_default()).as_bytes());
     hasher.finalize()
-}
-
-/// The strings in a type such as `enum('a','b''s')`.
-fn labels(declared: &str) -> Vec<Vec<u8>> {
-    let (mut labels, mut bytes) = (Vec::new(), declared.bytes().peekable());
-    while bytes.any(|byte| byte == b'\'') {
-        let mut label = Vec::new();
-        while let Some(byte) = bytes.next() {
-            label.push(match byte {
-                b'\'' if bytes.next_if_eq(&b'\'').is_none() => break,
-                b'\\' => match bytes.next() {
-                    Some(b'0') => 0,
-                    Some(b'n') => b'\n',
-                    Some(b'r') => b'\r',
-                    other => other.unwrap_or(byte),
-                },
-                _ => byte,
-            });
-        }
-        labels.push(label);
-    }
-    labels
 }

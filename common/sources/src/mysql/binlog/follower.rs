@@ -3,7 +3,7 @@ use std::{mem, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, mysql::ConnectOptions},
+    source::remote::{Remote, mapping::sets_null, mysql::ConnectOptions},
 };
 use arrow::{
     array::RecordBatch,
@@ -21,7 +21,6 @@ use super::{
 use crate::{
     changes::{Changes, Event, Followed, Operation},
     mysql::{column::ColumnBuilder, types::MysqlType},
-    unsupported::UnsupportedValues,
 };
 
 /// Why a table's stream ends.
@@ -68,7 +67,7 @@ impl Table {
         if definition.hash() != token.definition {
             return Err(changed());
         }
-        let (zero_dates, unsupported) = (ConnectOptions::resolve(remote)?.zero_dates, UnsupportedValues::of(remote));
+        let zero_dates = ConnectOptions::resolve(remote)?.zero_dates;
         let (is_keyless, mut columns) = (followed.primary_key.is_empty(), Vec::new());
         for field in followed.schema.fields() {
             let at = definition.columns.iter().position(|column| column.name == *field.name()).ok_or_else(changed)?;
@@ -79,8 +78,8 @@ impl Table {
                 ))));
             }
             let is_key = followed.primary_key.contains(field.name());
-            let unsupported = if is_key { unsupported.for_key() } else { unsupported.clone() };
-            let builder = ColumnBuilder::new(Arc::clone(field), zero_dates).with(unsupported);
+            let builder =
+                ColumnBuilder::new(Arc::clone(field), zero_dates).misfits_as_null(sets_null(remote) && !is_key);
             columns.push(Output { at, identifies: is_key || is_keyless, builder });
         }
         let fields = followed.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
@@ -156,6 +155,9 @@ impl Table {
             let (column, old) = (&self.definition.columns[at], before.and_then(|image| image.get(at)?.as_ref()));
             let value = image.get(at).and_then(|new| images::value(column, logged.get(at)?, new.as_ref()?, old));
             value.ok_or_else(|| {
+                if column.labels.contains(&None) {
+                    return End::Outdated(format!("`{}` has a label that only a scan can read", column.name));
+                }
                 End::Outdated(format!(
                     "the log lacks a value of `{}`; every session needs binlog_row_image = FULL",
                     column.name

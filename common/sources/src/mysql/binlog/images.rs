@@ -122,10 +122,10 @@ fn plain(column: &Column, (logged, metadata): &Logged, value: &Value) -> Option<
         }
         (_, MYSQL_TYPE_ENUM, Value::Int(0)) => Value::Bytes(Vec::new()),
         (_, MYSQL_TYPE_ENUM, Value::Int(number)) => {
-            Value::Bytes(column.labels.get(usize::try_from(number - 1).ok()?)?.clone())
+            Value::Bytes(column.labels.get(usize::try_from(number - 1).ok()?)?.clone()?)
         }
         (_, MYSQL_TYPE_SET, Value::Bytes(bits)) => {
-            let members = (0..64).filter(|at| bit(bits, *at)).map(|at| column.labels.get(at).map(Vec::as_slice));
+            let members = (0..64).filter(|at| bit(bits, *at)).map(|at| column.labels.get(at)?.as_deref());
             let members: Vec<&[u8]> =
                 members.skip_while(|label| label.is_some_and(<[u8]>::is_empty)).collect::<Option<_>>()?;
             Value::Bytes(members.join(&b','))

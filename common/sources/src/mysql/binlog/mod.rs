@@ -9,6 +9,7 @@ mod follower;
 mod gtid;
 mod images;
 mod json;
+mod labels;
 mod position;
 mod reader;
 pub(super) mod server;
@@ -58,15 +59,6 @@ impl Binlog {
         let settings = Settings::read(connection).await?;
         Definition::read(connection, &settings, &self.0).await
     }
-
-    fn follower(&self, subscriber: &str, position: &Position, columns: &Followed) -> Follower {
-        Follower {
-            remote: self.0.clone(),
-            subscriber: subscriber.to_owned(),
-            position: position.clone(),
-            columns: columns.clone(),
-        }
-    }
 }
 
 #[async_trait]
@@ -111,7 +103,7 @@ impl ChangeSource for Binlog {
     }
 
     async fn follow(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Box<dyn ChangeStream>> {
-        SharedLog::follow_alone(reader::open, self.follower(subscriber, position, columns)).await
+        SharedLog::follow_alone(reader::open, Follower::new(&self.0, subscriber, position, columns)).await
     }
 
     async fn follow_shared(
@@ -121,7 +113,7 @@ impl ChangeSource for Binlog {
         position: &Position,
         columns: &Followed,
     ) -> Result<Box<dyn ChangeStream>> {
-        log.follow(reader::open, self.follower(subscriber, position, columns)).await
+        log.follow(reader::open, Follower::new(&self.0, subscriber, position, columns)).await
     }
 
     /// The stream checks the statements that added the columns once it gets to them.

@@ -36,7 +36,7 @@ pub(super) fn open(follower: Follower) -> BoxFuture<'static, Result<Box<dyn LogR
         let server = Server::resolve(&follower.remote)?;
         let mut connection = Connection::open(&server).await?;
         let settings = Settings::read(&mut connection).await?;
-        let decoder = Decoder::new(settings.ignores_case());
+        let decoder = Decoder::new(&settings);
         Ok(Box::new(Reader { server, settings, connection: Some(connection), dump: None, decoder, bytes: 0 })
             as Box<dyn LogReader>)
     })

@@ -60,15 +60,15 @@ struct Token {
 
 impl Statement {
     /// `database` is the session's default.
-    pub(super) fn parse(sql: &str, database: &str) -> Self {
+    pub(super) fn parse(sql: &str, database: &str, logs_cascades: bool) -> Self {
         let tokens = tokens(sql);
-        Self::known(sql, &tokens, database).unwrap_or_else(|| {
+        Self::known(sql, &tokens, database, logs_cascades).unwrap_or_else(|| {
             let qualifiers = tokens.windows(2).filter(|pair| pair[1].keyword == ".").map(|pair| pair[0].text.clone());
             Self::Unknown(qualifiers.chain([database.to_owned()]).collect())
         })
     }
 
-    fn known(sql: &str, tokens: &[Token], database: &str) -> Option<Self> {
+    fn known(sql: &str, tokens: &[Token], database: &str, logs_cascades: bool) -> Option<Self> {
         let words = keywords(tokens);
         let xid = || sql.splitn(3, ' ').nth(2).map(str::to_owned);
         let names_after = |marks: &[&str]| {
@@ -84,7 +84,7 @@ impl Statement {
             ["truncate", next, ..] => Self::Truncate(name(&tokens[1 + usize::from(next == "table")..], database)?.0),
             ["alter", "table", ..] => {
                 let (table, clauses) = name(&tokens[2..], database)?;
-                match added_columns(clauses) {
+                match added_columns(clauses, logs_cascades) {
                     Some(columns) if columns.is_empty() => Self::Harmless,
                     Some(columns) => Self::AddColumns(table, columns),
                     // `EXCHANGE PARTITION` names a second table.
@@ -127,7 +127,7 @@ fn name<'a>(tokens: &'a [Token], default: &str) -> Option<(Name, &'a [Token])> {
 }
 
 /// `None` if the clauses of an `ALTER TABLE` may change rows, columns or the key in another way.
-fn added_columns(clauses: &[Token]) -> Option<Vec<(String, Option<String>)>> {
+fn added_columns(clauses: &[Token], logs_cascades: bool) -> Option<Vec<(String, Option<String>)>> {
     let (mut added, mut depth) = (Vec::new(), 0);
     for clause in clauses.split(|token| {
         depth += i32::from(token.keyword == "(") - i32::from(token.keyword == ")");
@@ -138,6 +138,8 @@ fn added_columns(clauses: &[Token]) -> Option<Vec<(String, Option<String>)>> {
         match words[..] {
             _ if clause.iter().any(|token| token.text.eq_ignore_ascii_case("primary")) => return None,
             _ if has(&["engine"]) || (has(&["references"]) && has(&["cascade", "set"])) => return None,
+            // A reader that started after this statement has not known that earlier changes cascaded.
+            ["drop", "foreign" | "constraint", ..] if !logs_cascades => return None,
             ["add" | "drop" | "rename", "index" | "key" | "foreign" | "check" | "constraint", ..]
             | ["add", "unique" | "fulltext" | "spatial" | "partition", ..]
             | ["alter" | "algorithm" | "lock" | "enable" | "disable" | "comment" | "auto_increment" | "force", ..] => {}
@@ -218,7 +220,10 @@ mod tests {
             ("DROP SCHEMA IF EXISTS o", DropDatabase("o".to_owned())),
             ("UPDATE o.v SET a = 'x.y'", Unknown(vec!["o".to_owned(), "d".to_owned()])),
         ] {
-            assert_eq!(Statement::parse(sql, "d"), expected, "{sql}");
+            assert_eq!(Statement::parse(sql, "d", true), expected, "{sql}");
         }
+        let dropped =
+            [true, false].map(|logs_cascades| Statement::parse("ALTER TABLE t DROP FOREIGN KEY f", "d", logs_cascades));
+        assert_eq!(dropped, [Harmless, Redefine(vec![t()])]);
     }
 }

@@ -309,6 +309,8 @@ fn what_the_binary_log_lacks_is_copied_again() {
         mysql.restart("--innodb-native-foreign-keys=ON").await?;
         mysql.change(&client, "child", "UPDATE t3 SET id = 7 WHERE id = 2").await?;
         mysql.change(&client, "child", "DELETE FROM t3 WHERE id = 3").await?;
+        mysql.unobserved("DELETE FROM t3 WHERE id = 7; ALTER TABLE child DROP FOREIGN KEY child_ibfk_1").await?;
+        mysql.change(&client, "child", "INSERT INTO @ (id) VALUES (8)").await?;
         cluster.stop().await
     });
 }
