@@ -1,7 +1,8 @@
 //! The connections of a process for catalog queries and scans, by server, database and user.
 //!
 //! A query holds a connection for each of its tables while it asks for the next, so a fixed size would deadlock. A pool
-//! therefore has a reserve, for a task that holds a connection already and for a request that has waited.
+//! therefore has a reserve, for a task that holds a connection already and for a request that has waited. Other
+//! pools, nodes and applications use the same server, so the server's own count limits the reserve.
 use std::{
     ops::Deref,
     sync::{Arc, Weak},
@@ -11,20 +12,29 @@ use std::{
 use ancho_common::{
     compute::network,
     error::{Error, Result},
-    source::remote::postgres::ConnectOptions,
+    source::remote::postgres::ConnectSettings,
 };
 use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot},
     task,
-    time::timeout,
+    time::{sleep, timeout},
 };
 
-use super::connection::{Connection, connect};
+use super::{
+    catalog::get as column,
+    connection::{Connection, connect, timed},
+};
 
 /// Connections beyond `connection_pool_size`.
 const RESERVE: usize = 24;
 const RESERVE_AFTER: Duration = Duration::from_millis(500);
+/// The share of the server's connections that are open.
+const USAGE: &str = "SELECT pg_catalog.sum(numbackends)::float8 / pg_catalog.current_setting('max_connections')::float8 \
+    FROM pg_catalog.pg_stat_database";
+/// Up to which share the reserve is used. A task that holds a connection may go further, so that it can finish.
+const MAX_USAGE: f64 = 0.75;
+const MAX_USAGE_OF_HOLDERS: f64 = 0.9;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection that takes longer is still running an abandoned statement.
@@ -34,11 +44,13 @@ static POOLS: Mutex<Vec<Weak<Pool>>> = Mutex::new(Vec::new());
 
 #[derive(Debug)]
 struct Pool {
-    options: ConnectOptions,
+    options: ConnectSettings,
     /// Splits have a pool of their own, since the connections that hold their snapshots wait for them.
     reads_splits: bool,
     regular: Arc<Semaphore>,
     reserve: Arc<Semaphore>,
+    /// Waiting requests connect one by one, so that each counts those before it.
+    turn: tokio::sync::Mutex<()>,
     /// The most recent is last. Each has a timer, whose receiver closes when it expires.
     idle: Mutex<Vec<(Arc<Connection>, oneshot::Sender<()>)>>,
     /// The task that asked for each connection in use.
@@ -57,16 +69,16 @@ pub(super) struct Pooled {
 }
 
 /// A connection for catalog queries, or to hold a snapshot.
-pub(super) async fn get(options: &ConnectOptions) -> Result<Pooled> {
+pub(super) async fn get(options: &ConnectSettings) -> Result<Pooled> {
     Box::pin(Pool::of(options, false).get()).await
 }
 
-pub(super) async fn for_split(options: &ConnectOptions) -> Result<Pooled> {
+pub(super) async fn for_split(options: &ConnectSettings) -> Result<Pooled> {
     Box::pin(Pool::of(options, true).get()).await
 }
 
 impl Pool {
-    fn of(options: &ConnectOptions, reads_splits: bool) -> Arc<Self> {
+    fn of(options: &ConnectSettings, reads_splits: bool) -> Arc<Self> {
         let mut pools = POOLS.lock();
         pools.retain(|pool| pool.strong_count() > 0);
         let fits = |pool: &Arc<Self>| pool.options == *options && pool.reads_splits == reads_splits;
@@ -78,6 +90,7 @@ impl Pool {
             reads_splits,
             regular: Arc::new(Semaphore::new(options.max_connections)),
             reserve: Arc::new(Semaphore::new(RESERVE)),
+            turn: tokio::sync::Mutex::default(),
             idle: Mutex::default(),
             holders: Mutex::default(),
         });
@@ -88,36 +101,60 @@ impl Pool {
     async fn get(self: Arc<Self>) -> Result<Pooled> {
         let holder = task::try_id();
         let holds_one = holder.is_some() && self.holders.lock().contains(&holder);
-        let from_reserve = async {
-            tokio::time::sleep(if holds_one { Duration::ZERO } else { RESERVE_AFTER }).await;
-            timeout(WAIT_TIMEOUT, Arc::clone(&self.reserve).acquire_owned()).await.ok()?.ok()
-        };
-        let permit = tokio::select! {
+        let (permit, reserved) = tokio::select! {
             biased;
-            permit = Arc::clone(&self.regular).acquire_owned() => permit.ok(),
-            permit = from_reserve => permit,
-        };
-        if permit.is_none() {
-            let (count, host) = (self.options.max_connections + RESERVE, &self.options.host);
-            return Err(Error::unavailable(format!(
-                "all {count} connections to PostgreSQL at {host} stayed in use for {} s; raise `connection_pool_size`",
-                WAIT_TIMEOUT.as_secs()
-            )));
-        }
-        let connection = loop {
-            let idle = self.idle.lock().pop();
-            match idle {
-                None => break Arc::new(connect(&self.options).await?),
-                // The server may have gone without a word.
-                Some((connection, _)) => {
-                    if matches!(timeout(RESET_TIMEOUT, connection.batch_execute("")).await, Ok(Ok(()))) {
-                        break connection;
-                    }
-                }
+            permit = Arc::clone(&self.regular).acquire_owned() => (permit.ok(), None),
+            reserved = timeout(WAIT_TIMEOUT, Box::pin(self.take_reserve(holds_one))) => {
+                let (permit, connection) = reserved.map_err(|_| self.exhausted())??;
+                (Some(permit), Some(connection))
             }
+        };
+        let connection = match reserved {
+            Some(connection) => connection,
+            None => self.idle_or_new().await?,
         };
         self.holders.lock().push(holder);
         Ok(Pooled { connection, pool: self, permit, holder, is_reusable: true })
+    }
+
+    /// Waits until both the reserve and the server have room.
+    async fn take_reserve(&self, holds_one: bool) -> Result<(OwnedSemaphorePermit, Arc<Connection>)> {
+        let (max_usage, _turn) = if holds_one {
+            (MAX_USAGE_OF_HOLDERS, None)
+        } else {
+            sleep(RESERVE_AFTER).await;
+            (MAX_USAGE, Some(self.turn.lock().await))
+        };
+        let permit = Arc::clone(&self.reserve).acquire_owned().await.map_err(|_| self.exhausted())?;
+        loop {
+            let connection = self.idle_or_new().await?;
+            let usage = timed(connection.query_typed_one(USAGE, &[])).await?;
+            if column::<Option<f64>>(&usage, 0)?.is_none_or(|usage| usage <= max_usage) {
+                return Ok((permit, connection));
+            }
+            drop(connection);
+            sleep(RESERVE_AFTER).await;
+        }
+    }
+
+    async fn idle_or_new(&self) -> Result<Arc<Connection>> {
+        loop {
+            let idle = self.idle.lock().pop();
+            let Some((connection, _)) = idle else { return Ok(Arc::new(connect(&self.options).await?)) };
+            // The server may have gone without a word.
+            if matches!(timeout(RESET_TIMEOUT, connection.batch_execute("")).await, Ok(Ok(()))) {
+                return Ok(connection);
+            }
+        }
+    }
+
+    fn exhausted(&self) -> Error {
+        Error::unavailable(format!(
+            "no connection to PostgreSQL at {} became free in {} s; raise `connection_pool_size`, and the server's \
+             `max_connections` if it has few left",
+            self.options.host,
+            WAIT_TIMEOUT.as_secs()
+        ))
     }
 
     /// Keeps a connection until it is taken or expires.

@@ -7,7 +7,7 @@ use ancho_common::{
     source::remote::{
         Remote,
         mapping::{declared_type, sets_null},
-        postgres::ConnectOptions,
+        postgres::ConnectSettings,
     },
 };
 use arrow::datatypes::{DataType, SchemaRef};
@@ -103,7 +103,7 @@ impl PostgresTable {
 
     /// `None` if the snapshot cannot see the table's rows.
     async fn pin(remote: &Remote, snapshot: Option<&str>) -> Result<Option<Self>> {
-        let options = ConnectOptions::resolve(remote)?;
+        let options = ConnectSettings::resolve(remote)?;
         let connection = pool::get(&options).await?;
         connection.begin(snapshot).await?;
         let description = describe(&connection, remote).await?;

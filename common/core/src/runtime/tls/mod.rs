@@ -4,6 +4,7 @@
 //! their addresses, so they do not verify each other's host names. A node is whoever has a certificate for [`NODE_NAME`] from
 //! the cluster's CA.
 pub mod authority;
+mod channel_binding;
 mod connect;
 mod connection;
 mod credentials;
@@ -18,6 +19,8 @@ mod tcp;
 mod verifier;
 
 pub(crate) use self::connect::NodeConnector;
+#[doc(hidden)]
+pub use self::{channel_binding::server_end_point, listener::admit_postgres_plaintext, tcp::connect_tcp};
 pub use self::{
     connect::client_endpoint,
     connection::Connection,
@@ -26,8 +29,6 @@ pub use self::{
     setup::{Mode, Options, Port, install, is_served_on},
     socket::Socket,
 };
-#[doc(hidden)]
-pub use self::{listener::admit_postgres_plaintext, tcp::connect_tcp};
 
 /// The DNS name that makes a certificate a node's. It is never resolved, and has too few labels for a wildcard to match it.
 pub const NODE_NAME: &str = "ancho-node.internal";

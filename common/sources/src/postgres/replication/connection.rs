@@ -3,13 +3,14 @@ use std::{io, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    source::remote::postgres::{ConnectOptions, SslMode},
+    source::remote::postgres::{ConnectSettings, SslMode},
+    tls::server_end_point,
 };
 use bytes::{Buf, BytesMut};
 use postgres_protocol::{
     authentication::{
         md5_hash,
-        sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256},
+        sasl::{ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256},
     },
     message::frontend,
 };
@@ -107,10 +108,11 @@ pub(super) struct ReplicationConnection {
 
 impl ReplicationConnection {
     /// Connects and authenticates.
-    pub(super) async fn open(options: &ConnectOptions) -> Result<Self> {
+    pub(super) async fn open(options: &ConnectSettings) -> Result<Self> {
         let opening = Box::pin(async {
-            let mut connection = Self { socket: open_socket(options).await?, input: BytesMut::new(), skipping: 0 };
-            connection.log_in(options).await?;
+            let (socket, end_point) = open_socket(options).await?;
+            let mut connection = Self { socket, input: BytesMut::new(), skipping: 0 };
+            connection.log_in(options, end_point).await?;
             Ok::<_, Error>(connection)
         });
         let limit = options.connect_timeout;
@@ -224,12 +226,14 @@ impl ReplicationConnection {
         }
     }
 
-    async fn log_in(&mut self, options: &ConnectOptions) -> Result<()> {
+    async fn log_in(&mut self, options: &ConnectSettings, end_point: Option<Vec<u8>>) -> Result<()> {
         let mut parameters = vec![
             ("user", options.user.as_str()),
             ("database", options.database.as_str()),
             ("application_name", options.application_name.as_str()),
         ];
+        // The server applies them first, so the settings below prevail.
+        parameters.extend(options.server_options.as_deref().map(|text| ("options", text)));
         parameters.extend(SETTINGS);
         parameters.extend(OUTPUT_SETTINGS);
         let mut startup = BytesMut::new();
@@ -237,6 +241,11 @@ impl ReplicationConnection {
         self.write(&startup).await?;
 
         let (method, data) = self.authentication_request().await?;
+        let can_bind = method == 10 && data.split(|byte| *byte == 0).any(|name| name == SCRAM_SHA_256_PLUS.as_bytes());
+        let end_point = end_point.filter(|_| options.requires_channel_binding && can_bind);
+        if options.requires_channel_binding && end_point.is_none() {
+            return Err(Error::invalid("the server did not use channel binding, which needs TLS and a SCRAM password"));
+        }
         let password = options.password.as_deref().map(str::as_bytes);
         match (method, password) {
             (0, _) => {}
@@ -245,7 +254,7 @@ impl ReplicationConnection {
                 let hash = md5_hash(options.user.as_bytes(), password, Reader(&data).array()?);
                 self.send(|out| frontend::password_message(hash.as_bytes(), out)).await?;
             }
-            (10, Some(password)) => self.scram(password).await?,
+            (10, Some(password)) => self.scram(password, end_point).await?,
             (3 | 5 | 10, None) => return Err(Error::invalid("PostgreSQL asks for a password; set `pg_pass`")),
             _ => return Err(Error::unsupported("only the authentication methods of passwords are supported")),
         }
@@ -255,10 +264,14 @@ impl ReplicationConnection {
         self.until_ready().await.map(drop)
     }
 
-    async fn scram(&mut self, password: &[u8]) -> Result<()> {
+    async fn scram(&mut self, password: &[u8], end_point: Option<Vec<u8>>) -> Result<()> {
         let failed = |error: io::Error| Error::invalid(format!("SCRAM authentication failed: {error}"));
-        let mut scram = ScramSha256::new(password, ChannelBinding::unsupported());
-        self.send(|out| frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), out)).await?;
+        let (mechanism, binding) = match end_point {
+            Some(hash) => (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash)),
+            None => (SCRAM_SHA_256, ChannelBinding::unsupported()),
+        };
+        let mut scram = ScramSha256::new(password, binding);
+        self.send(|out| frontend::sasl_initial_response(mechanism, scram.message(), out)).await?;
         let challenge = self.expect_authentication(11).await?;
         scram.update(&challenge).map_err(failed)?;
         self.send(|out| frontend::sasl_response(scram.message(), out)).await?;
@@ -281,11 +294,12 @@ impl ReplicationConnection {
     }
 }
 
-async fn open_socket(options: &ConnectOptions) -> Result<Box<dyn Socket>> {
+/// The socket, and the hash of the server's certificate.
+async fn open_socket(options: &ConnectSettings) -> Result<(Box<dyn Socket>, Option<Vec<u8>>)> {
     let mut socket = TcpStream::connect((options.host.as_str(), options.port)).await.map_err(of_io)?;
     socket.set_nodelay(true).map_err(of_io)?;
     if options.ssl_mode == SslMode::Disable {
-        return Ok(Box::new(socket));
+        return Ok((Box::new(socket), None));
     }
     let mut request = BytesMut::new();
     frontend::ssl_request(&mut request);
@@ -293,13 +307,15 @@ async fn open_socket(options: &ConnectOptions) -> Result<Box<dyn Socket>> {
     // Exactly one byte: whatever follows it is not authenticated.
     match socket.read_u8().await.map_err(of_io)? {
         b'S' => {}
-        b'N' if options.ssl_mode == SslMode::Prefer => return Ok(Box::new(socket)),
+        b'N' if options.ssl_mode == SslMode::Prefer => return Ok((Box::new(socket), None)),
         _ => return Err(Error::invalid("the server does not offer TLS; check `pg_sslmode`")),
     }
     let name = ServerName::try_from(options.host.clone())
         .map_err(|_| Error::invalid("`pg_host` is not a name that a certificate can have"))?;
     let connector = TlsConnector::from(Arc::new(tls_config(options)?));
-    Ok(Box::new(connector.connect(name, socket).await.map_err(of_io)?))
+    let socket = connector.connect(name, socket).await.map_err(of_io)?;
+    let hash = socket.get_ref().1.peer_certificates().and_then(|chain| server_end_point(chain.first()?));
+    Ok((Box::new(socket), hash))
 }
 
 fn data_row(body: &[u8]) -> Result<Vec<String>> {

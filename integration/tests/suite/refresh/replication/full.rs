@@ -117,6 +117,24 @@ async fn a_reader_uses_an_existing_publication_over_tls() {
         let source = remote(&postgres, "t", &[("pg_user", user), ("pg_pass", "p")]);
         assert_eq!(Subscription::new(&source).await.unwrap().copied, ["2"], "{user}");
     }
+
+    // As hosted services write their URLs. The options do not change how the stream prints values.
+    let create = "CREATE USER bound SUPERUSER PASSWORD 'p'; CREATE SCHEMA s; CREATE TABLE s.days (id date PRIMARY KEY)";
+    postgres.execute(create).await.unwrap();
+    let url = "postgres://?channel_binding=require&options=-csearch_path%3Ds%20-cDateStyle%3DGerman";
+    let hosted = |user: &str, mode: &str| {
+        remote(
+            &postgres,
+            "days",
+            &[("pg_connection_string", url), ("pg_user", user), ("pg_pass", "p"), ("pg_sslmode", mode)],
+        )
+    };
+    assert_refused(&hosted("by_md5", "require"), "channel binding").await;
+    assert_refused(&hosted("bound", "disable"), "needs TLS").await;
+    let mut subscription = Subscription::new(&hosted("bound", "require")).await.unwrap();
+    let mut stream = subscription.follow().await.unwrap();
+    postgres.execute("INSERT INTO s.days VALUES ('2024-01-02')").await.unwrap();
+    assert_eq!(subscription.read(&mut stream).await, ["Upsert 2024-01-02", "Commit"]);
 }
 
 #[tokio::test]

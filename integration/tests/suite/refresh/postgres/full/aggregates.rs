@@ -74,6 +74,19 @@ fn postgres_computes_exact_aggregates_on_few_connections() {
         for scan in futures::future::try_join_all(scans).await? {
             ensure!(scan?.len() == 1);
         }
+        // Slow readers in five pools, whose reserves add up to more than that.
+        let readers = (0..130).map(|reader| {
+            let size = (reader % 5 + 1).to_string();
+            let remote = super::remote(&postgres, "t", &[("connection_pool_size", size.as_str())]);
+            tokio::spawn(async move {
+                let table = ancho_sources::open(&remote).await;
+                tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+                table.map(drop)
+            })
+        });
+        for opened in futures::future::try_join_all(readers).await? {
+            opened?;
+        }
         cluster.stop().await
     });
 }

@@ -9,7 +9,7 @@ fn remote(target: &str, params: &[(&str, &str)]) -> Remote {
 
 fn connecting(text: &str) -> Result<ConnectOptions> {
     let remote = remote("t", &[(CONNECTION_STRING, "${env:URL}"), ("pg_port", "6432")]);
-    ConnectOptions::resolve_with(&remote, &|_| Some(text.to_owned()))
+    Ok(ConnectSettings::resolve_with(&remote, &|_| Some(text.to_owned()))?.options)
 }
 
 #[test]
@@ -75,12 +75,14 @@ fn bad_parameters_are_named() {
 
 #[test]
 fn settings_of_hosted_services_are_accepted_or_named() {
-    let mut options = ConnectOptions::defaults();
+    let mut options =
+        ConnectSettings { options: ConnectOptions::defaults(), server_options: None, requires_channel_binding: false };
     for (setting, value) in [("channel_binding", "prefer"), ("gssencmode", "disable"), ("target_session_attrs", "any")]
     {
         assert_eq!(options.set(setting, value), Ok(()));
     }
-    for (setting, value) in [("channel_binding", "require"), ("target_session_attrs", "primary"), ("options", "-c a=b")]
+    for (setting, value) in
+        [("channel_binding", "always"), ("target_session_attrs", "primary"), ("gssencmode", "require")]
     {
         assert!(options.set(setting, value).unwrap_err().contains(setting));
     }
