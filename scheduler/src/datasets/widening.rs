@@ -5,7 +5,7 @@ use ancho_common::{
     error::{ErrorKind, Result},
     source::{
         Location,
-        remote::mapping::{has_native_types, sets_null, widen},
+        remote::mapping::{has_native_types, widen},
     },
     spec::DatasetSpec,
 };
@@ -23,8 +23,7 @@ pub(super) async fn after<T>(state: &ClusterState, spec: &DatasetSpec, loaded: &
 
 /// The spec to apply in place of one whose load would not fail on such a value.
 pub(super) async fn before(state: &ClusterState, spec: &DatasetSpec) -> Option<DatasetSpec> {
-    let is_new = state.table(&TableName::of_dataset(&spec.name)).is_none();
-    spec.source.remote().filter(|remote| !spec.refresh().stores_rows() || (is_new && sets_null(remote)))?;
+    spec.source.remote().filter(|_| !spec.refresh().stores_rows())?;
     Box::pin(widened(state, spec, GLANCE_LIMIT)).await
 }
 

@@ -17,11 +17,11 @@ impl AnalyzerRule for FloatsPrevail {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        operands::convert(plan, target)
+        operands::convert(plan, |all, usage| operands::cast_all(all, usage, target))
     }
 }
 
 pub(super) fn target(own: &DataType, all: &[DataType], usage: Usage) -> Option<DataType> {
-    let meets_float = usage == Usage::Common && all.iter().any(DataType::is_floating);
+    let meets_float = usage != Usage::Arithmetic && all.iter().any(DataType::is_floating);
     (own.is_decimal() && meets_float).then_some(DataType::Float64)
 }

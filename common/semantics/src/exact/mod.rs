@@ -13,6 +13,7 @@
 //! * `group_totals` has the inner loops of `sum` and `avg`; `date_kernels` computes dates and years without a calendar.
 //! * `steps` names the plain arithmetic that aggregates compute themselves.
 //! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
+//! * `comparisons` compares in 256 bits where 128 could overflow.
 //! * [`case`] computes the branches of a CASE for their own rows only.
 //! * [`named_cast`] is a cast that shows in names.
 //! * [`only_value`] is the value of a subquery that may have one row, and an error if it has more.
@@ -27,6 +28,7 @@ pub mod average;
 pub mod case;
 mod checked_groups;
 mod checked_total;
+mod comparisons;
 mod date_kernels;
 pub(crate) mod decimal_functions;
 pub mod decimal_kernels;
@@ -61,8 +63,11 @@ use datafusion::{error::Result, logical_expr::LogicalPlan};
 /// # Errors
 /// The plan is not well typed.
 pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
-    operands::convert(plan, |own, all, usage| {
-        let of_times = || crate::workarounds::time_units::target(own, all).filter(|_| usage == operands::Usage::Common);
-        floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
+    operands::convert(plan, |values, usage| {
+        operands::cast_all(values, usage, |own, all, usage| {
+            let of_times =
+                || crate::workarounds::time_units::target(own, all).filter(|_| usage != operands::Usage::Arithmetic);
+            floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage)).or_else(of_times)
+        })
     })
 }

@@ -7,7 +7,7 @@ use datafusion::{config::ConfigOptions, error::Result, logical_expr::LogicalPlan
 
 use super::operands::{self, Usage};
 
-/// The rule. It runs before type coercion.
+/// The rule, which also widens [comparisons](super::comparisons). It runs before type coercion.
 #[derive(Debug)]
 pub(crate) struct WidenDecimals;
 
@@ -17,7 +17,10 @@ impl AnalyzerRule for WidenDecimals {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        operands::convert(plan, target)
+        operands::convert(plan, |all, usage| {
+            let were_narrow = operands::cast_all(all, usage, target);
+            (usage == Usage::Comparison && super::comparisons::widen(all)) || were_narrow
+        })
     }
 }
 

@@ -25,9 +25,6 @@ const UNIFYING: &[&str] = &[
     "array_append",
     "array_concat",
     "array_except",
-    "array_has",
-    "array_has_all",
-    "array_has_any",
     "array_intersect",
     "array_position",
     "array_positions",
@@ -52,7 +49,9 @@ const UNIFYING: &[&str] = &[
 /// What is done with operands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
-    /// They are compared or chosen from.
+    /// They are only compared, so no result has their type.
+    Comparison,
+    /// They are chosen from.
     Common,
     /// Arithmetic, `sum` or `avg`.
     Arithmetic,
@@ -61,8 +60,11 @@ pub(super) enum Usage {
 /// The type to cast an operand to, given its own and those of all operands. Lists count as their elements.
 pub(super) type Target = fn(own: &DataType, all: &[DataType], usage: Usage) -> Option<DataType>;
 
+/// Casts operands that meet, and tells whether it changed one.
+type Conversion = fn(&mut [Operand<'_>], Usage) -> bool;
+
 /// The plan with operands cast as `target` says.
-pub(super) fn convert(plan: LogicalPlan, target: Target) -> Result<LogicalPlan> {
+pub(super) fn convert(plan: LogicalPlan, target: Conversion) -> Result<LogicalPlan> {
     let mut converter =
         Converter { target, types_changed: false, has_parameters: false, previous: Vec::new(), outer: Vec::new() };
     plan.rewrite(&mut converter).data()
@@ -70,7 +72,7 @@ pub(super) fn convert(plan: LogicalPlan, target: Target) -> Result<LogicalPlan> 
 
 /// Visits a node's inputs, then its subqueries, then the node: each after all that its types depend on.
 struct Converter {
-    target: Target,
+    target: Conversion,
     types_changed: bool,
     /// Whether types may still change with the values of parameters.
     has_parameters: bool,
@@ -120,8 +122,8 @@ impl Converter {
         })?;
         if let LogicalPlan::Join(join) = &mut node.data {
             for (left, right) in &mut join.on {
-                let operands = vec![typed(left, join.left.schema()), typed(right, join.right.schema())];
-                if cast_all(operands, Usage::Common, self.target) {
+                let mut operands = [typed(left, join.left.schema()), typed(right, join.right.schema())];
+                if (self.target)(&mut operands, Usage::Comparison) {
                     // The keys of `USING` must be plain columns.
                     join.join_constraint = JoinConstraint::On;
                     node.transformed = true;
@@ -174,27 +176,27 @@ fn widen_first_branch(case: &mut Case, schema: &DFSchema) -> Option<()> {
 }
 
 /// An operand and its type. One whose type is not known yet is left to DataFusion.
-type Operand<'a> = Option<(&'a mut Expr, DataType)>;
+pub(super) type Operand<'a> = Option<(&'a mut Expr, DataType)>;
 
 fn typed<'a>(expr: &'a mut Expr, schema: &DFSchema) -> Operand<'a> {
     let data_type = expr.get_type(schema).ok()?;
     Some((expr, data_type))
 }
 
-fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Target) -> bool {
+fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Conversion) -> bool {
     let convert = |operands: Vec<&mut Expr>, usage: Usage| {
-        cast_all(operands.into_iter().map(|operand| typed(operand, schema)).collect(), usage, target)
+        target(&mut operands.into_iter().map(|operand| typed(operand, schema)).collect::<Vec<_>>(), usage)
     };
     // Where DataFusion would make strings of numbers that meet one.
     let choose = |operands: Vec<&mut Expr>| {
         let mut operands: Vec<_> = operands.into_iter().map(|operand| typed(operand, schema)).collect();
         let quoted = type_quoted_numbers(&mut operands);
-        cast_all(operands, Usage::Common, target) || quoted
+        target(&mut operands, Usage::Common) || quoted
     };
     let adds = |function: &str| matches!(function, "sum" | "avg");
     match expr {
         Expr::BinaryExpr(binary) if compares(binary.op) => {
-            convert(vec![&mut *binary.left, &mut *binary.right], Usage::Common)
+            convert(vec![&mut *binary.left, &mut *binary.right], Usage::Comparison)
         }
         Expr::BinaryExpr(binary) if binary.op.is_numerical_operators() => {
             // The type of an operand that is itself arithmetic is costly to find, and its operands are converted.
@@ -202,18 +204,23 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Target) -> bool {
             convert(operands.filter(|operand| !matches!(operand, Expr::BinaryExpr(_))).collect(), Usage::Arithmetic)
         }
         Expr::Between(between) => {
-            convert(vec![&mut *between.expr, &mut *between.low, &mut *between.high], Usage::Common)
+            convert(vec![&mut *between.expr, &mut *between.low, &mut *between.high], Usage::Comparison)
         }
-        Expr::InList(list) => convert(std::iter::once(&mut *list.expr).chain(&mut list.list).collect(), Usage::Common),
+        Expr::InList(list) => {
+            convert(std::iter::once(&mut *list.expr).chain(&mut list.list).collect(), Usage::Comparison)
+        }
         Expr::Case(case) => {
             let (whens, thens): (Vec<_>, Vec<_>) =
                 case.when_then_expr.iter_mut().map(|(when, then)| (&mut **when, &mut **then)).unzip();
             let results = choose(thens.into_iter().chain(case.else_expr.as_deref_mut()).collect());
             let operand = case.expr.as_deref_mut();
-            operand.is_some_and(|operand| convert(std::iter::once(operand).chain(whens).collect(), Usage::Common))
+            operand.is_some_and(|operand| convert(std::iter::once(operand).chain(whens).collect(), Usage::Comparison))
                 || results
         }
         Expr::ScalarFunction(call) if call.func.name() == "nvl" => choose(call.args.iter_mut().collect()),
+        Expr::ScalarFunction(call) if matches!(call.func.name(), "array_has" | "array_has_all" | "array_has_any") => {
+            convert(call.args.iter_mut().collect(), Usage::Comparison)
+        }
         Expr::ScalarFunction(call) if UNIFYING.contains(&call.func.name()) => {
             convert(call.args.iter_mut().collect(), Usage::Common)
         }
@@ -230,13 +237,13 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Target) -> bool {
     }
 }
 
-fn in_subquery(value: &mut Expr, subquery: &mut Subquery, schema: &DFSchema, target: Target) -> bool {
+fn in_subquery(value: &mut Expr, subquery: &mut Subquery, schema: &DFSchema, target: Conversion) -> bool {
     let inner = Arc::clone(&subquery.subquery);
     if inner.schema().fields().len() != 1 {
         return false;
     }
     let mut column = Expr::Column(Column::from(inner.schema().qualified_field(0)));
-    let changed = cast_all(vec![typed(value, schema), typed(&mut column, inner.schema())], Usage::Common, target);
+    let changed = target(&mut [typed(value, schema), typed(&mut column, inner.schema())], Usage::Comparison);
     if !matches!(column, Expr::Column(_))
         && let Ok(projection) = Projection::try_new(vec![column.alias("__ancho_operand")], inner)
     {
@@ -245,14 +252,14 @@ fn in_subquery(value: &mut Expr, subquery: &mut Subquery, schema: &DFSchema, tar
     changed
 }
 
-fn in_union(Union { inputs, schema }: Union, target: Target) -> Result<Transformed<LogicalPlan>> {
+fn in_union(Union { inputs, schema }: Union, target: Conversion) -> Result<Transformed<LogicalPlan>> {
     let columns = |input: &Arc<LogicalPlan>| Vec::from_iter(input.schema().columns().into_iter().map(Expr::Column));
     let mut branches: Vec<Vec<Expr>> = inputs.iter().map(columns).collect();
     let mut fields: Vec<_> = schema.iter().map(|(table, field)| (table.cloned(), Arc::clone(field))).collect();
     let mut changed = false;
     for (index, (_, field)) in fields.iter_mut().enumerate() {
         let operands = branches.iter_mut().zip(&inputs).map(|(row, input)| typed(row.get_mut(index)?, input.schema()));
-        let converted = cast_all(operands.collect(), Usage::Common, target);
+        let converted = target(&mut operands.collect::<Vec<_>>(), Usage::Common);
         // Until type coercion a union has the types of its first branch, which would mislead the operators above it.
         let types = branches.iter().zip(&inputs).map(|(row, input)| row.get(index)?.get_type(input.schema()).ok());
         let common = types.reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
@@ -283,15 +290,20 @@ fn projected(input: Arc<LogicalPlan>, row: Vec<Expr>) -> Result<Arc<LogicalPlan>
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(named.collect(), input)?)))
 }
 
-fn cast_all(operands: Vec<Operand<'_>>, usage: Usage, target: Target) -> bool {
-    let mut changed = false;
+pub(super) fn cast_all(operands: &mut [Operand<'_>], usage: Usage, target: Target) -> bool {
     let mut types: Vec<DataType> = operands.iter().flatten().map(|(_, own)| element_type(own).clone()).collect();
     // Keeps long lists linear.
     types.sort_unstable();
     types.dedup();
-    for (operand, own) in operands.into_iter().flatten() {
-        if let Some(element) = target(element_type(&own), &types, usage) {
-            *operand = cast_to(std::mem::take(operand), with_element_type(&own, element));
+    cast_each(operands, |own| target(own, &types, usage))
+}
+
+pub(super) fn cast_each(operands: &mut [Operand<'_>], target: impl Fn(&DataType) -> Option<DataType>) -> bool {
+    let mut changed = false;
+    for (operand, own) in operands.iter_mut().flatten() {
+        if let Some(element) = target(element_type(own)) {
+            *own = with_element_type(own, element);
+            **operand = cast_to(std::mem::take(&mut **operand), own.clone());
             changed = true;
         }
     }
@@ -315,7 +327,7 @@ fn type_quoted_numbers(operands: &mut [Operand<'_>]) -> bool {
     true
 }
 
-fn element_type(data_type: &DataType) -> &DataType {
+pub(super) fn element_type(data_type: &DataType) -> &DataType {
     match data_type {
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
             element_type(item.data_type())

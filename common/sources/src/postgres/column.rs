@@ -11,7 +11,7 @@ use arrow::{
 
 use super::{
     text,
-    types::PgType,
+    types::{PgType, UNCONSTRAINED, WIDE},
     values::{self, BadValue, Decoded, exactly, take, take_value},
 };
 use crate::unsupported::UnsupportedValues;
@@ -19,6 +19,8 @@ use crate::unsupported::UnsupportedValues;
 /// The last timestamp that a table holds.
 const END_OF_99999: i64 = 3_093_527_980_799_999_999;
 const INFINITE: BadValue = BadValue::Unrepresentable("an infinite value (it needs `pg_types: native`)");
+/// It is never read as NULL, since the failure makes the scheduler widen the column.
+const OUTGROWN: BadValue = BadValue::Unrepresentable("a number that needs more digits");
 
 /// The values of one column. After an error it must not be used.
 #[derive(Debug)]
@@ -69,6 +71,11 @@ impl ColumnBuilder {
         let BadValue::Unrepresentable(what) = cause else { return malformed() };
         let value = value.filter(|value| !what.ends_with(value));
         let shown = value.map_or_else(|| what.to_owned(), |value| format!("{what}: {value}"));
+        if cause == OUTGROWN {
+            return Error::out_of_range(format!(
+                "column `{name}` has {shown}; if the dataset does not widen it, declare DECIMAL(76, 24) in `columns`"
+            ));
+        }
         let Err(mut error) = self.unsupported.admit(name, &shown, data_type) else { return malformed() };
         error.message.push_str("; `columns` can also declare another type, such as VARCHAR");
         error
@@ -114,7 +121,9 @@ impl Buffers {
     fn append<V>(&mut self, value: Option<V>, read: impl FnOnce(&mut Self, V) -> Decoded<()>) -> Decoded<()> {
         let is_valid = match value.map(|value| read(self, value)) {
             Some(Ok(())) => true,
-            Some(Err(BadValue::Unrepresentable(_))) if self.unsupported.sets_null() => false,
+            Some(Err(cause @ BadValue::Unrepresentable(_))) if cause != OUTGROWN && self.unsupported.sets_null() => {
+                false
+            }
             Some(Err(cause)) => return Err(cause),
             None => false,
         };
@@ -137,11 +146,13 @@ impl Buffers {
             PgType::Int4 | PgType::Oid | PgType::Float4 => out.push(u32::from_be_bytes(exactly(bytes)?)),
             PgType::Int8 | PgType::Float8 => out.push(u64::from_be_bytes(exactly(bytes)?)),
             PgType::Numeric { precision, scale } if precision <= DECIMAL128_MAX_PRECISION => {
-                out.push(values::numeric::<i128>(bytes, precision, scale)?);
+                let number = values::numeric::<i128>(bytes, precision, scale);
+                out.push(number.map_err(|cause| or_outgrown(cause, &self.pg_type, |wide| wide.decode(bytes)))?);
             }
             PgType::Numeric { precision, scale } => out.push(values::numeric::<i256>(bytes, precision, scale)?),
             PgType::Rounded { precision, scale } if precision <= DECIMAL128_MAX_PRECISION => {
-                out.push(rounded::<i128>(bytes, precision, scale)?);
+                let number = rounded::<i128>(bytes, precision, scale);
+                out.push(number.map_err(|cause| or_outgrown(cause, &self.pg_type, |wide| wide.decode(bytes)))?);
             }
             PgType::Rounded { precision, scale } => out.push(rounded::<i256>(bytes, precision, scale)?),
             PgType::Money { .. } => out.push(i128::from(i64::from_be_bytes(exactly(bytes)?))),
@@ -202,7 +213,10 @@ impl Buffers {
             PgType::Numeric { precision, scale } | PgType::Rounded { precision, scale } => {
                 let rounds = matches!(self.pg_type, PgType::Rounded { .. });
                 match precision <= DECIMAL128_MAX_PRECISION {
-                    true => out.push(text::numeric::<i128>(value, precision, scale, rounds)?),
+                    true => {
+                        let number = text::numeric::<i128>(value, precision, scale, rounds);
+                        out.push(number.map_err(|cause| or_outgrown(cause, &self.pg_type, |wide| wide.parse(value)))?);
+                    }
                     false => out.push(text::numeric::<i256>(value, precision, scale, rounds)?),
                 }
             }
@@ -286,6 +300,17 @@ impl Buffers {
         // This validates the text as UTF-8, all at once.
         Ok(make_array(data.build()?))
     }
+}
+
+/// Why a number was refused: [`OUTGROWN`] if its column has a wider type, and `read` succeeds in that.
+#[cold]
+fn or_outgrown(cause: BadValue, own: &PgType, read: impl FnOnce(&mut Buffers) -> Decoded<()>) -> BadValue {
+    let wide = match own {
+        _ if *own == UNCONSTRAINED => WIDE,
+        _ if *own == UNCONSTRAINED.in_key() => WIDE.in_key(),
+        _ => return cause,
+    };
+    if read(&mut Buffers::new(&wide, &UnsupportedValues::default())).is_ok() { OUTGROWN } else { cause }
 }
 
 fn rounded<T: ArrowNativeTypeOp + From<i32>>(bytes: &[u8], precision: u8, scale: i8) -> Decoded<T> {

@@ -37,6 +37,8 @@ SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, 
 -- Quoted numbers
 SELECT p = '1.005', p > '1.005', -p < ' -1005e-3', p < '99999999999999', p BETWEEN '1.011' AND '2', p IN ('1.005', '2'), p = ANY('{1.005}'), p IS DISTINCT FROM '1.005', CASE p WHEN '1.005' THEN 1 END, nullif(p, '1.005') IS NULL FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT p = ANY(ARRAY[1.1, 2]), p = ANY(ARRAY[1, 2]), p <> ALL(ARRAY[2.001]), p::int = ANY(ARRAY[2, 3]) FROM (VALUES (2::numeric(10,2)), (1.01::numeric(10,2))) v(p)
+SELECT a::float8, b::float8, '1.54' IN (SELECT 1.5), '1.54' > ALL (SELECT 1.5) FROM (VALUES (1.5, 1.5), ('1.54', '1.54'::numeric(2,1)), ('-100.001', NULL)) v(a, b) ORDER BY 1
+SELECT n < b, n < 5000000000000000000, n < 1e30, n < '5000000000000000000', n IN (1.5, b), n BETWEEN -b AND b, n = ANY(ARRAY[b]), CASE n WHEN b THEN 1 END, b = 0.00000000000000000001 FROM (SELECT 1.5::numeric(38,20) AS n, 5000000000000000000 AS b) q
 SELECT greatest(p, '3.333'), CASE WHEN p > 2 THEN p ELSE '0.001' END, coalesce(nullif(p, p), '0.001'), lag(p, 1, '0.001') OVER () FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT 1 AS n UNION ALL SELECT '10' UNION ALL SELECT '9' ORDER BY 1
 SELECT sum(n) FROM (SELECT '0.001' AS n UNION SELECT 1.5) q

@@ -161,6 +161,14 @@ impl Marker<'_> {
             Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) if is_string(a) || is_string(b) => {
                 self.wrap(expr, ADAPT);
             }
+            Expr::InSubquery { expr: value, .. }
+            | Expr::AnyOp { left: value, .. }
+            | Expr::AllOp { left: value, .. }
+                if is_string(value)
+                    && contains(&*expr, |part| matches!(part, Expr::InSubquery { .. } | Expr::Subquery(_))) =>
+            {
+                self.wrap(expr, ADAPT);
+            }
             Expr::Extract { .. } => self.wrap(expr, EXTRACT),
             Expr::BinaryOp { op: BinaryOperator::Custom(_), .. } => {}
             Expr::Function(call) if function_name(call).is_none_or(|name| name == "unnest") => {}

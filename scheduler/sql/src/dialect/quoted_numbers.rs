@@ -2,7 +2,11 @@
 use ancho_core::expressions::compares;
 use datafusion::{
     common::{DFSchema, DFSchemaRef, ScalarValue},
-    logical_expr::{Expr, LogicalPlan, cast, lit},
+    logical_expr::{
+        Expr, LogicalPlan, cast,
+        expr::{InSubquery, SetComparison},
+        lit,
+    },
 };
 
 use super::numbers::{text_of, type_of, without_exponent};
@@ -15,6 +19,20 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) {
         }
         Expr::Between(range) => read(vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()], schema),
         Expr::InList(list) => read(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), schema),
+        Expr::InSubquery(InSubquery { expr, subquery, .. })
+        | Expr::SetComparison(SetComparison { expr, subquery, .. }) => {
+            if subquery.subquery.schema().fields().iter().all(|field| field.data_type().is_decimal())
+                && let Some(number) = text_of(expr).and_then(decimal)
+            {
+                **expr = number;
+            }
+        }
+        // So `in_cell` sees only the casts that DataFusion adds.
+        Expr::Cast(written) if written.field.data_type().is_decimal() => {
+            if let Some(number) = text_of(&written.expr).and_then(decimal) {
+                *written.expr = number;
+            }
+        }
         Expr::Case(case) => {
             let whens = case.when_then_expr.iter_mut().map(|(when, _)| when.as_mut());
             read(whens.chain(case.expr.as_deref_mut()).collect(), schema);
@@ -45,6 +63,12 @@ pub(super) fn in_branch(branch: &LogicalPlan, index: usize, all: &[DFSchemaRef])
     let mut types = all.iter().filter_map(|schema| schema.fields().get(index)).map(|field| field.data_type());
     let to = types.find(|own| own.is_numeric())?;
     Some(decimal(text).filter(|_| to.is_decimal()).unwrap_or_else(|| cast(lit(text), to.clone())))
+}
+
+/// The number for a cell of `VALUES`, if it is a string literal that DataFusion has made a decimal.
+pub(super) fn in_cell(cell: &Expr) -> Option<Expr> {
+    let Expr::Cast(added) = cell else { return None };
+    text_of(&added.expr).filter(|_| added.field.data_type().is_decimal()).and_then(decimal)
 }
 
 fn read(values: Vec<&mut Expr>, schema: &DFSchema) {

@@ -101,7 +101,7 @@ fn is_series_of_ints(factor: &TableFactor, context: &mut dyn RelationPlannerCont
 /// Types the set operations and `VALUES` at the top of a plan. A view ends in a projection, so it keeps its own types.
 pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let is_passed = match &plan {
-        LogicalPlan::Values(list) => return Ok(with_floats(list)?.map_or(Transformed::no(plan), Transformed::yes)),
+        LogicalPlan::Values(list) => return Ok(with_all_digits(list)?.map_or(Transformed::no(plan), Transformed::yes)),
         // `INTERSECT` and `EXCEPT`.
         LogicalPlan::Join(join) => join.null_equality == NullEquality::NullEqualsNull,
         LogicalPlan::Distinct(Distinct::All(_))
@@ -157,8 +157,8 @@ fn read_quoted_numbers(branches: &mut [Arc<LogicalPlan>]) -> Result<bool> {
     Ok(is_changed)
 }
 
-/// `None` unless DataFusion has made a decimal of a float. A cast that the statement has goes through text.
-fn with_floats(list: &Values) -> Result<Option<LogicalPlan>> {
+/// `None` unless DataFusion has made a decimal of a float or a string. A written cast of a float goes through text.
+fn with_all_digits(list: &Values) -> Result<Option<LogicalPlan>> {
     let none = DFSchema::empty();
     let float_of = |cell: &Planned| match cell {
         Planned::Cast(to) if to.field.data_type().is_decimal() => {
@@ -168,12 +168,17 @@ fn with_floats(list: &Values) -> Result<Option<LogicalPlan>> {
     };
     let widest = |column: usize| list.values.iter().filter_map(|row| float_of(&row[column])).max();
     let floats: Vec<Option<DataType>> = (0..list.schema.fields().len()).map(widest).collect();
-    if floats.iter().all(Option::is_none) {
+    if floats.iter().all(Option::is_none)
+        && list.values.iter().flatten().all(|cell| quoted_numbers::in_cell(cell).is_none())
+    {
         return Ok(None);
     }
     let mut rows = list.values.clone();
     for (cell, float) in rows.iter_mut().flat_map(|row| row.iter_mut().zip(&floats)) {
-        let Some(float) = float else { continue };
+        let Some(float) = float else {
+            replace(cell, |value| quoted_numbers::in_cell(&value).unwrap_or(value));
+            continue;
+        };
         replace(cell, |value| match value {
             Planned::Cast(added) => cast(*added.expr, float.clone()),
             other => cast(other, float.clone()),

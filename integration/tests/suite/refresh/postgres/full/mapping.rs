@@ -56,6 +56,25 @@ fn plain_numeric_computes_as_in_the_source_and_existing_datasets_keep_their_type
         }
         ensure!(types(&client, "SELECT q, q * price FROM t").await? == vec![DataType::Decimal128(38, 20); 2]);
 
+        let big = "WITH b AS (SELECT CAST(id - 1 AS BIGINT) * 5000000000000000000 + 100 AS q FROM t)";
+        for rest in [
+            "WHERE q < 5000000000000000000",
+            "WHERE q > '-5000000000000000000'",
+            "WHERE q IN (100, 1, 2, 3, 123456789012345678901234567890)",
+            "WHERE q BETWEEN 101 AND 1000000000 * CAST(2000000000 AS BIGINT)",
+            "WHERE q NOT IN (SELECT q FROM b)",
+            "WHERE q < (SELECT max(q) FROM b)",
+            "WHERE (SELECT count(*) FROM b WHERE b.q = t.q) = 1",
+            "JOIN b USING (q)",
+            "JOIN b ON t.q < b.q",
+        ] {
+            let sql = format!("{big} SELECT id FROM t {rest}");
+            ensure!(here(&client, &sql).await? == there(&postgres, &sql).await?, "{rest}");
+        }
+        let plan = client.query("EXPLAIN SELECT id FROM t WHERE q > 5 AND price < CAST(7 AS BIGINT) + 1").await?;
+        let plan = arrow::util::pretty::pretty_format_batches(&plan.batches)?.to_string();
+        ensure!(plan.contains("price") && !plan.contains("Decimal256"), "{plan}");
+
         // A larger number widens its column: in a stream, a refresh, a first load and a dataset without acceleration.
         let named =
             |name: &str, mode: &str| spec(&postgres, "t", ("", mode), "").replace("name: t", &format!("name: {name}"));
@@ -134,6 +153,16 @@ fn unsupported_values_and_types_are_named_mapped_or_declared() {
             );
             expect(&client, &all, &["NaN|24:00:00|{{1},{2}}|200000-01-01 00:00:00|1.01|43|'a'"; 2]).await?;
         }
+
+        // Only a number that no wider type holds becomes NULL.
+        postgres.execute("INSERT INTO odd (id, n) VALUES (3, 1e60), (4, 1e19)").await?;
+        converged(&client, &postgres, "SELECT id FROM odd").await?;
+        expect(&client, "SELECT CAST(n AS DECIMAL(20, 0)) FROM odd WHERE n > 0", &["10000000000000000000"]).await?;
+        ensure!(
+            here(&client, "SELECT n FROM odd_direct")
+                .await
+                .is_err_and(|e| format!("{e:#}").contains("DECIMAL(76, 24)"))
+        );
         cluster.stop().await
     });
 }
