@@ -11,7 +11,7 @@ mod tests;
 use std::sync::Arc;
 
 use ancho_core::{
-    error::Result,
+    error::{ErrorKind, Result},
     object_stores::SourceFile,
     source::{Format, ReadOptions},
 };
@@ -32,6 +32,10 @@ use super::{
     format::{Inspect, Inspection, ReadTask, Split},
 };
 
+/// The layout of a file whose statistics show an infinite date or timestamp.
+#[doc(hidden)]
+pub const INFINITE_TIMES: &str = "infinite times";
+
 /// The columns and splits of a file, from its footer. If types are wanted, INT96 values may be read for their unit.
 ///
 /// # Errors
@@ -39,12 +43,17 @@ use super::{
 pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
     let source = Source { file: file.clone(), format: Format::Parquet };
     let inspection = async {
-        let footer = Footer::read(&source, false).await?;
+        let footer = match Footer::read(&source, true).await {
+            // Malformed statistics do not keep the rows from being read.
+            Err(error) if error.kind == ErrorKind::Invalid => Footer::read(&source, false).await?,
+            footer => footer?,
+        };
         let splits = join_parts(footer.row_groups(), file.size(), footer.bytes);
+        let layout = if statistics::has_infinite_times(&footer) { INFINITE_TIMES } else { "" };
         let found = if wanted.types { decode::with_int96_units(source.clone(), footer).await? } else { footer.columns };
         let fields: Vec<Field> = found.iter().map(leaves::FileColumn::described).collect();
         let columns = source.columns(&fields)?;
-        Ok(Inspection { columns, splits, layout: String::new() })
+        Ok(Inspection { columns, splits, layout: layout.to_owned() })
     };
     source.catch_panics(inspection).await
 }

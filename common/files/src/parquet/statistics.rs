@@ -1,6 +1,7 @@
 //! Excludes row groups by their statistics, where those are certain to order values as the table does.
 use std::{collections::HashSet, sync::Arc};
 
+use ancho_core::calendar::infinity;
 use arrow::{
     array::{ArrayRef, BooleanArray, UInt64Array},
     datatypes::{DataType, Field, FieldRef, Schema},
@@ -39,6 +40,17 @@ pub(super) fn possible_row_groups(
         }
     }
     possible
+}
+
+/// Whether the bounds of a column of dates or timestamps are infinite.
+pub(super) fn has_infinite_times(footer: &Footer) -> bool {
+    let groups = footer.metadata.row_groups();
+    let times =
+        footer.columns.iter().enumerate().filter(|(_, column)| infinity::of(column.field.data_type()).is_some());
+    times
+        .filter_map(|(index, column)| converter(footer, index, &column.field))
+        .flat_map(|column| [column.row_group_mins(groups), column.row_group_maxes(groups)])
+        .any(|bounds| bounds.is_ok_and(|bounds| infinity::occurs_in(&bounds)))
 }
 
 /// Reads a column's statistics as values of `field`, if they can be trusted.

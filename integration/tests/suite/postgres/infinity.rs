@@ -52,6 +52,13 @@ fn infinite_times_behave_as_in_postgresql() {
         let refused = format!("{:?}", ancho.batch_execute("INSERT INTO nanos VALUES ('infinity')").await);
         assert!(refused.contains("TIMESTAMP(6)"), "{refused}");
 
+        std::fs::create_dir_all(cluster.dir().join("files"))?;
+        let file = format!("'file://{}'", cluster.dir().join("files/ends.parquet").display());
+        cluster.client()?.update(&format!("COPY (SELECT d, t FROM ends WHERE k = 8) TO {file}")).await?;
+        let sql = format!("SELECT d::timestamp(6), t::date, isfinite(t::timestamp(3)) FROM read_parquet({file})");
+        assert_eq!(rows(&ancho, &sql).await?, ["-infinity|infinity|f"]);
+        assert_eq!(sqlstate(&ancho, &format!("SELECT t::bigint FROM read_parquet({file})")).await, "22008");
+
         let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build()?;
         let url = format!("http://{}/v1/sql", cluster.http_address().context("the HTTP port")?);
         let body = http.post(url).body("SELECT d, t FROM ends WHERE k = 8").send().await?.text().await?;

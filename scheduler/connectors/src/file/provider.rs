@@ -5,6 +5,7 @@ use std::{
 };
 
 use ancho_common::{
+    calendar::infinity,
     convert::{self, TextRules},
     error::Result,
     files::parquet,
@@ -19,7 +20,7 @@ use arrow::{
 use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
-    common::DFSchema,
+    common::{DFSchema, ScalarValue, Statistics, stats::Precision},
     error::Result as DfResult,
     logical_expr::{Expr, TableProviderFilterPushDown, TableType, expr_rewriter::unnormalize_col, utils::conjunction},
     physical_plan::{ExecutionPlan, PhysicalExpr},
@@ -145,6 +146,18 @@ impl TableProvider for FileTable {
 
     fn table_type(&self) -> TableType {
         TableType::Base
+    }
+
+    /// Only that times may be infinite, for which the planner chooses other casts and operators.
+    fn statistics(&self) -> Option<Statistics> {
+        self.files.iter().find(|file| file.layout == ancho_files::parquet::INFINITE_TIMES)?;
+        let mut statistics = Statistics::new_unknown(&self.schema);
+        for (column, field) in statistics.column_statistics.iter_mut().zip(self.schema.fields()) {
+            let end =
+                infinity::of(field.data_type()).and_then(|end| ScalarValue::from(end).cast_to(field.data_type()).ok());
+            column.max_value = end.map_or(Precision::Absent, Precision::Inexact);
+        }
+        Some(statistics)
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> DfResult<Vec<TableProviderFilterPushDown>> {
