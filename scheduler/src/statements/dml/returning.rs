@@ -22,12 +22,11 @@ pub(super) fn query(target: &Target<'_>, items: Vec<SelectItem>) -> Result<Box<Q
 
 /// An unknown column may be one of the statement's other tables, which PostgreSQL would return.
 fn explained(error: Error) -> Error {
-    match error.condition {
-        Some(Condition::UnknownColumn) => {
-            error.context("RETURNING supports only the columns of the changed table, not those of FROM or USING")
-        }
-        _ => error,
+    if error.sqlstate() != Condition::UnknownColumn.sqlstate() {
+        return error;
     }
+    let why = "RETURNING supports only the columns of the changed table, not those of FROM or USING";
+    error.with(Condition::UnknownColumn).context(why)
 }
 
 /// Its plan over rows in the table's columns.

@@ -2,10 +2,14 @@
 use std::{error::Error as StdError, iter::successors};
 
 use arrow::error::ArrowError;
-use datafusion::{common::SchemaError, error::DataFusionError, logical_expr::sqlparser::parser::ParserError};
+use datafusion::{
+    common::{Column, SchemaError},
+    error::DataFusionError,
+    logical_expr::sqlparser::parser::ParserError,
+};
 
 use super::{
-    Condition, Error, ErrorKind, store_kind,
+    Condition, Error, ErrorKind, Refinement, store_kind,
     texts::{self, DECORRELATED, wording},
     variant::{self, Variant},
 };
@@ -118,7 +122,9 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
                 }
                 _ => format!("there are {}", names.join(", ")),
             };
-            Error::invalid(format!("column {name} does not exist here; {advice}")).with(Condition::UnknownColumn)
+            let error =
+                Error::invalid(format!("column {name} does not exist here; {advice}")).with(Condition::UnknownColumn);
+            if lacks_table(field, valid_fields) { error.in_postgresql(Refinement::UnknownTable) } else { error }
         }
         SchemaError::AmbiguousReference { field } if field.relation.is_some() => {
             let name = field.quoted_flat_name();
@@ -144,6 +150,13 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
     }
 }
 
+/// Whether the column is there under another qualifier, and its own is not. The tables of outer queries are not `known`.
+fn lacks_table(column: &Column, known: &[Column]) -> bool {
+    let Some(table) = &column.relation else { return false };
+    known.iter().any(|other| other.relation.is_some() && other.name == column.name)
+        && known.iter().filter_map(|other| other.relation.as_ref()).all(|other| other.table() != table.table())
+}
+
 fn of_syntax(error: &ParserError) -> Error {
     match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => {
@@ -158,8 +171,6 @@ fn of_syntax(error: &ParserError) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use datafusion::common::Column;
-
     use super::*;
 
     fn cast(text: &str) -> DataFusionError {
@@ -208,6 +219,16 @@ mod tests {
         ] {
             let told = Error::from(error);
             assert_eq!((told.sqlstate(), told.message.as_str()), (state, text));
+        }
+    }
+
+    #[test]
+    fn a_wrong_qualifier_is_an_unknown_table_in_postgresql_however_many_columns_there_are() {
+        for (table, column, state) in [("u", "c19", "42P01"), ("t", "c20", "42703")] {
+            let valid_fields = (0..20).map(|at| Column::new(Some("t"), format!("c{at}"))).collect();
+            let field = Box::new(Column::new(Some(table), column));
+            let error = of_names(&SchemaError::FieldNotFound { field, valid_fields }, false);
+            assert_eq!((error.sqlstate(), error.into_postgresql().sqlstate()), ("42703", state));
         }
     }
 

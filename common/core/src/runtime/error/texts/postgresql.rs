@@ -5,9 +5,7 @@ use datafusion::functions_window::all_default_window_functions;
 
 use super::culprit::Culprit;
 use crate::runtime::error::{
-    Condition::{
-        BadArgument, BadCast, BadDateTime, BadPosition, Grouping, Syntax, TypeMismatch, UnknownColumn, UnknownFunction,
-    },
+    Condition::{BadArgument, BadCast, BadDateTime, BadPosition, Grouping, Syntax, TypeMismatch, UnknownFunction},
     Error,
     Refinement::{self, Of},
 };
@@ -54,7 +52,6 @@ pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
         }
         (Some(BadDateTime), Some((text, _))) if has_only_fields(text) => Some(Refinement::DateTimeOverflow),
         (Some(UnknownFunction), _) if lacks_over(error) => Some(Refinement::WrongObjectType),
-        (Some(UnknownColumn), _) if lacks_table(error) => Some(Refinement::UnknownTable),
         (None, _) if message.starts_with('\'') && message.ends_with("can be viewed with 'SHOW'") => {
             Some(Refinement::UnknownObject)
         }
@@ -66,19 +63,6 @@ pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
 fn lacks_over(error: &Error) -> bool {
     let Some(Culprit::Name(name)) = error.culprit() else { return false };
     all_default_window_functions().iter().any(|function| function.name() == name)
-}
-
-/// Whether the column is there under another qualifier, and its own is not. The tables of outer queries are not listed.
-fn lacks_table(error: &Error) -> bool {
-    let Some(Culprit::Name(name)) = error.culprit() else { return false };
-    let Some(((table, column), (_, listed))) = name.rsplit_once('.').zip(error.message.split_once("; there are "))
-    else {
-        return false;
-    };
-    let known: Vec<(&str, &str)> = listed.split(", ").filter_map(|known| known.rsplit_once('.')).collect();
-    !listed.ends_with(" more")
-        && known.iter().any(|(_, known)| *known == column)
-        && known.iter().all(|(known, _)| known.rsplit('.').next() != table.rsplit('.').next())
 }
 
 /// Whether a text has the form of a date or time, so that only the value of a field can be wrong.
