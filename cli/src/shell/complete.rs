@@ -1,7 +1,7 @@
 //! Completion at the prompt: keywords, tables, columns and the shell's own commands.
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ancho_common::sql_text::quoted_identifier;
+use ancho_common::sql_text::{quoted_identifier, significant};
 use rustyline::{Context, Helper, completion::Completer, highlight::Highlighter, hint::Hinter, validate::Validator};
 
 use super::catalog::TableEntry;
@@ -21,6 +21,9 @@ const KEYWORDS: &str = "\
 /// The words that a table follows.
 const BEFORE_TABLE: [&str; 10] =
     ["from", "join", "into", "update", "table", "truncate", "copy", "describe", "summarize", "\\d"];
+
+/// The words that begin a list of something else than tables.
+const BEFORE_OTHER_LIST: [&str; 8] = ["select", "by", "set", "values", "returning", "window", "with", ";"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -86,6 +89,21 @@ impl PromptHelper {
     }
 }
 
+/// Whether the text ends with a comma between the tables of a `FROM`.
+fn continues_from(sql: &str) -> bool {
+    let (mut is_in_from, mut outer, mut previous) = (false, Vec::new(), "");
+    for token in significant(sql) {
+        match token.text {
+            "(" | "[" => outer.push(std::mem::take(&mut is_in_from)),
+            ")" | "]" => is_in_from = outer.pop().unwrap_or_default(),
+            _ if token.is("from") && !previous.eq_ignore_ascii_case("distinct") => is_in_from = true,
+            _ => is_in_from &= !BEFORE_OTHER_LIST.iter().any(|word| token.is(word)),
+        }
+        previous = token.text;
+    }
+    is_in_from && previous == ","
+}
+
 /// Where the word under the cursor starts, and what can follow it.
 fn complete(names: &Names, line: &str, position: usize) -> (usize, Vec<String>) {
     let before = &line[..position];
@@ -102,7 +120,7 @@ fn complete(names: &Names, line: &str, position: usize) -> (usize, Vec<String>) 
     }
     let previous = before[..start].split_whitespace().next_back().unwrap_or_default().to_lowercase();
     let tables = names.with_prefix(word, Some(Kind::Table));
-    if BEFORE_TABLE.contains(&previous.as_str()) && !tables.is_empty() {
+    if (BEFORE_TABLE.contains(&previous.as_str()) || continues_from(&before[..start])) && !tables.is_empty() {
         return (start, tables);
     }
     let after_command = before.trim_start().starts_with('\\');
@@ -165,6 +183,12 @@ mod tests {
         let at_end = |line: &str| complete(&names, line, line.len());
         assert_eq!(at_end("select * from o"), (14, vec!["orders".to_owned()]));
         assert_eq!(at_end("select * from t ord").1, ["orders", "order"]);
+        for line in ["select * FROM a,o", "select * from (select 1, 2) a join b on f(x, y), o"] {
+            assert_eq!(at_end(line).1, ["orders"], "{line}");
+        }
+        for line in ["select * from a order by x, o", "select extract(day from x), o", "select * from f(1, o"] {
+            assert_eq!(at_end(line).1[0], "o_orderkey", "{line}");
+        }
         assert_eq!(at_end("SEL"), (0, vec!["SELECT".to_owned()]));
         assert_eq!(at_end("select orders.o_"), (14, vec!["o_orderkey".to_owned()]));
         assert_eq!(at_end("select * from information_schema.ta").1, ["information_schema.tables"]);
