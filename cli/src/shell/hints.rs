@@ -1,26 +1,12 @@
-//! What the shell adds to an error: a table of nearly that name, and the place in the statement.
-use ancho_common::error::{Error, is_misspelling};
+//! Shows the place in a statement that an error names.
+use ancho_common::error::Error;
 use ancho_sql::redact::redacted;
+use comfy_table::Table;
 
-use super::{catalog, complete::quoted};
-use crate::{connection::Connection, output::escaped};
+use crate::output::escaped;
 
 /// Characters of a line that are shown on each side of the place.
 const CONTEXT: usize = 50;
-
-/// The server lists only the tables that the user may know of.
-pub(super) async fn with_near_table(mut connection: Connection, mut error: Error) -> Error {
-    let missing = error.message.strip_prefix("table ").and_then(|rest| rest.strip_suffix(" does not exist"));
-    let Some(missing) = missing.and_then(|name| name.rsplit('.').next()) else { return error };
-    let tables = catalog::tables(&mut connection, None).await.unwrap_or_default();
-    let near = tables.iter().filter(|table| is_misspelling(missing, &table.name));
-    if let Some(table) = near.min_by_key(|table| (table.is_system(), table.name != missing)) {
-        let is_clear = table.schema == "public" && table.name != missing;
-        let schema = if is_clear { String::new() } else { format!("{}.", quoted(&table.schema)) };
-        error.message = format!("{}; did you mean {schema}{}?", error.message, quoted(&table.name));
-    }
-    error
-}
 
 /// The line that an error names, with a caret below the place.
 pub(crate) fn caret(sql: &str, error: &anyhow::Error) -> Option<String> {
@@ -31,5 +17,23 @@ pub(crate) fn caret(sql: &str, error: &anyhow::Error) -> Option<String> {
     let before: String = line.chars().take(column).skip(column.saturating_sub(CONTEXT)).collect();
     let after: String = line.chars().skip(column).take(CONTEXT).collect();
     let before = format!("line {number}: {}{}", if column > CONTEXT { "…" } else { "" }, escaped(&before));
-    Some(format!("{before}{}\n{}^", escaped(&after), " ".repeat(before.chars().count())))
+    Some(format!("{before}{}\n{}^", escaped(&after), " ".repeat(width(&before))))
+}
+
+/// In cells of the terminal, where a character takes none, one or two.
+fn width(line: &str) -> usize {
+    Table::new().add_row([line]).column_max_content_widths().into_iter().map(usize::from).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_caret_stands_below_its_place_after_characters_of_any_width() {
+        let error = anyhow::Error::from(Error::invalid("found: ] at Line: 1, Column: 6"));
+        for (sql, indent) in [("'ab' ]", 13), ("'東京' ]", 15), ("'e\u{301}' ]", 12)] {
+            assert_eq!(caret(sql, &error), Some(format!("line 1: {sql}\n{}^", " ".repeat(indent))));
+        }
+    }
 }

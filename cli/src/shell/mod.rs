@@ -9,7 +9,6 @@
 pub mod catalog;
 pub mod complete;
 pub(crate) mod hints;
-mod inspect;
 pub mod render;
 pub mod repl;
 pub mod runner;

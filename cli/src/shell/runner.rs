@@ -8,10 +8,7 @@ use ancho_common::{
 use arrow::datatypes::{Schema, SchemaRef};
 use futures::{StreamExt, stream};
 
-use super::{
-    hints, inspect,
-    render::{Expanded, Format, Renderer},
-};
+use super::render::{Expanded, Format, Renderer};
 use crate::{
     connection::{Connection, Outcome, Rows, is_command},
     output::{counted, time},
@@ -69,11 +66,7 @@ pub(crate) async fn run_with(
     let watcher = connection.clone();
     let outcome = progress::of_statement(watcher, &id, Box::pin(until_first_rows(connection, sql, &id))).await;
     connection.print_notices();
-    let outcome = match outcome {
-        Ok(outcome) => outcome,
-        Err(error) => return Err(Box::pin(hints::with_near_table(connection.clone(), error)).await.into()),
-    };
-    let (line, changed) = match outcome {
+    let (line, changed) = match outcome? {
         Outcome::Changed(0) if is_command(sql) => ("OK".to_owned(), true),
         Outcome::Changed(rows) => (format!("OK, {}", counted(u64::try_from(rows).unwrap_or(0), "row")), true),
         Outcome::Rows(rows) => match show(rows, settings, escapes, max_rows, out).await? {
@@ -99,9 +92,6 @@ pub(crate) async fn run_with(
 
 /// Runs a statement until there is something to write, which a progress bar would run into.
 async fn until_first_rows(connection: &mut Connection, sql: &str, id: &str) -> Result<Outcome, Error> {
-    if let Some(rows) = Box::pin(inspect::run(connection, sql, id)).await? {
-        return Ok(Outcome::Rows(rows));
-    }
     match connection.run_as(sql, Some(id)).await? {
         Outcome::Rows(Rows { schema, batches }) => {
             let mut rest = batches.fuse();

@@ -107,17 +107,18 @@ impl Block {
 
     async fn run_command(&mut self, statements: &Statements, sql: &str) -> Result<&'static str> {
         let explicit = self.transaction().filter(|_| self.is_explicit());
-        let (tag, transaction) = match SessionCommand::parse(sql).transpose()? {
+        let (tag, transaction) = match statements.checked(sql, SessionCommand::parse(sql).transpose())? {
             Some(SessionCommand::RollBackTo(_)) => ("ROLLBACK", explicit),
             Some(SessionCommand::Savepoint(_)) => self.check().map(|()| ("SAVEPOINT", explicit))?,
             Some(SessionCommand::Release(_)) => self.check().map(|()| ("RELEASE", explicit))?,
             Some(_) => self.check().map(|()| ("DISCARD ALL", self.transaction()))?,
             None if significant(sql).any(|token| token.is("chain") || token.is("prepared")) => {
-                return Err(Error::unsupported("chained and prepared transactions are not supported"));
+                let error = Error::unsupported("chained and prepared transactions are not supported");
+                return statements.checked(sql, Err(error));
             }
             None => {
                 let text = format!("syntax error after {}", Verb::of(sql).keywords());
-                return Err(Error::invalid(text).with(Condition::Syntax));
+                return statements.checked(sql, Err(Error::invalid(text).with(Condition::Syntax)));
             }
         };
         statements.update_text(sql, transaction, RequestId::default()).await?;

@@ -224,6 +224,9 @@ pub trait Service: Any + Send + Sync {
     /// Plans or runs a statement. `Conflict` if its transaction is not open at this scheduler.
     fn execute<'a>(&'a self, request: Request<'a>, operation: Operation) -> BoxFuture<'a, Result<Outcome>>;
 
+    /// Lists a statement as failed that the front end has refused without [`Self::execute`].
+    fn list_refusal(&self, _: &RequestContext, _sql: &str, _: &Error) {}
+
     /// Begins a transaction and returns its ID. `Exhausted` if too many are open.
     fn begin<'a>(&'a self, context: &'a RequestContext) -> BoxFuture<'a, Result<String>>;
 

@@ -1,5 +1,5 @@
 //! Statements as both front ends run them: placeholders numbered, parameters bound row by row, rows in edge types.
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Borrow, sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
@@ -101,6 +101,11 @@ impl Statements {
         self.service.action(&self.context, name, body).await
     }
 
+    /// The outcome of a front end's own check of a statement. A refusal is listed, as those of the service are.
+    pub(crate) fn checked<T, E: Borrow<Error>>(&self, sql: &str, outcome: Result<T, E>) -> Result<T, E> {
+        outcome.inspect_err(|error| self.service.list_refusal(&self.context, sql, E::borrow(error)))
+    }
+
     async fn execute(
         &self,
         operation: Operation,
@@ -129,14 +134,14 @@ impl Statements {
     /// # Errors
     /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
-        let sql = &*expanded(sql, self.context.session.as_ref())?;
+        let sql = &*self.checked(sql, expanded(sql, self.context.session.as_ref()))?;
         let (sql, names) = if self.is_for_postgres {
             (Text::new(sql), Vec::new())
         } else {
-            named::numbered(Text::new(sql).numbered()?)?
+            self.checked(sql, Text::new(sql).numbered().and_then(named::numbered))?
         };
         if transaction.is_none()
-            && let Some(script) = Script::of_several(&sql)?
+            && let Some(script) = self.checked(&sql, Script::of_several(&sql))?
         {
             let (handle, none) =
                 (StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update), Arc::new(Schema::empty()));
@@ -343,7 +348,7 @@ impl Statements {
         if let Some(changed) = handle.changed {
             return Ok(changed);
         }
-        if let Some(script) = script_of(&handle)? {
+        if let Some(script) = self.checked(&sql, script_of(&handle))? {
             return Ok(self.apply_script(&script, request, None).await?.0);
         }
         let request = request.asking(&handle.sql, handle.parameters.as_ref())?;
@@ -373,7 +378,8 @@ impl Statements {
     /// # Errors
     /// As [`Statements::update`].
     pub async fn update_text(&self, sql: &str, transaction: Option<String>, request: RequestId) -> Result<i64> {
-        let sql = Text::new(&expanded(sql, self.context.session.as_ref())?).numbered()?;
+        let text = expanded(sql, self.context.session.as_ref()).and_then(|sql| Text::new(&sql).numbered());
+        let sql = self.checked(sql, text)?;
         let plain = StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update);
         self.update_returning(sql, StatementHandle { transaction, ..plain }, request, None).await
     }
@@ -472,7 +478,8 @@ impl Statements {
             let this = self.for_request(self.context.with_current_settings());
             let prepared = this.prepare(sql, Some(transaction.to_owned())).await?;
             if !prepared.handle.wanted.fields().is_empty() {
-                return Err(Error::invalid("statements of a transaction in one request cannot have parameters"));
+                let error = Error::invalid("statements of a transaction in one request cannot have parameters");
+                return this.checked(sql, Err(error));
             }
             result = match prepared.handle.kind {
                 StatementKind::Update if prepared.schema.fields().is_empty() => {

@@ -18,7 +18,7 @@ impl StatementContext {
     }
 
     fn audited<T>(&self, sql: &str, has_run: bool, outcome: Result<T>) -> Result<T> {
-        let outcome = outcome.map_err(|error| redacted_error(error, sql));
+        let outcome = outcome.map_err(|error| redacted_error(self.with_near_table(error), sql));
         let event = self.permit.lock().event;
         if (has_run && event.is_some()) || is_denial(&outcome) {
             self.record(event.unwrap_or("statement"), &redacted(sql), &outcome);

@@ -3,10 +3,11 @@
 //! * `execute` – the path of every statement, from its request to its result
 //! * `run` – a statement's place in the registry and in admission, and the delivery of its rows
 //! * `statement`, `transaction`, `audited` – the part of the path on the compute runtime
-//! * `listing`, `copied` – the catalog as clients see it
+//! * `listing`, `copied`, `hints` – the catalog as clients see it
 mod audited;
 mod copied;
 mod execute;
+mod hints;
 mod listing;
 mod run;
 mod statement;
@@ -14,7 +15,11 @@ mod transaction;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, error::Result, source::remote::cdc::Push};
+use ancho_common::{
+    compute::Compute,
+    error::{Error, Result},
+    source::remote::cdc::Push,
+};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
@@ -71,6 +76,10 @@ impl Service for SchedulerSql {
         Box::pin(self.serve(request, operation))
     }
 
+    fn list_refusal(&self, context: &RequestContext, sql: &str, error: &Error) {
+        run::Run::register(self.engine.for_request(context), sql, run::Kind::Prepare).note(Some(error));
+    }
+
     fn begin<'a>(&'a self, context: &'a RequestContext) -> BoxFuture<'a, Result<String>> {
         Box::pin(async move { self.engine.transactions.begin(context.principal.owner()) })
     }
@@ -101,7 +110,7 @@ impl Service for SchedulerSql {
             if let Some(id) = table.transaction {
                 statement = statement.inside(&self.engine.transactions.get(id)?);
             }
-            statement.copied_columns(table).await
+            statement.copied_columns(table).await.map_err(|error| statement.with_near_table(error))
         })
     }
 

@@ -144,7 +144,7 @@ impl Run {
         Err(error)
     }
 
-    fn note(&self, error: Option<&Error>) {
+    pub(super) fn note(&self, error: Option<&Error>) {
         let Some(number) = self.number else {
             if let Some(error) = error {
                 self.trace.fail_with(error);

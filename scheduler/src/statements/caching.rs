@@ -23,8 +23,8 @@ use datafusion::{logical_expr::LogicalPlan, sql::parser::Statement as DfStatemen
 use metrics::counter;
 
 use super::{
+    inspect::resolved,
     prepare::{parameter_schema, with_unused},
-    show_create::resolved,
 };
 use crate::{
     context::StatementContext,
@@ -106,7 +106,7 @@ impl StatementContext {
         statement: &DfStatement,
     ) -> Result<Query> {
         counter!("ancho_scheduler_plan_cache_misses_total").increment(1);
-        let mut plan = attempt.logical(resolved(statement, state)?, None).await?;
+        let mut plan = attempt.logical(resolved(attempt, state, statement).await?, None).await?;
         let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
         let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
             Key::of(self.scope(), self.dialect(), call.sql, values)
@@ -118,7 +118,7 @@ impl StatementContext {
         if binds_late {
             plan = bind(plan, values)?;
         } else if values.is_some() {
-            plan = attempt.logical(resolved(statement, state)?, values).await?;
+            plan = attempt.logical(resolved(attempt, state, statement).await?, values).await?;
         }
         let closed = if is_open { None } else { reusable(&plan, values) };
         let schema = match (values.is_none() && !wanted.fields().is_empty(), &closed) {

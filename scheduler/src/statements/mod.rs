@@ -15,6 +15,7 @@ pub mod dml;
 pub(crate) mod explain;
 pub(crate) mod grants;
 pub(crate) mod ingest;
+mod inspect;
 mod kill;
 pub(crate) mod materialized;
 mod names;

@@ -17,7 +17,7 @@ use ancho_planner::attempt::Attempt;
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
 
-use super::{caching::Call, query::delivered, show_create::resolved, statement::Statement};
+use super::{caching::Call, inspect::resolved, query::delivered, statement::Statement};
 use crate::context::StatementContext;
 
 /// A scheduler that takes longer to answer gets no part.
@@ -102,7 +102,7 @@ impl StatementContext {
         let statement = self.parse(sql, state)?;
         self.admit_in_state(&statement, state)?;
         let Statement::Query(query) = &statement else { return Ok(None) };
-        attempt.logical(resolved(query, state)?, row).await.map(Some)
+        attempt.logical(resolved(attempt, state, query).await?, row).await.map(Some)
     }
 }
 

@@ -156,6 +156,8 @@ async fn a_user_reads_and_sees_only_what_was_granted(cluster: &Guarded) -> Resul
         "SELECT * FROM system.users",
         "EXPLAIN SELECT * FROM private",
         "DESCRIBE private",
+        "DESCRIBE SELECT * FROM private",
+        "SUMMARIZE private",
         "SHOW CREATE TABLE private",
         "INSERT INTO notes VALUES (2, 'x')",
         "DROP TABLE notes",
@@ -163,6 +165,15 @@ async fn a_user_reads_and_sees_only_what_was_granted(cluster: &Guarded) -> Resul
     ];
     expect(&ann, &allowed, &denied).await?;
     cluster.admin.query("SELECT * FROM private").await?;
+    for sql in ["SUMMARIZE notes", "DESCRIBE SELECT * FROM notes"] {
+        assert_eq!(column(&ann, sql).await?, ["k", "v"], "{sql}");
+    }
+    for (user, table, hint) in
+        [(&ann, "ntoes", Some("notes")), (&ann, "privat", None), (&cluster.admin, "privat", Some("private"))]
+    {
+        let error = user.query(&format!("SELECT * FROM {table}")).await.unwrap_err().to_string();
+        assert_eq!(error.split("did you mean ").nth(1).and_then(|rest| rest.split('?').next()), hint, "{error}");
+    }
     assert_eq!(column(&ann, "SELECT table_name FROM system.clustering_advice").await?, ["notes"]);
     for listing in ["information_schema.tables WHERE table_schema = 'public'", "system.tables", "system.grants"] {
         assert_eq!(column(&ann, &format!("SELECT table_name FROM {listing}")).await?, ["notes"], "{listing}");

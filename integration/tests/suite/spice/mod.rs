@@ -2,6 +2,8 @@
 use ancho_integration::{client::sorted_rows, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 
+use crate::postgres::harness::{connect, rows};
+
 #[test]
 fn a_statement_that_cannot_be_planned_is_listed_once_as_failed() {
     run(async {
@@ -28,6 +30,20 @@ fn a_statement_that_cannot_be_planned_is_listed_once_as_failed() {
         ] {
             ensure!(client.query(sql).await.is_err() && client.update(sql).await.is_err(), "{sql}");
         }
+        // The front ends refuse these themselves.
+        let postgres = connect(&cluster.postgres_url()).await?;
+        let by_flight = ["EXECUTE missing", "SELECT ?, $1", "BEGIN; SELECT 2"];
+        let by_postgres =
+            ["DECLARE c", "FETCH c", "CLOSE c", "COMMIT odd", "COPY t FROM STDIN", "COPY t TO STDOUT (odd)"];
+        for sql in by_flight.into_iter().chain(by_postgres) {
+            let has_failed = match by_flight.contains(&sql) {
+                true => client.query(sql).await.is_err(),
+                false => rows(&postgres, sql).await.is_err(),
+            };
+            let states = rows(&postgres, &format!("SELECT state FROM system.queries WHERE sql = '{sql}'")).await?;
+            ensure!(has_failed && states == ["failed"], "{sql}: {states:?}");
+        }
+        ensure!(postgres.prepare("SELECT 1; CREATE USER u PASSWORD 'sesame'").await.is_err());
         let transaction = client.begin().await?;
         for sql in ["CREATE OR REPLACE USER u PASSWORD \"sesame\"", "SELECT 1"] {
             ensure!(transaction.query(sql).await.is_err(), "{sql}");

@@ -62,9 +62,10 @@ impl SqlRequest {
     /// Plans and binds the statement. Nothing runs yet.
     pub(super) async fn plan(self, statements: &Statements, headers: &HeaderMap) -> Result<Planned> {
         let id = RequestId::chosen(headers.get(REQUEST_ID_HEADER).map(HeaderValue::as_bytes))?;
-        if let Some(script) = Script::of(&self.sql)? {
+        if let Some(script) = statements.checked(&self.sql, Script::of(&self.sql))? {
             if !self.parameters.is_empty() {
-                return Err(Error::invalid("statements of a transaction in one request cannot have parameters"));
+                let error = Error::invalid("statements of a transaction in one request cannot have parameters");
+                return statements.checked(&self.sql, Err(error));
             }
             return Ok(Planned { work: Work::Script(script), id });
         }

@@ -166,7 +166,9 @@ impl Connection {
             let located = |failure: Failure| failure.located(text, sql.trim());
             let statement = self.prepare(sql.trim(), &[], all.len() > 1).await.map_err(located)?;
             let formats: Vec<i16> = match &statement {
-                Statement::Fetch(fetch) => self.portals.get(&fetch.name)?.formats.iter().map(|f| f.code()).collect(),
+                Statement::Fetch(fetch, _) if self.portals.contains(&fetch.name) => {
+                    self.portals.get(&fetch.name)?.formats.iter().map(|f| f.code()).collect()
+                }
                 _ => Vec::new(),
             };
             self.bind(Arc::new(statement), 0, Bind::new(None, None, Vec::new(), Vec::new(), formats))?;
@@ -196,7 +198,10 @@ impl Connection {
                 .prepare(sql.trim(), &parse.type_oids, false)
                 .await
                 .map_err(|failure| failure.located(&parse.query, sql.trim()))?,
-            _ => return Err(Failure::new(SYNTAX, "a prepared statement cannot have several statements")),
+            _ => {
+                let failure = Failure::new(SYNTAX, "a prepared statement cannot have several statements");
+                return self.statements().checked(&parse.query, Err(failure));
+            }
         };
         let bytes = parse.query.len() + size_of_val(parse.type_oids.as_slice());
         self.prepared.insert(parse.name.unwrap_or_default(), (Arc::new(statement), bytes), bytes)?;
@@ -218,7 +223,7 @@ impl Connection {
         };
         let columns = self.columns(&statement);
         let formats = match &columns {
-            Some(columns) => Format::of_codes(&bind.result_column_format_codes, columns.fields().len())?,
+            Some(columns) => Format::of_codes(&bind.result_column_format_codes, columns.schema.fields().len())?,
             None => Vec::new(),
         };
         let bytes = bytes + values.iter().flatten().map(|value| value.len()).sum::<usize>();

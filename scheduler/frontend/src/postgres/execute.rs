@@ -61,7 +61,8 @@ impl Connection {
         let zone = self.settings().time_zone;
         let portal = self.portals.get(name)?;
         let columns = portal.columns.clone();
-        let encoder = columns.as_ref().map(|columns| RowEncoder::new(columns, &portal.formats, zone.as_deref()));
+        let encoder =
+            columns.as_ref().map(|columns| RowEncoder::new(&columns.schema, &portal.formats, zone.as_deref()));
         let (sent, tag) = if let State::Fetching(cursor, left) = state {
             let source = self.portals.get(&cursor)?;
             if source.columns != columns {
@@ -92,13 +93,16 @@ impl Connection {
             (Statement::Empty, _) => Ok(Started::Ended(End::Empty)),
             (Statement::Control(sql), _) => Box::pin(self.control(sql)).await,
             (Statement::Deallocate(which, sql), _) => Box::pin(self.deallocate(which, sql)).await,
-            (Statement::Fetch(fetch), _) => self.fetch(fetch).await,
-            (Statement::Close(Some(name)), _) => {
-                self.portals.get(name)?;
+            (Statement::Fetch(fetch, sql), _) => {
+                self.statements().checked(sql, self.portals.get(&fetch.name))?;
+                self.fetch(fetch).await
+            }
+            (Statement::Close(Some(name), sql), _) => {
+                self.statements().checked(sql, self.portals.get(name))?;
                 self.portals.remove(name);
                 Ok(complete("CLOSE CURSOR"))
             }
-            (Statement::Close(None), _) => {
+            (Statement::Close(None, _), _) => {
                 self.portals.clear();
                 Ok(complete("CLOSE CURSOR ALL"))
             }
@@ -116,7 +120,8 @@ impl Connection {
         let query = Box::pin(statements.run_query(planned.text.clone(), handle));
         let started = self.wire.unless_cancelled(&self.cancel.token, query).await;
         let result = started.inspect_err(|failure| meter.fail(failure.cause.kind))?;
-        if planned.columns.as_ref().is_some_and(|columns| columns.fields().len() != result.schema.fields().len()) {
+        if planned.columns.as_ref().is_some_and(|columns| columns.schema.fields().len() != result.schema.fields().len())
+        {
             return Err(Failure::changed_result());
         }
         Ok(State::Open(Rows::new(result.rows, meter, planned.tag.clone())))
@@ -197,7 +202,7 @@ impl Connection {
         let state = self.open(planned, handle).await?;
         let columns = planned.columns.clone();
         let format = if declare.is_binary { Format::Binary } else { Format::Text };
-        let formats = vec![format; columns.as_ref().map_or(0, |columns| columns.fields().len())];
+        let formats = vec![format; columns.as_ref().map_or(0, |columns| columns.schema.fields().len())];
         let lifetime = if declare.holds { Lifetime::SessionIfCommitted } else { Lifetime::Transaction };
         let depth = self.savepoints.len();
         self.portals.insert(declare.name.clone(), Portal { columns, formats, state, lifetime, depth }, bytes)?;

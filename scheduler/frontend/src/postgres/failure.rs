@@ -1,5 +1,5 @@
 //! Errors and notices as clients get them, and the SQLSTATEs that only this protocol has.
-use std::{fmt::Display, io};
+use std::{borrow::Borrow, fmt::Display, io};
 
 use ancho_core::error::{Error, ErrorKind};
 use pgwire::{error::PgWireError, messages::response::ErrorResponse};
@@ -95,6 +95,12 @@ impl Failure {
 pub(super) fn fields(severity: &str, sqlstate: &str, message: &str) -> Vec<(u8, String)> {
     let message = message[..message.floor_char_boundary(MAX_TEXT_BYTES)].replace('\0', " ");
     vec![(b'S', severity.to_owned()), (b'V', severity.to_owned()), (b'C', sqlstate.to_owned()), (b'M', message)]
+}
+
+impl Borrow<Error> for Failure {
+    fn borrow(&self) -> &Error {
+        &self.cause
+    }
 }
 
 impl From<Error> for Failure {

@@ -5,10 +5,7 @@ use ancho_core::{
     error::Error,
     postgres::{Format, Origin, PgType},
 };
-use arrow::{
-    array::RecordBatch,
-    datatypes::{Schema, SchemaRef},
-};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use futures::{TryStreamExt, stream::BoxStream};
 use pgwire::messages::data::{FieldDescription, NoData, RowDescription};
 use tokio_util::sync::CancellationToken;
@@ -25,8 +22,22 @@ use crate::{handle::StatementHandle, metrics::StatementMeter};
 /// The label of this front end's metrics.
 pub(super) const FRONTEND: &str = "postgres";
 
+/// The columns of a result, which a statement shares with its portals.
+#[derive(PartialEq, Eq)]
+pub(super) struct Columns {
+    pub schema: SchemaRef,
+    origins: Vec<Origin>,
+}
+
+impl Columns {
+    pub fn new(schema: SchemaRef) -> Arc<Self> {
+        let origins = Origin::of_columns(&schema).collect();
+        Arc::new(Self { schema, origins })
+    }
+}
+
 pub(super) struct Portal {
-    pub columns: Option<SchemaRef>,
+    pub columns: Option<Arc<Columns>>,
     pub formats: Vec<Format>,
     pub state: State,
     pub lifetime: Lifetime,
@@ -137,9 +148,9 @@ impl Rows {
 }
 
 /// Sends the description of a result. Without `formats`, it is in text.
-pub(super) fn describe(wire: &mut Wire, columns: Option<&Schema>, formats: &[Format]) -> Result<()> {
+pub(super) fn describe(wire: &mut Wire, columns: Option<&Columns>, formats: &[Format]) -> Result<()> {
     let Some(columns) = columns else { return wire.send(NoData::new()) };
-    let fields = columns.fields().iter().zip(Origin::of_columns(columns)).enumerate().map(|(at, (field, origin))| {
+    let fields = columns.schema.fields().iter().zip(&columns.origins).enumerate().map(|(at, (field, origin))| {
         let (name, of) = (field.name().replace('\0', " "), PgType::of(field));
         let format = formats.get(at).map_or(0, |format| format.code());
         FieldDescription::new(

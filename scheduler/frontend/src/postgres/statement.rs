@@ -1,9 +1,10 @@
 //! A prepared statement: what its text asks for, decided once.
+use std::sync::Arc;
+
 use ancho_core::{
     error::Error,
     sql_text::{Text, Verb},
 };
-use arrow::datatypes::SchemaRef;
 
 use super::{
     connection::Connection,
@@ -11,7 +12,7 @@ use super::{
     cursor::{self, Declare, Fetch},
     failure::Result,
     parameters::{self, Parameters},
-    portal::FRONTEND,
+    portal::{Columns, FRONTEND},
     tag::Tag,
 };
 use crate::{
@@ -29,8 +30,8 @@ pub(super) enum Statement {
     Copy(Box<CopyStatement>),
     Sql(Planned),
     Declare(Declare, Planned),
-    Fetch(Fetch),
-    Close(Option<String>),
+    Fetch(Fetch, String),
+    Close(Option<String>, String),
 }
 
 /// A statement that the scheduler runs.
@@ -40,7 +41,7 @@ pub(super) struct Planned {
     pub text: Text,
     pub parameters: Parameters,
     /// `None` if it returns no rows.
-    pub columns: Option<SchemaRef>,
+    pub columns: Option<Arc<Columns>>,
     pub tag: Tag,
 }
 
@@ -71,14 +72,18 @@ impl Connection {
         }
         let own = match verb {
             Verb::Deallocate => deallocates(sql).map(|which| Statement::Deallocate(which, sql.to_owned())),
-            Verb::Copy => CopyStatement::parse(sql)?.map(Box::new).map(Statement::Copy),
-            Verb::Fetch | Verb::Move => Some(Statement::Fetch(cursor::fetch(sql, verb == Verb::Move)?)),
-            Verb::Close => Some(Statement::Close(cursor::close(sql)?)),
+            Verb::Copy => self.statements().checked(sql, CopyStatement::parse(sql))?.map(Box::new).map(Statement::Copy),
+            Verb::Fetch | Verb::Move => {
+                let fetch = self.statements().checked(sql, cursor::fetch(sql, verb == Verb::Move))?;
+                Some(Statement::Fetch(fetch, sql.to_owned()))
+            }
+            Verb::Close => Some(Statement::Close(self.statements().checked(sql, cursor::close(sql))?, sql.to_owned())),
             Verb::Declare => {
-                let (declare, query) = cursor::declare(sql)?;
+                let (declare, query) = self.statements().checked(sql, cursor::declare(sql))?;
                 let planned = self.plan(query, declared).await?;
                 if planned.handle.kind != StatementKind::Query {
-                    return Err(Error::unsupported("a cursor needs a query that changes nothing").into());
+                    let error = Error::unsupported("a cursor needs a query that changes nothing");
+                    return self.statements().checked(sql, Err(error.into()));
                 }
                 Some(Statement::Declare(declare, planned))
             }
@@ -96,7 +101,8 @@ impl Connection {
         let work = Box::pin(async { meter.finish(parameters::prepare(&statements, sql, declared, transaction).await) });
         let (prepared, parameters) = self.wire.unless_cancelled(&self.cancel.token, work).await?;
         let (handle, schema) = (prepared.handle, prepared.schema);
-        let columns = (handle.kind == StatementKind::Query || !schema.fields().is_empty()).then_some(schema);
+        let columns =
+            (handle.kind == StatementKind::Query || !schema.fields().is_empty()).then(|| Columns::new(schema));
         Ok(Planned {
             tag: Tag::of(&handle.sql, handle.kind),
             text: Text::new(&handle.sql),
@@ -107,10 +113,10 @@ impl Connection {
     }
 
     /// The columns that a statement returns.
-    pub(super) fn columns(&mut self, statement: &Statement) -> Option<SchemaRef> {
+    pub(super) fn columns(&mut self, statement: &Statement) -> Option<Arc<Columns>> {
         match statement {
             Statement::Sql(planned) => planned.columns.clone(),
-            Statement::Fetch(fetch) if !fetch.discards => self.portals.get(&fetch.name).ok()?.columns.clone(),
+            Statement::Fetch(fetch, _) if !fetch.discards => self.portals.get(&fetch.name).ok()?.columns.clone(),
             _ => None,
         }
     }

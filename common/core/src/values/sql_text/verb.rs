@@ -46,6 +46,7 @@ statements! {
     Explain, Query, "EXPLAIN";
     Describe, Query, "DESCRIBE";
     Desc, Query, "DESC";
+    Summarize, Query, "SUMMARIZE";
     Assert, Query, "ASSERT";
     Update, Data, "UPDATE";
     Delete, Data, "DELETE";

@@ -126,7 +126,7 @@ impl User {
                 outcomes.push(postgres.copy_out(copy.as_str()).await.map(drop).map_err(Refusal::from));
                 outcomes.push(self.update(&format!("DECLARE c CURSOR WITH HOLD FOR {sql}")).await);
             }
-            None if matches!(verb, "SELECT" | "WITH" | "EXPLAIN" | "DESCRIBE" | "SHOW") => {}
+            None if matches!(verb, "SELECT" | "WITH" | "EXPLAIN" | "DESCRIBE" | "SUMMARIZE" | "SHOW") => {}
             _ => outcomes.push(self.update(sql).await),
         }
         outcomes

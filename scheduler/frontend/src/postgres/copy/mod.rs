@@ -75,8 +75,10 @@ impl CopyStatement {
         transaction: Option<String>,
     ) -> Result<(usize, Transfer)> {
         let table = CopiedTable { name: &target.name, transaction: transaction.as_deref(), is_written: true };
-        let schema = listed(statements.service.copied_columns(statements.context(), table).await?, &target.columns)?;
-        let reader = Reader::new(self, Arc::clone(&schema), statements.context().settings.time_zone.as_deref())?;
+        let copied = statements.service.copied_columns(statements.context(), table).await;
+        let schema = statements.checked(&self.sql, copied.and_then(|all| listed(all, &target.columns)))?;
+        let zone = statements.context().settings.time_zone.as_deref();
+        let reader = statements.checked(&self.sql, Reader::new(self, Arc::clone(&schema), zone))?;
         let (columns, (chunks, received)) = (schema.fields().len(), mpsc::channel(1));
         let mut name = target.name.clone();
         let ingest = Ingest {
@@ -103,10 +105,11 @@ impl CopyStatement {
     ) -> Result<(usize, Transfer)> {
         let prepared = statements.prepare(query, transaction).await?;
         if prepared.schema.fields().is_empty() {
-            return Err(Error::unsupported("the statement inside of COPY must return rows"));
+            let error = Error::unsupported("the statement inside of COPY must return rows");
+            return statements.checked(&self.sql, Err(error));
         }
         let zone = statements.context().settings.time_zone.as_deref();
-        let writer = Box::new(Writer::new(&self.options, &prepared.schema, zone)?);
+        let writer = Box::new(statements.checked(&self.sql, Writer::new(&self.options, &prepared.schema, zone))?);
         let batches = statements.run(prepared.handle).await?.rows;
         Ok((prepared.schema.fields().len(), Transfer::Out(CopyOut { writer, batches, rows: 0 })))
     }

@@ -23,6 +23,7 @@ type Parsed<T> = std::result::Result<T, ParserError>;
 /// A `COPY` whose rows travel on the connection.
 #[derive(Debug, Clone)]
 pub struct CopyStatement {
+    pub(super) sql: String,
     pub(super) rows: Rows,
     pub(super) options: Options,
 }
@@ -63,7 +64,7 @@ impl CopyStatement {
                 return Err(syntax(format!("COPY option {name} is given twice")));
             }
         }
-        Ok(Some(Self { rows, options: Options::new(written, is_in)? }))
+        Ok(Some(Self { sql: sql.to_owned(), rows, options: Options::new(written, is_in)? }))
     }
 }
 
