@@ -55,6 +55,19 @@ impl ApplyReply {
 /// # Errors
 /// What the cluster answers to the spec as a whole; datasets that failed are in the reply.
 pub async fn send(connection: &mut Connection, yaml: &str) -> anyhow::Result<ApplyReply> {
+    Ok(send_spec(connection, yaml).await?.reply)
+}
+
+/// The whole reply: [`ApplyReply`] is released, and cannot get further fields.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Applied {
+    #[serde(flatten)]
+    pub(crate) reply: ApplyReply,
+    /// Whether the results cache is on, if its settings have changed.
+    pub(crate) results_cache: Option<bool>,
+}
+
+pub(crate) async fn send_spec(connection: &mut Connection, yaml: &str) -> anyhow::Result<Applied> {
     let reply = connection.act("ancho.apply", yaml).await?;
     serde_json::from_slice(&reply).context("read the cluster's answer")
 }

@@ -151,6 +151,7 @@ fn stored_results_are_current_and_the_users_own() {
         let spec = |keys: &str| format!("runtime: {{caching: {{sql_results: {{{keys}}}}}}}");
         let applied = admin.action("ancho.apply", spec("max_size: 64KiB, stale_while_revalidate_ttl: 1m")).await?;
         ensure!(String::from_utf8_lossy(&applied).contains("a stale result is never served"), "{applied:?}");
+        assert_eq!(serde_json::from_slice::<Value>(&applied)?["results_cache"], true);
         nothing_is_stale(&server, &admin, &ann).await?;
         admin.apply(&spec("encoding: zstd, eviction_policy: tiny_lfu")).await?;
         assert_eq!(ann.twice(SUM).await?, "MISS 12, HIT 12");

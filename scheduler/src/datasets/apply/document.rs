@@ -30,9 +30,10 @@ impl Applier<'_> {
             })?;
         Box::pin(self.engine.check_spec(&spec)).await?;
         Box::pin(queries::applying::resolve(&*self.engine.node().linearizable().await?, &mut spec.datasets)).await?;
-        if let Some(options) = results_cache {
-            warnings.extend(Box::pin(self.set_results_cache(options)).await?);
-        }
+        let caches = match results_cache {
+            Some(options) => Box::pin(self.set_results_cache(options, &mut warnings)).await?,
+            None => None,
+        };
         Box::pin(datasets::catalogs::admit(self.engine, &catalogs)).await?;
         for dataset in &mut spec.datasets {
             Box::pin(column_types::settle(self.engine, dataset)).await?;
@@ -81,17 +82,22 @@ impl Applier<'_> {
             }
             changes.push(change);
         }
-        Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location }))
+        Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location, "results_cache": caches }))
     }
 
-    /// Returns a warning if the cluster is too old for it: earlier releases accepted the keys with one.
-    async fn set_results_cache(&self, options: Option<ResultsCacheOptions>) -> Result<Option<String>> {
+    /// Returns whether the cache is on, if this changed its settings.
+    async fn set_results_cache(
+        &self,
+        options: Option<ResultsCacheOptions>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<bool>> {
         let state = self.engine.node().state();
         if state.cluster_version() < ClusterVersion::V3 {
-            return Ok(Some("runtime.caching: it has no effect before cluster version 3".to_owned()));
-        }
-        if state.results_cache() != options {
+            // Earlier releases accepted the keys with a warning.
+            warnings.push("runtime.caching: it has no effect before cluster version 3".to_owned());
+        } else if state.results_cache() != options {
             propose(self.engine.node(), Command::SetResultsCache { options }).await?;
+            return Ok(Some(options.is_some()));
         }
         Ok(None)
     }
