@@ -307,6 +307,7 @@ mod full {
                 ("SELECT 1 AS k, 2", "(x)", "not among"),
                 ("SELECT 1 AS k, 2", "(k, K)", "twice"),
                 ("SELECT [1] AS k, 2", "k", "nested"),
+                ("SELECT repeat('x', 254) AS k, 2", "k", "exceeds 255 bytes"),
                 ("SELECT 1 AS _k, 2", "_k", "readers skip"),
                 ("SELECT 1 AS k, 2 FROM range(3) ORDER BY value", "k", "ORDER BY"),
                 ("SELECT value AS k, 2 FROM range(10001)", "k", "more than 10000"),

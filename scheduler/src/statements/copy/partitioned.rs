@@ -17,6 +17,8 @@ use datafusion::{
 use futures::{SinkExt, TryStreamExt, channel::mpsc, future::try_join};
 
 const MAX_PARTITIONS: usize = 10_000;
+/// What file systems allow.
+const MAX_NAME_BYTES: usize = 255;
 
 /// Sorts by partition, and within each as the query does.
 pub(super) fn sorted(rows: LogicalPlan, layout: &HiveLayout) -> Result<LogicalPlan> {
@@ -49,6 +51,11 @@ pub(super) async fn write(
         if written.len() == MAX_PARTITIONS {
             return Err(Error::invalid(format!(
                 "partition_by gives more than {MAX_PARTITIONS} partitions; choose columns with fewer values"
+            )));
+        }
+        if let Some(name) = directory.split('/').find(|name| name.len() > MAX_NAME_BYTES) {
+            return Err(Error::invalid(format!(
+                "partition_by: the directory name {name:.40}… exceeds {MAX_NAME_BYTES} bytes"
             )));
         }
         let prefix = format!("{directory}{}", target.prefix);
