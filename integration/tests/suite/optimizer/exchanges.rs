@@ -16,6 +16,8 @@ use super::{analyzed_without, metric_in, rows_in};
 use crate::{mixed_releases::holds, python::python};
 
 const ROWS: usize = 20_000;
+/// Heartbeats and polls count too, and a slow machine sends more of them during a query.
+const BACKGROUND_BYTES: usize = 8 << 10;
 /// Without this rule a small table is planned as a large one would be.
 const SIZING: &str = "ancho_size_stages";
 const SHUFFLE: &str = "NetworkShuffleExec";
@@ -185,7 +187,7 @@ fn rows_are_packed_and_compressed_between_hosts() {
             let with = counted.query_bytes(SIZING, sql, rows).await?;
             let without = counted.query_bytes(&unpacked, sql, rows).await?;
             println!("{with} bytes, and {without} unpacked");
-            ensure!(with < limit * ROWS && 3 * with < 2 * without);
+            ensure!(with < limit * ROWS + BACKGROUND_BYTES && 3 * with < 2 * without);
             ensure!(counted.plan(SIZING, shuffle).await?.contains("packed=true") == is_remote);
 
             client.update("CREATE TABLE u (v BIGINT, price DECIMAL(15, 2)) PARTITION BY (bucket(2, v))").await?;
