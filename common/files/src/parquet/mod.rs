@@ -32,7 +32,7 @@ use super::{
     format::{Inspect, Inspection, ReadTask, Split},
 };
 
-/// The layout of a file whose statistics show an infinite date or timestamp.
+/// The layout of a file whose statistics do not rule out an infinite date or timestamp.
 #[doc(hidden)]
 pub const INFINITE_TIMES: &str = "infinite times";
 
@@ -49,7 +49,7 @@ pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect
             footer => footer?,
         };
         let splits = join_parts(footer.row_groups(), file.size(), footer.bytes);
-        let layout = if statistics::has_infinite_times(&footer) { INFINITE_TIMES } else { "" };
+        let layout = if statistics::may_have_infinite_times(&footer) { INFINITE_TIMES } else { "" };
         let found = if wanted.types { decode::with_int96_units(source.clone(), footer).await? } else { footer.columns };
         let fields: Vec<Field> = found.iter().map(leaves::FileColumn::described).collect();
         let columns = source.columns(&fields)?;

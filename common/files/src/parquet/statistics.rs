@@ -42,15 +42,25 @@ pub(super) fn possible_row_groups(
     possible
 }
 
-/// Whether the bounds of a column of dates or timestamps are infinite.
-pub(super) fn has_infinite_times(footer: &Footer) -> bool {
+/// Whether the bounds of a column of dates or timestamps are infinite, or not known.
+pub(super) fn may_have_infinite_times(footer: &Footer) -> bool {
     let groups = footer.metadata.row_groups();
     let times =
         footer.columns.iter().enumerate().filter(|(_, column)| infinity::of(column.field.data_type()).is_some());
-    times
-        .filter_map(|(index, column)| converter(footer, index, &column.field))
-        .flat_map(|column| [column.row_group_mins(groups), column.row_group_maxes(groups)])
-        .any(|bounds| bounds.is_ok_and(|bounds| infinity::occurs_in(&bounds)))
+    times.filter_map(|(index, column)| Some((column.first_leaf, converter(footer, index, &column.field)?))).any(
+        |(leaf, column)| {
+            let mut bounds = [column.row_group_mins(groups), column.row_group_maxes(groups)].into_iter().flatten();
+            bounds.any(|bounds| infinity::occurs_in(&bounds)) || groups.iter().any(|group| lacks_bounds(group, leaf))
+        },
+    )
+}
+
+/// Whether a column may have values, but has no bounds.
+fn lacks_bounds(group: &RowGroupMetaData, leaf: usize) -> bool {
+    let statistics = group.column(leaf).statistics();
+    let nulls = statistics.and_then(|known| known.null_count_opt()).unwrap_or(0);
+    nulls < group.num_rows() as u64
+        && statistics.and_then(|known| known.min_bytes_opt().zip(known.max_bytes_opt())).is_none()
 }
 
 /// Reads a column's statistics as values of `field`, if they can be trusted.

@@ -7,7 +7,7 @@ use ancho_core::{
     source::{Format, ReadOptions},
 };
 use arrow::{
-    array::{ArrayRef, Int64Array, RecordBatch, StringArray},
+    array::{ArrayRef, Date32Array, Int64Array, RecordBatch, StringArray},
     datatypes::{DataType, Field, TimeUnit},
 };
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use parquet::{
     data_type::{DataType as Stored, FixedLenByteArray, FixedLenByteArrayType, Int96, Int96Type},
     file::{
         metadata::{KeyValue, ParquetMetaData, ParquetMetaDataReader, ParquetMetaDataWriter, RowGroupMetaData},
+        properties::{EnabledStatistics, WriterProperties},
         writer::SerializedFileWriter,
     },
     schema::parser::parse_message_type,
@@ -36,6 +37,7 @@ use super::{
             fixtures::{file, load},
         },
     },
+    INFINITE_TIMES,
     footer::Footer,
     inspect,
     leaves::SPARK_SCHEMA_KEY,
@@ -221,5 +223,24 @@ async fn statistics_prune_only_columns_that_need_no_conversion() {
         let columns = [(index, Arc::new(Field::new("v", data_type, true)))];
         let kept = prune(&file, splits.clone(), &columns, &greater).await.unwrap();
         assert_eq!(kept.iter().map(|split| split.first).collect::<Vec<_>>(), first_rows, "{greater}");
+    }
+}
+
+#[tokio::test]
+async fn only_statistics_rule_out_infinite_dates() {
+    for (day, statistics, layout) in [
+        (Some(1), EnabledStatistics::Chunk, ""),
+        (None, EnabledStatistics::Chunk, ""),
+        (Some(-i32::MAX), EnabledStatistics::Chunk, INFINITE_TIMES),
+        (Some(i32::MAX), EnabledStatistics::None, INFINITE_TIMES),
+    ] {
+        let days: ArrayRef = Arc::new(Date32Array::from(vec![day]));
+        let rows = RecordBatch::try_from_iter([("day", days)]).unwrap();
+        let properties = WriterProperties::builder().set_statistics_enabled(statistics).build();
+        let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
+        writer.write(&rows).unwrap();
+        let written = file(writer.into_inner().unwrap()).await;
+        let found = inspect(&written, &ReadOptions::new(Format::Parquet), &Inspect::default()).await.unwrap();
+        assert_eq!(found.layout, layout, "{day:?}");
     }
 }
