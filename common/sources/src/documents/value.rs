@@ -20,6 +20,7 @@ pub(crate) enum Value {
     Text(String),
     Binary(Vec<u8>),
     /// Microseconds since the epoch.
+    #[cfg_attr(not(any(feature = "mongodb", feature = "cdc")), allow(dead_code))]
     Timestamp(i64),
     Array(Vec<Value>),
     Object(Document),
