@@ -20,6 +20,8 @@ pub(crate) enum Subject {
     Typed(usize),
     /// As `Typed`, with whether the day is before the month.
     Dates(usize, bool),
+    /// As `Typed`, for a word such as `NA` that is read as NULL.
+    NullMarker(usize),
     /// It holds if the column is inferred as a string.
     Text(usize),
 }
@@ -38,6 +40,8 @@ pub(crate) struct Notes {
     omitted: usize,
     /// The first file with each [`Subject::Dates`].
     dates: BTreeMap<(usize, bool), String>,
+    /// The same for [`Subject::NullMarker`].
+    null_markers: BTreeMap<usize, String>,
 }
 
 impl Notes {
@@ -49,6 +53,10 @@ impl Notes {
                 Subject::Typed(column) => merged(column).map(Subject::Typed),
                 Subject::Dates(column, day_first) => merged(column).map(|column| {
                     self.dates.entry((column, day_first)).or_insert_with(|| file.to_owned());
+                    Subject::Typed(column)
+                }),
+                Subject::NullMarker(column) => merged(column).map(|column| {
+                    self.null_markers.entry(column).or_insert_with(|| file.to_owned());
                     Subject::Typed(column)
                 }),
                 Subject::Text(column) => merged(column).map(Subject::Text),
@@ -78,6 +86,17 @@ impl Notes {
         mixed
     }
 
+    /// The columns of a key that have a NULL marker, which only a string can keep.
+    pub(crate) fn marked_keys(&mut self, key: impl Iterator<Item = usize>) -> Vec<usize> {
+        let mut marked = Vec::new();
+        for (column, file) in key.filter_map(|column| self.null_markers.remove_entry(&column)) {
+            let text = "stays text, since it has a word for a missing value and a key cannot be NULL".to_owned();
+            self.notes.push((Note { subject: Subject::Text(column), text }, file, 0));
+            marked.push(column);
+        }
+        marked
+    }
+
     /// `order` has the merged column of each field, and `given` the names whose types were not inferred.
     pub(crate) fn sentences(
         self,
@@ -90,7 +109,7 @@ impl Notes {
         let sentences = self.notes.into_iter().filter_map(|(Note { subject, text }, file, more)| {
             let column = match subject {
                 Subject::File => None,
-                Subject::Typed(column) | Subject::Dates(column, _) => {
+                Subject::Typed(column) | Subject::Dates(column, _) | Subject::NullMarker(column) => {
                     Some(field(column).filter(|field| !field.data_type().is_string())?)
                 }
                 Subject::Text(column) => {

@@ -49,13 +49,13 @@ struct Listed {
     notes: Vec<Note>,
 }
 
-/// Fails if a file cannot be read or does not fit `columns`.
+/// Fails if a file cannot be read or does not fit `columns`. `key` names the columns of the primary key.
 pub async fn survey(
     origin: &FileOrigin,
     store: &Arc<dyn ObjectStore>,
     found: Vec<ObjectMeta>,
     one_location: bool,
-    columns: Columns,
+    (columns, key): (Columns, &[String]),
 ) -> Result<Survey> {
     let from = &origin.from;
     let options = Arc::new(origin.options.clone());
@@ -112,8 +112,9 @@ pub async fn survey(
     }
 
     let mixed = notes.mixed_dates();
-    for (column, _) in &mixed {
-        merger.keep_text(*column);
+    let marked = notes.marked_keys(key.iter().filter_map(|name| merger.find(name)));
+    for column in mixed.iter().map(|(column, _)| *column).chain(marked) {
+        merger.keep_text(column);
     }
     let (schema, order) = merger.finish(&from.to_string())?;
     let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();

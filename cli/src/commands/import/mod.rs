@@ -187,7 +187,7 @@ async fn load(
         }
     }
     let (Splits { schema, files, splits }, found) =
-        Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone()).await?;
+        Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone(), &target.key).await?;
     notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.with_names(note))));
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {

@@ -84,7 +84,7 @@ impl Merger {
         }
     }
 
-    fn find(&self, name: &str) -> Option<usize> {
+    pub(super) fn find(&self, name: &str) -> Option<usize> {
         find_name(self.columns.iter().map(|column| column.name.as_str()), name)
     }
 

@@ -161,11 +161,19 @@ async fn sets_bad_rows_aside(user: &User) -> Result<()> {
     let rows = user.rows("SELECT d, coalesce(n, 0) FROM us").await?;
     assert_eq!(rows, ["2023-01-02|0", "2023-01-04|1000000", "2023-09-30|1200"]);
 
-    // `NA` is NULL among numbers, and a value among strings.
+    // `NA` is NULL among numbers, and a value among strings or in a key.
     user.write("na.csv", "k,land\n1,NA\nNA,DE\n3,FR\n")?;
-    user.import("na.csv --primary-key k,land", false, &["line 3", "to keep `NA`"]).await?;
+    user.import("na.csv --primary-key k,land --type k=INT", false, &["line 3", "to keep `NA`"]).await?;
     user.import("na.csv --primary-key k,land --type k=TEXT --dry-run", true, &["3 rows"]).await?;
     user.import("na.csv --primary-key k,land --bad-rows na.out", true, &["k BIGINT", "1 bad row"]).await?;
     assert_eq!(user.rows("SELECT * FROM na").await?, ["1|NA", "3|FR"]);
+    user.import("na.csv --primary-key k,land --table kept", true, &["k VARCHAR", "a key cannot be NULL"]).await?;
+    let from = format!("file://{}", user.dir.join("na.csv").display());
+    user.client
+        .apply(&format!("datasets: [{{name: copied, from: '{from}', acceleration: {{primary_key: k}}}}]"))
+        .await?;
+    for table in ["kept", "copied"] {
+        assert_eq!(user.rows(&format!("SELECT * FROM {table}")).await?, ["1|NA", "3|FR", "NA|DE"]);
+    }
     Ok(())
 }

@@ -19,7 +19,7 @@ async fn read(bytes: &[u8], options: &[(&str, &str)]) -> Result<(String, String)
     let options = options.iter().map(|(name, value)| (format!("csv_{name}"), (*value).to_owned()));
     let source = SourceSpec::of(&format!("file://{}", file.path().display()), options)?;
     let columns = Columns::Inferred { declared: Vec::new(), stored: None };
-    let (splits, notes) = Splits::open_with_notes(&source, std::slice::from_ref(&source.from), columns).await?;
+    let (splits, notes) = Splits::open_with_notes(&source, std::slice::from_ref(&source.from), columns, &[]).await?;
     let fields =
         splits.schema.fields().iter().map(|field| format!("{} {}", field.name(), type_name(field.data_type())));
     let mut lines = vec![fields.collect::<Vec<_>>().join("|")];

@@ -61,7 +61,14 @@ impl Listing {
     /// # Errors
     /// As [`Connector::open`](crate::Connector::open).
     pub async fn open(&self, columns: Columns) -> Result<Arc<dyn TableProvider>> {
-        let table = inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, columns).await;
+        self.open_with_key(columns, &[]).await
+    }
+
+    /// The same for a table with this primary key.
+    #[doc(hidden)]
+    pub async fn open_with_key(&self, columns: Columns, key: &[String]) -> Result<Arc<dyn TableProvider>> {
+        let table =
+            inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, (columns, key)).await;
         let table = table.map_err(|error| if self.source.remote().is_some() { source_error(error) } else { error })?;
         Ok(Arc::new(table))
     }

@@ -157,12 +157,12 @@ pub fn failure_reason(error: &Error) -> Option<&'static str> {
 }
 
 async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
-    open_all(source, std::slice::from_ref(&source.from), columns).await
+    open_all(source, std::slice::from_ref(&source.from), columns, &[]).await
 }
 
-async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
+async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns, key: &[String]) -> Result<FileTable> {
     let (store, found) = list_all(source, locations).await?;
-    inspect_files(source, store, found, locations.len() == 1, columns).await
+    inspect_files(source, store, found, locations.len() == 1, (columns, key)).await
 }
 
 /// The text files at `locations`, and how they are read.
@@ -199,12 +199,12 @@ async fn inspect_files(
     store: Arc<dyn ObjectStore>,
     found: Vec<ObjectMeta>,
     one_location: bool,
-    columns: Columns,
+    (columns, key): (Columns, &[String]),
 ) -> Result<FileTable> {
     let s3 = source.s3.clone().unwrap_or_default();
     let origin = FileOrigin { from: source.from.clone(), s3, options: read_options(source)? };
     let Survey { schema, order, mappings, files, unsupported, exact, notes } =
-        survey(&origin, &store, found, one_location, columns).await?;
+        survey(&origin, &store, found, one_location, (columns, key)).await?;
     let unordered =
         FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported, notes: Vec::new() };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());

@@ -42,17 +42,18 @@ impl Splits {
     /// # Errors
     /// As [`Connector::open`](crate::Connector::open).
     pub async fn open(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<Self> {
-        Ok(Self::of(open_all(source, locations, columns).await?))
+        Ok(Self::of(open_all(source, locations, columns, &[]).await?))
     }
 
-    /// The same, with sentences on what was decided about the files without being stated.
+    /// The same for a table with this primary key, with sentences on what was decided about the files without being stated.
     #[doc(hidden)]
     pub async fn open_with_notes(
         source: &SourceSpec,
         locations: &[Location],
         columns: Columns,
+        key: &[String],
     ) -> Result<(Self, Vec<String>)> {
-        let mut table = open_all(source, locations, columns).await?;
+        let mut table = open_all(source, locations, columns, key).await?;
         let notes = std::mem::take(&mut table.notes);
         Ok((Self::of(table), notes))
     }

@@ -32,11 +32,12 @@ pub(super) async fn open_files(
     };
     let kept = table.filter(|table| keeps_types(table, spec)).map(|table| Arc::clone(&table.schema.0));
     let fallback = table.filter(|table| kept.is_none() && was_read_alike(table, spec));
-    let opened = listing.open(columns(kept)).await;
+    let key = &spec.acceleration.primary_key;
+    let opened = listing.open_with_key(columns(kept), key).await;
     let files = match (opened, fallback) {
         // With `mode: file_create` the types are inferred anew; where they are ambiguous, the stored ones decide.
         (Err(error), Some(table)) if error.kind == ErrorKind::Invalid => {
-            listing.open(columns(Some(Arc::clone(&table.schema.0)))).await?
+            listing.open_with_key(columns(Some(Arc::clone(&table.schema.0))), key).await?
         }
         (opened, _) => opened?,
     };

@@ -194,7 +194,7 @@ impl Column {
             }
             guess.observe("", rules);
             reading.has_markers = true;
-            note(Subject::Typed(index), format!("has NULL where the file has {}", quoted(&marker)));
+            note(Subject::NullMarker(index), format!("has NULL where the file has {}", quoted(&marker)));
         }
         (guess, reading)
     }
