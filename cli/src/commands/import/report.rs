@@ -1,12 +1,8 @@
 //! What an import says of its decisions.
 use std::io::{self, Write};
 
-use ancho_common::error::Result;
-use arrow::{
-    array::RecordBatch,
-    datatypes::Schema,
-    util::display::{ArrayFormatter, FormatOptions},
-};
+use ancho_common::{calendar::infinity, error::Result};
+use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions};
 use comfy_table::Table;
 use futures::{TryStreamExt, stream::BoxStream};
 
@@ -36,7 +32,7 @@ pub(super) async fn preview(schema: &Schema, mut batches: BoxStream<'_, Result<R
         for row in 0..batch.num_rows().min(FIRST_ROWS.saturating_sub(count)) {
             let mut cells = Vec::new();
             for column in batch.columns() {
-                let text = ArrayFormatter::try_new(column.as_ref(), &FormatOptions::new().with_null("NULL"))?
+                let text = infinity::formatter(column.as_ref(), &FormatOptions::new().with_null("NULL"))?
                     .value(row)
                     .to_string();
                 cells.push(match text.char_indices().nth(CELL_CHARACTERS) {

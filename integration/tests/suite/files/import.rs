@@ -77,6 +77,8 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     user.import("東京.csv --dry-run", true, &["k BIGINT", "skipped 2 lines", "┆ c", "would have created 東京: 3 rows"])
         .await?;
     ensure!(user.rows("SELECT * FROM 東京").await.is_err());
+    user.write("open.csv", "k,until\n1,infinity\n")?;
+    user.import("open.csv --type until=DATE --dry-run", true, &["┆ infinity"]).await?;
     user.import("東京.csv --primary-key k", true, &["k BIGINT", "1 row replaced", "has 2 rows"]).await?;
     user.write("null.csv", "k,x\n3,\"a\nb\"\n,b\n")?;
     user.import("null.csv --table 東京", false, &["null.csv at line 4, column k"]).await?;
