@@ -58,6 +58,12 @@ fn infinite_times_behave_as_in_postgresql() {
         let sql = format!("SELECT d::timestamp(6), t::date, isfinite(t::timestamp(3)) FROM read_parquet({file})");
         assert_eq!(rows(&ancho, &sql).await?, ["-infinity|infinity|f"]);
         assert_eq!(sqlstate(&ancho, &format!("SELECT t::bigint FROM read_parquet({file})")).await, "22008");
+        let file = file.replace("ends.parquet", "nested.parquet");
+        let nested = "SELECT [d] AS l, named_struct('t', t) AS s FROM ends WHERE k = 8";
+        cluster.client()?.update(&format!("COPY ({nested}) TO {file}")).await?;
+        let sql = format!("SELECT l[1]::timestamp(6), s['t']::date FROM read_parquet({file})");
+        assert_eq!(rows(&ancho, &sql).await?, ["-infinity|infinity"]);
+        assert_eq!(sqlstate(&ancho, &format!("SELECT l[1] - current_date FROM read_parquet({file})")).await, "22008");
 
         let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build()?;
         let url = format!("http://{}/v1/sql", cluster.http_address().context("the HTTP port")?);

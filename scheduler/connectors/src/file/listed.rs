@@ -70,7 +70,7 @@ impl Listing {
         let table =
             inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, (columns, key)).await;
         let table = table.map_err(|error| if self.source.remote().is_some() { source_error(error) } else { error })?;
-        Ok(Arc::new(table))
+        Ok(table.into_provider())
     }
 }
 
@@ -80,7 +80,7 @@ impl Listing {
 /// # Errors
 /// A file's path is not valid, which that of a listed file always is.
 pub fn with_last_modified(files: Arc<dyn TableProvider>) -> Result<Arc<dyn TableProvider>> {
-    let Some(table) = files.downcast_ref::<FileTable>().filter(|table| table.schema.index_of(LAST_MODIFIED).is_err())
+    let Some(table) = FileTable::of(files.as_ref()).filter(|table| table.schema.index_of(LAST_MODIFIED).is_err())
     else {
         return Ok(files);
     };
@@ -93,7 +93,7 @@ pub fn with_last_modified(files: Arc<dyn TableProvider>) -> Result<Arc<dyn Table
         let modified = file.file.meta()?.last_modified;
         file.constants.push((own.len(), modified.to_rfc3339_opts(SecondsFormat::Micros, true)));
     }
-    Ok(Arc::new(timed))
+    Ok(timed.into_provider())
 }
 
 #[cfg(test)]

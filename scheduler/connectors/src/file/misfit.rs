@@ -51,7 +51,7 @@ pub async fn why_no_time(files: &dyn TableProvider, column: &str, stored: Option
 }
 
 fn locate<'t>(files: &'t dyn TableProvider, column: &str) -> Option<(&'t FileTable, usize)> {
-    let table = files.downcast_ref::<FileTable>()?;
+    let table = FileTable::of(files)?;
     Some((table, table.schema.index_of(column).ok()?))
 }
 

@@ -73,7 +73,7 @@ pub async fn table_as(
     } else {
         schema.fields().iter().map(|field| found.schema.index_of(field.name()).ok()).collect()
     };
-    Ok(Arc::new(found.select(schema, &columns)))
+    Ok(found.select(schema, &columns).into_provider())
 }
 
 /// The files that [`table`] would read from the source's store, sorted by path.
@@ -94,7 +94,7 @@ pub fn with_unsupported_types(
     files: Arc<dyn TableProvider>,
     choose: impl FnOnce(&Schema) -> Result<SchemaRef>,
 ) -> Result<Arc<dyn TableProvider>> {
-    let Some(table) = files.downcast_ref::<FileTable>().filter(|table| !table.unsupported.is_empty()) else {
+    let Some(table) = FileTable::of(files.as_ref()).filter(|table| !table.unsupported.is_empty()) else {
         return Ok(files);
     };
     let own = table.schema.fields().iter().map(|field| {
@@ -104,7 +104,7 @@ pub fn with_unsupported_types(
     let schema = choose(&Schema::new(own.collect::<Vec<_>>()))?;
     let columns: Vec<Option<usize>> =
         schema.fields().iter().map(|field| table.schema.index_of(field.name()).ok()).collect();
-    Ok(Arc::new(table.select(schema, &columns)))
+    Ok(table.select(schema, &columns).into_provider())
 }
 
 /// The plan with each text file read from start to end by one stream. A write to a table with a primary key needs that
@@ -116,14 +116,14 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
     let ordered = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
         let provider = source_as_provider(&scan.source).ok();
-        let table = provider.as_ref().and_then(|provider| provider.downcast_ref::<FileTable>());
+        let table = provider.as_deref().and_then(FileTable::of);
         let Some(mut table) = table.filter(|table| is_text(&table.origin.options)).cloned() else {
             return Ok(Transformed::no(LogicalPlan::TableScan(scan)));
         };
         for file in &mut table.files {
             file.in_order = true;
         }
-        scan.source = provider_as_source(Arc::new(table));
+        scan.source = provider_as_source(table.into_provider());
         Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
     });
     Ok(ordered.data()?)
@@ -133,7 +133,7 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
 #[doc(hidden)]
 #[must_use]
 pub fn notes(table: &dyn TableProvider) -> &[String] {
-    table.downcast_ref::<FileTable>().map(|table| table.notes.as_slice()).unwrap_or_default()
+    FileTable::of(table).map(|table| table.notes.as_slice()).unwrap_or_default()
 }
 
 /// The rows and stored bytes of a table of files. Rows that were not counted are guessed.
@@ -141,7 +141,7 @@ pub fn notes(table: &dyn TableProvider) -> &[String] {
 #[must_use]
 pub fn rows_and_bytes(table: &dyn TableProvider) -> Option<(u64, u64)> {
     const BYTES_PER_ROW: u64 = 100;
-    let files = &table.downcast_ref::<FileTable>()?.files;
+    let files = &FileTable::of(table)?.files;
     let rows = files.iter().map(|file| file.rows().unwrap_or_else(|| file.bytes() / BYTES_PER_ROW));
     Some((rows.fold(0, u64::saturating_add), files.iter().map(|file| file.bytes()).fold(0, u64::saturating_add)))
 }

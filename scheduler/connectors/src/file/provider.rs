@@ -5,12 +5,14 @@ use std::{
 };
 
 use ancho_common::{
-    calendar::infinity,
     convert::{self, TextRules},
     error::Result,
     files::parquet,
     object_stores::SourceFile,
-    plan::file_scan::{ColumnMapping, FileOrigin, FileScanExec, ScanFile, directory_value},
+    plan::{
+        file_scan::{ColumnMapping, FileOrigin, FileScanExec, ScanFile, directory_value},
+        source_scan::provider::{Source, SourceProvider},
+    },
     source::{Format, Location},
 };
 use arrow::{
@@ -20,7 +22,7 @@ use arrow::{
 use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
-    common::{DFSchema, ScalarValue, Statistics, stats::Precision},
+    common::DFSchema,
     error::Result as DfResult,
     logical_expr::{Expr, TableProviderFilterPushDown, TableType, expr_rewriter::unnormalize_col, utils::conjunction},
     physical_plan::{ExecutionPlan, PhysicalExpr},
@@ -56,6 +58,16 @@ struct Predicate {
 }
 
 impl FileTable {
+    pub(super) fn into_provider(self) -> Arc<dyn TableProvider> {
+        Arc::new(SourceProvider(Arc::new(self)))
+    }
+
+    /// The files that a provider reads, if any.
+    pub(super) fn of(provider: &dyn TableProvider) -> Option<&Self> {
+        let source: &dyn TableProvider = provider.downcast_ref::<SourceProvider>()?.0.as_ref();
+        source.downcast_ref()
+    }
+
     /// The table with other columns: field `i` of `schema` is this table's column `columns[i]`, or NULL.
     pub(super) fn select(&self, schema: SchemaRef, columns: &[Option<usize>]) -> Self {
         let mapped = |mapping: &ColumnMapping| -> ColumnMapping {
@@ -138,6 +150,14 @@ fn constant(file: &ScanFile, column: usize) -> Option<&str> {
     file.constants.iter().find(|(index, _)| *index == column).map(|(_, value)| value.as_str())
 }
 
+impl Source for FileTable {
+    fn has_infinite_times(&self) -> bool {
+        // Only Parquet's statistics can rule them out.
+        self.origin.options.format != Format::Parquet
+            || self.files.iter().any(|file| file.layout == ancho_files::parquet::INFINITE_TIMES)
+    }
+}
+
 #[async_trait]
 impl TableProvider for FileTable {
     fn schema(&self) -> SchemaRef {
@@ -146,18 +166,6 @@ impl TableProvider for FileTable {
 
     fn table_type(&self) -> TableType {
         TableType::Base
-    }
-
-    /// Only that times may be infinite, for which the planner chooses other casts and operators.
-    fn statistics(&self) -> Option<Statistics> {
-        self.files.iter().find(|file| file.layout == ancho_files::parquet::INFINITE_TIMES)?;
-        let mut statistics = Statistics::new_unknown(&self.schema);
-        for (column, field) in statistics.column_statistics.iter_mut().zip(self.schema.fields()) {
-            let end =
-                infinity::of(field.data_type()).and_then(|end| ScalarValue::from(end).cast_to(field.data_type()).ok());
-            column.max_value = end.map_or(Precision::Absent, Precision::Inexact);
-        }
-        Some(statistics)
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> DfResult<Vec<TableProviderFilterPushDown>> {

@@ -147,7 +147,7 @@ impl SplitReader {
 /// After a write has refused a NULL: an error with the place of the first one in these columns of the files.
 #[doc(hidden)]
 pub async fn first_null(files: &dyn TableProvider, required: &[String]) -> Option<Error> {
-    for split in Splits::of(files.downcast_ref::<FileTable>()?.clone()).splits {
+    for split in Splits::of(FileTable::of(files)?.clone()).splits {
         let mut batches = split.read_without_nulls(required).ok()?;
         while let Some(batch) = batches.next().await {
             if let Err(error) = batch {

@@ -124,7 +124,7 @@ async fn text_files_can_be_kept_in_order() {
     let plan = LogicalPlanBuilder::scan("t", provider_as_source(table), None).unwrap().build().unwrap();
     let LogicalPlan::TableScan(scan) = in_file_order(plan).unwrap() else { panic!("not a scan") };
     let table = source_as_provider(&scan.source).unwrap();
-    let files = &table.downcast_ref::<FileTable>().unwrap().files;
+    let files = &FileTable::of(table.as_ref()).unwrap().files;
     assert_eq!(files.iter().filter(|file| file.in_order).count(), 3);
 }
 
@@ -134,7 +134,7 @@ async fn a_caller_decides_on_unsupported_types() {
     let columns = Columns::Inferred { declared: Vec::new(), stored: None };
     let mut table = open(&source(&directory, "year=2024/region=north/a.csv", &[]), columns).await.unwrap();
     table.unsupported.insert("id".to_owned(), DataType::FixedSizeBinary(1));
-    let chosen = with_unsupported_types(Arc::new(table), |schema| {
+    let chosen = with_unsupported_types(table.into_provider(), |schema| {
         assert_eq!(schema.field(0).data_type(), &DataType::FixedSizeBinary(1));
         Ok(Arc::new(schema.project(&[1])?))
     });

@@ -1,4 +1,4 @@
-//! What the planner can ask of a remote source beyond a scan, without knowing the connectors.
+//! What the planner can ask of files or a remote source beyond a scan, without knowing the connectors.
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
@@ -42,13 +42,15 @@ pub struct Aggregation {
     pub schema: SchemaRef,
 }
 
-/// The table of a remote source.
+/// A table outside of the cluster.
 pub trait Source: TableProvider {
-    /// Whether its dates and timestamps can be infinite.
+    /// Whether its columns of dates and timestamps can be infinite.
     fn has_infinite_times(&self) -> bool;
 
     /// The result as a table, if the source computes exactly what Ancho would.
-    fn aggregated(&self, aggregation: &Aggregation) -> Option<Arc<dyn TableProvider>>;
+    fn aggregated(&self, _aggregation: &Aggregation) -> Option<Arc<dyn TableProvider>> {
+        None
+    }
 }
 
 /// A [`Source`] as a type that a provider can be downcast to.
