@@ -116,7 +116,15 @@ pub(super) fn members(object: &str) -> Result<Vec<Member<'_>>, Invalid<'_>> {
     });
     let members = parsed.map_err(|error: serde_json::Error| Invalid::syntax(object, &error))?;
     let repeated = if members.len() <= 32 {
-        (1..members.len()).find(|index| members[..*index].iter().any(|(key, _)| *key == members[*index].0))
+        // A key is compared only if an earlier one has the same bit.
+        let mut seen = 0_u128;
+        (0..members.len()).find(|index| {
+            let key = &members[*index].0;
+            let hash = key.bytes().rev().take(2).fold(key.len(), |hash, byte| hash * 31 + usize::from(byte));
+            let before = seen;
+            seen |= 1 << (hash % 128);
+            seen == before && members[..*index].iter().any(|(earlier, _)| earlier == key)
+        })
     } else {
         let mut seen = HashSet::with_capacity(members.len());
         members.iter().position(|(key, _)| !seen.insert(key))

@@ -81,6 +81,14 @@ impl<'a> Number<'a> {
         (whole, self.written_scale() - trailing as i64)
     }
 
+    /// Whether it is written with at most so many digits before and after the point, and few enough for a double.
+    #[inline]
+    pub(super) fn is_within(&self, whole: i64, scale: i64) -> bool {
+        let before = if self.whole == b"0" { 0 } else { self.whole.len() as i64 };
+        let after = self.fraction().len() as i64;
+        self.exponent.is_none() && before <= whole && after <= scale && before + after <= 15
+    }
+
     /// Whether the nearest double gives back these digits.
     pub(super) fn survives_as_double(&self) -> bool {
         if self.is_plain_integer() {

@@ -40,6 +40,10 @@ impl Numbers {
             self.has_nan_or_infinity = true;
             return matches!(text, "NaN" | "nan" | "inf" | "-inf" | "Inf" | "-Inf" | "Infinity" | "-Infinity");
         };
+        // Most values of a column need nothing that an earlier one did not.
+        if self.scale > 0 && number.is_within(self.whole, self.scale) {
+            return !number.is_code();
+        }
         let (whole, scale) = number.extent();
         self.has_finite = true;
         self.has_point |= !number.is_plain_integer();
