@@ -13,12 +13,12 @@ mod spill;
 mod switches;
 mod window;
 
-use std::{fmt::Debug, sync::Arc};
+use std::{collections::HashMap, fmt::Debug, sync::Arc};
 
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
-    execution::{SendableRecordBatchStream, TaskContext},
+    execution::{SendableRecordBatchStream, TaskContext, runtime_env::RuntimeEnv},
     physical_plan::{ExecutionPlan, metrics::MetricsSet},
     prelude::SessionConfig,
 };
@@ -55,15 +55,21 @@ pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The same task with another configuration, by which an operator reaches those below it.
 pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
+    task_context(context, config, context.runtime_env())
+}
+
+/// The same task, to run a decoded plan in. It has no function registries: only decoding reads them, and a copy allocates
+/// for each of their hundreds of names.
+pub(crate) fn task_context(task: &TaskContext, config: SessionConfig, runtime: Arc<RuntimeEnv>) -> Arc<TaskContext> {
     Arc::new(TaskContext::new(
-        context.task_id(),
-        context.session_id(),
+        task.task_id(),
+        task.session_id(),
         config,
-        context.scalar_functions().clone(),
-        context.higher_order_functions().clone(),
-        context.aggregate_functions().clone(),
-        context.window_functions().clone(),
-        context.runtime_env(),
+        HashMap::new(),
+        HashMap::new(),
+        HashMap::new(),
+        HashMap::new(),
+        runtime,
     ))
 }
 

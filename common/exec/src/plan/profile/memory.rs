@@ -1,31 +1,20 @@
 //! The most memory that the operators of one task reserve at once.
-use std::{
-    collections::HashMap,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 
 use datafusion::execution::{TaskContext, memory_pool::PeakRecordingPool, runtime_env::RuntimeEnv};
+
+use crate::operators::task_context;
 
 #[derive(Debug, Default)]
 pub(in crate::plan) struct TaskMemory(OnceLock<Arc<PeakRecordingPool>>);
 
 impl TaskMemory {
-    /// The context for a decoded plan, with a pool that records. It has no function registries: only decoding reads them,
-    /// and a copy allocates for each of their hundreds of names.
+    /// The context for a decoded plan, with a pool that records.
     pub(in crate::plan) fn measuring(&self, context: &TaskContext) -> Arc<TaskContext> {
         let mut runtime = RuntimeEnv::clone(&context.runtime_env());
         let pool = self.0.get_or_init(|| Arc::new(PeakRecordingPool::new(Arc::clone(context.memory_pool()))));
         runtime.memory_pool = pool.clone();
-        Arc::new(TaskContext::new(
-            context.task_id(),
-            context.session_id(),
-            context.session_config().clone(),
-            HashMap::new(),
-            HashMap::new(),
-            HashMap::new(),
-            HashMap::new(),
-            Arc::new(runtime),
-        ))
+        task_context(context, context.session_config().clone(), Arc::new(runtime))
     }
 
     pub(super) fn peak_bytes(&self) -> Option<u64> {
