@@ -59,6 +59,12 @@ pub trait SourceTable: Debug + Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The columns with numbers that the default type rounds. It reads the table, for at most `limit`.
+    #[doc(hidden)]
+    async fn rounded_columns(&self, _limit: Duration) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     /// A split that returns the result, if the source computes exactly what Ancho would.
     #[doc(hidden)]
     fn aggregate(&self, _aggregation: &Aggregation) -> Option<Bytes> {

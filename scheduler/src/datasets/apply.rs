@@ -141,6 +141,7 @@ impl<'a> Applier<'a> {
             Some(newer) => newer,
             None => Box::pin(Source::open(self.engine, effective, &origin)).await?,
         };
+        Box::pin(super::widening::in_place(self, effective, source)).await?;
         let load = Load::new(self.engine, effective, dataset_of(spec), source, None);
         let (change, rows) = Box::pin(self.change(spec, effective, source, &load, refresh)).await?;
         Box::pin(load.finish(fingerprint.map(|fingerprint| (fingerprint, origin.newest_file())))).await;

@@ -6,7 +6,7 @@ use ancho_common::{
 use ancho_control::state::{Dataset, Table, fixed_difference};
 use arrow::datatypes::SchemaRef;
 
-use super::{append, cdc, source::mismatch};
+use super::{append, cdc, source::mismatch, widening};
 
 /// What becomes of one dataset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,9 +83,14 @@ impl Request<'_> {
         if !alike && (reselects || (stores_rows(spec) && was_never_loaded(table))) {
             return Ok(Change::Replaced);
         }
-        if (spec.keeps_columns || (is_disabled(spec) && stores_rows(spec)))
-            && mismatch(&table.schema.0, self.columns).is_some()
-        {
+        let is_blocked = if is_disabled(spec) && stores_rows(spec) {
+            mismatch(&table.schema.0, self.columns).is_some()
+        } else {
+            // A widened `numeric` is no change of the source's columns.
+            spec.keeps_columns
+                && mismatch(&widening::columns(spec, &table.schema.0, self.columns), self.columns).is_some()
+        };
+        if is_blocked {
             return Ok(Change::Blocked);
         }
         if !self.loads() {
@@ -156,7 +161,7 @@ pub(super) fn is_disabled(spec: &DatasetSpec) -> bool {
     spec.acceleration.refresh_mode == DISABLED_MODE
 }
 
-fn was_never_loaded(table: &Table) -> bool {
+pub(super) fn was_never_loaded(table: &Table) -> bool {
     table.version == 0 && table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_none())
 }
 

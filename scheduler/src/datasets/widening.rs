@@ -1,19 +1,35 @@
 //! Gives a `numeric` without a precision 76 digits when its values need them. The stored definition records that.
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
+    alter::ColumnChange,
     error::{ErrorKind, Result},
+    ids::WriteId,
+    partition::Partitioner,
     source::{
         Location,
-        remote::mapping::{has_native_types, widen},
+        remote::mapping::{has_native_types, wide_columns, widen},
     },
-    spec::DatasetSpec,
+    spec::{DatasetSpec, settings::keeps_repeats},
 };
-use ancho_control::state::{ClusterState, TableName};
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, Table, TableName, check_layout, streams::StreamChange},
+};
+use arrow::datatypes::{DataType, Field, Schema};
+
+use super::{
+    apply::Applier,
+    checkpoint::Checkpoint,
+    decision::was_never_loaded,
+    source::{Source, mismatch},
+};
 
 /// How long the source may search for such values: after a load has failed, and without that sign.
 const SEARCH_LIMIT: Duration = Duration::from_secs(30 * 60);
 const GLANCE_LIMIT: Duration = Duration::from_secs(2);
+/// Each change is a version of every partition, and the state remembers only 64 of those.
+const MAX_CHANGES: usize = 32;
 
 /// The spec to try next, if such a value has failed a load.
 pub(super) async fn after<T>(state: &ClusterState, spec: &DatasetSpec, loaded: &Result<T>) -> Option<DatasetSpec> {
@@ -31,18 +47,105 @@ async fn widened(state: &ClusterState, spec: &DatasetSpec, limit: Duration) -> O
     spec.source.remote().filter(|remote| has_native_types(remote))?;
     // As declared: a refresh keeps the columns whatever the spec says.
     let mut wider = DatasetSpec::from_definition(&spec.definition()).ok()?;
-    let table = state.table(&TableName::of_dataset(&spec.name));
+    let table = state.table(&TableName::of_dataset(&spec.name)).filter(|_| !spec.acceleration.recreate);
     let is_loaded = table.and_then(|table| table.dataset.as_ref()?.refreshed_at_ms).is_some();
-    if is_loaded && (wider.keeps_columns || spec.appends()) && !spec.acceleration.recreate {
+    // The new copy of such a stream gets the stored types.
+    if is_loaded && wider.keeps_columns && spec.is_streamed() {
         return None;
     }
+    let compares_rows = spec.appends()
+        && table
+            .is_some_and(|table| table.version > 0 && (table.primary_key.is_empty() || keeps_repeats(&table.params)));
     wider.acceleration.recreate = spec.acceleration.recreate;
     let Location::Remote(remote) = &mut wider.source.from else { return None };
     let source = ancho_sources::open(remote).await.ok()?;
     let columns = source.outgrown_columns(limit).await.ok().filter(|columns| !columns.is_empty())?;
+    // With more decimal places, a stored row would differ from its source's and be appended again.
+    if compares_rows && source.rounded_columns(limit).await.ok()?.iter().any(|name| columns.contains(name)) {
+        return None;
+    }
     tracing::info!(dataset = spec.name, ?columns, "widening numeric columns to DECIMAL(76, 24)");
     for column in &columns {
         widen(remote, column);
     }
     Some(wider)
+}
+
+/// The `stored` columns, with the wider type of `source` where `spec` has widened them.
+pub(super) fn columns(spec: &DatasetSpec, stored: &Schema, source: &Schema) -> Schema {
+    let mut fields: Vec<Field> = Vec::new();
+    for field in stored.fields() {
+        let mut field = field.as_ref().clone();
+        if let Some(remote) = spec.source.remote()
+            && wide_columns(remote).any(|name| name == field.name().as_str())
+            && let Ok(found) = source.field_with_name(field.name())
+            && is_widened(field.data_type(), found.data_type())
+        {
+            field = field.with_data_type(found.data_type().clone());
+        }
+        fields.push(field);
+    }
+    Schema::new(fields)
+}
+
+fn is_widened(stored: &DataType, found: &DataType) -> bool {
+    match (stored, found) {
+        (DataType::List(stored), DataType::List(found)) => is_widened(stored.data_type(), found.data_type()),
+        (DataType::Decimal128(38, 20), DataType::Decimal256(76, 24)) => true,
+        _ => false,
+    }
+}
+
+/// Alters the table of a dataset that appends, since a new copy would lose the rows that its source has no more.
+/// If that is not possible, the append is refused as after any change of columns.
+pub(super) async fn in_place(applier: &Applier<'_>, spec: &DatasetSpec, source: &Source) -> Result<()> {
+    let has_wide_columns = spec.source.remote().is_some_and(|remote| wide_columns(remote).next().is_some());
+    if !has_wide_columns || !spec.appends() || spec.acceleration.recreate {
+        return Ok(());
+    }
+    let engine = applier.engine();
+    let state = engine.node().linearizable().await?;
+    let Some(table) = state.table(&TableName::of_dataset(&spec.name)) else { return Ok(()) };
+    let stored = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok());
+    let Some(mut stored) = stored.filter(DatasetSpec::appends) else { return Ok(()) };
+    let found = source.columns(spec, Some(table))?;
+    let Some(changes) = alterations(spec, table, &found) else { return Ok(()) };
+    let Location::Remote(remote) = &mut stored.source.from else { return Ok(()) };
+    for change in &changes {
+        widen(remote, change.name());
+    }
+    engine.writer().check_owners(&state, table)?;
+    // The definition goes first, so that the next append finishes an interrupted widening.
+    Box::pin(applier.adjust(table, &stored, Some(stored.definition()))).await?;
+    let changes: Vec<(WriteId, ColumnChange)> = changes.into_iter().map(|change| (WriteId::new(), change)).collect();
+    let position = Checkpoint::of(&state, table).update(&state, table)?;
+    let change = StreamChange::Alter { schema_version: table.schema_version, changes, position };
+    Box::pin(propose(engine.node(), Command::Streams(Box::new(change)))).await.map(drop)
+}
+
+/// The steps to the columns of `source`, if they only widen and the table can take them all.
+fn alterations(spec: &DatasetSpec, table: &Table, source: &Schema) -> Option<Vec<ColumnChange>> {
+    let wanted = columns(spec, &table.schema.0, source);
+    let mut changes = Vec::new();
+    for (stored, column) in table.schema.0.fields().iter().zip(wanted.fields().iter()) {
+        if stored.data_type() != column.data_type() {
+            changes.push(ColumnChange::Widen { column: column.as_ref().clone() });
+        }
+    }
+    if changes.is_empty() || changes.len() > MAX_CHANGES || was_never_loaded(table) {
+        return None;
+    }
+    let fixed = match table.partition_spec.auto_layout() {
+        Some(_) => Vec::new(),
+        None => Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec).ok()?.source_columns(),
+    };
+    // `altered` refuses every dataset.
+    let plain = Table { dataset: None, ..table.clone() };
+    let is_allowed = |change: &ColumnChange| {
+        plain.altered(change).is_ok() && fixed.iter().all(|name| name.as_str() != change.name())
+    };
+    let fits = changes.iter().all(is_allowed)
+        && mismatch(&wanted, source).is_none()
+        && check_layout(&table.name, &wanted, &table.params).is_ok();
+    fits.then_some(changes)
 }

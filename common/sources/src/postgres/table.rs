@@ -141,6 +141,19 @@ impl PostgresTable {
         self.description.readable().filter(|(name, _)| declared_type(&self.remote, name).is_none())
     }
 
+    /// The undeclared columns for which the aggregate that `test` gives is true.
+    async fn columns_where(&self, test: fn(&str, &PgType) -> Option<String>, limit: Duration) -> Result<Vec<String>> {
+        let (names, tests): (Vec<&str>, Vec<String>) =
+            self.undeclared().filter_map(|(name, pg_type)| Some((name, test(name, pg_type)?))).unzip();
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        timed(self.connection.batch_execute(&format!("SET LOCAL statement_timeout = {}", limit.as_millis()))).await?;
+        let sql = format!("SELECT ARRAY[{}] FROM {}", tests.join(", "), self.description.qualified_name());
+        let found: Vec<bool> = get(&self.connection.query_typed_one(&sql, &[]).await.map_err(of_client)?, 0)?;
+        Ok(names.into_iter().zip(found).filter(|(_, found)| *found).map(|(name, _)| name.to_owned()).collect())
+    }
+
     fn split(&self, query: String, types: Vec<PgType>) -> Result<Bytes> {
         // A view has no stream, and another time zone could change its rows.
         let prints = self.description.kind != 'v' && types.contains(&PgType::Printed);
@@ -195,15 +208,11 @@ impl SourceTable for PostgresTable {
     }
 
     async fn outgrown_columns(&self, limit: Duration) -> Result<Vec<String>> {
-        let (names, tests): (Vec<&str>, Vec<String>) =
-            self.undeclared().filter_map(|(name, pg_type)| Some((name, outgrows(name, pg_type)?))).unzip();
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        timed(self.connection.batch_execute(&format!("SET LOCAL statement_timeout = {}", limit.as_millis()))).await?;
-        let sql = format!("SELECT ARRAY[{}] FROM {}", tests.join(", "), self.description.qualified_name());
-        let found: Vec<bool> = get(&self.connection.query_typed_one(&sql, &[]).await.map_err(of_client)?, 0)?;
-        Ok(names.into_iter().zip(found).filter(|(_, found)| *found).map(|(name, _)| name.to_owned()).collect())
+        self.columns_where(outgrows, limit).await
+    }
+
+    async fn rounded_columns(&self, limit: Duration) -> Result<Vec<String>> {
+        self.columns_where(is_rounded, limit).await
     }
 
     fn aggregate(&self, aggregation: &Aggregation) -> Option<Bytes> {
@@ -288,6 +297,12 @@ fn outgrows(name: &str, pg_type: &PgType) -> Option<String> {
         _ => return None,
     };
     Some(format!("bool_or({test}) IS TRUE"))
+}
+
+/// An aggregate that tells whether a column of the type [`UNCONSTRAINED`] has a number that it rounds.
+fn is_rounded(name: &str, pg_type: &PgType) -> Option<String> {
+    let name = escape_identifier(name);
+    (*pg_type == UNCONSTRAINED).then(|| format!("bool_or({name} <> round({name}, 20)) IS TRUE"))
 }
 
 /// Locks a table with its partitions. Each try gives up its locks before the server looks for a deadlock, whose victim

@@ -75,23 +75,43 @@ fn plain_numeric_computes_as_in_the_source_and_existing_datasets_keep_their_type
         let plan = arrow::util::pretty::pretty_format_batches(&plan.batches)?.to_string();
         ensure!(plan.contains("price") && !plan.contains("Decimal256"), "{plan}");
 
-        // A larger number widens its column: in a stream, a refresh, a first load and a dataset without acceleration.
-        let named =
-            |name: &str, mode: &str| spec(&postgres, "t", ("", mode), "").replace("name: t", &format!("name: {name}"));
-        client.apply(&named("refreshed", "enabled: true")).await?;
+        // A larger number widens its column: in a stream, a refresh, an append, a first load and without acceleration.
+        let named = |name: &str, mode: (&str, &str)| {
+            spec(&postgres, "t", mode, "").replace("name: t", &format!("name: {name}"))
+        };
+        let (full, append) = (("", "enabled: true"), ("time_column: id,", "refresh_mode: append"));
+        let block = "on_schema_change: block,";
+        let refreshed = [("refreshed", full), ("blocking", (block, "enabled: true")), ("appending", append)];
+        for (name, mode) in refreshed {
+            client.apply(&named(name, mode)).await?;
+        }
+        client.apply(&named("blocking_direct", (block, "enabled: false"))).await?;
+        client.update("INSERT INTO appending (id, q) VALUES (0, 7)").await?;
         postgres.execute("INSERT INTO t (id, q) VALUES (3, 18446744073709551615)").await?;
         converged(&client, &postgres, "SELECT id FROM t").await?;
-        client.action("ancho.refresh", r#"{"table": "refreshed"}"#).await?;
+        for (name, _) in refreshed {
+            client.action("ancho.refresh", format!(r#"{{"table": "{name}"}}"#)).await?;
+        }
         for (name, mode, action) in [
-            ("t", CHANGES, "unchanged"),
-            ("refreshed", "enabled: true", "unchanged"),
-            ("loaded", "enabled: true", "created"),
-            ("direct", "enabled: false", "created"),
+            ("t", ("", CHANGES), "unchanged"),
+            ("refreshed", full, "unchanged"),
+            ("blocking", (block, "enabled: true"), "unchanged"),
+            ("appending", append, "appended"),
+            ("loaded", full, "created"),
+            ("direct", ("", "enabled: false"), "created"),
+            ("blocking_direct", (block, "enabled: false"), "replaced"),
         ] {
             apply(&client, &named(name, mode), &[action, "`q` are rounded to 24", "of `price`, `tax`"]).await?;
             expect(&client, &format!("SELECT CAST(max(q) AS DECIMAL(20, 0)) FROM {name}"), &["18446744073709551615"])
                 .await?;
         }
+        // An append keeps the row that its source lacks, and repeats none.
+        expect(&client, "SELECT id FROM appending", &["0", "1", "2", "3"]).await?;
+        expect(&client, "SELECT id FROM appending WHERE q IN (7, 3000000)", &["0", "2"]).await?;
+        // Without a key, it could not recognize the rows that were stored rounded.
+        postgres.execute("INSERT INTO t (id, share) VALUES (4, 1e19)").await?;
+        converged(&client, &postgres, "SELECT id FROM t").await?;
+        apply(&client, &named("appending", append), &["failed", "`share`", "needs more digits"]).await?;
 
         // `legacy` stores the definition that earlier releases did.
         let old = spec(&postgres, "old", ("", CHANGES), "");
