@@ -133,6 +133,9 @@ impl FileOptions {
         if words.contains(&"COPY") {
             hints.push("--columns for the column list of COPY".to_owned());
         }
+        if message.contains("declare the column as TEXT") {
+            hints.push("--type COLUMN=TEXT to declare it".to_owned());
+        }
         if hints.is_empty() { message.to_owned() } else { format!("{message} (use {})", hints.join(", ")) }
     }
 }
@@ -153,6 +156,7 @@ mod tests {
     fn errors_lead_to_flags() {
         let told = |message: &str| FileOptions::default().with_flags(message);
         assert_eq!(told("set `csv_skip_rows`"), "set `csv_skip_rows` (use --skip for csv_skip_rows)");
+        assert!(told("declare the column as TEXT").contains("--type COLUMN=TEXT"));
         assert_eq!(told("no csv_nulls"), "no csv_nulls");
     }
 }

@@ -4,14 +4,18 @@
 //! 12 plain bytes and decoded here, at any depth of nesting.
 use std::{slice::Iter, sync::Arc};
 
-use ancho_core::{convert::BadValue, limits::types::nested_fields};
+use ancho_core::{
+    convert::{BadValue, convert},
+    limits::types::nested_fields,
+};
 use arrow::{
     array::{
-        Array, ArrayRef, AsArray, FixedSizeBinaryArray, IntervalMonthDayNanoArray, OffsetSizeTrait,
+        Array, ArrayRef, AsArray, FixedSizeBinaryArray, IntervalMonthDayNanoArray, OffsetSizeTrait, StringViewArray,
         TimestampMicrosecondArray, TimestampNanosecondArray, make_array,
     },
     datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, IntervalUnit, TimeUnit},
     error::ArrowError,
+    temporal_conversions::timestamp_ns_to_datetime,
 };
 use parquet::{
     arrow::{ARROW_SCHEMA_META_KEY, parquet_to_arrow_schema},
@@ -26,6 +30,17 @@ use super::super::binary::as_uuid;
 pub(super) const SPARK_SCHEMA_KEY: &str = "org.apache.spark.sql.parquet.row.metadata";
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 const NANOSECONDS_PER_DAY: i128 = 86_400_000_000_000;
+/// The calendar repeats after 400 years.
+const NANOSECONDS_PER_CYCLE: i128 = 146_097 * NANOSECONDS_PER_DAY;
+
+/// What the target type takes of INT96 values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    Microseconds,
+    Nanoseconds,
+    /// As `Nanoseconds`, and strings for values that no timestamp holds.
+    Strings,
+}
 
 /// What a leaf needs after the library has read it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,9 +117,16 @@ impl FileColumn {
             return Ok((field.clone(), Arc::clone(array)));
         }
         let targets = leaf_types(target);
-        let nanoseconds = targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(TimeUnit::Nanosecond, _)))
-            || !targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(..)));
-        finish(field, array, &mut self.leaves.iter(), nanoseconds)
+        let has_nanoseconds = targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(TimeUnit::Nanosecond, _)));
+        let has_timestamps = targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(..)));
+        let wanted = if has_timestamps && !has_nanoseconds {
+            Wanted::Microseconds
+        } else if !has_timestamps && targets.iter().any(|leaf| leaf.is_string()) {
+            Wanted::Strings
+        } else {
+            Wanted::Nanoseconds
+        };
+        finish(field, array, &mut self.leaves.iter(), wanted)
     }
 }
 
@@ -209,13 +231,13 @@ fn finish(
     field: &Field,
     array: &ArrayRef,
     leaves: &mut Iter<'_, Leaf>,
-    nanoseconds: bool,
+    wanted: Wanted,
 ) -> Result<(Field, ArrayRef), BadValue> {
     let array = match nested_fields(array.data_type()) {
         [] => match leaves.next() {
             Some(Leaf::Uuid) => return Ok((as_uuid(field.clone()), Arc::clone(array))),
             Some(Leaf::Int96 { zone, padded, .. }) => {
-                timestamps(array.as_fixed_size_binary(), zone.clone(), *padded, nanoseconds)?
+                timestamps(array.as_fixed_size_binary(), zone.clone(), *padded, wanted)?
             }
             Some(Leaf::Interval { signed }) => intervals(array.as_fixed_size_binary(), *signed),
             Some(Leaf::UncheckedString) => check_strings(array)?,
@@ -225,7 +247,7 @@ fn finish(
             let data = array.to_data();
             let (mut new_fields, mut new_data) = (Vec::new(), Vec::new());
             for (child, values) in fields.iter().zip(data.child_data()) {
-                let (child, values) = finish(child, &make_array(values.clone()), leaves, nanoseconds)
+                let (child, values) = finish(child, &make_array(values.clone()), leaves, wanted)
                     .map_err(|bad| BadValue { row: parent_row(array, bad.row), ..bad })?;
                 new_fields.push(child);
                 new_data.push(values.to_data());
@@ -280,12 +302,28 @@ fn has_nanoseconds(values: &FixedSizeBinaryArray) -> bool {
     values.iter().flatten().any(|bytes| of_day(bytes) % 1000 != 0)
 }
 
+/// An INT96 value in the form that Arrow gives a timestamp, for any year.
+fn timestamp_text(mut since_1970: i128, of_day: i64) -> String {
+    // From late in the year 287564, Spark's microseconds since Julian day 0 overflow, which leaves a negative time of day.
+    let lowest = i128::from(i64::MIN) * 1000;
+    if of_day < 0 && (lowest - JULIAN_DAY_OF_1970 * NANOSECONDS_PER_DAY..lowest).contains(&since_1970) {
+        since_1970 -= 2 * lowest;
+    }
+    let cycles = (since_1970 + NANOSECONDS_PER_CYCLE / 2).div_euclid(NANOSECONDS_PER_CYCLE);
+    // Within 200 years of 1970, so it fits, and its year has four digits.
+    let near = timestamp_ns_to_datetime((since_1970 - cycles * NANOSECONDS_PER_CYCLE) as i64).unwrap_or_default();
+    let near = format!("{near:?}");
+    let (year, rest) = near.split_at(4);
+    let year = year.parse::<i128>().unwrap_or_default() + cycles * 400;
+    if (0..=9999).contains(&year) { format!("{year:04}{rest}") } else { format!("{year:+05}{rest}") }
+}
+
 /// Nanoseconds if they are wanted and hold every value. Otherwise microseconds, unless these drop digits that are wanted.
 fn timestamps(
     values: &FixedSizeBinaryArray,
     zone: Option<Arc<str>>,
     padded: bool,
-    nanoseconds: bool,
+    wanted: Wanted,
 ) -> Result<ArrayRef, BadValue> {
     let since_1970 = |row: usize| {
         let bytes = values.value(row);
@@ -297,23 +335,45 @@ fn timestamps(
     let in_units = |unit: i128| -> Result<Vec<i64>, usize> {
         (0..values.len()).map(|row| i64::try_from(since_1970(row).div_euclid(unit)).map_err(|_| row)).collect()
     };
+    let suffix = if zone.is_some() { "Z" } else { "" };
+    let text = |row: usize| timestamp_text(since_1970(row), of_day(values.value(row))) + suffix;
+    let strings = || -> ArrayRef {
+        let texts = (0..values.len()).map(|row| values.is_valid(row).then(|| text(row)));
+        Arc::new(texts.collect::<StringViewArray>())
+    };
     let nulls = values.nulls().cloned();
-    match nanoseconds.then(|| in_units(1)) {
+    match (wanted != Wanted::Microseconds).then(|| in_units(1)) {
         Some(Ok(ticks)) => {
             return Ok(Arc::new(TimestampNanosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)));
         }
         Some(Err(row)) if has_nanoseconds(values) => {
+            if wanted == Wanted::Strings {
+                return Ok(strings());
+            }
             let message = "the column has nanoseconds, which reach only from 1677-09-21 to 2262-04-11, and this \
                            timestamp is out of that range; declare the type TIMESTAMP(6) to drop them";
             return Err(BadValue { row, message: message.to_owned() });
         }
         _ => {}
     }
-    let ticks = in_units(1000).map_err(|row| BadValue {
-        row,
-        message: "the timestamp is out of range; a table holds the years -9999 to 99999".to_owned(),
-    })?;
-    Ok(Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)))
+    let checked = in_units(1000).and_then(|ticks| {
+        let array: ArrayRef = Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone));
+        // A conversion to its own type checks the range of a table.
+        let field = Field::new("", array.data_type().clone(), true);
+        convert(&array, &field, field.data_type()).map_err(|bad| bad.row)
+    });
+    match checked {
+        Ok(array) => Ok(array),
+        Err(_) if wanted == Wanted::Strings => Ok(strings()),
+        Err(row) => {
+            let message = format!(
+                "`{}` is out of range, since a timestamp holds the years -9999 to 99999; declare the column as TEXT \
+                 to keep it",
+                text(row)
+            );
+            Err(BadValue { row, message })
+        }
+    }
 }
 
 fn intervals(values: &FixedSizeBinaryArray, signed: bool) -> ArrayRef {

@@ -134,6 +134,28 @@ async fn int96_never_wraps_and_keeps_nanoseconds_where_they_fit() {
 }
 
 #[tokio::test]
+async fn int96_that_no_timestamp_holds_is_named_and_loads_as_text() {
+    let raw = |day: i32, time: i64| Int96::from(vec![time as u32, (time >> 32) as u32, day as u32]);
+    for (far, expected) in [
+        // As Spark writes it, with an overflow.
+        (raw(-105_862_232, -32_509_551_616_000), "+290000-12-30T23:00:00"),
+        (int96(146_097 * 250, 0), "+101970-01-01T00:00:00"),
+        (int96(146_097 * 1000, 1000), "+401970-01-01T00:00:00.000001"),
+        (raw(2_440_588 - 146_097 * 30, 0), "-10030-01-01T00:00:00"),
+    ] {
+        let file = one_leaf::<Int96Type>("optional int96 v;", &[far, int96(1, 1000)], [Some(&[1, 1, 0]), None]).await;
+        let error = load(&file, Format::Parquet, &[(0, MICROSECONDS)]).await.unwrap_err();
+        let named = format!("row 1, column `v`: `{expected}`");
+        assert!(error.message.contains(&named) && error.message.contains("as TEXT"), "{error}");
+        let rows = load(&file, Format::Parquet, &[(0, DataType::Utf8View)]).await.unwrap();
+        assert_eq!(rows, [expected, "1970-01-02T00:00:00.000001", "NULL"]);
+    }
+    let mixed = one_leaf::<Int96Type>("required int96 v;", &[int96(1, 1001), int96(2_932_896, 0)], [None, None]).await;
+    let rows = load(&mixed, Format::Parquet, &[(0, DataType::Utf8)]).await.unwrap();
+    assert_eq!(rows, ["1970-01-02T00:00:00.000001001", "9999-12-31T00:00:00"]);
+}
+
+#[tokio::test]
 async fn int96_gets_the_unit_that_its_values_need() {
     for (last, unit, expected) in [
         (int96(2_932_896, 0), MICROSECONDS, "9999-12-31T00:00:00"),
