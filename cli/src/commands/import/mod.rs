@@ -8,6 +8,7 @@ mod read;
 mod report;
 mod scratch;
 pub(super) mod send;
+mod sheet_rows;
 mod table;
 mod unpack;
 mod workbook;
@@ -117,7 +118,7 @@ async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> an
     progress.clear();
     let summary = loaded.map_err(|mut error| {
         if let Some(own) = error.downcast_mut::<Error>() {
-            own.message = args.options.with_flags(&scratch.with_names(&own.message));
+            own.message = args.options.with_flags(&scratch.in_message(&own.message));
         }
         error
     })?;
@@ -188,7 +189,7 @@ async fn load(
     }
     let (Splits { schema, files, splits }, found) =
         Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone(), &target.key).await?;
-    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.with_names(note))));
+    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.in_message(note))));
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {
         bail!("--columns: the files have no column `{missing}`");

@@ -91,8 +91,9 @@ impl FileOptions {
     }
 
     pub(super) fn of_sheets(&self) -> SheetOptions {
-        let footer_rows = self.skip_footer.map_or(0, |rows| u32::try_from(rows).unwrap_or(u32::MAX));
-        SheetOptions { decimal_comma: self.decimal_separator.as_deref() == Some(","), footer_rows }
+        let rows = |flag: Option<usize>| flag.map_or(0, |rows| u32::try_from(rows).unwrap_or(u32::MAX));
+        let decimal_comma = self.decimal_separator.as_deref() == Some(",");
+        SheetOptions { decimal_comma, skipped_rows: rows(self.skip), footer_rows: rows(self.skip_footer) }
     }
 
     /// Sets the dialect in which the sheets of workbooks are unpacked, without their footers.

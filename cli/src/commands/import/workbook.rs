@@ -10,7 +10,7 @@ use anyhow::{Context, bail, ensure};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::scratch::Scratch;
+use super::{scratch::Scratch, sheet_rows::SheetRows};
 use crate::output::counted;
 
 /// Excel's limits.
@@ -28,6 +28,8 @@ type Workbook = Xlsx<BufReader<File>>;
 pub(super) struct SheetOptions {
     /// Numbers are written as the text cells are said to have them.
     pub(super) decimal_comma: bool,
+    /// These are written without their values, so that each is one line for `csv_skip_rows`.
+    pub(super) skipped_rows: u32,
     pub(super) footer_rows: u32,
 }
 
@@ -83,14 +85,9 @@ pub(super) fn to_csv(
             format!("{shown}: text cells such as `{text}` in row {row} count as numbers; --type COLUMN=TEXT keeps them")
         }));
         let csv = scratch.path(Path::new("sheet.csv"), &shown)?;
-        write(
-            &mut workbook,
-            name,
-            &Vec::from_iter(columns.into_keys()),
-            rows,
-            options.decimal_comma,
-            scratch.create(&csv)?,
-        )?;
+        let columns = Vec::from_iter(columns.into_keys());
+        let written = write(&mut workbook, name, &columns, rows, options, scratch.create(&csv)?)?;
+        scratch.add_sheet(&csv, written);
         return Ok(csv);
     }
     bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
@@ -127,9 +124,10 @@ fn write(
     sheet: &str,
     columns: &[u32],
     rows: u32,
-    decimal_comma: bool,
+    options: SheetOptions,
     mut out: impl Write,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<SheetRows> {
+    let mut written = SheetRows::default();
     let mut cells = workbook.worksheet_cells_reader(sheet)?;
     let (mut line, mut fields) = (0, vec![String::new(); columns.len()]);
     while let Some(cell) = cells.next_cell()?.filter(|cell| cell.get_position().0 < rows) {
@@ -139,14 +137,21 @@ fn write(
             fields.iter_mut().for_each(String::clear);
         }
         line = row;
+        if row < options.skipped_rows {
+            continue;
+        }
+        written.add(u64::from(row) + 1, &text);
         let text = match cell.get_value() {
-            DataRef::Float(_) if decimal_comma && text.contains('.') => format!("\"{}\"", text.replace('.', ",")),
+            DataRef::Float(_) if options.decimal_comma && text.contains('.') => {
+                format!("\"{}\"", text.replace('.', ","))
+            }
             _ => text,
         };
         fields[columns.binary_search(&column).ok().context("it changed while it was read")?] = text;
     }
     writeln!(out, "{}", fields.join(","))?;
-    Ok(out.flush()?)
+    out.flush()?;
+    Ok(written)
 }
 
 /// `None` for NULL.

@@ -58,6 +58,28 @@ fn zipped(files: &[(&str, &str)]) -> Result<Vec<u8>> {
     Ok(archive.finish()?.into_inner())
 }
 
+/// A workbook whose sheet has these strings in its first column.
+fn workbook(cells: &[&str]) -> Result<Vec<u8>> {
+    const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+    let link = |kind: &str, target: &str| {
+        format!(r#"<Relationships><Relationship Type="{TYPES}/{kind}" Target="{target}" Id="rId1"/></Relationships>"#)
+    };
+    let mut sheet = String::from("<worksheet><sheetData>");
+    for (index, text) in cells.iter().enumerate() {
+        let row = index + 1;
+        sheet += &format!(r#"<row r="{row}"><c r="A{row}" t="inlineStr"><is><t>{text}</t></is></c></row>"#);
+    }
+    sheet += "</sheetData></worksheet>";
+    let book = format!(r#"<workbook xmlns:r="{TYPES}"><sheets><sheet name="S" r:id="rId1"/></sheets></workbook>"#);
+    zipped(&[
+        ("[Content_Types].xml", "<Types/>"),
+        ("_rels/.rels", link("officeDocument", "xl/workbook.xml").as_str()),
+        ("xl/workbook.xml", book.as_str()),
+        ("xl/_rels/workbook.xml.rels", link("worksheet", "/xl/worksheets/sheet1.xml").as_str()),
+        ("xl/worksheets/sheet1.xml", sheet.as_str()),
+    ])
+}
+
 #[test]
 fn an_import_takes_files_as_people_have_them() {
     run(async {
@@ -122,6 +144,9 @@ async fn unpacks(user: &User) -> Result<()> {
     user.write("old.xlsx", include_bytes!("old.xlsx"))?;
     user.import("old.xlsx --skip-footer 1 --table births", true, &["born DATE"]).await?;
     assert_eq!(user.rows("SELECT * FROM births").await?, ["a|1815-12-10", "b|1900-01-15", "c|1912-06-23"]);
+    // A row counts once, whatever line breaks its cells have.
+    user.write("tall.xlsx", workbook(&["Sales\nof\n2024", "net\nsum", "1", "x"])?)?;
+    user.import("tall.xlsx --skip 1 --dry-run", true, &["`x` in line 4", "tall: 2 rows"]).await?;
 
     let large = "1\n".repeat(1 << 20);
     let files =
