@@ -47,6 +47,12 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("v,born\n1.2.10,9/30/55", "v|born / 1.2.10|9/30/55", "2055-09-30"),
     ("k,x,t\nNA,  90,09:30:00\nb,NA,", "k|x BIGINT|t TIME / NA|90|09:30:00 / b|NULL|NULL", "`x` has NULL"),
     ("zip\n80331\n01234", "zip / 80331 / 01234", "`01234` in line 3"),
+    ("n\n5\n１２３", "n / 5 / １２３", "`１２３` in line 3; numbers and dates need the ASCII digits"),
+    (
+        "n\n\u{661}\u{662}\n\u{664}",
+        "n / \u{661}\u{662} / \u{664}",
+        "in line 2; numbers and dates need the ASCII digits",
+    ),
     ("1,2.5\n2,3.5", "column_1 BIGINT|column_2 DOUBLE / 1|2.5 / 2|3.5", "line 1 is read as a row"),
     ("land,2023,2024\na,1,2", "land|2023 BIGINT|2024 BIGINT / a|1|2", ""),
     ("land,1/22/20\na,1", "land|1/22/20 BIGINT / a|1", ""),
@@ -188,6 +194,10 @@ pub fn cases() -> Vec<Case> {
             .csv("d\n1-2-2000\n")
             .dataset()
             .gives("SELECT to_date(d, '%m-%d-%Y') FROM $t", &["2000-01-02"]),
+        case("full-width digits that are converted in SQL")
+            .csv("n\n１２３\n")
+            .dataset()
+            .gives("SELECT CAST(translate(n, '０１２３４５６７８９', '0123456789') AS INT) FROM $t", &["123"]),
         case("a version beside dates in a stated format")
             .csv("d,v\n20240113,1.2.10\n")
             .option("csv_date_format", "%Y%m%d")

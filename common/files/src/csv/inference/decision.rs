@@ -122,11 +122,14 @@ impl<'a> Evidence<'a> {
             format!("; if it is a number, set csv_decimal_separator to '{}'", if decimal_comma { ',' } else { '.' })
         } else if !spelling::date_formats(value).is_empty() {
             ", and no format reads all its values as dates".to_owned()
+        } else if has_other_digits(value) {
+            "; numbers and dates need the ASCII digits 0 to 9: replace the others in the file, or by translate in SQL"
+                .to_owned()
         } else if !is_among_numbers {
             return None;
         } else if self.options.csv.null.is_none()
             && value.len() <= 20
-            && !value.contains(|c: char| c.is_ascii_digit() || c.is_control() || "'\",;".contains(c))
+            && !value.contains(|c: char| c.is_numeric() || c.is_control() || "'\",;".contains(c))
         {
             format!("; if that stands for NULL, set csv_null to '{value}'")
         } else {
@@ -134,6 +137,11 @@ impl<'a> Evidence<'a> {
         };
         Some(format!("stays text because of {} in line {line}{advice}", quoted(value)))
     }
+}
+
+/// Whether a value has no letters, and digits such as full-width or Arabic-Indic ones.
+fn has_other_digits(value: &str) -> bool {
+    value.contains(|c: char| c.is_numeric() && !c.is_ascii()) && !value.contains(char::is_alphabetic)
 }
 
 /// Whether a value is made of numbers between the punctuation of a format.
