@@ -89,6 +89,10 @@ impl Observed {
                     let line = line + count_lines(&text.as_bytes()[..starts[row]]);
                     column.stray = Some(Stray::new(value, line, looks_numeric(table, index)));
                 }
+                column.guess.locate_examples(|value| {
+                    let row = table.column(index, false).position(|field| field.map(str::trim_ascii) == Some(value))?;
+                    Some(line + count_lines(&text.as_bytes()[..starts[row]]))
+                });
             }
             (observed.footer, observed.has_rows) = (footer(table.last_row(), format.columns), true);
         })?;

@@ -231,6 +231,22 @@ async fn only_between_semicolons_may_a_point_separate_thousands() {
 }
 
 #[tokio::test]
+async fn an_ambiguous_reading_names_the_line_of_its_example() {
+    for (usual, value, expected) in [
+        ("", "03/04/2024", "`03/04/2024` in line 52 may"),
+        ("7", "1,200", "`1,200` in line 52 may"),
+        ("7", "1.200", "in line 52, the point in `1.200`"),
+    ] {
+        let text = format!("a;b\n{}x;{value}\nx;{value}\n", format!("x;{usual}\n").repeat(50));
+        let options = with(CsvDialect { delimiter: Some(b';'), ..CsvDialect::default() });
+        let inspection = inspected(text.as_bytes(), &options).await.unwrap();
+        let Values::Text(guess) = &inspection.columns[1].values else { panic!("CSV has no types") };
+        let error = guess.data_type().unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn between_semicolons_an_integer_with_a_point_needs_the_decimal_separator() {
     let (text, integers) = (b"a;b\nx;1.000\n", [DataType::Utf8, DataType::Int64]);
     let mut options = ReadOptions::new(Format::Csv);

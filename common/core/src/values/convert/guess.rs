@@ -2,7 +2,7 @@
 mod instants;
 mod numbers;
 
-use std::ops::RangeInclusive;
+use std::{num::NonZeroU64, ops::RangeInclusive};
 
 use arrow::{
     compute::kernels::cast_utils::string_to_time_nanoseconds,
@@ -30,6 +30,27 @@ const EITHER_ORDER: u8 = 1 << 4;
 const TIME: u8 = 1 << 5;
 const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER | TIME;
 
+/// A value for a message, and its line if that is known.
+#[derive(Debug, Clone)]
+struct Example {
+    value: Box<str>,
+    line: Option<NonZeroU64>,
+}
+
+impl Example {
+    fn new(value: &str) -> Self {
+        Self { value: value.into(), line: None }
+    }
+
+    fn shown(&self) -> String {
+        let value = quoted(&self.value);
+        match self.line {
+            Some(line) => format!("{value} in line {line}"),
+            None => value,
+        }
+    }
+}
+
 /// What is known of a text column.
 #[derive(Debug, Clone, Default)]
 pub struct Guess {
@@ -41,11 +62,11 @@ pub struct Guess {
     numbers: Numbers,
     instants: Instants,
     /// A value that could be read in two ways.
-    ambiguous: Option<String>,
+    ambiguous: Option<Example>,
     /// The message for such a value that the stated timestamp format does not read.
     mismatch: Option<Box<str>>,
     /// A number such as `1.234`, whose point may separate thousands.
-    grouped: Option<String>,
+    grouped: Option<Example>,
     /// Such a number is in a file that may well have decimal commas.
     doubts_points: bool,
     doubt: Option<Box<str>>,
@@ -94,6 +115,18 @@ impl Guess {
         Self { ruled_out: ALL, has_value: true, doubt: Some(message.into()), ..Self::default() }
     }
 
+    /// Asks for the lines of the values that an error may show, unless they are known.
+    #[doc(hidden)]
+    pub fn locate_examples(&mut self, line_of: impl Fn(&str) -> Option<u64>) {
+        let is_ambiguous = !self.is_typed() && !self.is_text();
+        let is_grouped = self.may_be(NUMBER) && self.may_be(COMMA);
+        for (example, matters) in [(&mut self.ambiguous, is_ambiguous), (&mut self.grouped, is_grouped)] {
+            if let Some(example) = example.as_mut().filter(|example| matters && example.line.is_none()) {
+                example.line = line_of(&example.value).and_then(NonZeroU64::new);
+            }
+        }
+    }
+
     /// Makes the column a string if its values have two readings.
     #[doc(hidden)]
     pub fn keep_ambiguous_text(&mut self) {
@@ -136,9 +169,9 @@ impl Guess {
             if rules.decimal_comma.is_some() || !is_comma_number(value) {
                 self.ruled_out |= COMMA;
             } else if self.ambiguous.is_none() && value.contains(',') {
-                self.ambiguous = Some(value.to_owned());
+                self.ambiguous = Some(Example::new(value));
             } else if self.grouped.is_none() && value.contains('.') {
-                self.grouped = Some(value.to_owned());
+                self.grouped = Some(Example::new(value));
             }
         }
     }
@@ -149,8 +182,8 @@ impl Guess {
     }
 
     /// A number with a point, if no value tells whether the column has fractions or thousands.
-    fn doubtful_point(&self) -> Option<&str> {
-        self.grouped.as_deref().filter(|_| self.doubts_points && self.may_be(NUMBER) && self.may_be(COMMA))
+    fn doubtful_point(&self) -> Option<&Example> {
+        self.grouped.as_ref().filter(|_| self.doubts_points && self.may_be(NUMBER) && self.may_be(COMMA))
     }
 
     fn observe_local_date(&mut self, value: &str, rules: &TextRules) {
@@ -160,7 +193,7 @@ impl Guess {
             return;
         }
         if self.ambiguous.is_none() {
-            self.ambiguous = Some(value.to_owned());
+            self.ambiguous = Some(Example::new(value));
         }
         if let Some(format) = &rules.timestamp_format
             && !self.may_be(INSTANT)
@@ -189,7 +222,8 @@ impl Guess {
         if self.mismatch.is_none() {
             self.mismatch.clone_from(&other.mismatch);
         }
-        if self.grouped.is_none() {
+        // The error names the first file that raises the doubt, so the example must be from it.
+        if self.grouped.is_none() || (other.doubts_points && !self.doubts_points) {
             self.grouped.clone_from(&other.grouped);
         }
         self.doubts_points |= other.doubts_points;
@@ -218,33 +252,35 @@ impl Guess {
             // Before numbers, which a stated format such as `%Y%m%d` may look like.
             _ if self.may_be(INSTANT) => self.instants.data_type(),
             _ if self.may_be(NUMBER) => {
-                if let Some(value) = self.doubtful_point() {
-                    return if self.is_lenient {
-                        Ok(DataType::Utf8)
-                    } else {
-                        Err(number_advice(value).unwrap_or_default())
-                    };
+                if let Some(example) = self.doubtful_point() {
+                    if self.is_lenient {
+                        return Ok(DataType::Utf8);
+                    }
+                    let place = example.line.map(|line| format!("in line {line}, ")).unwrap_or_default();
+                    return Err(format!("{place}{}", number_advice(&example.value).unwrap_or_default()));
                 }
                 self.numbers.data_type()
             }
             _ if self.may_be(BOOLEAN) => Some(DataType::Boolean),
             _ if self.is_lenient => None,
-            Some(value) if self.may_be(COMMA) => {
+            Some(example) if self.may_be(COMMA) => {
+                let value: &str = &example.value;
                 let or_text = if number(value, false).is_none() { ", or to '.' to keep the text" } else { "" };
                 let advice = number_advice(value).unwrap_or_default();
                 return Err(format!(
                     "values such as {} may be numbers; {advice}{or_text}, or declare the column's type",
-                    quoted(value)
+                    example.shown()
                 ));
             }
-            Some(value) if self.may_be(EITHER_ORDER) => {
+            Some(example) if self.may_be(EITHER_ORDER) => {
+                let value: &str = &example.value;
                 if let Some(mismatch) = &self.mismatch {
                     return Err(format!("{mismatch}; change the format, or declare the column as TEXT"));
                 }
                 let with_time = if value.contains(':') { " or set csv_timestamp_format," } else { "" };
                 return Err(format!(
                     "dates such as {} may have the day or the month first; {},{with_time} or declare the column's type",
-                    quoted(value),
+                    example.shown(),
                     date_advice(value, &date_formats(value))
                 ));
             }
