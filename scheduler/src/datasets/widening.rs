@@ -48,11 +48,6 @@ async fn widened(state: &ClusterState, spec: &DatasetSpec, limit: Duration) -> O
     // As declared: a refresh keeps the columns whatever the spec says.
     let mut wider = DatasetSpec::from_definition(&spec.definition()).ok()?;
     let table = state.table(&TableName::of_dataset(&spec.name)).filter(|_| !spec.acceleration.recreate);
-    let is_loaded = table.and_then(|table| table.dataset.as_ref()?.refreshed_at_ms).is_some();
-    // The new copy of such a stream gets the stored types.
-    if is_loaded && wider.keeps_columns && spec.is_streamed() {
-        return None;
-    }
     let compares_rows = spec.appends()
         && table
             .is_some_and(|table| table.version > 0 && (table.primary_key.is_empty() || keeps_repeats(&table.params)));
@@ -69,6 +64,15 @@ async fn widened(state: &ClusterState, spec: &DatasetSpec, limit: Duration) -> O
         widen(remote, column);
     }
     Some(wider)
+}
+
+/// Whether `spec` reads what `former` did, perhaps with more columns widened.
+pub(super) fn has_same_source(former: &DatasetSpec, spec: &DatasetSpec) -> bool {
+    let mut from = former.source.from.clone();
+    if let (Location::Remote(was), Some(now)) = (&mut from, spec.source.remote()) {
+        wide_columns(now).for_each(|column| widen(was, column));
+    }
+    from == spec.source.from
 }
 
 /// The `stored` columns, with the wider type of `source` where `spec` has widened them.

@@ -154,7 +154,8 @@ pub(super) fn table_for(
 ) -> Result<NewTable> {
     let (keyed, schema) = match former.filter(|table| keeps_columns(spec, table)) {
         Some(table) => {
-            columns::in_source(spec, &table.schema.0, &described.schema()).map_err(|cause| {
+            let kept = widening::columns(spec, &table.schema.0, &described.schema());
+            columns::in_source(spec, &kept, &described.schema()).map_err(|cause| {
                 Error::invalid(format!(
                     "{cause}, so changes are not applied; undo that in the source, or apply the dataset without \
                      `on_schema_change: block`"
@@ -164,7 +165,7 @@ pub(super) fn table_for(
             if keyed.acceleration.primary_key.is_empty() {
                 keyed.acceleration.primary_key = described.primary_key();
             }
-            (keyed, Arc::clone(&table.schema.0))
+            (keyed, Arc::new(kept))
         }
         None => {
             let source = Source::of_remote(engine, spec, Arc::clone(described))?;
@@ -187,7 +188,7 @@ fn keeps_columns(spec: &DatasetSpec, table: &Table) -> bool {
     columns::is_blocking(spec)
         && !spec.acceleration.recreate
         && table.load.is_none()
-        && was.is_some_and(|was| was.source.from == spec.source.from && selection(&was) == selection(spec))
+        && was.is_some_and(|was| widening::has_same_source(&was, spec) && selection(&was) == selection(spec))
 }
 
 /// Subscribes, and commits the rows with the position that they are at.

@@ -86,16 +86,18 @@ fn plain_numeric_computes_as_in_the_source_and_existing_datasets_keep_their_type
             client.apply(&named(name, mode)).await?;
         }
         client.apply(&named("blocking_direct", (block, "enabled: false"))).await?;
+        client.apply(&named("blocking_stream", (block, CHANGES))).await?;
         client.update("INSERT INTO appending (id, q) VALUES (0, 7)").await?;
         postgres.execute("INSERT INTO t (id, q) VALUES (3, 18446744073709551615)").await?;
         converged(&client, &postgres, "SELECT id FROM t").await?;
-        for (name, _) in refreshed {
+        for name in ["refreshed", "blocking", "appending", "blocking_stream"] {
             client.action("ancho.refresh", format!(r#"{{"table": "{name}"}}"#)).await?;
         }
         for (name, mode, action) in [
             ("t", ("", CHANGES), "unchanged"),
             ("refreshed", full, "unchanged"),
             ("blocking", (block, "enabled: true"), "unchanged"),
+            ("blocking_stream", (block, CHANGES), "unchanged"),
             ("appending", append, "appended"),
             ("loaded", full, "created"),
             ("direct", ("", "enabled: false"), "created"),
