@@ -304,7 +304,7 @@ fn has_nanoseconds(values: &FixedSizeBinaryArray) -> bool {
 
 /// An INT96 value in the form that Arrow gives a timestamp, for any year.
 fn timestamp_text(mut since_1970: i128, of_day: i64) -> String {
-    // From late in the year 287564, Spark's microseconds since Julian day 0 overflow, which leaves a negative time of day.
+    // Spark's microseconds since Julian day 0 overflow in the year 287564, which leaves a negative time of day.
     let lowest = i128::from(i64::MIN) * 1000;
     if of_day < 0 && (lowest - JULIAN_DAY_OF_1970 * NANOSECONDS_PER_DAY..lowest).contains(&since_1970) {
         since_1970 -= 2 * lowest;
