@@ -134,7 +134,7 @@ impl FileOptions {
         if words.contains(&"COPY") {
             hints.push("--columns for the column list of COPY".to_owned());
         }
-        if message.contains("declare the column as TEXT") {
+        if words.contains(&"declare") && words.contains(&"TEXT") {
             hints.push("--type COLUMN=TEXT to declare it".to_owned());
         }
         if hints.is_empty() { message.to_owned() } else { format!("{message} (use {})", hints.join(", ")) }
