@@ -18,7 +18,7 @@ use super::map::KeyMap;
 use super::memory::KeyMemory;
 use super::position::Position;
 use super::times::Times;
-use super::write_keys::StoredRow;
+use super::write_keys::{StoredRow, WriteKeys};
 
 /// The keys of the newest version of a partition and, while it is exact, of recent ones.
 #[derive(Debug)]
@@ -112,6 +112,28 @@ impl KeyIndex {
                 }
             }
             Content::Filtered(filters) => filters[at.file as usize].add(key),
+        }
+    }
+
+    /// Inserts the keys of a write that `at` gives a position, by their numbers.
+    pub(crate) fn insert_all(&mut self, keys: &WriteKeys, at: impl Fn(usize) -> Option<Position>) {
+        // After a load, copying the write's hash table is much faster than building another.
+        if matches!(&self.content, Content::Exact { map, .. } if map.len() == 0)
+            && let Some(rows) = (0..keys.len()).map(&at).collect::<Option<Vec<Position>>>()
+        {
+            let mut times = Times::default();
+            if self.timed {
+                (0..keys.len()).for_each(|number| times.push(keys.time(number)));
+            }
+            if self.account.hold(keys.map().memory() + rows.capacity() * size_of::<Position>() + times.memory()) {
+                self.content = Content::Exact { map: keys.map().clone(), rows, times };
+                return self.account.note(self.memory());
+            }
+        }
+        for number in 0..keys.len() {
+            if let Some(position) = at(number) {
+                self.insert(keys.keys().get(number), position, keys.time(number));
+            }
         }
     }
 
@@ -237,6 +259,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::keys::write_keys::KeyRule;
 
     proptest! {
         /// Whatever the budget: a key that is there is never said to be absent.
@@ -272,6 +295,27 @@ mod tests {
             } else {
                 prop_assert!(index.memory() <= budget.max(8 * files.len()), "{} > {}", index.memory(), budget);
             }
+        }
+    }
+
+    #[test]
+    fn a_first_write_is_indexed_with_or_without_hidden_rows_and_room() {
+        let mut keys = WriteKeys::new(KeyEncoding::Int64, KeyRule::LastArrival, true, KeyMemory::unaccounted());
+        let at = |row: u32| Position { file: 0, row };
+        for row in 0..1000 {
+            keys.arrive(Key::Int64(row.into()), at(row), Some(row.into()));
+        }
+        let stored = |row: u32| Found::At(StoredRow { position: at(row), time: Some(row.into()) });
+        for (budget, hidden, expected) in [
+            (1 << 20, None, [stored(5), stored(999)]),
+            (1 << 20, Some(5), [Found::Absent, stored(999)]),
+            (4000, None, [Found::Unknown; 2]),
+        ] {
+            let mut index = KeyIndex::new(KeyEncoding::Int64, true, KeyMemory::new(budget, None));
+            index.add_file(Uuid::new_v4(), 1000);
+            index.insert_all(&keys, |number| keys.row(number).filter(|_| hidden != Some(number)));
+            assert_eq!([5, 999].map(|key| index.find(Key::Int64(key))), expected);
+            assert!(index.memory() <= budget);
         }
     }
 

@@ -10,7 +10,7 @@ const EMPTY: u32 = u32::MAX;
 #[derive(Debug, Clone)]
 pub(crate) struct KeyMap {
     keys: KeyStore,
-    /// Linear probing; at most three quarters are in use.
+    /// Linear probing; at most three quarters are in use. Each has the number of a key, and above that its [`tag`].
     slots: Vec<u32>,
 }
 
@@ -32,10 +32,7 @@ impl KeyMap {
         if self.slots.is_empty() {
             return None;
         }
-        match self.slots[self.probe(key)] {
-            EMPTY => None,
-            number => Some(number as usize),
-        }
+        self.probe(key, key.hash()).ok()
     }
 
     /// The number of a key, and whether it is new.
@@ -43,26 +40,31 @@ impl KeyMap {
         if (self.len() + 1) * 4 > self.slots.len() * 3 {
             self.grow();
         }
-        let slot = self.probe(key);
-        match self.slots[slot] {
-            EMPTY => {
+        let hash = key.hash();
+        match self.probe(key, hash) {
+            Ok(number) => (number, false),
+            Err(slot) => {
                 let number = self.len();
                 self.keys.push(key);
-                self.slots[slot] = u32::try_from(number).unwrap_or(EMPTY);
+                self.slots[slot] = tag(hash, self.slots.len() - 1) | number as u32;
                 (number, true)
             }
-            number => (number as usize, false),
         }
     }
 
-    /// The slot that holds the key, or the empty one where it would go.
-    fn probe(&self, key: Key<'_>) -> usize {
+    /// The number of the key, or the empty slot where it would go.
+    fn probe(&self, key: Key<'_>, hash: u64) -> Result<usize, usize> {
         let mask = self.slots.len() - 1;
-        let mut slot = key.hash() as usize & mask;
-        while self.slots[slot] != EMPTY && self.keys.get(self.slots[slot] as usize) != key {
+        let (mut slot, tag) = (hash as usize & mask, tag(hash, mask));
+        while self.slots[slot] != EMPTY {
+            // With another tag, this exceeds the mask.
+            let number = (self.slots[slot] ^ tag) as usize;
+            if number <= mask && self.keys.get(number) == key {
+                return Ok(number);
+            }
             slot = (slot + 1) & mask;
         }
-        slot
+        Err(slot)
     }
 
     fn grow(&mut self) {
@@ -70,11 +72,12 @@ impl KeyMap {
         self.slots = vec![EMPTY; size];
         let mask = size - 1;
         for (number, key) in self.keys.iter().enumerate() {
-            let mut slot = key.hash() as usize & mask;
+            let hash = key.hash();
+            let mut slot = hash as usize & mask;
             while self.slots[slot] != EMPTY {
                 slot = (slot + 1) & mask;
             }
-            self.slots[slot] = number as u32;
+            self.slots[slot] = tag(hash, mask) | number as u32;
         }
     }
 
@@ -82,6 +85,11 @@ impl KeyMap {
     pub(crate) fn memory(&self) -> usize {
         self.keys.memory() + self.slots.capacity() * size_of::<u32>()
     }
+}
+
+/// Bits of the hash in the part of a slot that no number needs. They spare a cache miss for most keys that differ.
+fn tag(hash: u64, mask: usize) -> u32 {
+    (hash >> 32) as u32 & !(mask as u32)
 }
 
 #[cfg(test)]

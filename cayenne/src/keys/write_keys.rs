@@ -158,6 +158,10 @@ impl WriteKeys {
         self.map.keys()
     }
 
+    pub(super) fn map(&self) -> &KeyMap {
+        &self.map
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.map.len()
     }

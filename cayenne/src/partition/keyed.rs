@@ -176,12 +176,10 @@ impl Keyed {
             let Some(keys) = keys else { return };
             let numbers: Vec<u32> =
                 files.iter().map(|file| indexed.index.add_file(file.id, file.summary.rows)).collect();
-            for number in 0..keys.len() {
-                if let Some(at) = keys.row(number).filter(|at| shown(*at)) {
-                    let position = Position { file: numbers[at.file as usize], row: at.row };
-                    indexed.index.insert(keys.keys().get(number), position, keys.time(number));
-                }
-            }
+            indexed.index.insert_all(keys, |number| {
+                let at = keys.row(number).filter(|at| shown(*at))?;
+                Some(Position { file: numbers[at.file as usize], row: at.row })
+            });
             indexed.covered.extend(files.iter().map(|file| file.id));
             if followed {
                 indexed.generation = Some(generation);
