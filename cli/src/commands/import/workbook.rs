@@ -66,10 +66,12 @@ pub(super) fn to_csv(
         {
             continue;
         }
-        let Survey { mut columns, rows, without_value, numeric_text } = survey(&mut workbook, name)?;
-        if columns.is_empty() {
+        let Survey { mut columns, rows, without_value, numeric_text } =
+            survey(&mut workbook, name, options.skipped_rows)?;
+        if rows == 0 {
             continue;
         }
+        ensure!(!columns.is_empty(), "--skip leaves no row of the sheet `{name}`");
         let rows = rows.saturating_sub(options.footer_rows);
         columns.retain(|_, first| *first < rows);
         ensure!(!columns.is_empty(), "--skip-footer leaves no row of the sheet `{name}`");
@@ -93,7 +95,7 @@ pub(super) fn to_csv(
     bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
 }
 
-fn survey(workbook: &mut Workbook, sheet: &str) -> anyhow::Result<Survey> {
+fn survey(workbook: &mut Workbook, sheet: &str, skipped_rows: u32) -> anyhow::Result<Survey> {
     let (mut cells, mut survey, mut last) = (workbook.worksheet_cells_reader(sheet)?, Survey::default(), None);
     while let Some(cell) = cells.next_cell_with_formula_metadata()? {
         ensure!(last < Some(cell.pos) && cell.pos.0 < MAX_ROWS, "its cells are out of order; save it again");
@@ -103,7 +105,9 @@ fn survey(workbook: &mut Workbook, sheet: &str) -> anyhow::Result<Survey> {
         } else if (survey.rows <= cell.pos.0 || !survey.columns.contains_key(&cell.pos.1))
             && field(&cell.value).is_some()
         {
-            survey.columns.entry(cell.pos.1).or_insert(cell.pos.0);
+            if cell.pos.0 >= skipped_rows {
+                survey.columns.entry(cell.pos.1).or_insert(cell.pos.0);
+            }
             survey.rows = cell.pos.0 + 1;
         }
         if survey.numeric_text.is_none() {

@@ -58,16 +58,16 @@ fn zipped(files: &[(&str, &str)]) -> Result<Vec<u8>> {
     Ok(archive.finish()?.into_inner())
 }
 
-/// A workbook whose sheet has these strings in its first column.
-fn workbook(cells: &[&str]) -> Result<Vec<u8>> {
+/// A workbook with one string in each row, in the column of this letter.
+fn workbook(cells: &[(char, &str)]) -> Result<Vec<u8>> {
     const TYPES: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let link = |kind: &str, target: &str| {
         format!(r#"<Relationships><Relationship Type="{TYPES}/{kind}" Target="{target}" Id="rId1"/></Relationships>"#)
     };
     let mut sheet = String::from("<worksheet><sheetData>");
-    for (index, text) in cells.iter().enumerate() {
+    for (index, (column, text)) in cells.iter().enumerate() {
         let row = index + 1;
-        sheet += &format!(r#"<row r="{row}"><c r="A{row}" t="inlineStr"><is><t>{text}</t></is></c></row>"#);
+        sheet += &format!(r#"<row r="{row}"><c r="{column}{row}" t="inlineStr"><is><t>{text}</t></is></c></row>"#);
     }
     sheet += "</sheetData></worksheet>";
     let book = format!(r#"<workbook xmlns:r="{TYPES}"><sheets><sheet name="S" r:id="rId1"/></sheets></workbook>"#);
@@ -145,8 +145,12 @@ async fn unpacks(user: &User) -> Result<()> {
     user.import("old.xlsx --skip-footer 1 --table births", true, &["born DATE"]).await?;
     assert_eq!(user.rows("SELECT * FROM births").await?, ["a|1815-12-10", "b|1900-01-15", "c|1912-06-23"]);
     // A row counts once, whatever line breaks its cells have.
-    user.write("tall.xlsx", workbook(&["Sales\nof\n2024", "net\nsum", "1", "x"])?)?;
+    user.write("tall.xlsx", workbook(&[('A', "Sales\nof\n2024"), ('B', "net\nsum"), ('B', "1"), ('B', "x")])?)?;
     user.import("tall.xlsx --skip 1 --dry-run", true, &["`x` in line 4", "tall: 2 rows"]).await?;
+    // The title's column is empty below it.
+    user.import("tall.xlsx --skip 1", true, &["2 rows"]).await?;
+    assert_eq!(user.rows("SELECT * FROM tall").await?, ["1", "x"]);
+    user.import("tall.xlsx --skip 4", false, &["--skip leaves no row"]).await?;
 
     let large = "1\n".repeat(1 << 20);
     let files =
