@@ -20,6 +20,10 @@ pub(crate) enum Subject {
     Typed(usize),
     /// As `Typed`, with whether the day is before the month.
     Dates(usize, bool),
+    /// As `Typed`, for numbers with a decimal comma.
+    DecimalCommas(usize),
+    /// All its points could separate thousands. That is said only if another file has decimal commas.
+    Points(usize),
     /// As `Typed`, for a word such as `NA` that is read as NULL.
     NullMarker(usize),
     /// It holds if the column is inferred as a string.
@@ -40,6 +44,10 @@ pub(crate) struct Notes {
     omitted: usize,
     /// The first file with each [`Subject::Dates`].
     dates: BTreeMap<(usize, bool), String>,
+    /// The same for [`Subject::DecimalCommas`].
+    decimal_commas: BTreeMap<usize, String>,
+    /// The same for [`Subject::Points`], with its text.
+    points: BTreeMap<usize, (String, String)>,
     /// The same for [`Subject::NullMarker`].
     null_markers: BTreeMap<usize, String>,
 }
@@ -55,6 +63,16 @@ impl Notes {
                     self.dates.entry((column, day_first)).or_insert_with(|| file.to_owned());
                     Subject::Typed(column)
                 }),
+                Subject::DecimalCommas(column) => merged(column).map(|column| {
+                    self.decimal_commas.entry(column).or_insert_with(|| file.to_owned());
+                    Subject::Typed(column)
+                }),
+                Subject::Points(column) => {
+                    if let Some(column) = merged(column) {
+                        self.points.entry(column).or_insert_with(|| (file.to_owned(), text));
+                    }
+                    continue;
+                }
                 Subject::NullMarker(column) => merged(column).map(|column| {
                     self.null_markers.entry(column).or_insert_with(|| file.to_owned());
                     Subject::Typed(column)
@@ -72,14 +90,22 @@ impl Notes {
         }
     }
 
-    /// The columns on whose order of day and month the files disagree: one mistyped date would turn round all of its file.
-    pub(crate) fn mixed_dates(&mut self) -> Vec<(usize, String)> {
+    /// The columns whose spelling the files disagree on, and why. One mistyped date would turn round all of its file.
+    pub(crate) fn mixed_spellings(&mut self) -> Vec<(usize, String)> {
         let mut mixed = Vec::new();
         for ((column, _), day) in self.dates.iter().filter(|((_, day_first), _)| *day_first) {
             if let Some(month) = self.dates.get(&(*column, false)) {
                 let why = format!("has the day first in file {day} and the month first in file {month}");
                 let text = format!("stays text, since it {why}; for dates, load the files separately");
                 self.notes.push((Note { subject: Subject::Text(*column), text }, month.clone(), 0));
+                mixed.push((*column, why));
+            }
+        }
+        for (column, commas) in &self.decimal_commas {
+            if let Some((file, readings)) = self.points.get(column) {
+                let why = format!("has decimal commas in file {commas}, but in file {file}, {readings}");
+                let text = format!("stays text, since it {why}; or load the files separately");
+                self.notes.push((Note { subject: Subject::Text(*column), text }, file.clone(), 0));
                 mixed.push((*column, why));
             }
         }
@@ -109,9 +135,11 @@ impl Notes {
         let sentences = self.notes.into_iter().filter_map(|(Note { subject, text }, file, more)| {
             let column = match subject {
                 Subject::File => None,
-                Subject::Typed(column) | Subject::Dates(column, _) | Subject::NullMarker(column) => {
-                    Some(field(column).filter(|field| !field.data_type().is_string())?)
-                }
+                Subject::Typed(column)
+                | Subject::Dates(column, _)
+                | Subject::DecimalCommas(column)
+                | Subject::Points(column)
+                | Subject::NullMarker(column) => Some(field(column).filter(|field| !field.data_type().is_string())?),
                 Subject::Text(column) => {
                     Some(field(column).filter(|field| field.data_type().is_string() && !given.contains(field.name()))?)
                 }

@@ -111,7 +111,7 @@ pub async fn survey(
         return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
     }
 
-    let mixed = notes.mixed_dates();
+    let mixed = notes.mixed_spellings();
     let marked = notes.marked_keys(key.iter().filter_map(|name| merger.find(name)));
     for column in mixed.iter().map(|(column, _)| *column).chain(marked) {
         merger.keep_text(column);
@@ -121,15 +121,17 @@ pub async fn survey(
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
     let unsupported = merger.unsupported(&schema, &order);
-    check_dates(&schema, &order, &mixed)?;
+    check_spellings(&schema, &order, &mixed)?;
     let notes = notes.sentences(&schema, &order, &merger.inspect(&[]).names.unwrap_or_default(), files.len());
     Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact(), notes })
 }
 
-/// Fails if a column must be read as dates although the files disagree on their order.
-fn check_dates(schema: &Schema, order: &[usize], mixed: &[(usize, String)]) -> Result<()> {
-    for (field, column) in schema.fields().iter().zip(order).filter(|(field, _)| field.data_type().is_temporal()) {
-        if let Some((_, why)) = mixed.iter().find(|(mixed, _)| mixed == column) {
+/// Fails if a column must be read as dates or numbers although the files disagree on their spelling.
+fn check_spellings(schema: &Schema, order: &[usize], mixed: &[(usize, String)]) -> Result<()> {
+    for (field, column) in schema.fields().iter().zip(order) {
+        if (field.data_type().is_temporal() || field.data_type().is_numeric())
+            && let Some((_, why)) = mixed.iter().find(|(mixed, _)| mixed == column)
+        {
             let advice = "load the files separately, or declare the column as TEXT";
             return Err(Error::invalid(format!("column `{}` {why}; {advice}", field.name())));
         }

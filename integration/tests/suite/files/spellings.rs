@@ -43,6 +43,7 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("k;x\na;1.200\nb;0,5", "k|x DOUBLE / a|1200.0 / b|0.5", "decimal commas"),
     ("d,e\n9/30/2023,1/2/2024 9:05", "d DATE|e TIMESTAMP(0) / 2023-09-30|2024-01-02T09:05:00", "'%m/%d/%Y'"),
     ("d,e\n\"March 4, 2024\",9/30/23", "d DATE|e DATE / 2024-03-04|2023-09-30", "'%m/%d/%y'"),
+    ("d\n2024年1月2日\n2024年11月3日", "d DATE / 2024-01-02 / 2024-11-03", "'%Y年%m月%d日'"),
     ("d\n9/30/2023\n30/9/2023", "d / 9/30/2023 / 30/9/2023", "no format reads all"),
     ("v,born\n1.2.10,9/30/55", "v|born / 1.2.10|9/30/55", "2055-09-30"),
     ("k,x,t\nNA,  90,09:30:00\nb,NA,", "k|x BIGINT|t TIME / NA|90|09:30:00 / b|NULL|NULL", "`x` has NULL"),
@@ -176,6 +177,9 @@ pub fn cases() -> Vec<Case> {
     let beside_month_first = |name: &str, text: &str| {
         case(name).file("d/a.csv", "d\n1/13/2023\n").file("d/b.csv", text).at("d/").format("csv")
     };
+    let beside_commas = |name: &str, text: &str| {
+        case(name).file("d/a.csv", "k;x\na;1.200,5\n").file("d/b.csv", text).at("d/").format("csv")
+    };
     vec![
         everywhere("short rows, a footer and no quotes", "k,x\n\"a,1\nb\n\nSource: survey\n")
             .option("csv_null_padding", "true")
@@ -190,6 +194,16 @@ pub fn cases() -> Vec<Case> {
             .declare(&[("d", "DATE")])
             .dataset()
             .fails(&["day first", "a.csv", "b.csv"]),
+        beside_commas("a file with doubtful points", "k;x\nb;2.500\n").dataset().holds(&["a|1.200,5", "b|2.500"]),
+        beside_commas("a file with decimal points", "k;x\nb;2.5\n").dataset().holds(&["a|1200.5", "b|2.5"]),
+        beside_commas("points with a stated separator", "k;x\nb;2.500\n")
+            .option("csv_decimal_separator", ",")
+            .dataset()
+            .gives("SELECT k, x * 2 = 5000 FROM $t", &["a|false", "b|true"]),
+        beside_commas("declared numbers with doubtful points", "k\tx\nb\t2.500\n")
+            .declare(&[("x", "DOUBLE")])
+            .dataset()
+            .fails(&["decimal commas", "a.csv", "b.csv", "',' for 2500"]),
         case("dates that are converted in SQL")
             .csv("d\n1-2-2000\n")
             .dataset()

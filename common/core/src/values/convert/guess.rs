@@ -268,7 +268,7 @@ impl Guess {
                 let or_text = if number(value, false).is_none() { ", or to '.' to keep the text" } else { "" };
                 let advice = number_advice(value).unwrap_or_default();
                 return Err(format!(
-                    "values such as {} may be numbers; {advice}{or_text}, or declare the column's type",
+                    "values such as {} may be numbers; {advice}{or_text}, or declare the column as TEXT",
                     example.shown()
                 ));
             }
@@ -279,7 +279,7 @@ impl Guess {
                 }
                 let with_time = if value.contains(':') { " or set csv_timestamp_format," } else { "" };
                 return Err(format!(
-                    "dates such as {} may have the day or the month first; {},{with_time} or declare the column's type",
+                    "dates such as {} may have the day or the month first; {},{with_time} or declare the column as TEXT",
                     example.shown(),
                     date_advice(value, &date_formats(value))
                 ));

@@ -9,7 +9,7 @@ use super::{
 };
 
 /// `%B` also reads the short names.
-const DATE_FORMATS: [&str; 19] = [
+const DATE_FORMATS: [&str; 20] = [
     "%d/%m/%Y",
     "%m/%d/%Y",
     "%d.%m.%Y",
@@ -23,6 +23,7 @@ const DATE_FORMATS: [&str; 19] = [
     "%Y/%m/%d",
     "%Y-%m-%d",
     "%Y.%m.%d",
+    "%Y年%m月%d日",
     "%d %B %Y",
     "%d-%B-%Y",
     "%d-%B-%y",

@@ -55,7 +55,7 @@ impl<'a> Evidence<'a> {
         let (value, place) = (stray.value.as_str(), format!("{} in line {}", quoted(&stray.value), stray.line));
         let trials: Vec<&Trial> = self.fitting.iter().filter(|trial| trial.column == column).collect();
         let formats: Vec<&str> = trials.iter().filter_map(|trial| trial.spelling.date_format()).collect();
-        let (rules, or_declare) = (&self.options.text, "or declare the column's type");
+        let (rules, or_declare) = (&self.options.text, "or declare the column as TEXT");
         let with_time =
             rules.timestamp_format.as_ref().filter(|_| value.contains(':')).map(|format| ("timestamp", format));
         if let Some((kind, stated)) = with_time.or(rules.date_format.as_ref().map(|format| ("date", format))) {
@@ -139,6 +139,13 @@ impl<'a> Evidence<'a> {
     }
 }
 
+/// Both readings, if the values are numbers in which each point could separate thousands.
+fn readings_of_points(guess: &Guess) -> Option<String> {
+    let mut doubted = guess.clone();
+    doubted.doubt_points();
+    doubted.data_type().err().filter(|_| doubted.is_typed())
+}
+
 /// Whether a value has no letters, and digits such as full-width or Arabic-Indic ones.
 fn has_other_digits(value: &str) -> bool {
     value.contains(|c: char| c.is_numeric() && !c.is_ascii()) && !value.contains(char::is_alphabetic)
@@ -169,8 +176,12 @@ impl Column {
             }
             Some((_, Choice::Spelled(trial))) => {
                 (guess, reading, marker) = (trial.guess.clone(), trial.spelling.reading(), trial.marker.clone());
-                let dates = trial.spelling.has_day_first().map(|day_first| Subject::Dates(index, day_first));
-                note(dates.unwrap_or(Subject::Typed(index)), trial.spelling.note());
+                let subject = match trial.spelling.has_day_first() {
+                    Some(day_first) => Subject::Dates(index, day_first),
+                    None if trial.spelling == DECIMAL_COMMA => Subject::DecimalCommas(index),
+                    None => Subject::Typed(index),
+                };
+                note(subject, trial.spelling.note());
             }
             Some((stray, Choice::Text)) => {
                 // No reading is likely, so the user need not choose one.
@@ -188,6 +199,13 @@ impl Column {
                 Subject::Text(index),
                 "stays text, since no type keeps all its digits, time zones or kinds of values".into(),
             );
+        }
+        if let Some(readings) = readings_of_points(&guess) {
+            if guess.data_type().is_err() {
+                // It shows if the column's type is given.
+                note(Subject::Typed(index), format!("is read with a decimal point, though {readings}"));
+            }
+            note(Subject::Points(index), readings);
         }
         if let Err(readings) = guess.data_type() {
             note(Subject::Text(index), format!("stays text, since {readings}"));
