@@ -14,6 +14,8 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
+use crate::remote::held_for_query;
+
 /// It enters a plan after optimization, so it is scanned whole.
 #[derive(Debug)]
 pub(crate) struct Aggregated {
@@ -43,7 +45,7 @@ impl TableProvider for Aggregated {
         if projection.is_some() {
             return internal_err!("the aggregates of a source were optimized again");
         }
-        let (streams, state) = (session.config().target_partitions(), Arc::new(Arc::clone(&self.table)));
+        let (streams, state) = (session.config().target_partitions(), held_for_query(session, &self.table));
         let splits = vec![self.split.clone()];
         Ok(Arc::new(SourceScanExec::new(self.scan.clone(), splits, streams, ancho_sources::READER, state)))
     }

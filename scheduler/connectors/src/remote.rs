@@ -1,12 +1,15 @@
 //! A remote source as a table. Its scans push down columns, filters and the limit, and run on the executors.
-use std::sync::Arc;
+use std::{fmt::Debug, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    plan::source_scan::{
-        SourceScan, SourceScanExec, parallelism,
-        provider::{Aggregation, Output, Source, SourceProvider},
-        source_error,
+    plan::{
+        pace::EndOfTask,
+        source_scan::{
+            SourceScan, SourceScanExec, parallelism,
+            provider::{Aggregation, Output, Source, SourceProvider},
+            source_error,
+        },
     },
     source::remote::{Remote, mapping::has_native_types},
 };
@@ -26,14 +29,29 @@ use datafusion::{
     physical_plan::{ExecutionPlan, filter::FilterExecBuilder},
 };
 use futures::future::BoxFuture;
+use tokio::sync::oneshot;
 
 use crate::{aggregated::Aggregated, connector::Connector};
 
-/// `table` as DataFusion reads it. The provider and its scans keep `table` alive; hold the provider until the rows are read.
+/// `table` as DataFusion reads it. The provider keeps `table` alive, and so do its scans until their query ends.
 #[must_use]
 pub fn provider(remote: &Remote, table: SourceTableRef) -> Arc<dyn TableProvider> {
     let schema = declared::schema(remote, &table.schema());
     Arc::new(SourceProvider(Arc::new(RemoteTable { remote: remote.clone(), table, schema })))
+}
+
+/// Keeps `table` alive until the result is dropped or the session's query ends.
+///
+/// datafusion-distributed frees the plan of an ended task only when another arrives, and a table may hold a lock in its source.
+pub(crate) fn held_for_query(session: &dyn Session, table: &SourceTableRef) -> Arc<dyn Debug + Send + Sync> {
+    let table = Arc::clone(table);
+    let Some(end) = session.config().get_extension::<EndOfTask>() else { return Arc::new(table) };
+    let (holder, dropped) = oneshot::channel::<()>();
+    tokio::spawn(async move {
+        end.0.run_until_cancelled(dropped).await;
+        drop(table);
+    });
+    Arc::new(holder)
 }
 
 /// A remote source has the columns that it says it has.
@@ -161,7 +179,7 @@ impl TableProvider for RemoteTable {
             limit,
             estimated_rows: self.table.estimated_rows(),
         };
-        let (streams, state) = (session.config().target_partitions(), Arc::new(Arc::clone(&self.table)));
+        let (streams, state) = (session.config().target_partitions(), held_for_query(session, &self.table));
         let scan: Arc<dyn ExecutionPlan> =
             Arc::new(SourceScanExec::new(scan, splits, streams, ancho_sources::READER, state));
         let Some(residual) = conjunction(residual) else { return Ok(scan) };
@@ -172,13 +190,13 @@ impl TableProvider for RemoteTable {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::source::remote::RemoteKind;
+    use ancho_common::{plan::running::RunningQueries, source::remote::RemoteKind};
     use ancho_sources::table::SourceTable;
     use arrow::datatypes::{DataType, Field, Schema};
     use bytes::Bytes;
     use datafusion::{
         physical_plan::displayable,
-        prelude::{SessionContext, col, lit},
+        prelude::{SessionConfig, SessionContext, col, lit},
     };
 
     use super::*;
@@ -225,6 +243,24 @@ mod tests {
             let plan = query.create_physical_plan().await.unwrap();
             let text = displayable(plan.as_ref()).indent(false).to_string();
             assert!(text.trim_end().ends_with(&format!("source=postgres:t, splits=1, {expected}")), "{text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_scan_holds_its_table_until_it_is_dropped_or_its_query_ends() {
+        for query_ends in [false, true] {
+            let (table, query): (SourceTableRef, _) = (Arc::new(Table), RunningQueries::default().begin());
+            let config = SessionConfig::new().with_extension(Arc::new(EndOfTask(query.end())));
+            let held = held_for_query(&SessionContext::new_with_config(config).state(), &table);
+            tokio::task::yield_now().await;
+            assert_eq!(Arc::strong_count(&table), 2);
+            if query_ends {
+                drop(query);
+            } else {
+                drop(held);
+            }
+            tokio::task::yield_now().await;
+            assert_eq!(Arc::strong_count(&table), 1);
         }
     }
 

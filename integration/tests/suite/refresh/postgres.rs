@@ -57,6 +57,13 @@ fn every_type_is_stored_exactly_and_an_append_asks_only_for_new_rows() {
         let bound = "\"at\" >= TIMESTAMPTZ '2026-01-05 00:00:00+00'";
         ensure!(log.lines().any(|line| line.contains("COPY (") && line.contains(bound)), "{log}");
 
+        // Neither an append nor a query leaves a lock in the source.
+        let lock = "BEGIN; SET LOCAL lock_timeout = '20s'; LOCK events; COMMIT";
+        postgres.execute(lock).await?;
+        client.apply(&spec("events", "acceleration: {enabled: false}").replace("name: events", "name: direct")).await?;
+        client.query("SELECT * FROM direct EXCEPT ALL SELECT * FROM events").await?;
+        postgres.execute(lock).await?;
+
         postgres.execute("CREATE TABLE places (id int, spot point)").await?;
         let refused = client.try_apply(&spec("places", "acceleration: {enabled: true}")).await?.remove(0);
         ensure!(
