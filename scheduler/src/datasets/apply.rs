@@ -403,7 +403,8 @@ fn blocked(table: &Table, source: &SchemaRef, refresh: bool) -> Result<u64> {
     let (name, why) = (&table.name, mismatch(&table.schema.0, source).unwrap_or_default());
     if refresh {
         return Err(Error::invalid(format!(
-            "the columns of the source of {name} have changed; apply the dataset again to take them ({why})"
+            "the columns of the source of {name} have changed; apply the dataset again to take them, without \
+             `on_schema_change: block` ({why})"
         )));
     }
     tracing::warn!(dataset = name.table, why, "the columns of the source changed; the stored rows are served on");
