@@ -7,10 +7,28 @@ CREATE FUNCTION "@".unpublish() RETURNS event_trigger LANGUAGE plpgsql SECURITY 
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '800ms' SET jit = off AS $$
 DECLARE
     blocked record;
+    altered regclass;
 BEGIN
+    IF current_setting('ancho.sets_identity', true) = 'on' THEN
+        RETURN;
+    END IF;
     IF TG_TAG LIKE 'DROP %' OR EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name <> 'pg_temp') THEN
         FOR blocked IN /* blocking */ LOOP
-            EXECUTE 'ALTER PUBLICATION "@" DROP TABLE ONLY ' || blocked.name;
+            BEGIN
+                EXECUTE 'ALTER PUBLICATION "@" DROP TABLE ONLY ' || blocked.name;
+            EXCEPTION WHEN lock_not_available THEN
+                -- Another migration has locked the publication. Waiting for it would keep this table locked, and could deadlock.
+                PERFORM set_config('ancho.sets_identity', 'on', true);
+                FOR altered IN
+                    SELECT DISTINCT c.oid FROM pg_locks l JOIN pg_class c ON c.oid = l.relation
+                    WHERE l.pid = pg_backend_pid() AND l.mode = 'AccessExclusiveLock' AND c.relkind = 'r' AND c.relreplident <> 'f'
+                        AND (c.oid = blocked.root OR blocked.root IN (SELECT pg_partition_ancestors(c.oid)))
+                LOOP
+                    EXECUTE 'ALTER TABLE ' || altered::text || ' REPLICA IDENTITY FULL';
+                    RAISE WARNING 'Ancho set REPLICA IDENTITY FULL on %, whose updates would otherwise fail', altered;
+                END LOOP;
+                PERFORM set_config('ancho.sets_identity', 'off', true);
+            END;
         END LOOP;
     END IF;
 EXCEPTION WHEN OTHERS THEN

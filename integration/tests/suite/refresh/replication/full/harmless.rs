@@ -42,6 +42,28 @@ async fn a_migration_that_takes_the_replica_identity_can_go_on_writing() {
 }
 
 #[tokio::test]
+async fn two_open_migrations_can_both_take_a_replica_identity() {
+    let postgres = Postgres::start().await.unwrap();
+    let create = "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY); \
+        CREATE TABLE c (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE c_1 PARTITION OF c FOR VALUES IN (1); \
+        CREATE TABLE c_2 PARTITION OF c DEFAULT";
+    postgres.execute(create).await.unwrap();
+    for table in ["a", "b", "c"] {
+        join(&postgres, table).await;
+    }
+    let first = postgres.connect().await.unwrap();
+    first.batch_execute("BEGIN; ALTER TABLE a DROP CONSTRAINT a_pkey").await.unwrap();
+    for table in ["b", "c"] {
+        let second =
+            "ALTER TABLE @ DROP CONSTRAINT @_pkey; INSERT INTO @ VALUES (1); UPDATE @ SET id = 2; DELETE FROM @";
+        postgres.execute(&second.replace('@', table)).await.unwrap();
+    }
+    first.batch_execute("UPDATE a SET id = 2; COMMIT").await.unwrap();
+    let changed = "SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relreplident = 'f'";
+    assert_eq!(value(&postgres, changed).await, "b c_1 c_2");
+}
+
+#[tokio::test]
 async fn an_owner_has_a_slot_of_its_own_and_unpublishes_by_polling() {
     let postgres = Postgres::start().await.unwrap();
     let create = "CREATE USER app REPLICATION PASSWORD 'p'; GRANT CREATE ON DATABASE postgres TO app; \
