@@ -22,14 +22,13 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
-    common::{DFSchema, Statistics, stats::Precision},
+    common::{DFSchema, Statistics, runtime::SpawnedTask, stats::Precision},
     error::Result as DfResult,
     execution::SessionState,
     logical_expr::{Expr, TableProviderFilterPushDown, TableType, expr_rewriter::unnormalize_col, utils::conjunction},
     physical_plan::{ExecutionPlan, filter::FilterExecBuilder},
 };
 use futures::future::BoxFuture;
-use tokio::sync::oneshot;
 
 use crate::{aggregated::Aggregated, connector::Connector};
 
@@ -46,12 +45,10 @@ pub fn provider(remote: &Remote, table: SourceTableRef) -> Arc<dyn TableProvider
 pub(crate) fn held_for_query(session: &dyn Session, table: &SourceTableRef) -> Arc<dyn Debug + Send + Sync> {
     let table = Arc::clone(table);
     let Some(end) = session.config().get_extension::<EndOfTask>() else { return Arc::new(table) };
-    let (holder, dropped) = oneshot::channel::<()>();
-    tokio::spawn(async move {
-        end.0.run_until_cancelled(dropped).await;
+    Arc::new(SpawnedTask::spawn(async move {
+        end.0.cancelled().await;
         drop(table);
-    });
-    Arc::new(holder)
+    }))
 }
 
 /// A remote source has the columns that it says it has.
