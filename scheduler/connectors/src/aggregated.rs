@@ -14,7 +14,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use crate::remote::held_for_query;
+use crate::lifetime::held_for_query;
 
 /// It enters a plan after optimization, so it is scanned whole.
 #[derive(Debug)]

@@ -5,6 +5,7 @@ mod compat;
 mod connector;
 pub mod file;
 pub mod filters;
+mod lifetime;
 pub mod remote;
 
 use ancho_common::spec::SourceSpec;

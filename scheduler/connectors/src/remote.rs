@@ -1,15 +1,12 @@
 //! A remote source as a table. Its scans push down columns, filters and the limit, and run on the executors.
-use std::{fmt::Debug, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    plan::{
-        pace::EndOfTask,
-        source_scan::{
-            SourceScan, SourceScanExec, parallelism,
-            provider::{Aggregation, Output, Source, SourceProvider},
-            source_error,
-        },
+    plan::source_scan::{
+        SourceScan, SourceScanExec, parallelism,
+        provider::{Aggregation, Output, Source, SourceProvider},
+        source_error,
     },
     source::remote::{Remote, mapping::has_native_types},
 };
@@ -22,7 +19,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
-    common::{DFSchema, Statistics, runtime::SpawnedTask, stats::Precision},
+    common::{DFSchema, Statistics, stats::Precision},
     error::Result as DfResult,
     execution::SessionState,
     logical_expr::{Expr, TableProviderFilterPushDown, TableType, expr_rewriter::unnormalize_col, utils::conjunction},
@@ -30,25 +27,13 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
-use crate::{aggregated::Aggregated, connector::Connector};
+use crate::{aggregated::Aggregated, connector::Connector, lifetime::held_for_query};
 
 /// `table` as DataFusion reads it. The provider keeps `table` alive, and so do its scans until their query ends.
 #[must_use]
 pub fn provider(remote: &Remote, table: SourceTableRef) -> Arc<dyn TableProvider> {
     let schema = declared::schema(remote, &table.schema());
     Arc::new(SourceProvider(Arc::new(RemoteTable { remote: remote.clone(), table, schema })))
-}
-
-/// Keeps `table` alive until the result is dropped or the session's query ends.
-///
-/// datafusion-distributed frees the plan of an ended task only when another arrives, and a table may hold a lock in its source.
-pub(crate) fn held_for_query(session: &dyn Session, table: &SourceTableRef) -> Arc<dyn Debug + Send + Sync> {
-    let table = Arc::clone(table);
-    let Some(end) = session.config().get_extension::<EndOfTask>() else { return Arc::new(table) };
-    Arc::new(SpawnedTask::spawn(async move {
-        end.0.cancelled().await;
-        drop(table);
-    }))
 }
 
 /// A remote source has the columns that it says it has.
@@ -187,7 +172,10 @@ impl TableProvider for RemoteTable {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{plan::running::RunningQueries, source::remote::RemoteKind};
+    use ancho_common::{
+        plan::{pace::EndOfTask, running::RunningQueries},
+        source::remote::RemoteKind,
+    };
     use ancho_sources::table::SourceTable;
     use arrow::datatypes::{DataType, Field, Schema};
     use bytes::Bytes;
