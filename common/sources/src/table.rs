@@ -17,6 +17,15 @@ pub struct UnsupportedColumn {
     pub source_type: String,
 }
 
+/// A column with numbers that need a wider type than the default.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct OutgrownColumn {
+    pub name: String,
+    /// It also has numbers that the default type rounds.
+    pub is_rounded: bool,
+}
+
 /// What a scan needs.
 #[derive(Debug, Clone, Copy)]
 pub struct ScanRequest<'a> {
@@ -55,13 +64,7 @@ pub trait SourceTable: Debug + Send + Sync {
 
     /// The columns with numbers that need a wider type than the default. It reads the table, for at most `limit`.
     #[doc(hidden)]
-    async fn outgrown_columns(&self, _limit: Duration) -> Result<Vec<String>> {
-        Ok(Vec::new())
-    }
-
-    /// The columns with numbers that the default type rounds. It reads the table, for at most `limit`.
-    #[doc(hidden)]
-    async fn rounded_columns(&self, _limit: Duration) -> Result<Vec<String>> {
+    async fn outgrown_columns(&self, _limit: Duration) -> Result<Vec<OutgrownColumn>> {
         Ok(Vec::new())
     }
 

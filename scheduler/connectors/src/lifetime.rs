@@ -16,3 +16,54 @@ pub(crate) fn held_for_query(session: &dyn Session, table: &SourceTableRef) -> A
         drop(table);
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::{error::Result, plan::running::RunningQueries};
+    use ancho_sources::table::{ScanRequest, SourceTable};
+    use arrow::datatypes::{Schema, SchemaRef};
+    use async_trait::async_trait;
+    use bytes::Bytes;
+    use datafusion::{
+        logical_expr::{Expr, TableProviderFilterPushDown},
+        prelude::{SessionConfig, SessionContext},
+    };
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct Table;
+
+    #[async_trait]
+    impl SourceTable for Table {
+        fn schema(&self) -> SchemaRef {
+            Arc::new(Schema::empty())
+        }
+
+        fn pushdown(&self, _: &Expr) -> TableProviderFilterPushDown {
+            TableProviderFilterPushDown::Unsupported
+        }
+
+        async fn splits(&self, _: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+            Ok(Vec::new())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_scan_holds_its_table_until_it_is_dropped_or_its_query_ends() {
+        for query_ends in [false, true] {
+            let (table, query): (SourceTableRef, _) = (Arc::new(Table), RunningQueries::default().begin());
+            let config = SessionConfig::new().with_extension(Arc::new(EndOfTask(query.end())));
+            let held = held_for_query(&SessionContext::new_with_config(config).state(), &table);
+            tokio::task::yield_now().await;
+            assert_eq!(Arc::strong_count(&table), 2);
+            if query_ends {
+                drop(query);
+            } else {
+                drop(held);
+            }
+            tokio::task::yield_now().await;
+            assert_eq!(Arc::strong_count(&table), 1);
+        }
+    }
+}

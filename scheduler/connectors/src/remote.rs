@@ -172,16 +172,13 @@ impl TableProvider for RemoteTable {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{
-        plan::{pace::EndOfTask, running::RunningQueries},
-        source::remote::RemoteKind,
-    };
+    use ancho_common::source::remote::RemoteKind;
     use ancho_sources::table::SourceTable;
     use arrow::datatypes::{DataType, Field, Schema};
     use bytes::Bytes;
     use datafusion::{
         physical_plan::displayable,
-        prelude::{SessionConfig, SessionContext, col, lit},
+        prelude::{SessionContext, col, lit},
     };
 
     use super::*;
@@ -228,24 +225,6 @@ mod tests {
             let plan = query.create_physical_plan().await.unwrap();
             let text = displayable(plan.as_ref()).indent(false).to_string();
             assert!(text.trim_end().ends_with(&format!("source=postgres:t, splits=1, {expected}")), "{text}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_scan_holds_its_table_until_it_is_dropped_or_its_query_ends() {
-        for query_ends in [false, true] {
-            let (table, query): (SourceTableRef, _) = (Arc::new(Table), RunningQueries::default().begin());
-            let config = SessionConfig::new().with_extension(Arc::new(EndOfTask(query.end())));
-            let held = held_for_query(&SessionContext::new_with_config(config).state(), &table);
-            tokio::task::yield_now().await;
-            assert_eq!(Arc::strong_count(&table), 2);
-            if query_ends {
-                drop(query);
-            } else {
-                drop(held);
-            }
-            tokio::task::yield_now().await;
-            assert_eq!(Arc::strong_count(&table), 1);
         }
     }
 

@@ -9,6 +9,7 @@
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
 //!   and `notifications` receives the S3 events that announce them
 //! * `catalogs` – a dataset for each table of a database
+//! * `alteration` – new column types without a new copy; `widening`: for numbers that outgrow theirs
 //! * `indexes` – those that a dataset takes from its source
 //! * `local_writes` – the warning for writes that an apply or a refresh discards
 //! * `pool` – the threads that loads run on
@@ -18,6 +19,7 @@
 //! * `streams` – datasets that follow a change stream
 //! * [`reloading`] – datasets that lost a partition
 mod aggregates;
+mod alteration;
 mod append;
 pub mod apply;
 mod caching;

@@ -1,24 +1,21 @@
 //! Gives a `numeric` without a precision 76 digits when its values need them. The stored definition records that.
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use ancho_common::{
     alter::ColumnChange,
     error::{ErrorKind, Result},
-    ids::WriteId,
-    partition::Partitioner,
     source::{
         Location,
         remote::mapping::{has_native_types, wide_columns, widen},
     },
     spec::{DatasetSpec, settings::keeps_repeats},
 };
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, Table, TableName, check_layout, streams::StreamChange},
-};
+use ancho_control::state::{ClusterState, Table, TableName, check_layout};
+use ancho_sources::table::OutgrownColumn;
 use arrow::datatypes::{DataType, Field, Schema};
 
 use super::{
+    alteration::Alteration,
     apply::Applier,
     checkpoint::Checkpoint,
     decision::was_never_loaded,
@@ -28,8 +25,6 @@ use super::{
 /// How long the source may search for such values: after a load has failed, and without that sign.
 const SEARCH_LIMIT: Duration = Duration::from_secs(30 * 60);
 const GLANCE_LIMIT: Duration = Duration::from_secs(2);
-/// Each change is a version of every partition, and the state remembers only 64 of those.
-const MAX_CHANGES: usize = 32;
 
 /// The spec to try next, if such a value has failed a load.
 pub(super) async fn after<T>(state: &ClusterState, spec: &DatasetSpec, loaded: &Result<T>) -> Option<DatasetSpec> {
@@ -56,12 +51,12 @@ async fn widened(state: &ClusterState, spec: &DatasetSpec, limit: Duration) -> O
     let source = ancho_sources::open(remote).await.ok()?;
     let columns = source.outgrown_columns(limit).await.ok().filter(|columns| !columns.is_empty())?;
     // With more decimal places, a stored row would differ from its source's and be appended again.
-    if compares_rows && source.rounded_columns(limit).await.ok()?.iter().any(|name| columns.contains(name)) {
+    if compares_rows && columns.iter().any(|column| column.is_rounded) {
         return None;
     }
-    tracing::info!(dataset = spec.name, ?columns, "widening numeric columns to DECIMAL(76, 24)");
-    for column in &columns {
-        widen(remote, column);
+    for OutgrownColumn { name, .. } in &columns {
+        tracing::info!(dataset = spec.name, column = name, "widening a numeric column to DECIMAL(76, 24)");
+        widen(remote, name);
     }
     Some(wider)
 }
@@ -118,16 +113,16 @@ pub(super) async fn in_place(applier: &Applier<'_>, spec: &DatasetSpec, source: 
     for change in &changes {
         widen(remote, change.name());
     }
-    engine.writer().check_owners(&state, table)?;
+    let alteration = match Alteration::checked(engine, table, changes) {
+        Err(error) if error.kind == ErrorKind::Invalid => return Ok(()),
+        checked => checked?,
+    };
     // The definition goes first, so that the next append finishes an interrupted widening.
     Box::pin(applier.adjust(table, &stored, Some(stored.definition()))).await?;
-    let changes: Vec<(WriteId, ColumnChange)> = changes.into_iter().map(|change| (WriteId::new(), change)).collect();
-    let position = Checkpoint::of(&state, table).update(&state, table)?;
-    let change = StreamChange::Alter { schema_version: table.schema_version, changes, position };
-    Box::pin(propose(engine.node(), Command::Streams(Box::new(change)))).await.map(drop)
+    alteration.commit(engine, Checkpoint::of(&state, table).update(&state, table)?).await
 }
 
-/// The steps to the columns of `source`, if they only widen and the table can take them all.
+/// The steps to the columns of `source`, if they only widen and the table's layout allows them.
 fn alterations(spec: &DatasetSpec, table: &Table, source: &Schema) -> Option<Vec<ColumnChange>> {
     let wanted = columns(spec, &table.schema.0, source);
     let mut changes = Vec::new();
@@ -136,19 +131,12 @@ fn alterations(spec: &DatasetSpec, table: &Table, source: &Schema) -> Option<Vec
             changes.push(ColumnChange::Widen { column: column.as_ref().clone() });
         }
     }
-    if changes.is_empty() || changes.len() > MAX_CHANGES || was_never_loaded(table) {
+    if changes.is_empty() || was_never_loaded(table) {
         return None;
     }
-    let fixed = match table.partition_spec.auto_layout() {
-        Some(_) => Vec::new(),
-        None => Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec).ok()?.source_columns(),
-    };
     // `altered` refuses every dataset.
     let plain = Table { dataset: None, ..table.clone() };
-    let is_allowed = |change: &ColumnChange| {
-        plain.altered(change).is_ok() && fixed.iter().all(|name| name.as_str() != change.name())
-    };
-    let fits = changes.iter().all(is_allowed)
+    let fits = changes.iter().all(|change| plain.altered(change).is_ok())
         && mismatch(&wanted, source).is_none()
         && check_layout(&table.name, &wanted, &table.params).is_ok();
     fits.then_some(changes)

@@ -1,26 +1,20 @@
 //! Gives a table the new columns of its source without a new copy, where the connector vouches for the stored rows.
-use std::sync::Arc;
-
 use ancho_common::{
     alter::ColumnChange,
     convert::convert,
     error::{Error, ErrorKind, Result},
-    ids::{TableId, WriteId},
-    partition::Partitioner,
+    ids::TableId,
     spec::DatasetSpec,
 };
-use ancho_control::{
-    raft::submit::propose,
-    state::{ClusterState, Command, Table, streams::StreamChange},
-};
+use ancho_control::state::{ClusterState, Table};
 use ancho_sources::changes::{ChangeSource, Evolution, Position};
 use arrow::datatypes::{Field, Schema};
 
 use super::{checkpoint::Checkpoint, columns, copy::table_for, subscription};
-use crate::{context::StatementContext, datasets::apply::loadable};
-
-/// Each change is a version of every partition, and the state remembers only 64 of those.
-const MAX_CHANGES: usize = 32;
+use crate::{
+    context::StatementContext,
+    datasets::{alteration::Alteration, apply::loadable},
+};
 
 /// Says whether the stream can go on from the position that is stored afterwards. Otherwise it needs a new copy.
 ///
@@ -85,22 +79,10 @@ pub(super) async fn alter(
     changes: Vec<ColumnChange>,
     position: &Position,
 ) -> Result<()> {
-    if changes.len() > MAX_CHANGES {
-        return Err(Error::invalid(format!("more than {MAX_CHANGES} columns have changed at once")));
-    }
-    if table.partition_spec.auto_layout().is_none() {
-        let fixed = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?.source_columns();
-        if let Some(name) = fixed.iter().find(|name| changes.iter().any(|change| change.name() == name.as_str())) {
-            return Err(Error::invalid(format!("it is partitioned by column {name}")));
-        }
-    }
-    // Owners that are away could fall behind by more than the state remembers.
-    engine.writer().check_owners(&engine.node().state(), table)?;
-    let changes = changes.into_iter().map(|change| (WriteId::new(), change)).collect();
+    let alteration = Alteration::checked(engine, table, changes)?;
     let checkpoint = Checkpoint::at(position).altered_from(table.schema_version);
     let position = checkpoint.replacing(table.id, state.position(table.id).map(str::to_owned))?;
-    let change = StreamChange::Alter { schema_version: table.schema_version, changes, position };
-    Box::pin(propose(engine.node(), Command::Streams(Box::new(change)))).await.map(drop)
+    alteration.commit(engine, position).await
 }
 
 /// The steps from the stored columns to the wanted ones. The state refuses a type that is not wider.
