@@ -31,14 +31,16 @@ const RELATION: &str = "SELECT c.oid, n.nspname::text, c.relname::text, c.relkin
     scale(0::money::numeric)::int2 \
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)";
 
-/// The last column says whether the collation orders by code points. `datlocprovider` came with version 15.
+/// The last but one says whether the collation orders by code points. `datlocprovider` came with version 15.
 const COLUMNS: &str = "SELECT a.attname::text, a.atttypid, a.atttypmod, format_type(a.atttypid, a.atttypmod), \
     a.attgenerated <> '', coalesce(l.collisdeterministic, true), \
     (SELECT array_position(k.conkey, a.attnum) FROM pg_constraint k WHERE k.conrelid = a.attrelid AND k.contype = 'p'), \
     (SELECT CASE coalesce(nullif(l.collprovider::text, 'd'), to_jsonb(d) ->> 'datlocprovider') \
     WHEN 'i' THEN l.oid IS NULL WHEN 'b' THEN true ELSE l.oid IS NULL \
     OR coalesce(nullif(l.collcollate::text, ''), d.datcollate::text) ~ '^(C|POSIX)([.]|$)' END \
-    FROM pg_database d WHERE d.datname = current_database()) \
+    FROM pg_database d WHERE d.datname = current_database()), \
+    (SELECT array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) FROM pg_index i \
+    WHERE i.indrelid = a.attrelid AND i.indisreplident AND i.indisvalid) \
     FROM pg_attribute a LEFT JOIN pg_collation l ON l.oid = a.attcollation \
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum";
 
@@ -60,6 +62,8 @@ pub(super) struct Description {
     /// All columns in their order, including the unsupported ones.
     pub(super) columns: Vec<Column>,
     pub(super) primary_key: Vec<String>,
+    /// The columns of `REPLICA IDENTITY USING INDEX`.
+    pub(super) identity: Vec<String>,
     /// `server_version_num`.
     pub(super) server_version: i32,
     /// The database's encoding is UTF-8.
@@ -129,18 +133,19 @@ pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Descrip
         trims_char: trims_char(remote).unwrap_or(false),
         is_native: has_native_types(remote),
     };
-    let (mut columns, mut key) = (Vec::new(), Vec::new());
+    let (mut columns, mut key, mut identity) = (Vec::new(), Vec::new(), Vec::new());
     for row in rows_of(client, COLUMNS, oid).await? {
         let (name, type_oid, type_modifier): (String, u32, i32) = (get(&row, 0)?, get(&row, 1)?, get(&row, 2)?);
-        let key_position: Option<i32> = get(&row, 6)?;
+        let (key_position, identity_position): (Option<i32>, Option<i32>) = (get(&row, 6)?, get(&row, 8)?);
         key.extend(key_position.map(|position| (position, name.clone())));
+        identity.extend(identity_position.map(|position| (position, name.clone())));
         let pg_type = match (types.resolve(type_oid, type_modifier), declared_type(remote, &name)) {
             (Some(own), Some(declared)) => Some(own.declared_as(&declared)),
             (None, declared) if declared.is_some() || reads_unsupported_as_text(remote) => Some(PgType::Printed),
             (Some(own), None) if wide_columns(remote).any(|wide| wide == name) => Some(own.widened()),
             (own, _) => own,
         };
-        let pg_type = if key_position.is_some() { pg_type.map(PgType::in_key) } else { pg_type };
+        let pg_type = if key_position.or(identity_position).is_some() { pg_type.map(PgType::in_key) } else { pg_type };
         let (deterministic, byte_order): (bool, bool) = (get(&row, 5)?, get(&row, 7)?);
         let of_collation = if deterministic { Difference::Collation } else { Difference::Insensitive };
         let difference = match pg_type {
@@ -159,17 +164,27 @@ pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Descrip
             difference,
         });
     }
-    key.sort();
     Ok(Description {
         oid,
         namespace: get(relation, 1)?,
         name: get(relation, 2)?,
         kind,
         columns,
-        primary_key: key.into_iter().map(|(_, name)| name).collect(),
+        primary_key: in_order(key),
+        identity: in_order(identity),
         server_version,
         utf8: get(relation, 5)?,
     })
+}
+
+fn in_order(mut columns: Vec<(i32, String)>) -> Vec<String> {
+    columns.sort();
+    columns.into_iter().map(|(_, name)| name).collect()
+}
+
+/// Whether the log identifies rows by the index of the replica identity, and not by a primary key.
+pub(super) fn is_keyed_by_identity(primary_key: &[String], identity: &[String]) -> bool {
+    !identity.is_empty() && (primary_key.is_empty() || primary_key.iter().any(|name| !identity.contains(name)))
 }
 
 /// Runs a query whose parameter is an OID.

@@ -16,7 +16,8 @@ WITH RECURSIVE tree(root, oid) AS (
             SELECT FROM pg_catalog.pg_index i
             WHERE i.indrelid = h.oid AND i.indisvalid AND i.indimmediate
                 AND (h.relreplident = 'd' AND i.indisprimary OR h.relreplident = 'i' AND i.indisreplident)
-                AND EXISTS (SELECT FROM pg_catalog.pg_index k WHERE k.indrelid = root AND k.indisprimary))) AS unidentified
+                AND EXISTS (SELECT FROM pg_catalog.pg_index k
+                    WHERE k.indrelid = root AND (k.indisprimary OR k.indisreplident AND k.indisvalid)))) AS unidentified
     FROM tree
     JOIN pg_catalog.pg_class h USING (oid),
     LATERAL (SELECT pg_catalog.format('%s.%I', h.relnamespace::regnamespace, h.relname) AS name) q

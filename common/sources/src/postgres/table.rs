@@ -18,7 +18,7 @@ use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::{
-    catalog::{Description, describe, get, rows_of},
+    catalog::{Description, describe, get, is_keyed_by_identity, rows_of},
     connection::timed,
     copy::Split,
     dialect::PostgresDialect,
@@ -30,7 +30,7 @@ use super::{
 use crate::{
     comparison::Difference,
     sql::Translator,
-    table::{ScanRequest, SourceTable, UnsupportedColumn},
+    table::{OutgrownColumn, ScanRequest, SourceTable, UnsupportedColumn},
 };
 
 /// A split is worth a connection from this many pages on: 8 MiB.
@@ -97,6 +97,15 @@ impl PostgresTable {
         self
     }
 
+    /// With the key by which the log identifies its rows.
+    pub(super) fn with_logged_key(mut self) -> Self {
+        let Description { primary_key, identity, .. } = &mut self.description;
+        if is_keyed_by_identity(primary_key, identity) {
+            primary_key.clone_from(identity);
+        }
+        self
+    }
+
     pub(super) fn description(&self) -> &Description {
         &self.description
     }
@@ -139,19 +148,6 @@ impl PostgresTable {
 
     fn undeclared(&self) -> impl Iterator<Item = (&str, &PgType)> {
         self.description.readable().filter(|(name, _)| declared_type(&self.remote, name).is_none())
-    }
-
-    /// The undeclared columns for which the aggregate that `test` gives is true.
-    async fn columns_where(&self, test: fn(&str, &PgType) -> Option<String>, limit: Duration) -> Result<Vec<String>> {
-        let (names, tests): (Vec<&str>, Vec<String>) =
-            self.undeclared().filter_map(|(name, pg_type)| Some((name, test(name, pg_type)?))).unzip();
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        timed(self.connection.batch_execute(&format!("SET LOCAL statement_timeout = {}", limit.as_millis()))).await?;
-        let sql = format!("SELECT ARRAY[{}] FROM {}", tests.join(", "), self.description.qualified_name());
-        let found: Vec<bool> = get(&self.connection.query_typed_one(&sql, &[]).await.map_err(of_client)?, 0)?;
-        Ok(names.into_iter().zip(found).filter(|(_, found)| *found).map(|(name, _)| name.to_owned()).collect())
     }
 
     fn split(&self, query: String, types: Vec<PgType>) -> Result<Bytes> {
@@ -207,12 +203,18 @@ impl SourceTable for PostgresTable {
         [(UNCONSTRAINED, 38, 20), (WIDE, 76, 24)].into_iter().filter_map(warning).collect()
     }
 
-    async fn outgrown_columns(&self, limit: Duration) -> Result<Vec<String>> {
-        self.columns_where(outgrows, limit).await
-    }
-
-    async fn rounded_columns(&self, limit: Duration) -> Result<Vec<String>> {
-        self.columns_where(is_rounded, limit).await
+    async fn outgrown_columns(&self, limit: Duration) -> Result<Vec<OutgrownColumn>> {
+        let test =
+            |(name, pg_type)| Some((name, format!("{}, {}", outgrows(name, pg_type)?, is_rounded(name, pg_type))));
+        let (names, tests): (Vec<&str>, Vec<String>) = self.undeclared().filter_map(test).unzip();
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        timed(self.connection.batch_execute(&format!("SET LOCAL statement_timeout = {}", limit.as_millis()))).await?;
+        let sql = format!("SELECT ARRAY[{}] FROM {}", tests.join(", "), self.description.qualified_name());
+        let found: Vec<bool> = get(&self.connection.query_typed_one(&sql, &[]).await.map_err(of_client)?, 0)?;
+        let outgrown = names.into_iter().zip(found.chunks_exact(2)).filter(|(_, found)| found[0]);
+        Ok(outgrown.map(|(name, found)| OutgrownColumn { name: name.to_owned(), is_rounded: found[1] }).collect())
     }
 
     fn aggregate(&self, aggregation: &Aggregation) -> Option<Bytes> {
@@ -300,9 +302,9 @@ fn outgrows(name: &str, pg_type: &PgType) -> Option<String> {
 }
 
 /// An aggregate that tells whether a column of the type [`UNCONSTRAINED`] has a number that it rounds.
-fn is_rounded(name: &str, pg_type: &PgType) -> Option<String> {
+fn is_rounded(name: &str, pg_type: &PgType) -> String {
     let name = escape_identifier(name);
-    (*pg_type == UNCONSTRAINED).then(|| format!("bool_or({name} <> round({name}, 20)) IS TRUE"))
+    if *pg_type == UNCONSTRAINED { format!("bool_or({name} <> round({name}, 20)) IS TRUE") } else { "false".to_owned() }
 }
 
 /// Locks a table with its partitions. Each try gives up its locks before the server looks for a deadlock, whose victim

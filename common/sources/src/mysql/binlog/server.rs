@@ -70,7 +70,7 @@ pub(in crate::mysql) async fn obstacles(connection: &mut Connection, database: O
     if version.contains("MariaDB") || number < (8, 0, 26) {
         return Ok(vec![Obstacle::new(
             format!("the binary log of {version} is not supported, only that of MySQL 8.0.26 and newer"),
-            "use `refresh_mode: full` or `append`, or `debezium:`",
+            "apply a spec that declares it with `refresh_mode: full` or `append`, or with `debezium:`",
         )]);
     }
     let mut found = Vec::new();

@@ -4,7 +4,10 @@ use serde::Deserialize;
 use tokio_postgres::types::Type;
 
 use super::server::Server;
-use crate::postgres::{catalog::get, connection::timed};
+use crate::postgres::{
+    catalog::{get, is_keyed_by_identity},
+    connection::timed,
+};
 
 /// From PostgreSQL 15 on, a publication can have a table by way of its schema.
 const SCHEMA_ENTRIES: &str = "(SELECT pg_catalog.array_agg(oid ORDER BY oid) FROM pg_catalog.pg_publication_namespace \
@@ -76,6 +79,8 @@ pub(super) struct Attribute {
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct UniqueKey {
     primary: bool,
+    /// It is the index of `REPLICA IDENTITY USING INDEX`.
+    identity: bool,
     deferrable: bool,
     columns: Vec<String>,
 }
@@ -106,14 +111,21 @@ pub(super) struct Publication {
 }
 
 impl Definition {
-    /// The numbers of the primary key's columns; none without one.
-    pub(super) fn key_numbers(&self) -> Vec<i16> {
-        let is_in_key = |column: &&Attribute| self.primary_key().is_some_and(|key| key.contains(&column.name));
-        self.columns.iter().filter(is_in_key).map(|column| column.number).collect()
+    pub(super) fn numbers(&self, names: &[String]) -> Vec<i16> {
+        self.columns.iter().filter(|column| names.contains(&column.name)).map(|column| column.number).collect()
     }
 
-    pub(super) fn primary_key(&self) -> Option<&[String]> {
-        self.unique_keys.iter().find(|unique| unique.primary).map(|unique| unique.columns.as_slice())
+    /// Empty without one.
+    pub(super) fn primary_key(&self) -> &[String] {
+        self.unique_keys.iter().find(|unique| unique.primary).map_or(&[], |unique| &unique.columns)
+    }
+
+    /// The key by which the log identifies rows; empty without one.
+    pub(super) fn logged_key(&self) -> &[String] {
+        match self.unique_keys.iter().find(|unique| unique.identity) {
+            Some(identity) if is_keyed_by_identity(self.primary_key(), &identity.columns) => &identity.columns,
+            _ => self.primary_key(),
+        }
     }
 
     /// The file of a table without partitions.

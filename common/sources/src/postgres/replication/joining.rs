@@ -74,13 +74,13 @@ struct Pinned {
 }
 
 impl Joining {
-    /// Checks all that can be checked before the source is changed. An empty key stands for the primary key, if any.
+    /// Checks all that can be checked before the source is changed. An empty key stands for the table's own, if any.
     pub(super) async fn new(source: &Replication, subscriber: &str, key: &[String]) -> Result<Self> {
         let options = ConnectSettings::resolve(&source.remote)?;
         let (own, server) = (Slot::own(subscriber, &options)?, Server::checked(&options).await?);
         let (table, named) = (&source.table, options.publication.as_deref());
         let definition = definition::read(&server, table, named.unwrap_or_default()).await?;
-        let key = definition.primary_key().filter(|_| key.is_empty()).unwrap_or(key).to_vec();
+        let key = if key.is_empty() { definition.logged_key() } else { key }.to_vec();
         definition.check_table(table, &key)?;
         match named {
             Some(name) => definition.check_publication(table, name)?,

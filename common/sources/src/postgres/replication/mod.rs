@@ -91,7 +91,7 @@ impl ChangeSource for Replication {
     }
 
     async fn describe(&self) -> Result<SourceTableRef> {
-        let table = Box::pin(PostgresTable::open(&self.remote)).await?;
+        let table = Box::pin(PostgresTable::open(&self.remote)).await?.with_logged_key();
         if !table.description().columns.iter().any(|column| column.generated) {
             return Ok(Arc::new(table));
         }

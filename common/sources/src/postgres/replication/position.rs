@@ -125,7 +125,7 @@ impl Token {
 /// Hashes of the parts of a [`Definition`] whose changes the log does not carry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
-    /// Its OID, its primary key, and its partitions with their files: attaching, detaching and truncating one are not published.
+    /// Its OID, its key, and its partitions with their files: attaching, detaching and truncating one are not published.
     table: u32,
     publication: u32,
     columns: u32,
@@ -142,7 +142,7 @@ impl Fingerprint {
         };
         let columns = definition.columns.iter().filter(is_followed);
         Self {
-            table: table_hash(definition, &definition.heaps),
+            table: table_hash(definition, definition.logged_key(), &definition.heaps),
             publication: hash(definition.publication.iter().map(|publication| publication.version.clone())),
             columns: hash(columns.map(|c| format!("{} {} {} {}", c.number, c.type_oid, c.type_modifier, c.name))),
             alterations: hash(definition.columns.iter().map(|column| column.version.clone())),
@@ -151,15 +151,21 @@ impl Fingerprint {
         }
     }
 
+    /// Positions of cluster version 2 may have the primary key, though the replica identity is another.
+    fn is_of(&self, definition: &Definition, heaps: &[Heap]) -> bool {
+        let keys = [definition.logged_key(), definition.primary_key()];
+        keys.iter().any(|key| table_hash(definition, key, heaps) == self.table)
+    }
+
     /// The partitions that the table has gained, if it is otherwise the same.
     pub(super) fn new_partitions<'a>(&self, definition: &'a Definition) -> &'a [Heap] {
         let heaps = &definition.heaps;
-        let known = (0..=heaps.len()).rev().find(|count| table_hash(definition, &heaps[..*count]) == self.table);
+        let known = (0..=heaps.len()).rev().find(|count| self.is_of(definition, &heaps[..*count]));
         &heaps[known.unwrap_or(heaps.len())..]
     }
 
     pub(super) fn accept_partitions(&mut self, definition: &Definition) {
-        self.table = table_hash(definition, &definition.heaps);
+        self.table = table_hash(definition, definition.logged_key(), &definition.heaps);
     }
 
     /// The same for the publication of `definition`, if that describes the same table.
@@ -176,8 +182,8 @@ impl Fingerprint {
     /// The fingerprint to go on with, or why the stream ends.
     pub(super) fn advance(&self, definition: &Definition, followed: &Followed) -> Result<Self, String> {
         let now = Self::of(definition, Some(followed));
-        if now.table != self.table {
-            return Err("the table was recreated, its primary key changed, or a partition was attached, removed, \
+        if !self.is_of(definition, &definition.heaps) {
+            return Err("the table was recreated, its primary key or replica identity changed, or a partition was attached, removed, \
                 truncated or rewritten"
                 .to_owned());
         }
@@ -194,14 +200,15 @@ impl Fingerprint {
             return Err("a column was altered and the table rewritten".to_owned());
         }
         let layout = self.layout.as_ref().map(|layout| layout.advance(definition, &followed.schema)).transpose()?;
-        Ok(Self { layout, ..now })
+        Ok(Self { table: self.table, layout, ..now })
     }
 
     /// The fingerprint after a change of the columns that needs no copy. `was_cast`: the one rewrite since only cast values.
     pub(super) fn evolve(&self, definition: &Definition, followed: &Followed, was_cast: bool) -> Option<Self> {
         let now = Self::of(definition, Some(followed));
         let is_rewritten = now.file != self.file;
-        let has_rows = (now.table, now.publication) == (self.table, self.publication) && (was_cast || !is_rewritten);
+        let is_same = self.is_of(definition, &definition.heaps) && now.publication == self.publication;
+        let has_rows = is_same && (was_cast || !is_rewritten);
         let layout = self.layout.as_ref()?.evolve(definition, &followed.schema, is_rewritten)?;
         (has_rows && self.advance(definition, followed).is_err()).then_some(Self { layout: Some(layout), ..now })
     }
@@ -211,9 +218,9 @@ impl Fingerprint {
     }
 }
 
-fn table_hash(definition: &Definition, heaps: &[Heap]) -> u32 {
+fn table_hash(definition: &Definition, key: &[String], heaps: &[Heap]) -> u32 {
     let partitions = heaps.iter().filter(|heap| heap.oid != definition.oid);
-    let key: Vec<String> = definition.key_numbers().iter().map(ToString::to_string).collect();
+    let key: Vec<String> = definition.numbers(key).iter().map(ToString::to_string).collect();
     hash(
         partitions.map(|heap| format!("{} {}", heap.oid, heap.file)).chain([definition.oid.to_string(), key.join(" ")]),
     )
@@ -240,9 +247,10 @@ mod tests {
 
     use ancho_common::error::ErrorKind;
     use arrow::datatypes::{DataType, Field, Schema};
+    use serde_json::json;
 
     use super::*;
-    use crate::postgres::replication::definition::Publication;
+    use crate::postgres::replication::definition::{Publication, UniqueKey};
 
     fn column(name: &str, number: i16) -> Attribute {
         Attribute { name: name.into(), number, ..Attribute::default() }
@@ -251,6 +259,12 @@ mod tests {
     fn table() -> Definition {
         let heaps = vec![Heap { oid: 7, file: 7, ..Heap::default() }];
         Definition { oid: 7, columns: vec![column("id", 1), column("other", 2)], heaps, ..Definition::default() }
+    }
+
+    /// The primary key, or else the index of the replica identity.
+    fn unique_key(column: &str, primary: bool) -> Vec<UniqueKey> {
+        let key = json!([{"primary": primary, "identity": !primary, "deferrable": false, "columns": [column]}]);
+        serde_json::from_value(key).unwrap()
     }
 
     fn only_id() -> Followed {
@@ -287,8 +301,7 @@ mod tests {
                 Attribute { expression: Some(11), ..typed("note", 3, 25, -1, "702") },
                 Attribute { members: vec!["690".into(), "695".into()], ..typed("mood", 4, 16400, -1, "703") },
             ],
-            unique_keys: serde_json::from_str(r#"[{"primary": true, "deferrable": false, "columns": ["id"]}]"#)
-                .unwrap(),
+            unique_keys: unique_key("id", true),
             heaps: vec![Heap { oid: 8, file: 9, ..Heap::default() }],
             publication: Some(Publication { version: "5 700 6".into(), ..Publication::default() }),
             ..table()
@@ -323,6 +336,16 @@ mod tests {
             let history = History { system: 0xff, timeline: 3, forks: vec![fork] };
             assert_eq!(token.check_server(&history, Lsn(0x40)).is_ok(), is_in_log, "{fork:?}");
         }
+    }
+
+    #[test]
+    fn the_index_of_the_replica_identity_matters_if_the_position_has_it() {
+        let indexed = Definition { unique_keys: unique_key("id", false), ..table() };
+        let stored = Fingerprint::of(&table(), Some(&only_id()));
+        assert_eq!(stored.advance(&indexed, &only_id()), Ok(stored));
+        let copied = Fingerprint::of(&indexed, None);
+        assert!(copied.advance(&indexed, &only_id()).is_ok());
+        assert!(copied.advance(&table(), &only_id()).unwrap_err().contains("replica identity changed"));
     }
 
     #[test]

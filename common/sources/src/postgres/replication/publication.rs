@@ -18,6 +18,10 @@ const BLOCKING: &str = include_str!("blocking.sql");
 /// How long adding a table waits for locks.
 const ADD_TIMEOUT: Duration = Duration::from_secs(10);
 const HAS_TRIGGERS: &str = "SELECT true FROM pg_event_trigger WHERE evtname::text = $1 || '_rewrite'";
+/// Whether an open transaction has altered the publication.
+const IS_LOCKED: &str = "SELECT true FROM pg_locks JOIN pg_publication p ON p.oid = objid WHERE pubname::text = $1 \
+    AND classid = 'pg_publication'::regclass AND mode = 'AccessExclusiveLock' AND granted \
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
 /// For each major version, the first release that invalidates the decoder's cache for transactions in progress.
 const FIXED_RELEASES: [i32; 4] = [140_018, 150_013, 160_009, 170_005];
 
@@ -122,13 +126,20 @@ async fn drop_table(server: &Server, name: &str, table: &str) -> Result<()> {
 /// Removes the tables whose updates and deletes fail because they are published.
 pub(super) async fn unblock_writes(server: &Server, name: &str) -> Result<()> {
     for table in blocked(server, name).await? {
+        // Dropping the publication would wait just as long. The next poll tries again.
+        if server.holds(IS_LOCKED, name).await? {
+            break;
+        }
         tracing::warn!(
             publication = name,
             table,
             "unpublishing a table, since the source rejects its updates and deletes"
         );
         // `CREATE INDEX CONCURRENTLY` can hold the lock for hours. Copying all tables again is the lesser harm.
-        if drop_table(server, name, &table).await.is_err() && blocked(server, name).await?.contains(&table) {
+        if drop_table(server, name, &table).await.is_err()
+            && !server.holds(IS_LOCKED, name).await?
+            && blocked(server, name).await?.contains(&table)
+        {
             return remove(&server.client, name).await;
         }
     }

@@ -35,7 +35,7 @@ SELECT (SELECT pg_catalog.json_build_object(
         ORDER BY attnum),
     'unique_keys', ARRAY(
         SELECT pg_catalog.json_build_object(
-            'primary', i.indisprimary, 'deferrable', NOT i.indimmediate,
+            'primary', i.indisprimary, 'identity', i.indisreplident AND i.indisvalid, 'deferrable', NOT i.indimmediate,
             'columns', ARRAY(
                 SELECT attname FROM pg_catalog.pg_attribute
                 WHERE attrelid = c.oid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])))

@@ -36,8 +36,9 @@ EXCEPTION WHEN OTHERS THEN
 END $$;
 
 -- The server refuses SET UNLOGGED, and SET EXPRESSION of a virtual column, for a published table. Both end its stream anyway.
+-- It waits for locks as long as the statement would, which otherwise fails.
 CREATE FUNCTION "@".make_way() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp SET lock_timeout = '800ms' SET standard_conforming_strings = on SET jit = off AS $$
+SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on SET jit = off AS $$
 DECLARE
     altered regclass;
 BEGIN

@@ -67,6 +67,7 @@ fn decoder(all_columns: bool) -> Router {
         kind: 'r',
         columns: vec![column("id"), column("body")],
         primary_key: vec!["id".into()],
+        identity: Vec::new(),
         server_version: 150_000,
         utf8: true,
     };

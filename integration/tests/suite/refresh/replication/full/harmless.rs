@@ -58,9 +58,42 @@ async fn two_open_migrations_can_both_take_a_replica_identity() {
             "ALTER TABLE @ DROP CONSTRAINT @_pkey; INSERT INTO @ VALUES (1); UPDATE @ SET id = 2; DELETE FROM @";
         postgres.execute(&second.replace('@', table)).await.unwrap();
     }
-    first.batch_execute("UPDATE a SET id = 2; COMMIT").await.unwrap();
+    let (committed, unlogged) = tokio::join!(
+        first.batch_execute("UPDATE a SET id = 2; SELECT pg_sleep(1.5); COMMIT"),
+        postgres.execute("ALTER TABLE b SET UNLOGGED")
+    );
+    committed.unwrap();
+    unlogged.unwrap();
     let changed = "SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relreplident = 'f'";
     assert_eq!(value(&postgres, changed).await, "b c_1 c_2");
+}
+
+#[tokio::test]
+async fn an_open_migration_does_not_cost_the_other_tables_their_publication() {
+    let postgres = Postgres::start_18().await.unwrap();
+    let create = "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int); ALTER TABLE b REPLICA IDENTITY FULL; \
+        CREATE TABLE c (id int PRIMARY KEY)";
+    postgres.execute(create).await.unwrap();
+    join(&postgres, "a").await;
+    join(&postgres, "b").await;
+    let table = join(&postgres, "c").await;
+    let first = postgres.connect().await.unwrap();
+    first.batch_execute("BEGIN; ALTER TABLE a DROP CONSTRAINT a_pkey").await.unwrap();
+    postgres.execute("ALTER TABLE b ADD v int GENERATED ALWAYS AS (id) VIRTUAL").await.unwrap();
+    let ending = async {
+        first.batch_execute("SELECT pg_sleep(1); COMMIT").await.unwrap();
+        while postgres.execute("UPDATE b SET id = 1").await.is_err() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        guarded = table.source.guard_log(&table.name) => panic!("the publication has no table left: {guarded:?}"),
+        ended = timeout(DEADLINE, ending) => ended.unwrap(),
+    }
+    assert_eq!(
+        value(&postgres, "SELECT coalesce(string_agg(tablename, ' '), '') FROM pg_publication_tables").await,
+        "c"
+    );
 }
 
 #[tokio::test]

@@ -99,3 +99,39 @@ fn a_table_without_a_key_keeps_its_duplicates() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn the_index_of_a_replica_identity_is_the_key() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(2).start())?;
+        let client = cluster.client()?;
+        let identity = "CREATE UNIQUE INDEX @_i ON @ (b, a) INCLUDE (n); ALTER TABLE @ REPLICA IDENTITY USING INDEX @_i; \
+                        INSERT INTO @ SELECT i, i % 3, i FROM generate_series(1, 9) i";
+        for (table, key) in [("bare", ""), ("keyed", "PRIMARY KEY")] {
+            let create = format!("CREATE TABLE @ (a int NOT NULL, b text NOT NULL, n int {key}); {identity}");
+            postgres.execute(&create.replace('@', table)).await?;
+        }
+        let params = postgres.params();
+        client
+            .apply(&format!("catalogs: [{{from: pg, name: shop, params: {params}, acceleration: {{enabled: true}}}}]"))
+            .await?;
+        for table in ["bare", "keyed"] {
+            let rows = format!("SELECT concat_ws(' ', a, b, n) FROM {table}");
+            converge(&client, &postgres, &rows).await?;
+            for (changes, is_copied) in [
+                ("UPDATE @ SET n = n + 10; DELETE FROM @ WHERE a = 1", false),
+                ("UPDATE @ SET a = a + 10, b = 'x' WHERE a < 5; INSERT INTO @ VALUES (2, '2', 0)", false),
+                ("ALTER TABLE @ REPLICA IDENTITY FULL; DROP INDEX @_i; INSERT INTO @ VALUES (2, '2', 1)", true),
+            ] {
+                let before = copies(&client).await?;
+                postgres.execute(&changes.replace('@', table)).await?;
+                converge(&client, &postgres, &rows).await?;
+                ensure!((copies(&client).await? != before) == is_copied, "{table}: {changes}");
+            }
+        }
+        let streamed = "SELECT count(*) FROM system.catalogs WHERE refresh_mode = 'changes'";
+        assert_eq!(integer(&client, streamed).await?, 2);
+        cluster.stop().await
+    });
+}
