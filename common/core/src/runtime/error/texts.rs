@@ -63,7 +63,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     // Values that do not fit.
     (Variant::Overflow,  "",                                           Worded(wording::overflow)),
     (Variant::Cast,      "Can't cast value ",                          Worded(wording::too_large)),
-    (Variant::Cast,      "Cannot cast to Decimal",                     OutOfRange),
+    (Variant::Cast,      "Cannot cast to Decimal",                     Worded(wording::decimal_overflow)),
     (Variant::Cast,      "Cannot cast Date64 value ",                  OutOfRange),
     (Variant::Cast,      "value of # is out of range ",                OutOfRange),
     (Variant::Cast,      "Overflow converting ",                       Worded(|_| beyond_nanoseconds())),

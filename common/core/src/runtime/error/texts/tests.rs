@@ -50,7 +50,7 @@ const STATEMENTS: &[(&str, &str, &str)] = &[
     ("SELECT CAST(i + 9000 AS DECIMAL(38, 37)) FROM t", "22003", "9001 * 1"),
     ("SELECT CAST(300 AS TINYINT)", "22003", "300 does not fit type Int8"),
     ("SELECT CAST(CAST(300 AS DECIMAL(5, 0)) AS TINYINT)", "22003", "value of 300 is out of range"),
-    ("SELECT CAST(CAST('1e300' AS DOUBLE) AS DECIMAL(5, 2))", "22003", "cannot cast to Decimal128"),
+    ("SELECT CAST(CAST('1e300' AS DOUBLE) AS DECIMAL(5, 2))", "22003", "a number does not fit type DECIMAL(5, 2);"),
     ("SELECT arrow_cast(arrow_cast(9223372036854775807, 'Date64'), 'Date32')", "22003", "cannot cast Date64"),
     ("SELECT arrow_cast('9999-01-01', 'Timestamp(ns)')", "22003", "a value is out of range for TIMESTAMP"),
     ("SELECT arrow_cast(DATE '9999-01-01', 'Timestamp(ns)')", "22003", "a value is out of range for TIMESTAMP"),

@@ -99,6 +99,12 @@ pub(super) fn average_overflow(_: &str) -> Error {
     does_not_fit("an average")
 }
 
+/// `Cannot cast to Decimal128(38, 20). Overflowing on 4000`, whose number may lack its decimal point.
+pub(super) fn decimal_overflow(message: &str) -> Error {
+    let advice = "cast the values to DOUBLE or to a smaller scale";
+    Error::out_of_range(format!("a number does not fit type DECIMAL({}); {advice}", between(message, "(", ").")))
+}
+
 /// `Can't cast value 300 to type Int8`
 pub(super) fn too_large(message: &str) -> Error {
     let to = message.rsplit_once(" to type ").map_or("", |(_, to)| to);
