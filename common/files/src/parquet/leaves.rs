@@ -5,7 +5,8 @@
 use std::{slice::Iter, sync::Arc};
 
 use ancho_core::{
-    convert::{BadValue, convert},
+    calendar::instants::{tick, year_month_day},
+    convert::{BadValue, timestamp_range},
     limits::types::nested_fields,
 };
 use arrow::{
@@ -15,7 +16,7 @@ use arrow::{
     },
     datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, IntervalUnit, TimeUnit},
     error::ArrowError,
-    temporal_conversions::timestamp_ns_to_datetime,
+    temporal_conversions::time64ns_to_time,
 };
 use parquet::{
     arrow::{ARROW_SCHEMA_META_KEY, parquet_to_arrow_schema},
@@ -30,8 +31,6 @@ use super::super::binary::as_uuid;
 pub(super) const SPARK_SCHEMA_KEY: &str = "org.apache.spark.sql.parquet.row.metadata";
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 const NANOSECONDS_PER_DAY: i128 = 86_400_000_000_000;
-/// The calendar repeats after 400 years.
-const NANOSECONDS_PER_CYCLE: i128 = 146_097 * NANOSECONDS_PER_DAY;
 
 /// What the target type takes of INT96 values.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -309,12 +308,9 @@ fn timestamp_text(mut since_1970: i128, of_day: i64) -> String {
     if of_day < 0 && (lowest - JULIAN_DAY_OF_1970 * NANOSECONDS_PER_DAY..lowest).contains(&since_1970) {
         since_1970 -= 2 * lowest;
     }
-    let cycles = (since_1970 + NANOSECONDS_PER_CYCLE / 2).div_euclid(NANOSECONDS_PER_CYCLE);
-    // Within 200 years of 1970, so it fits, and its year has four digits.
-    let near = timestamp_ns_to_datetime((since_1970 - cycles * NANOSECONDS_PER_CYCLE) as i64).unwrap_or_default();
-    let near = format!("{near:?}");
-    let (year, rest) = near.split_at(4);
-    let year = year.parse::<i128>().unwrap_or_default() + cycles * 400;
+    let (year, month, day) = year_month_day(since_1970.div_euclid(NANOSECONDS_PER_DAY) as i64);
+    let time = time64ns_to_time(since_1970.rem_euclid(NANOSECONDS_PER_DAY) as i64).unwrap_or_default();
+    let rest = format!("-{month:02}-{day:02}T{time}");
     if (0..=9999).contains(&year) { format!("{year:04}{rest}") } else { format!("{year:+05}{rest}") }
 }
 
@@ -332,8 +328,10 @@ fn timestamps(
         }
         (i128::from(word(bytes, 2) as i32) - JULIAN_DAY_OF_1970) * NANOSECONDS_PER_DAY + i128::from(of_day(bytes))
     };
-    let in_units = |unit: i128| -> Result<Vec<i64>, usize> {
-        (0..values.len()).map(|row| i64::try_from(since_1970(row).div_euclid(unit)).map_err(|_| row)).collect()
+    let in_units = |unit: TimeUnit| -> Result<Vec<i64>, usize> {
+        let (range, tick) = (timestamp_range(unit), i128::from(tick(unit)));
+        let ticks = |row: usize| i64::try_from(since_1970(row).div_euclid(tick)).ok().filter(|it| range.contains(it));
+        (0..values.len()).map(|row| ticks(row).ok_or(row)).collect()
     };
     let suffix = if zone.is_some() { "Z" } else { "" };
     let text = |row: usize| timestamp_text(since_1970(row), of_day(values.value(row))) + suffix;
@@ -342,7 +340,7 @@ fn timestamps(
         Arc::new(texts.collect::<StringViewArray>())
     };
     let nulls = values.nulls().cloned();
-    match (wanted != Wanted::Microseconds).then(|| in_units(1)) {
+    match (wanted != Wanted::Microseconds).then(|| in_units(TimeUnit::Nanosecond)) {
         Some(Ok(ticks)) => {
             return Ok(Arc::new(TimestampNanosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)));
         }
@@ -356,14 +354,8 @@ fn timestamps(
         }
         _ => {}
     }
-    let checked = in_units(1000).and_then(|ticks| {
-        let array: ArrayRef = Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone));
-        // A conversion to its own type checks the range of a table.
-        let field = Field::new("", array.data_type().clone(), true);
-        convert(&array, &field, field.data_type()).map_err(|bad| bad.row)
-    });
-    match checked {
-        Ok(array) => Ok(array),
+    match in_units(TimeUnit::Microsecond) {
+        Ok(ticks) => Ok(Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone))),
         Err(_) if wanted == Wanted::Strings => Ok(strings()),
         Err(row) => {
             let message = format!(

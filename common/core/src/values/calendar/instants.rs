@@ -8,7 +8,7 @@ use arrow::{
     compute::cast,
     datatypes::{DataType, Int64Type, TimeUnit},
 };
-use chrono::{DateTime, NaiveDateTime};
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
 use datafusion::{
     common::{Result, ScalarValue, internal_err},
     logical_expr::ColumnarValue,
@@ -20,6 +20,8 @@ use crate::runtime::error::{Error, beyond_nanoseconds};
 pub const SECOND: i64 = 1_000_000_000;
 /// In nanoseconds.
 pub const DAY: i64 = 86_400 * SECOND;
+/// The calendar repeats after 400 years.
+pub(crate) const CYCLE_DAYS: i64 = 146_097;
 
 /// Nanoseconds in one unit.
 pub fn tick(unit: TimeUnit) -> i64 {
@@ -92,6 +94,14 @@ pub fn datetime(nanoseconds: i128) -> Result<NaiveDateTime> {
     // Chrono panics where a zone's offset leads beyond its own range.
     let time = time.filter(|time| time.timestamp().abs() < 8_000_000_000_000);
     Ok(time.ok_or_else(|| Error::out_of_range("timestamp out of range"))?.naive_utc())
+}
+
+/// The date so many days after 1970, also beyond the years that chrono has.
+#[doc(hidden)]
+#[inline]
+pub fn year_month_day(days: i64) -> (i64, u32, u32) {
+    let date = NaiveDate::from_epoch_days(days.rem_euclid(CYCLE_DAYS) as i32).unwrap_or_default();
+    (i64::from(date.year()) + 400 * days.div_euclid(CYCLE_DAYS), date.month(), date.day())
 }
 
 /// Nanoseconds since 1970 as the stored integer of a timestamp, rounded down.

@@ -19,6 +19,8 @@ mod types;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::range::timestamp_range;
 pub use self::{
     arrays::convert,
     guess::Guess,

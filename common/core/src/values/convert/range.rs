@@ -19,14 +19,23 @@ use crate::values::calendar::{
 /// From -9999-01-02 01:59:59 to the end of the year 99999, since 1970. Cayenne has the same limits.
 pub(super) const SECONDS: RangeInclusive<i64> = -377_705_023_201..=3_093_527_980_799;
 
+/// The timestamps that a table holds, in `unit` since 1970.
+pub fn timestamp_range(unit: TimeUnit) -> RangeInclusive<i64> {
+    if unit == TimeUnit::Nanosecond {
+        return i64::MIN + 1..=i64::MAX;
+    }
+    let per_second = SECOND / tick(unit);
+    *SECONDS.start() * per_second..=(*SECONDS.end() + 1) * per_second - 1
+}
+
 /// Reports the first value that is out of range, at any depth.
 pub(super) fn check(array: &ArrayRef) -> Result<(), BadValue> {
     match array.data_type() {
-        DataType::Timestamp(TimeUnit::Nanosecond, _) => within(array, i64::MIN + 1..=i64::MAX, "ns from 1970"),
+        DataType::Timestamp(TimeUnit::Nanosecond, _) => {
+            within(array, timestamp_range(TimeUnit::Nanosecond), "ns from 1970")
+        }
         DataType::Timestamp(unit, _) => {
-            let per_second = SECOND / tick(*unit);
-            let range = *SECONDS.start() * per_second..=(*SECONDS.end() + 1) * per_second - 1;
-            within(array, range, &format!("{unit} from 1970")).map_err(|bad| BadValue {
+            within(array, timestamp_range(*unit), &format!("{unit} from 1970")).map_err(|bad| BadValue {
                 row: bad.row,
                 message: format!("{}, which holds the years -9999 to 99999", bad.message),
             })

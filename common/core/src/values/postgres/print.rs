@@ -1,12 +1,8 @@
 //! Writes single numbers and times as PostgreSQL does.
 use std::{fmt::LowerExp, iter::repeat_n};
 
-use chrono::{Datelike, NaiveDate};
-
 use super::binary::SECOND;
-
-/// The calendar repeats after 400 years.
-pub(super) const CYCLE_DAYS: i64 = 146_097;
+use crate::values::calendar::instants::year_month_day;
 
 pub(super) fn integer(value: impl itoa::Integer, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
@@ -121,12 +117,10 @@ pub(super) fn binary_decimal(unscaled: &str, scale: i8, out: &mut Vec<u8>) {
 
 /// The date so many days after 1970. `rest` writes what precedes the era.
 pub(super) fn date(days: i64, out: &mut Vec<u8>, rest: impl FnOnce(&mut Vec<u8>)) {
-    // PostgreSQL has later dates than chrono.
-    let date = NaiveDate::from_epoch_days(days.rem_euclid(CYCLE_DAYS) as i32).unwrap_or_default();
-    let year = i64::from(date.year()) + 400 * days.div_euclid(CYCLE_DAYS);
+    let (year, month, day) = year_month_day(days);
     padded::<4>(if year > 0 { year } else { 1 - year }.unsigned_abs(), out);
-    pair(b'-', date.month().into(), out);
-    pair(b'-', date.day().into(), out);
+    pair(b'-', month.into(), out);
+    pair(b'-', day.into(), out);
     rest(out);
     if year <= 0 {
         out.extend_from_slice(b" BC");

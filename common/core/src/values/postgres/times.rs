@@ -1,10 +1,9 @@
 //! Reads the dates and times that PostgreSQL and its drivers write.
 use arrow::compute::kernels::cast_utils::string_to_time_nanoseconds;
 
-use super::print::CYCLE_DAYS;
 use crate::values::{
     calendar::{
-        instants::{DAY, nanoseconds},
+        instants::{CYCLE_DAYS, DAY, nanoseconds},
         written_dates,
     },
     convert::local_time,
