@@ -105,6 +105,7 @@ impl Notes {
             if let Some((file, readings)) = self.points.get(column) {
                 let why = format!("has decimal commas in file {commas}, but in file {file}, {readings}");
                 let text = format!("stays text, since it {why}; or load the files separately");
+                self.notes.retain(|(note, ..)| note.subject != Subject::Text(*column));
                 self.notes.push((Note { subject: Subject::Text(*column), text }, file.clone(), 0));
                 mixed.push((*column, why));
             }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     format::Inspect,
     note::Note,
-    text::{Fault, count_lines, fill_names, line_end},
+    text::{Fault, LineCount, fill_names, line_end},
 };
 
 /// The delimiters that are detected besides the comma.
@@ -102,7 +102,7 @@ pub(super) fn head(
         check_one_column(&samples[1..])?;
     }
     let (sample, mut has_header, mut notes) = (samples.swap_remove(chosen), dialect.has_header, Vec::new());
-    let lines_above = |record: &Record| above + count_lines(&bytes[..record.range.start]);
+    let lines_above = |record: &Record| above + LineCount::of(options).breaks(&bytes[..record.range.start]);
     if sample.syntax.delimiter != syntax.delimiter {
         notes.push(Note::of_file(format!("the delimiter is {:?}", char::from(sample.syntax.delimiter))));
     }

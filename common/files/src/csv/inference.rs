@@ -3,21 +3,20 @@
 //! One pass observes the values as the options describe them. If the first value that a column fails at is a date, time or
 //! number in another spelling, a second pass tries those spellings on that column.
 mod decision;
+mod odd_rows;
 
 use std::ops::RangeInclusive;
 
-use ancho_core::{
-    convert::{Guess, quoted},
-    source::ReadOptions,
-};
+use ancho_core::{convert::Guess, error::Result, source::ReadOptions};
 
 pub(super) use self::decision::Evidence;
+use self::odd_rows::OddRows;
 use super::{
     rows::{RowFormat, Table, is_missing, is_null_marker},
     sample::is_numeric,
     spellings::{Spelling, Support},
 };
-use crate::text::{Fault, count_lines};
+use crate::text::Chunk;
 
 /// In days, the years 1600 to 2199. What is outside of them is more likely a code.
 const LIKELY_DATES: RangeInclusive<i32> = -135_140..=84_005;
@@ -27,9 +26,7 @@ const LIKELY_SHORT_DATES: RangeInclusive<i32> = -365..=25_566;
 /// What the first pass finds in some rows.
 pub(super) struct Observed {
     pub columns: Vec<Column>,
-    /// The first value of the last row, if it reads like a remark or a total.
-    pub footer: Option<String>,
-    has_rows: bool,
+    pub odd_rows: OddRows,
 }
 
 #[derive(Clone, Default)]
@@ -73,29 +70,31 @@ impl Stray {
 
 impl Observed {
     pub fn new(columns: usize) -> Self {
-        Self { columns: vec![Column::default(); columns], footer: None, has_rows: false }
+        Self { columns: vec![Column::default(); columns], odd_rows: OddRows::default() }
     }
 
-    /// Checks the rows of a text that starts at `line`, and observes the columns that are `open`.
-    pub fn of(format: &RowFormat, text: &str, line: u64, open: &[bool], options: &ReadOptions) -> Result<Self, Fault> {
-        let mut observed = Self::new(format.columns);
-        format.visit(text, options, |table, starts| {
+    /// Checks the rows of a chunk, and observes the columns that are `open`.
+    pub fn of(format: &RowFormat, chunk: &Chunk, open: &[bool], options: &ReadOptions) -> Result<Self> {
+        let (mut observed, text) = (Self::new(format.columns), chunk.text()?);
+        let visited = format.visit(text, options, |table, starts| {
             for (index, column) in observed.columns.iter_mut().enumerate() {
                 if open[index]
                     && !column.guess.is_text()
                     && let Some((row, value)) = column.observe(table, index, options)
                     && column.stray.is_none()
                 {
-                    let line = line + count_lines(&text.as_bytes()[..starts[row]]);
+                    let line = chunk.line_at(starts[row]);
                     column.stray = Some(Stray::new(value, line, looks_numeric(table, index)));
                 }
                 column.guess.locate_examples(|value| {
                     let row = table.column(index, false).position(|field| field.map(str::trim_ascii) == Some(value))?;
-                    Some(line + count_lines(&text.as_bytes()[..starts[row]]))
+                    Some(chunk.line_at(starts[row]))
                 });
             }
-            (observed.footer, observed.has_rows) = (footer(table.last_row(), format.columns), true);
-        })?;
+            observed.odd_rows.visit(format, (chunk, text), table, starts);
+        });
+        visited.map_err(|fault| chunk.error(fault))?;
+        observed.odd_rows.finish(chunk, text);
         Ok(observed)
     }
 
@@ -108,9 +107,7 @@ impl Observed {
             column.is_padded |= later.is_padded;
             column.stray = column.stray.take().or(later.stray);
         }
-        if later.has_rows {
-            self.footer = later.footer;
-        }
+        self.odd_rows.merge(later.odd_rows);
     }
 
     /// The spellings that read the stray values, by column.
@@ -151,33 +148,18 @@ fn looks_numeric(table: Table<'_>, column: usize) -> bool {
         >= values.len()
 }
 
-fn footer(row: Table<'_>, columns: usize) -> Option<String> {
-    let value = |column: usize| row.column(column, false).next().flatten();
-    let first = value(0).filter(|_| columns > 1)?;
-    let is_remark =
-        (1..columns).all(|column| value(column).is_none()) && first.contains([' ', ':']) && !is_numeric(first);
-    let is_total = ["total", "totals", "grand total", "sum"].iter().any(|word| word.eq_ignore_ascii_case(first.trim()));
-    (is_remark || is_total).then(|| quoted(first))
-}
-
 impl Trial {
-    /// Goes on with the rows of a text that starts at `line`.
-    pub fn run(
-        mut trials: Vec<Self>,
-        format: &RowFormat,
-        text: &str,
-        line: u64,
-        options: &ReadOptions,
-    ) -> Result<Vec<Self>, Fault> {
-        format.visit(text, options, |table, starts| {
+    /// Goes on with the rows of a chunk.
+    pub fn run(mut trials: Vec<Self>, format: &RowFormat, chunk: &Chunk, options: &ReadOptions) -> Result<Vec<Self>> {
+        let visited = format.visit(chunk.text()?, options, |table, starts| {
             for trial in trials.iter_mut().filter(|trial| trial.guess.is_typed()) {
                 if let Some((row, value)) = trial.observe(table, options) {
-                    let line = line + count_lines(&text.as_bytes()[..starts[row]]);
+                    let line = chunk.line_at(starts[row]);
                     trial.stray = Some(Stray::new(value, line, trial.spelling.date_format().is_some()));
                 }
             }
-        })?;
-        Ok(trials)
+        });
+        visited.map(|()| trials).map_err(|fault| chunk.error(fault))
     }
 
     pub fn merge(&mut self, later: Self) {

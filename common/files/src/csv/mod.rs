@@ -72,16 +72,11 @@ pub(crate) async fn inspect_with_notes(
     let mut observed = observe(chunks, format, &mut splits, &options, wanted).await?;
     let mut trials = Box::pin(try_spellings(observed.trials(&options), file, &options, wanted)).await?;
     observed.conclude(&mut trials);
-    if let Some(value) = observed.footer {
-        let text = format!(
-            "the last row begins with {value}; if it ends a footer, set csv_skip_footer to its number of lines"
-        );
-        notes.push(Note::of_file(text));
-    }
+    notes.extend(observed.odd_rows.notes(&options));
     let evidence = Evidence::new(&observed.columns, &trials, format.syntax.delimiter, &options);
     let (mut columns, mut readings) = (Vec::new(), Readings::new());
     for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {
-        let (guess, mut reading) = column.decide(index, &evidence, &mut notes);
+        let (guess, mut reading) = column.decide((index, &name), &evidence, &mut notes);
         // Not all its values were observed, and it may be declared or stored with another type.
         reading.has_markers |= wanted.names.is_some() && !guess.is_typed();
         if reading != Reading::default() {
@@ -113,9 +108,7 @@ async fn observe(
         if wanted.types {
             let open: Vec<bool> = observed.columns.iter().map(|column| !column.guess.is_text()).collect();
             let options = Arc::clone(options);
-            let work = move || {
-                Observed::of(&format, chunk.text()?, chunk.line(), &open, &options).map_err(|fault| chunk.error(fault))
-            };
+            let work = move || Observed::of(&format, &chunk, &open, &options);
             if let Some(done) = tasks.push(work).await? {
                 observed.merge(done);
             }
@@ -146,10 +139,7 @@ async fn try_spellings(
         let done = match chunks.next(&mut syntax, usize::MAX).await? {
             Some(chunk) => {
                 let (trials, options) = (trials.clone(), Arc::clone(options));
-                let work = move || {
-                    Trial::run(trials, &format, chunk.text()?, chunk.line(), &options)
-                        .map_err(|fault| chunk.error(fault))
-                };
+                let work = move || Trial::run(trials, &format, &chunk, &options);
                 tasks.push(work).await?.unwrap_or_default()
             }
             None => match tasks.pop().await? {

@@ -206,6 +206,10 @@ impl<'a> Table<'a> {
         Ok(Self { text, unescaped, spans: &fields.spans, columns, null: options.csv.null.as_deref().unwrap_or("") })
     }
 
+    pub fn rows(self) -> impl Iterator<Item = Self> {
+        self.spans.chunks_exact(self.columns).map(move |spans| Self { spans, ..self })
+    }
+
     pub fn last_row(self) -> Self {
         Self { spans: &self.spans[self.spans.len() - self.columns..], ..self }
     }

@@ -3,8 +3,9 @@ use ancho_core::{
     convert::{Guess, spelling},
     source::ReadOptions,
 };
+use chrono::{Month, Weekday};
 
-use super::rows::Reading;
+use super::{rows::Reading, sample::is_year};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Spelling {
@@ -88,4 +89,29 @@ impl Spelling {
             Self::Time => "has times of day".to_owned(),
         }
     }
+}
+
+/// How many numbers and names of months a value has, if it looks like a date in any format.
+pub(super) fn date_parts(value: &str) -> Option<usize> {
+    let runs = |is_in: fn(char) -> bool| value.split(move |c| !is_in(c)).filter(|run| !run.is_empty());
+    let (numbers, words) = (runs(char::is_numeric), runs(char::is_alphabetic));
+    let (count, months) = (numbers.clone().count(), words.clone().filter(|word| word.parse::<Month>().is_ok()).count());
+    // Such as `Tuesday`, `PM`, `EDT` and the end of `1st`.
+    let is_filler = |word: &str| {
+        word.parse::<Weekday>().is_ok()
+            || word.chars().count() <= 2
+            || (word.len() <= 4 && word.bytes().all(|byte| byte.is_ascii_uppercase()))
+    };
+    let has_year = numbers.clone().any(is_year);
+    let is_date = match months {
+        0 => {
+            count >= 3
+                && value.starts_with(char::is_numeric)
+                && (value.contains(['年', '년']) || has_year && value.contains(':'))
+        }
+        1 => count >= 1,
+        _ => false,
+    };
+    let mut others = words.filter(|word| word.parse::<Month>().is_err());
+    (is_date && value.len() <= 64 && others.all(is_filler)).then_some(count + months)
 }

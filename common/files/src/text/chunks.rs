@@ -11,7 +11,7 @@ use encoding_rs::{Encoding, UTF_8};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
-use super::{ByteStream, Fault, MAX_RECORD_BYTES, compression, encoding, footer, peek};
+use super::{ByteStream, Fault, LineCount, MAX_RECORD_BYTES, compression, encoding, footer, peek};
 use crate::format::Split;
 
 // Tiny in tests, so that small files cross all boundaries.
@@ -52,20 +52,16 @@ struct Origin {
     encoding: &'static Encoding,
     /// Of the first byte.
     line: u64,
+    lines: LineCount,
 }
 
 impl Origin {
     fn error(&self, bytes: &[u8], fault: Fault) -> Error {
-        let line = self.line + count_lines(&bytes[..fault.at.min(bytes.len())]);
+        let line = self.line + self.lines.breaks(&bytes[..fault.at.min(bytes.len())]);
         let column = fault.column.map(|column| format!(", column {column}")).unwrap_or_default();
         let error = Error::invalid(format!("file {} at line {line}{column}: {}", self.name, fault.message));
         fault.condition.into_iter().fold(error, Error::with)
     }
-}
-
-pub fn count_lines(bytes: &[u8]) -> u64 {
-    let lone_returns = memchr::memchr_iter(b'\r', bytes).filter(|at| bytes.get(at + 1) != Some(&b'\n')).count();
-    (memchr::memchr_iter(b'\n', bytes).count() + lone_returns) as u64
 }
 
 /// Whole records.
@@ -73,6 +69,7 @@ pub struct Chunk {
     bytes: Bytes,
     origin: Origin,
     offset: u64,
+    line_breaks: u64,
     pub rows: usize,
 }
 
@@ -80,6 +77,15 @@ impl Chunk {
     /// The number of its first line.
     pub fn line(&self) -> u64 {
         self.origin.line
+    }
+
+    /// The number of the line that has the byte at `at`.
+    pub fn line_at(&self, at: usize) -> u64 {
+        self.origin.line + self.origin.lines.breaks(&self.bytes[..at])
+    }
+
+    pub fn has_more_lines_than_rows(&self) -> bool {
+        self.line_breaks + u64::from(!matches!(self.bytes.last(), Some(b'\n' | b'\r'))) > self.rows as u64
     }
 
     pub fn text(&self) -> Result<&str> {
@@ -114,7 +120,7 @@ impl Chunks {
     pub async fn open(file: &SourceFile, options: &ReadOptions) -> Result<Self> {
         let name = file.name();
         if file.size() == 0 {
-            return Ok(Self::new(name, stream::empty().boxed()));
+            return Ok(Self::new(name, options, stream::empty().boxed()));
         }
         let (mut head, mut input) = peek(file.stream(0..file.size())).await?;
         let compression = options.compression.unwrap_or_else(|| compression::detect(name, &head));
@@ -129,7 +135,7 @@ impl Chunks {
         if options.footer_lines() > 0 {
             input = footer::without(options.footer_lines(), name, input);
         }
-        let mut chunks = Self::new(name, input);
+        let mut chunks = Self::new(name, options, input);
         chunks.origin.encoding = encoding;
         chunks.seekable = compression == Compression::None && encoding == UTF_8;
         if encoding == UTF_8 {
@@ -141,7 +147,7 @@ impl Chunks {
     /// The records of a split.
     pub async fn of_split(file: &SourceFile, options: &ReadOptions, start: Start, split: &Split) -> Result<Self> {
         let mut chunks = match start {
-            Start::Range => Self::new(file.name(), file.stream(split.range.clone())),
+            Start::Range => Self::new(file.name(), options, file.stream(split.range.clone())),
             Start::Offset(offset) => {
                 let mut chunks = Self::open(file, options).await?;
                 chunks.skip_to(offset).await?;
@@ -152,8 +158,8 @@ impl Chunks {
         Ok(chunks)
     }
 
-    fn new(name: &str, input: ByteStream) -> Self {
-        let origin = Origin { name: name.into(), encoding: UTF_8, line: 1 };
+    fn new(name: &str, options: &ReadOptions, input: ByteStream) -> Self {
+        let origin = Origin { name: name.into(), encoding: UTF_8, line: 1, lines: LineCount::of(options) };
         Self { input, ended: false, buffer: BytesMut::new(), origin, offset: 0, seekable: true }
     }
 
@@ -189,9 +195,10 @@ impl Chunks {
     /// Consumes bytes that [`Self::window`] has shown.
     pub fn take(&mut self, len: usize) -> Chunk {
         let bytes = self.buffer.split_to(len).freeze();
-        let chunk = Chunk { bytes, origin: self.origin.clone(), offset: self.offset, rows: 0 };
+        let line_breaks = self.origin.lines.breaks(&bytes);
+        let chunk = Chunk { bytes, origin: self.origin.clone(), offset: self.offset, line_breaks, rows: 0 };
         self.offset += len as u64;
-        self.origin.line += count_lines(&chunk.bytes);
+        self.origin.line += line_breaks;
         chunk
     }
 

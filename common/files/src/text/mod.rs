@@ -3,6 +3,7 @@ mod chunks;
 mod compression;
 mod encoding;
 mod footer;
+mod lines;
 pub(super) mod sift;
 mod tasks;
 #[cfg(test)]
@@ -24,7 +25,8 @@ use futures::{
 use serde::{Serialize, de::DeserializeOwned};
 
 pub(super) use self::{
-    chunks::{Chunks, Cut, Cutter, Splits, Start, count_lines},
+    chunks::{Chunk, Chunks, Cut, Cutter, Splits, Start},
+    lines::LineCount,
     tasks::Tasks,
 };
 

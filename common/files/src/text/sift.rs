@@ -7,7 +7,7 @@ use ancho_core::{
     source::ReadOptions,
 };
 
-use super::{Chunks, Cut, Cutter, Fault, count_lines, line_end};
+use super::{Chunks, Cut, Cutter, Fault, line_end};
 
 const WINDOW_BYTES: usize = 1 << 20;
 /// Checked at once while they are good.
@@ -83,9 +83,8 @@ pub async fn sift<C: Siftable>(
         let (text, at) = (chunk.text()?, |at: usize| offset + at as u64);
         let (start, separator) = tried.first(text.as_bytes());
         if let Err(Fault { column, message, .. }) = checked {
-            let line = chunk.line() + count_lines(&text.as_bytes()[..start]);
             on_bad_row(BadRow {
-                line,
+                line: chunk.line_at(start),
                 column,
                 reason: message,
                 text: text[start..].trim_end_matches(['\r', '\n']).to_owned(),

@@ -71,6 +71,14 @@ const DETECTED: &[(&str, &str, &str)] = &[
     ("Report,,\nby me,,\na,b,c\nx,y,z\nu,v,w", "a|b|c / x|y|z / u|v|w", "skipped 2 lines"),
     ("Sales\nAll shops\n\nshop,Sales\na,1", "shop|Sales BIGINT / a|1", "skipped 3 lines"),
     ("Ann,Bonn\nBo,Rome", "Ann|Bonn / Bo|Rome", "line 1 is read as the header; if it is a row, set csv_has_header"),
+    ("d\n2024년 1월 2일", "d DATE / 2024-01-02", "'%Y년 %m월 %d일'"),
+    ("d\n\"Tue, 02 Jan 2024 10:00:00 GMT\"", "d TIMESTAMPTZ(0) / 2024-01-02T10:00:00Z", "'%A, %d %B %Y'"),
+    ("d\nJan 2024", "d / Jan 2024", "a date needs a day"),
+    ("d\nJan-24", "d / Jan-24", "a date needs a day"),
+    ("d\n２０２４年１月２日", "d / ２０２４年１月２日", "need the ASCII digits"),
+    ("d\n1/13/2024 1:00 PM EDT", "d / 1/13/2024 1:00 PM EDT", "if it is a timestamp"),
+    ("k,x\na,1\nk,x\nb,2", "k|x / a|1 / k|x / b|2", "in line 3, which repeats the header"),
+    ("k,x\na,1\n合計,1", "k|x BIGINT / a|1 / 合計|1", "in line 3, begins with `合計`"),
     // Earlier releases load these, so their doubts are notes.
     ("d\n1-2-2000", "d / 1-2-2000", "'%d-%m-%Y' for 2000-02-01 or '%m-%d-%Y' for 2000-01-02"),
     ("d\n03/04/2024\nNA", "d / 03/04/2024 / NA", "day or the month first"),
@@ -118,6 +126,25 @@ const ADVISED: &[(&str, &str, (&str, &str), &str)] = &[
     ("k,x,y\na,u,v\nb,w", "line 3", ("null_padding", "true"), "k|x|y / a|u|v / b|w|NULL"),
     ("k,x\r\na,u\r\n\r\n5\" Source\r\nEnd\r\n\r\n", "line 4", ("skip_footer", "2"), "k|x / a|u"),
     ("k,x\na,1\nTotal,1\n", "`Total`", ("skip_footer", "1"), "k|x BIGINT / a|1"),
+    ("k,x\na,1\nSum,1\n,\n,\n\n", "at least 3", ("skip_footer", "3"), "k|x BIGINT / a|1"),
+    ("k\tx\na\t2.500\nb\t950", "',' for 2500", ("decimal_separator", ","), "k|x BIGINT / a|2500 / b|950"),
+    ("x\n2.500", "',' for 2500", ("decimal_separator", ","), "x BIGINT / 2500"),
+    ("d,x\n24.12.2024,2.500", "',' for 2500", ("decimal_separator", ","), "d DATE|x BIGINT / 2024-12-24|2500"),
+    ("k,x,n\na,\",6\nb,\",7", "2 lines from line 2", ("quote", ""), "k|x|n BIGINT / a|\"|6 / b|\"|7"),
+    ("k\tx\na\t\"u\nb\tv\nc\t5\"\n", "3 lines from line 2", ("quote", ""), "k|x / a|\"u / b|v / c|5\""),
+    ("d\n2024年1月2日(火)", "if it is a date", ("date_format", "%Y年%m月%d日(火)"), "d DATE / 2024-01-02"),
+    (
+        "d\nTue Jan  2 10:00:00 2024",
+        "if it is a timestamp",
+        ("timestamp_format", "%a %b %e %H:%M:%S %Y"),
+        "d TIMESTAMP(0) / 2024-01-02T10:00:00",
+    ),
+    (
+        "d\n2024年1月2日 13時05分",
+        "if it is a timestamp",
+        ("timestamp_format", "%Y年%m月%d日 %H時%M分"),
+        "d TIMESTAMP(0) / 2024-01-02T13:05:00",
+    ),
     ("k\tx\na\t\"Rain\" man", "to ''", ("quote", ""), "k|x / a|\"Rain\" man"),
     ("k,x\na,\"Rain", "to ''", ("quote", ""), "k|x / a|\"Rain"),
     ("k,x\na,\"a \\\"b\\\"\"", "backslash", ("escape", "\\"), "k|x / a|a \"b\""),
@@ -143,8 +170,24 @@ fn what_is_detected_is_said_and_what_is_advised_works() {
                 failures.push(format!("{text:?}: {said}; with {option:?}: {table} ({then})"));
             }
         }
-        for (text, part) in [("d\n03/04/24", "'%d/%m/%y'"), ("d\n30/01/2024\n30/02/2024", "`30/02/2024` in line 3")] {
-            let (table, said) = load(text.as_bytes(), &[("date_format", "%d/%m/%Y")]).await;
+        for text in [
+            "k,x\na,2.500",
+            "k,x\n1,\"two\nlines\"",
+            "k,x\n1,\"Elm St\nAustin, TX\"",
+            "d,x,y\n24.12.2024,2.500,0.5",
+            "k,x\n1,May I have 2",
+            "k,x\n1,http://a/2024/1/2",
+        ] {
+            let said = load(text.as_bytes(), &[]).await.1;
+            failures
+                .extend((!said.lines().all(|note| note.contains("has dates in"))).then(|| format!("{text:?}: {said}")));
+        }
+        for (text, format, part) in [
+            ("d\n03/04/24", "%d/%m/%Y", "'%d/%m/%y'"),
+            ("d\n30/01/2024\n30/02/2024", "%d/%m/%Y", "`30/02/2024` in line 3"),
+            ("d\n24年1月2日", "%Y年%m月%d日", "does not match csv_date_format"),
+        ] {
+            let (table, said) = load(text.as_bytes(), &[("date_format", format)]).await;
             if !table.is_empty() || !said.contains(part) {
                 failures.push(format!("{text:?}: {table} ({said})"));
             }

@@ -128,6 +128,7 @@ impl ReadOptions {
 pub(super) const AUTO_HEADER: &str = "csv_has_header";
 pub(super) const NULL_PADDING: &str = "csv_null_padding";
 pub(super) const SKIP_FOOTER: &str = "csv_skip_footer";
+const SHEET: &str = "sheet";
 
 /// Released programs build the struct, so newer options are entries of `column_types` with an empty name.
 impl ReadOptions {
@@ -148,6 +149,20 @@ impl ReadOptions {
     #[must_use]
     pub fn footer_lines(&self) -> usize {
         self.newer(SKIP_FOOTER)
+    }
+
+    /// The text is a workbook's sheet, whose rows count as one line each, whatever line breaks their cells have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_sheet(&self) -> bool {
+        self.newer(SHEET) > 0
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_sheet(mut self) -> Self {
+        self.set_newer(SHEET, 1);
+        self
     }
 
     #[doc(hidden)]

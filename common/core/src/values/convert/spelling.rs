@@ -9,7 +9,7 @@ use super::{
 };
 
 /// `%B` also reads the short names.
-const DATE_FORMATS: [&str; 20] = [
+const DATE_FORMATS: [&str; 22] = [
     "%d/%m/%Y",
     "%m/%d/%Y",
     "%d.%m.%Y",
@@ -24,12 +24,14 @@ const DATE_FORMATS: [&str; 20] = [
     "%Y-%m-%d",
     "%Y.%m.%d",
     "%Y年%m月%d日",
+    "%Y년 %m월 %d일",
     "%d %B %Y",
     "%d-%B-%Y",
     "%d-%B-%y",
     "%B %d %Y",
     "%B %d, %Y",
     "%A, %B %d, %Y",
+    "%A, %d %B %Y",
 ];
 
 /// The common formats that read a date, which a time may follow.

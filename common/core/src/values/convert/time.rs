@@ -175,14 +175,14 @@ impl Written {
                 parsed.set_nanosecond(i64::from(fraction_of(fraction))).ok()?;
                 rest = &rest[digits..];
             } else {
-                rest = format::parse_and_remainder(&mut parsed, rest, std::iter::once(item)).ok()?;
+                let is_year = matches!(item, Item::Numeric(Numeric::Year, _));
+                let after = format::parse_and_remainder(&mut parsed, rest, std::iter::once(item)).ok()?;
+                // `%Y` would take the 24 of `03/04/24` for the year 24, and so would `%B %d %Y` that of `Jan 2024`.
+                if is_year && rest[..rest.len() - after.len()].bytes().filter(u8::is_ascii_digit).count() < 4 {
+                    return None;
+                }
+                rest = after;
             }
-        }
-        let text = &text[..text.len() - rest.len()];
-        // `%Y` would take the 24 of `03/04/24` for the year 24.
-        let has_four_digits = || text.as_bytes().windows(4).any(|run| run.iter().all(u8::is_ascii_digit));
-        if parsed.year().is_some_and(|year| year < 1000) && !has_four_digits() {
-            return None;
         }
         let has_time = parsed.hour_mod_12().is_some() || parsed.timestamp().is_some();
         let local = if has_time {

@@ -10,7 +10,7 @@ use crate::{
     csv::{
         rows::Reading,
         sample::is_numeric,
-        spellings::{Spelling, Support},
+        spellings::{Spelling, Support, date_parts},
     },
     note::{Note, Subject},
 };
@@ -36,6 +36,8 @@ pub(in crate::csv) struct Evidence<'a> {
     /// The stated formats that read a whole column.
     used: Vec<&'a String>,
     delimiter: u8,
+    /// Nothing speaks for decimal points: no `0.5`, no commas between the columns, and no workbook's numbers.
+    may_group_by_points: bool,
     options: &'a ReadOptions,
 }
 
@@ -43,11 +45,17 @@ impl<'a> Evidence<'a> {
     pub fn new(columns: &[Column], fitting: &'a [Trial], delimiter: u8, options: &'a ReadOptions) -> Self {
         let alone = fitting.chunk_by(|a, b| a.column == b.column).filter(|trials| trials.len() == 1);
         let sure = alone.flatten().filter(|trial| trial.support == Support::Strong && trial.is_likely(delimiter));
-        let settled = sure.map(|trial| trial.spelling).collect();
+        let settled: Vec<Spelling> = sure.map(|trial| trial.spelling).collect();
+        let has_decimal_points = |column: &Column| {
+            column.guess.data_type() == Ok(DataType::Float64) && readings_of_points(&column.guess).is_none()
+        };
+        let may_group_by_points = !options.is_sheet()
+            && !columns.iter().any(has_decimal_points)
+            && (delimiter != b',' || columns.len() == 1 || settled.contains(&Spelling::Date("%d.%m.%Y")));
         let firsts = columns.iter().filter(|column| column.stray.is_none()).filter_map(|column| column.first.as_ref());
         let stated = options.text.date_format.iter().chain(&options.text.timestamp_format);
         let used = stated.filter(|format| firsts.clone().any(|value| spelling::is_date(value, format))).collect();
-        Self { fitting, settled, used, delimiter, options }
+        Self { fitting, settled, used, delimiter, may_group_by_points, options }
     }
 
     /// Another column can settle a doubt.
@@ -67,7 +75,7 @@ impl<'a> Evidence<'a> {
             if !self.used.contains(&stated) && trials.iter().any(is_date) {
                 return Choice::Refused(format!("{mismatch}; {}, {or_declare}", self.date_advice(value, &formats)));
             }
-            if formats.is_empty() && stray.is_among_numbers && has_shape(value, stated) {
+            if formats.is_empty() && (stray.is_among_numbers && has_shape(value, stated) || has_signs(value, stated)) {
                 return Choice::Refused(format!("{mismatch}; correct it, {or_declare}"));
             }
         }
@@ -112,7 +120,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Why a column that looks like numbers or dates is a string.
-    fn explain(&self, column: usize, stray: &Stray) -> Option<String> {
+    fn explain(&self, (column, name): (usize, &str), stray: &Stray) -> Option<String> {
         let mut trials = self.fitting.iter().filter(|trial| trial.column == column);
         let formats: Vec<&str> = trials.clone().filter_map(|trial| trial.spelling.date_format()).collect();
         let Stray { value, line, is_among_numbers } = stray;
@@ -125,8 +133,17 @@ impl<'a> Evidence<'a> {
         } else if has_other_digits(value) {
             "; numbers and dates need the ASCII digits 0 to 9: replace the others in the file, or by translate in SQL"
                 .to_owned()
+        } else if let Some(parts) = date_parts(value) {
+            match parts {
+                ..3 => ", since a date needs a day, a month and a year",
+                3 => "; if it is a date, set csv_date_format to its format",
+                _ => "; if it is a timestamp, set csv_timestamp_format to its format",
+            }
+            .to_owned()
         } else if !is_among_numbers {
             return None;
+        } else if value == name {
+            ", which repeats the header".to_owned()
         } else if self.options.csv.null.is_none()
             && value.len() <= 20
             && !value.contains(|c: char| c.is_numeric() || c.is_control() || "'\",;".contains(c))
@@ -146,9 +163,10 @@ fn readings_of_points(guess: &Guess) -> Option<String> {
     doubted.data_type().err().filter(|_| doubted.is_typed())
 }
 
-/// Whether a value has no letters, and digits such as full-width or Arabic-Indic ones.
+/// Whether a number or a date has digits such as full-width or Arabic-Indic ones.
 fn has_other_digits(value: &str) -> bool {
-    value.contains(|c: char| c.is_numeric() && !c.is_ascii()) && !value.contains(char::is_alphabetic)
+    value.contains(|c: char| c.is_numeric() && !c.is_ascii())
+        && (!value.contains(char::is_alphabetic) || date_parts(value).is_some())
 }
 
 /// Whether a value is made of numbers between the punctuation of a format.
@@ -158,8 +176,19 @@ fn has_shape(value: &str, format: &str) -> bool {
     is_numeric(value) && (6..=8).contains(&digits) && marks(format).len() == 2 && marks(value) == marks(format)
 }
 
+/// Whether a value is a date with the signs of a format, such as 年, 月 and 日.
+fn has_signs(value: &str, format: &str) -> bool {
+    let signs = |text: &str| text.chars().filter(|c| !c.is_ascii() && c.is_alphabetic()).collect::<String>();
+    date_parts(value).is_some() && !signs(format).is_empty() && signs(value) == signs(format)
+}
+
 impl Column {
-    pub fn decide(self, index: usize, evidence: &Evidence<'_>, notes: &mut Vec<Note>) -> (Guess, Reading) {
+    pub fn decide(
+        self,
+        (index, name): (usize, &str),
+        evidence: &Evidence<'_>,
+        notes: &mut Vec<Note>,
+    ) -> (Guess, Reading) {
         let Self { mut guess, mut marker, stray, is_padded, .. } = self;
         // Earlier releases load such a column as strings, so two readings must not fail it.
         let is_lenient = is_padded || marker.is_some();
@@ -186,7 +215,7 @@ impl Column {
             Some((stray, Choice::Text)) => {
                 // No reading is likely, so the user need not choose one.
                 guess.observe("a string", rules);
-                if let Some(text) = evidence.explain(index, stray) {
+                if let Some(text) = evidence.explain((index, name), stray) {
                     note(Subject::Text(index), text);
                 }
                 return (guess, reading);
@@ -201,8 +230,8 @@ impl Column {
             );
         }
         if let Some(readings) = readings_of_points(&guess) {
-            if guess.data_type().is_err() {
-                // It shows if the column's type is given.
+            // After an error, it shows only if the column's type is given.
+            if guess.data_type().is_err() || evidence.may_group_by_points {
                 note(Subject::Typed(index), format!("is read with a decimal point, though {readings}"));
             }
             note(Subject::Points(index), readings);

@@ -1,0 +1,104 @@
+//! Rows that are valid CSV, but may not be what their author meant: a footer, and rows within stray quotes.
+use ancho_core::{convert::quoted, source::ReadOptions};
+
+use crate::{
+    csv::{
+        rows::{RowFormat, Table},
+        sample::is_numeric,
+    },
+    note::Note,
+    text::Chunk,
+};
+
+const TOTALS: [&str; 16] = [
+    "total",
+    "totals",
+    "grand total",
+    "sum",
+    "summe",
+    "gesamt",
+    "totale",
+    "totaal",
+    "итого",
+    "всего",
+    "合計",
+    "合计",
+    "総計",
+    "总计",
+    "總計",
+    "합계",
+];
+
+#[derive(Default)]
+pub(in crate::csv) struct OddRows {
+    /// The first value of the last row and its line, if it reads like a remark or a total.
+    footer: Option<(String, u64)>,
+    /// The last line that is not empty. It is known only at the end of the rows.
+    last_line: Option<u64>,
+    has_rows: bool,
+    /// The first line and the number of lines of the first row whose lines each look like a row.
+    joined: Option<(u64, usize)>,
+}
+
+impl OddRows {
+    /// Takes the next rows of a chunk, which start at these offsets of its text.
+    pub fn visit(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), table: Table<'_>, starts: &[usize]) {
+        let last = footer(table.last_row(), format.columns).zip(starts.last());
+        (self.footer, self.has_rows) = (last.map(|(value, start)| (value, chunk.line_at(*start))), true);
+        if self.joined.is_none() && chunk.has_more_lines_than_rows() {
+            let mut rows = table.rows().zip(starts);
+            self.joined = rows.find_map(|(row, start)| {
+                let lines = joined_lines(format, row, &text[*start..])?;
+                Some((chunk.line_at(*start), lines))
+            });
+        }
+    }
+
+    /// After the last rows of the chunk.
+    pub fn finish(&mut self, chunk: &Chunk, text: &str) {
+        let end = text.trim_end_matches(['\r', '\n']).len();
+        self.last_line = (end > 0 && (self.footer.is_some() || !self.has_rows)).then(|| chunk.line_at(end));
+    }
+
+    /// Adds the rows that follow.
+    pub fn merge(&mut self, later: Self) {
+        if later.has_rows {
+            self.footer = later.footer;
+        }
+        self.last_line = later.last_line.or(self.last_line);
+        self.joined = self.joined.or(later.joined);
+    }
+
+    pub fn notes(&self, options: &ReadOptions) -> impl Iterator<Item = Note> {
+        let footer = self.footer.as_ref().map(|(value, line)| {
+            let lines = self.last_line.unwrap_or(*line).saturating_sub(*line) + 1 + options.footer_lines() as u64;
+            format!("the last row, in line {line}, begins with {value}; if it ends a footer, set csv_skip_footer to at least {lines}")
+        });
+        let joined = self.joined.map(|(line, lines)| {
+            format!("quotes make one row of {lines} lines from line {line} on; if each is a row, set csv_quote to ''")
+        });
+        [joined, footer].into_iter().flatten().map(Note::of_file)
+    }
+}
+
+fn footer(row: Table<'_>, columns: usize) -> Option<String> {
+    let value = |column: usize| row.column(column, false).next().flatten();
+    let first = value(0).filter(|_| columns > 1)?;
+    let is_remark =
+        (1..columns).all(|column| value(column).is_none()) && first.contains([' ', ':']) && !is_numeric(first);
+    (is_remark || TOTALS.contains(&first.trim().to_lowercase().as_str())).then(|| quoted(first))
+}
+
+/// The number of lines of the row that `text` starts with, if it has several and each has the fields of a row.
+fn joined_lines(format: &RowFormat, row: Table<'_>, text: &str) -> Option<usize> {
+    let (fields, delimiter) = (format.columns + format.trailing, char::from(format.syntax.delimiter));
+    let lines = text.lines().map(|line| line.split(delimiter).count());
+    let values = (0..format.columns).filter_map(|column| row.column(column, false).next().flatten());
+    let (mut count, mut is_prose) = (1, false);
+    for value in values.filter(|value| value.contains('\n')) {
+        count += value.matches('\n').count();
+        // As in an address.
+        is_prose |= delimiter == ',' && value.split(',').skip(1).all(|part| part.starts_with(' '));
+    }
+    (fields > 1 && count > 1 && !is_prose && lines.take(count).all(|found| found == fields)).then_some(count)
+}
