@@ -86,6 +86,8 @@ pub mod frontend {
     pub use ancho_frontend::{Result, sql_service};
 }
 
+#[doc(hidden)]
+pub use self::statements::ingest::ingested_table;
 pub use self::{
     compat::{planner, query, snapshots},
     node::{Scheduler, SchedulerHandle, SchedulerOptions},

@@ -15,6 +15,7 @@ use ancho_planner::catalog::{
     definition::{new_table, source_schema},
     federation::writable,
 };
+use arrow::datatypes::Schema;
 use datafusion::execution::SendableRecordBatchStream;
 
 use super::constraints::defaults;
@@ -22,6 +23,14 @@ use crate::{
     context::StatementContext,
     write::{WriteKind, claims::Purpose, load::Begun},
 };
+
+/// The table that an ingestion creates for rows with this schema.
+///
+/// # Errors
+/// A column or the layout is not supported.
+pub fn ingested_table(name: TableName, schema: &Schema, layout: TableLayout) -> Result<NewTable> {
+    new_table(name, source_schema(schema), layout.partition_by, layout.primary_key, BTreeMap::new())
+}
 
 impl StatementContext {
     /// Writes the rows as one write.
@@ -93,9 +102,8 @@ impl StatementContext {
     /// A table made for the rows, in place of the former one if there is one.
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         Box::pin(self.provide_schema(&name)).await?;
-        let schema = source_schema(&ingest.rows.schema());
-        let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
-        let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
+        let schema = ingest.rows.schema();
+        let table = ingested_table(name.clone(), &schema, TableLayout::read(schema.metadata())?)?;
         let or_replace = ingest.there == WhereThere::Replace;
         let table = NewTable { or_replace, ..table };
         let Begun::Load(load) = self.begin_table(table).await? else {

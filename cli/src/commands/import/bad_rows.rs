@@ -26,11 +26,7 @@ pub(super) async fn set_aside(
     let (mut out, mut locations, mut good, mut bad) = (None, Vec::new(), 0, 0);
     for file in &files {
         let name = scratch.with_names(file.name());
-        let sheet = scratch.sheet(file.name());
-        let mut record = |mut row: BadRow| {
-            if let Some(rows) = sheet {
-                row.line = rows.row(row.line);
-            }
+        let mut record = |row: BadRow| {
             append(&mut out, report, &name, &row).map_err(|error| Error::invalid(format!("write {shown}: {error}")))
         };
         let found = sieve.run(file, &options, &mut record).await?;

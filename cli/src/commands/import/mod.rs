@@ -2,13 +2,13 @@
 //!
 //! The files are read here by the cluster's own connector, and their rows are sent by Flight SQL bulk ingestion.
 mod bad_rows;
+mod keys;
 mod options;
 mod paths;
 mod read;
 mod report;
 mod scratch;
 pub(super) mod send;
-mod sheet_rows;
 mod table;
 mod unpack;
 mod workbook;
@@ -24,13 +24,16 @@ use ancho_connectors::{
     Columns,
     file::{Sieve, Splits},
 };
-use anyhow::{Context, bail, ensure};
+use ancho_scheduler::{ingested_table, state::TableName};
+use anyhow::{Context, anyhow, bail, ensure};
 use arrow::datatypes::Schema;
 use arrow_flight::sql::{CommandStatementIngest, TableDefinitionOptions, TableExistsOption, TableNotExistOption};
 use datafusion::common::TableReference;
+use futures::{StreamExt, TryStreamExt};
 use tokio::sync::oneshot;
 
 use self::{
+    keys::{Keys, MAX_KEYS},
     options::FileOptions,
     scratch::Scratch,
     unpack::{UnpackOptions, Unpacked},
@@ -118,7 +121,7 @@ async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> an
     progress.clear();
     let summary = loaded.map_err(|mut error| {
         if let Some(own) = error.downcast_mut::<Error>() {
-            own.message = args.options.with_flags(&scratch.in_message(&own.message));
+            own.message = args.options.with_flags(&scratch.with_names(&own.message));
         }
         error
     })?;
@@ -167,6 +170,27 @@ impl Target {
             self.existing.iter().flat_map(|schema| schema.fields().iter()).filter(|field| !field.is_nullable());
         fields.map(|field| field.name()).chain(&self.key).cloned().collect()
     }
+
+    /// The note on the rows that a load of these keys would replace.
+    async fn replaced(&self, connection: &mut Connection, keys: Option<Keys>) -> anyhow::Result<Option<String>> {
+        let mut keys = keys.context("the files lack a column of the key")?;
+        let too_many = || anyhow!("files and table have more than {}", counted(MAX_KEYS, "row"));
+        if self.existing.is_some() {
+            if table::keeps_repeats(connection, &self.name).await? {
+                return Ok(None);
+            }
+            let stored = table::rows(connection, &self.name).await.unwrap_or(0);
+            ensure!(keys.rows() + stored <= MAX_KEYS, too_many());
+            let mut batches = table::scan(connection, &self.name, &self.key).await?;
+            while let Some(batch) = batches.try_next().await? {
+                keys.add(&batch)?;
+            }
+        }
+        let (all, kept) = (keys.rows(), keys.distinct().ok_or_else(too_many)?);
+        let (replaced, left) = (counted(all - kept, "row"), counted(kept, "row"));
+        let note = format!("{replaced} would be replaced by another with the same key, so the table would have {left}");
+        Ok((kept < all).then_some(note))
+    }
 }
 
 /// Says what it decides, and returns the summary.
@@ -189,7 +213,7 @@ async fn load(
     }
     let (Splits { schema, files, splits }, found) =
         Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone(), &target.key).await?;
-    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.in_message(note))));
+    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.with_names(note))));
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {
         bail!("--columns: the files have no column `{missing}`");
@@ -198,6 +222,9 @@ async fn load(
         table::layout(&args.partition_by, &args.primary_key, target.existing.as_ref().unwrap_or(schema.as_ref()))?;
     if target.existing.is_none() {
         target.key.clone_from(&layout.primary_key);
+        if args.dry_run {
+            ingested_table(TableName::public(shown), &schema, layout.clone())?;
+        }
     }
     let (if_exists, if_missing, done) = match (&target.existing, args.replace) {
         (Some(_), _) => (TableExistsOption::Append, TableNotExistOption::Fail, "appended to"),
@@ -209,7 +236,16 @@ async fn load(
     };
     let batches = read::in_order(splits, target.required().into(), shown, progress.clone());
     if args.dry_run {
-        let preview = report::preview(&schema, batches).await;
+        let mut keys = Keys::new(&target.key, target.existing.as_ref().unwrap_or(&schema), &schema);
+        let batches = batches.map(|batch| {
+            let batch = batch?;
+            keys.iter_mut().try_for_each(|keys| keys.add(&batch)).map(|()| batch)
+        });
+        let preview = report::preview(&schema, batches.boxed()).await;
+        if preview.is_ok() && !target.key.is_empty() {
+            let note = target.replaced(connection, keys).await;
+            notes.extend(note.unwrap_or_else(|error| Some(format!("replaced rows are not counted: {error}"))));
+        }
         progress.clear();
         report::decisions(io::stdout().lock(), &schema, &notes)?;
         let (first, rows) = preview?;

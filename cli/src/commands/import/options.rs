@@ -3,7 +3,7 @@ use std::path::Path;
 
 use ancho_common::{
     error::{Error, Result},
-    source::SourceSpec,
+    source::{FileFormat, SourceSpec},
 };
 
 use super::workbook::SheetOptions;
@@ -63,6 +63,8 @@ pub(super) struct FileOptions {
     /// Make no columns of `name=value` directories (`hive_partitioning_enabled`)
     #[arg(long)]
     no_hive_partitioning: bool,
+    #[arg(skip)]
+    reads_sheets: bool,
 }
 
 impl FileOptions {
@@ -106,6 +108,7 @@ impl FileOptions {
         }
         self.delimiter = Some(",".to_owned());
         self.skip_footer = None;
+        self.reads_sheets = true;
         Ok(())
     }
 
@@ -123,7 +126,11 @@ impl FileOptions {
     pub(super) fn source(&self, path: &Path) -> Result<SourceSpec> {
         let path = path.to_str().ok_or_else(|| Error::invalid(format!("{} is not valid UTF-8", path.display())))?;
         let params = self.settings().into_iter().filter_map(|(key, _, value)| Some((key.to_owned(), value?)));
-        SourceSpec::of(&format!("file://{path}"), params)
+        let mut source = SourceSpec::of(&format!("file://{path}"), params)?;
+        if let Some(options) = source.read_options().filter(|_| self.reads_sheets) {
+            source.format = FileFormat::Files(Box::new(options.for_sheet()));
+        }
+        Ok(source)
     }
 
     /// Adds the flags for the parameters that a message names.

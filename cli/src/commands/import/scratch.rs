@@ -7,8 +7,6 @@ use std::{
 
 use anyhow::Context;
 
-use super::sheet_rows::SheetRows;
-
 /// See the module. The caller removes the directory.
 pub(super) struct Scratch {
     dir: PathBuf,
@@ -16,8 +14,6 @@ pub(super) struct Scratch {
     written: u64,
     /// Each file, and what the user knows it as.
     names: Vec<(String, String)>,
-    /// The files that are sheets.
-    sheets: Vec<(String, SheetRows)>,
 }
 
 /// A writer that counts towards the limit.
@@ -28,7 +24,7 @@ pub(super) struct Limited<'a, W> {
 
 impl Scratch {
     pub(super) fn new(dir: PathBuf, limit_mb: u64) -> Self {
-        Self { dir, limit_mb, written: 0, names: Vec::new(), sheets: Vec::new() }
+        Self { dir, limit_mb, written: 0, names: Vec::new() }
     }
 
     /// A new place for a file, which keeps its Hive directories and its extension.
@@ -45,24 +41,6 @@ impl Scratch {
 
     pub(super) fn limited<W>(&mut self, inner: W) -> Limited<'_, W> {
         Limited { inner, scratch: self }
-    }
-
-    pub(super) fn add_sheet(&mut self, path: &Path, rows: SheetRows) {
-        self.sheets.push((path.display().to_string(), rows));
-    }
-
-    /// The rows of the sheet whose path is in the text. Notes do not name the only file.
-    pub(super) fn sheet(&self, text: &str) -> Option<&SheetRows> {
-        let is_only = self.sheets.len() == 1;
-        self.sheets.iter().find(|(path, _)| is_only || text.contains(path.as_str())).map(|(_, rows)| rows)
-    }
-
-    /// A note or an error with the names that the user knows, and with the rows of a sheet as its lines.
-    pub(super) fn in_message(&self, message: &str) -> String {
-        match self.sheet(message) {
-            Some(rows) => self.with_names(&rows.in_message(message)),
-            None => self.with_names(message),
-        }
     }
 
     /// Replaces the paths of its files in a note, a name or an error.

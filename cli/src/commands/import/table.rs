@@ -5,11 +5,12 @@ use ancho_common::{
     convert::find_name,
     error::{Error, ErrorKind, Result},
     source::Format,
-    sql_text::{Scanner, quoted_identifier},
+    spec::settings,
+    sql_text::{Scanner, quoted_identifier, significant},
 };
 use ancho_scheduler::frontend::{edge::edge_type, ingest_options::TableLayout};
 use arrow::{
-    array::AsArray,
+    array::{AsArray, RecordBatch},
     datatypes::{DataType, Field, FieldRef, Int64Type, Schema},
 };
 use arrow_flight::sql::CommandGetPrimaryKeys;
@@ -17,10 +18,11 @@ use datafusion::{
     common::TableReference,
     sql::sqlparser::{dialect::GenericDialect, parser::Parser, tokenizer::Token},
 };
+use futures::stream::BoxStream;
 
 use super::paths::is_pattern;
 use crate::{
-    connection::{Connection, Outcome, error},
+    connection::{Connection, Outcome, Rows, error},
     shell::{
         catalog::{key_columns, sql_type},
         complete::quoted,
@@ -68,12 +70,36 @@ pub(super) async fn key(connection: &mut Connection, table: &TableReference) -> 
 
 /// The number of its rows, if the user may count them.
 pub(super) async fn rows(connection: &mut Connection, table: &TableReference) -> Option<u64> {
-    let Outcome::Rows(rows) = connection.run(&format!("SELECT count(*) FROM {}", in_sql(table))).await.ok()? else {
-        return None;
-    };
+    let rows = query(connection, &format!("SELECT count(*) FROM {}", in_sql(table))).await.ok()?;
     let batches = rows.collect().await.ok()?;
     let count = batches.iter().find_map(|batch| batch.column(0).as_primitive_opt::<Int64Type>()?.iter().next()?)?;
     count.try_into().ok()
+}
+
+/// These columns of all its rows.
+pub(super) async fn scan(
+    connection: &mut Connection,
+    table: &TableReference,
+    columns: &[String],
+) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+    let columns = Vec::from_iter(columns.iter().map(|column| quoted_identifier(column))).join(", ");
+    Ok(query(connection, &format!("SELECT {columns} FROM {}", in_sql(table))).await?.batches)
+}
+
+/// Whether it has `pk_conflict_detection = 'none'`.
+pub(super) async fn keeps_repeats(connection: &mut Connection, table: &TableReference) -> Result<bool> {
+    let shown = query(connection, &format!("SHOW CREATE TABLE {}", in_sql(table))).await?.collect().await?;
+    let sql = shown.iter().find_map(|batch| batch.columns().last()?.as_string_opt::<i32>()?.iter().next()?);
+    let tokens = Vec::from_iter(significant(sql.unwrap_or_default()).map(|token| token.text.trim_matches(['"', '\''])));
+    let options = tokens.windows(3).filter(|option| option[1] == "=");
+    Ok(settings::keeps_repeats(&options.map(|option| (option[0].to_owned(), option[2].to_owned())).collect()))
+}
+
+async fn query(connection: &mut Connection, sql: &str) -> Result<Rows> {
+    match connection.run(sql).await? {
+        Outcome::Rows(rows) => Ok(rows),
+        _ => Err(Error::internal(format!("the cluster gives no rows for {sql}"))),
+    }
 }
 
 async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {

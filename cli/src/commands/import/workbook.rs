@@ -6,11 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use ancho_common::convert::spelling;
 use anyhow::{Context, bail, ensure};
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::{scratch::Scratch, sheet_rows::SheetRows};
+use super::scratch::Scratch;
 use crate::output::counted;
 
 /// Excel's limits.
@@ -42,7 +43,7 @@ struct Survey {
     rows: u32,
     /// Cells with an error, or with a formula whose result was not saved: their number, and the row of the first.
     without_value: Option<(u64, u32)>,
-    /// The first text cell that a number would not give back, such as `1.10`, and its row.
+    /// The first text cell that a number would not give back, such as `1.10`, or that has two readings, and its row.
     numeric_text: Option<(String, u32)>,
 }
 
@@ -84,12 +85,13 @@ pub(super) fn to_csv(
             format!("{shown}: an error such as #N/A, or a formula without a saved result, is NULL in {cells}, first in row {row}")
         }));
         notes.extend(numeric_text.map(|(text, row)| {
-            format!("{shown}: text cells such as `{text}` in row {row} count as numbers; --type COLUMN=TEXT keeps them")
+            let grouped = spelling::number(&text, true).filter(|_| !options.decimal_comma);
+            let grouped = grouped.map(|number| format!(", and `--decimal-separator ,` reads that as {number}")).unwrap_or_default();
+            format!("{shown}: text cells such as `{text}` in row {row} count as numbers; --type COLUMN=TEXT keeps them{grouped}")
         }));
         let csv = scratch.path(Path::new("sheet.csv"), &shown)?;
         let columns = Vec::from_iter(columns.into_keys());
-        let written = write(&mut workbook, name, &columns, rows, options, scratch.create(&csv)?)?;
-        scratch.add_sheet(&csv, written);
+        write(&mut workbook, name, &columns, rows, options, scratch.create(&csv)?)?;
         return Ok(csv);
     }
     bail!("it has no {} sheet with a value; its sheets are {names}", if wanted.is_some() { "such" } else { "visible" })
@@ -116,7 +118,10 @@ fn survey(workbook: &mut Workbook, sheet: &str, skipped_rows: u32) -> anyhow::Re
                 DataRef::SharedString(text) => text,
                 _ => "",
             };
-            let changes = text.contains(['.', 'e']) && text.parse().is_ok_and(|number| shown_digits(number) != text);
+            let changes = text.contains(['.', 'e'])
+                && text
+                    .parse()
+                    .is_ok_and(|number| shown_digits(number) != text || spelling::number(text, true).is_some());
             survey.numeric_text = changes.then(|| (text.to_owned(), cell.pos.0 + 1));
         }
     }
@@ -130,8 +135,7 @@ fn write(
     rows: u32,
     options: SheetOptions,
     mut out: impl Write,
-) -> anyhow::Result<SheetRows> {
-    let mut written = SheetRows::default();
+) -> anyhow::Result<()> {
     let mut cells = workbook.worksheet_cells_reader(sheet)?;
     let (mut line, mut fields) = (0, vec![String::new(); columns.len()]);
     while let Some(cell) = cells.next_cell()?.filter(|cell| cell.get_position().0 < rows) {
@@ -144,7 +148,6 @@ fn write(
         if row < options.skipped_rows {
             continue;
         }
-        written.add(u64::from(row) + 1, &text);
         let text = match cell.get_value() {
             DataRef::Float(_) if options.decimal_comma && text.contains('.') => {
                 format!("\"{}\"", text.replace('.', ","))
@@ -154,8 +157,7 @@ fn write(
         fields[columns.binary_search(&column).ok().context("it changed while it was read")?] = text;
     }
     writeln!(out, "{}", fields.join(","))?;
-    out.flush()?;
-    Ok(written)
+    Ok(out.flush()?)
 }
 
 /// `None` for NULL.

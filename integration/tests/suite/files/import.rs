@@ -27,8 +27,14 @@ impl User {
         Ok(fs::write(self.dir.join(name), content)?)
     }
 
-    /// Its standard input is the file `stdin`.
     async fn import(&self, arguments: &str, succeeds: bool, words: &[&str]) -> Result<()> {
+        let said = self.said(arguments, succeeds).await?;
+        ensure!(words.iter().all(|word| said.contains(word)), "{arguments}: {said}");
+        Ok(())
+    }
+
+    /// The output of an import, whose standard input is the file `stdin`.
+    async fn said(&self, arguments: &str, succeeds: bool) -> Result<String> {
         let (dir, scratch) = (&self.dir, tempfile::tempdir()?);
         let mut command = Command::new(binary()?);
         command.arg("import").args(arguments.split(' ')).current_dir(dir);
@@ -36,12 +42,9 @@ impl User {
         let output =
             command.stdin(fs::File::open(dir.join("stdin")).map_or(Stdio::null(), Stdio::from)).output().await?;
         let said = String::from_utf8([output.stdout, output.stderr].concat())?;
-        ensure!(
-            output.status.success() == succeeds && words.iter().all(|word| said.contains(word)),
-            "{arguments}: {said}"
-        );
+        ensure!(output.status.success() == succeeds, "{arguments}: {said}");
         ensure!(!said.contains("ancho-import-") && fs::read_dir(scratch.path())?.count() == 0, "{arguments}: {said}");
-        Ok(())
+        Ok(said)
     }
 
     async fn rows(&self, sql: &str) -> Result<Vec<String>> {
@@ -88,6 +91,7 @@ fn an_import_takes_files_as_people_have_them() {
         let user = User { client: cluster.client()?, dir: cluster.dir().join("files") };
         fs::create_dir_all(&user.dir)?;
         says_what_it_decided(&user).await?;
+        foresees_replaced_rows(&user).await?;
         unpacks(&user).await?;
         sets_bad_rows_aside(&user).await?;
         cluster.stop().await
@@ -101,6 +105,7 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     ensure!(user.rows("SELECT * FROM 東京").await.is_err());
     user.write("open.csv", "k,until\n1,infinity\n")?;
     user.import("open.csv --type until=DATE --dry-run", true, &["┆ infinity"]).await?;
+    user.import("東京.csv --primary-key k --dry-run", true, &["1 row would be replaced", "would have 2 rows"]).await?;
     user.import("東京.csv --primary-key k", true, &["k BIGINT", "1 row replaced", "has 2 rows"]).await?;
     user.write("null.csv", "k,x\n3,\"a\nb\"\n,b\n")?;
     user.import("null.csv --table 東京", false, &["null.csv at line 4, column k"]).await?;
@@ -113,6 +118,8 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     user.write("days.json", r#"{"d": "9/30/2023"}"#)?;
     user.import("days.json --dry-run", true, &["`d` stays text", "'%m/%d/%Y'"]).await?;
     user.import("days.json --dry-run --date-format %m/%d/%Y", true, &["d DATE", "2023-09-30"]).await?;
+    user.write("nested.json", r#"{"l": [{"n": 1}]}"#)?;
+    user.import("nested.json --dry-run", true, &["l STRUCT<n BIGINT>[]"]).await?;
     user.write("bare.csv", "3,d\n4\n5,e\n")?;
     user.import("bare.csv --null-padding --table 東京", false, &["--no-header"]).await?;
     user.import("bare.csv --skip 2 --dry-run", true, &["line 3 is read as the header"]).await?;
@@ -127,6 +134,24 @@ async fn says_what_it_decided(user: &User) -> Result<()> {
     ensure!(user.rows("SHOW CREATE TABLE 東京").await?.concat().contains("x VARCHAR"));
     assert_eq!(user.rows("SELECT * FROM 東京").await?, ["1|b", "2|c"]);
     Ok(())
+}
+
+async fn foresees_replaced_rows(user: &User) -> Result<()> {
+    let id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11";
+    user.write("ids.csv", format!("n,id\n1,{}\n2,{id}\n2,{id}\n", id.to_uppercase()))?;
+    for (table, options, notes) in [
+        ("ids", "", ["2 rows would be replaced", "table would have 3 rows"]),
+        ("repeats", "WITH (pk_conflict_detection = 'none')", ["nothing is loaded", "3 rows"]),
+    ] {
+        user.client.update(&format!("CREATE TABLE {table} (id UUID, n INT, PRIMARY KEY (id, n)) {options}")).await?;
+        user.client.update(&format!("INSERT INTO {table} VALUES ('{id}', 1), ('{id}', 3)")).await?;
+        let said = user.said(&format!("ids.csv --table {table} --dry-run"), true).await?;
+        ensure!(said.contains("note:") == options.is_empty() && notes.iter().all(|it| said.contains(it)), "{said}");
+    }
+    user.import("ids.csv --table t --primary-key id --partition-by n --dry-run", false, &["must contain"]).await?;
+    user.client.update("CREATE TABLE filled (k INT DEFAULT 7 PRIMARY KEY, n INT, id TEXT)").await?;
+    user.import("ids.csv --table filled --dry-run", true, &["not counted: the files lack a column of the key"]).await?;
+    user.import("ids.csv", true, &["2 rows replaced", "table has 3 rows"]).await
 }
 
 async fn unpacks(user: &User) -> Result<()> {
@@ -147,6 +172,7 @@ async fn unpacks(user: &User) -> Result<()> {
     // A row counts once, whatever line breaks its cells have.
     user.write("tall.xlsx", workbook(&[('A', "Sales\nof\n2024"), ('B', "net\nsum"), ('B', "1"), ('B', "x")])?)?;
     user.import("tall.xlsx --skip 1 --dry-run", true, &["`x` in line 4", "tall: 2 rows"]).await?;
+    user.import("tall.xlsx --skip 1 --type net\nsum=INT --dry-run", false, &["(sheet S) at line 4"]).await?;
     // The title's column is empty below it.
     user.import("tall.xlsx --skip 1", true, &["2 rows"]).await?;
     assert_eq!(user.rows("SELECT * FROM tall").await?, ["1", "x"]);
