@@ -175,7 +175,7 @@ impl Trial {
             let group = self.group((self.newest.load(SeqCst) - turn % 32).max(0));
             let (client, was_copying) = (&self.clients[usize::try_from(turn)? % 3], self.is_copying.load(SeqCst));
             // One statement, so that rows and status are of one moment.
-            let sql = format!("SELECT ({}) AS total, ({APART}) AS apart", of_group("sum(amount)", group));
+            let sql = format!("SELECT ({}) AS total, ({APART}) AS apart", total_of(group));
             // A query may fail while a node is down.
             if self.is_readable.load(SeqCst)
                 && let Ok(answer) = client.query(&sql).await
@@ -229,9 +229,11 @@ impl Trial {
         Ok(())
     }
 
-    /// Waits for a transaction that the application has yet to commit.
+    /// Waits for a new row in each table of the first group. The others may go on before a renamed column is noticed.
     async fn catch_up(&self, event: &str) -> anyhow::Result<()> {
-        let (wanted, sql) = (self.newest.load(SeqCst) + 10, of_group("max(id)", 0));
+        let newest = Vec::from_iter((0..GROUP).map(|at| format!("SELECT max(id) AS id FROM t{at}")));
+        let sql = format!("SELECT CAST(min(id) AS BIGINT) FROM ({}) AS newest", newest.join(" UNION ALL "));
+        let wanted = self.newest.load(SeqCst) + 10;
         wait_until(event, DEADLINE, || async {
             sleep(Duration::from_millis(250)).await;
             Ok((single_integer(&self.clients[0].query(&sql).await?)? > wanted).then_some(()))
@@ -253,7 +255,7 @@ impl Trial {
     }
 }
 
-fn of_group(aggregate: &str, group: i64) -> String {
-    let parts = Vec::from_iter((0..GROUP).map(|at| format!("SELECT id, amount FROM t{}", group * GROUP + at)));
-    format!("SELECT CAST({aggregate} AS BIGINT) FROM ({}) AS parts", parts.join(" UNION ALL "))
+fn total_of(group: i64) -> String {
+    let parts = Vec::from_iter((0..GROUP).map(|at| format!("SELECT amount FROM t{}", group * GROUP + at)));
+    format!("SELECT CAST(sum(amount) AS BIGINT) FROM ({}) AS parts", parts.join(" UNION ALL "))
 }
