@@ -2,22 +2,26 @@
 //! no call is made to them whose end would tell.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_core::trace::TraceContext;
-use http::{HeaderMap, HeaderName, HeaderValue};
+use ancho_core::{
+    compute::{
+        account::{Account, Accounts, QUERY_HEADER},
+        workload::Workload,
+    },
+    trace::TraceContext,
+};
+use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::profile::{LiveTasks, Profile};
 
-/// Header that names a query in all its tasks.
-const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
-
 /// The queries that run. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct RunningQueries {
     queries: Arc<Mutex<HashMap<String, Query>>>,
     tasks: LiveTasks,
+    accounts: Accounts,
 }
 
 #[derive(Debug)]
@@ -30,9 +34,24 @@ impl RunningQueries {
     /// One more, until the last clone of what is returned is dropped.
     #[must_use]
     pub fn begin(&self) -> RunningQuery {
+        self.begin_as(Workload::default())
+    }
+
+    /// The same, with the limits of a workload class.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn begin_as(&self, workload: Workload) -> RunningQuery {
         let (id, end) = (Uuid::new_v4().to_string(), CancellationToken::new());
         self.queries.lock().insert(id.clone(), Query { end: end.clone(), profile: None });
-        RunningQuery(Arc::new(Running { id, end, all: self.clone() }))
+        let account = self.accounts.open(&id, workload);
+        RunningQuery(Arc::new(Running { id, end, account, all: self.clone() }))
+    }
+
+    /// What the queries of all schedulers use in this process.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accounts(&self) -> &Accounts {
+        &self.accounts
     }
 
     /// The end of the query that a task with these headers belongs to, if it is one of this process.
@@ -63,6 +82,7 @@ pub struct RunningQuery(Arc<Running>);
 struct Running {
     id: String,
     end: CancellationToken,
+    account: Arc<Account>,
     all: RunningQueries,
 }
 
@@ -71,6 +91,13 @@ impl RunningQuery {
     #[must_use]
     pub fn end(&self) -> CancellationToken {
         self.0.end.clone()
+    }
+
+    /// What it uses in this process.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn account(&self) -> &Arc<Account> {
+        &self.0.account
     }
 
     /// Records its plans in `profile` from now on.
@@ -89,6 +116,7 @@ impl RunningQuery {
     /// Names it, and the current trace, in the headers of its tasks.
     pub fn name_in(&self, headers: &mut HeaderMap) {
         TraceContext::current().write_to(headers);
+        self.0.account.workload().write_to(headers);
         // A UUID is a header value.
         if let Ok(id) = HeaderValue::from_str(&self.0.id) {
             headers.insert(QUERY_HEADER, id);

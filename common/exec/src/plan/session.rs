@@ -198,6 +198,9 @@ fn worker_session(
     let config = builder.config().get_or_insert_default();
     apply_safe_defaults(config);
     apply_options(config, &context.headers)?;
+    if let Some(account) = parts.running.accounts().of_call(&context.headers) {
+        config.set_extension(account);
+    }
     memory_settings::fit(config, parts.runtime.memory_pool.as_ref());
     extend(config, parts)?;
     if let Some(reader) = reader {

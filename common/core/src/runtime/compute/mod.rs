@@ -9,9 +9,13 @@
 //!
 //! What computes needs the network, too: connections that are made on a compute thread are driven by the network
 //! runtime, which [`network`] finds. Bulk refreshes of datasets have a third runtime, [`refresh`].
+#[doc(hidden)]
+pub mod account;
 mod priority;
 pub mod refresh;
 mod service;
+#[doc(hidden)]
+pub mod workload;
 
 use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
 

@@ -1,0 +1,137 @@
+//! What one query uses in one process. All its tasks there share one [`Account`], found by a header of their calls.
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use datafusion::execution::memory_pool::MemoryPool;
+use http::{HeaderMap, HeaderName};
+use parking_lot::Mutex;
+
+use super::workload::Workload;
+
+/// Header that names a query in all its tasks.
+pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
+
+/// The open accounts of a process. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Accounts(Arc<Mutex<HashMap<String, Weak<Account>>>>);
+
+impl Accounts {
+    /// The account of query `id`. It stays open until its last holder drops it.
+    #[must_use]
+    pub fn open(&self, id: &str, workload: Workload) -> Arc<Account> {
+        let mut open = self.0.lock();
+        if let Some(account) = open.get(id).and_then(Weak::upgrade) {
+            return account;
+        }
+        let account = Arc::new(Account {
+            id: id.to_owned(),
+            workload,
+            all: self.clone(),
+            cpu_nanos: AtomicU64::new(0),
+            waited_nanos: AtomicU64::new(0),
+            peak_memory: AtomicU64::new(0),
+            spilled: AtomicU64::new(0),
+            memory: OnceLock::new(),
+        });
+        open.insert(id.to_owned(), Arc::downgrade(&account));
+        account
+    }
+
+    /// The account of the query that a call with these headers belongs to.
+    #[must_use]
+    pub fn of_call(&self, headers: &HeaderMap) -> Option<Arc<Account>> {
+        Some(self.open(headers.get(QUERY_HEADER)?.to_str().ok()?, Workload::read_from(headers)))
+    }
+}
+
+/// One query in one process.
+#[derive(Debug)]
+pub struct Account {
+    id: String,
+    workload: Workload,
+    all: Accounts,
+    cpu_nanos: AtomicU64,
+    waited_nanos: AtomicU64,
+    peak_memory: AtomicU64,
+    spilled: AtomicU64,
+    memory: OnceLock<Arc<dyn MemoryPool>>,
+}
+
+/// What a query has used so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// CPU time of all its tasks.
+    pub cpu: Duration,
+    /// Time that its tasks waited for CPU or memory that other queries had.
+    pub waited: Duration,
+    /// The most bytes that it reserved at once.
+    pub peak_memory: u64,
+    /// Bytes that it wrote to spill files.
+    pub spilled: u64,
+}
+
+impl Account {
+    /// The query's ID, which is the same in all processes.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// The limits of its workload class.
+    #[must_use]
+    pub fn workload(&self) -> Workload {
+        self.workload
+    }
+
+    /// Its part of the process's memory, made by the first caller.
+    pub fn memory(&self, make: impl FnOnce() -> Arc<dyn MemoryPool>) -> Arc<dyn MemoryPool> {
+        Arc::clone(self.memory.get_or_init(make))
+    }
+
+    /// What it has used so far.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        Usage {
+            cpu: Duration::from_nanos(self.cpu_nanos.load(Relaxed)),
+            waited: Duration::from_nanos(self.waited_nanos.load(Relaxed)),
+            peak_memory: self.peak_memory.load(Relaxed),
+            spilled: self.spilled.load(Relaxed),
+        }
+    }
+
+    /// Adds CPU time.
+    pub fn add_cpu(&self, time: Duration) {
+        self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed);
+    }
+
+    /// Adds time spent waiting for other queries.
+    pub fn add_wait(&self, time: Duration) {
+        self.waited_nanos.fetch_add(time.as_nanos() as u64, Relaxed);
+    }
+
+    /// Raises the peak to `bytes`.
+    pub fn record_memory(&self, bytes: u64) {
+        self.peak_memory.fetch_max(bytes, Relaxed);
+    }
+
+    /// Adds bytes written to spill files.
+    pub fn add_spill(&self, bytes: u64) {
+        self.spilled.fetch_add(bytes, Relaxed);
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        let mut open = self.all.0.lock();
+        // A later task may have opened the account again.
+        if open.get(&self.id).is_some_and(|account| account.strong_count() == 0) {
+            open.remove(&self.id);
+        }
+    }
+}
