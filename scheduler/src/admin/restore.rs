@@ -154,6 +154,7 @@ pub(super) async fn restore(engine: &StatementContext, body: &[u8]) -> Result<Va
     let applied = !wanted.dry_run && (wanted.accept_loss || report.losses.is_empty());
     if applied {
         propose(node, Command::Restore(Box::new(restore))).await?;
+        report.losses.extend(displaced(&restored, &node.state()));
         if is_copy && wanted.take_over {
             propose(node, Command::TakeOverFromOriginal {}).await?;
             report.notes.push("this cluster has taken over the sources of its original".to_owned());
@@ -166,6 +167,19 @@ pub(super) async fn restore(engine: &StatementContext, body: &[u8]) -> Result<Va
         "executors": surveyed, "unreached": unreached, "tables": tables(&restored, &report),
         "missing": missing(&restored, &report), "losses": report.losses, "notes": report.notes,
     }))
+}
+
+/// The report is made before the restore is applied. A table that was created in between may have taken an ID.
+fn displaced(expected: &ClusterState, found: &ClusterState) -> Vec<String> {
+    let names: BTreeSet<_> = found.listed().map(|table| &table.name).collect();
+    let loss = |table: &Table| {
+        format!(
+            "table {} is missing, because the cluster changed during the restore; see aside/ in the executors' data \
+             directories",
+            table.name
+        )
+    };
+    expected.listed().filter(|table| !names.contains(&table.name)).map(|table| loss(table)).collect()
 }
 
 /// Executors have rows and new tables, but nothing else that came after a backup.

@@ -35,6 +35,8 @@ fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_id
         }
         cluster.start_executor(0)?;
         wait_for_advice(&client).await?;
+        let refused = create(&client, "f", "").await;
+        ensure!(refused.as_ref().is_err_and(|e| e.to_string().contains("ancho cluster restore")), "{refused:?}");
         ensure!(cluster.log("executor-1")?.contains("nothing is served or deleted"));
         let given_up = client.action("ancho.recover", r#"{"partition": 1, "accept_loss": true}"#).await;
         ensure!(given_up.as_ref().is_err_and(|f| f.error.message.contains("is not lost")), "{given_up:?}");

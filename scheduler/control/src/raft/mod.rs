@@ -32,6 +32,7 @@ mod start;
 mod state_machine;
 pub mod submit;
 mod tail;
+mod timeline;
 mod transfer;
 mod types;
 mod versions;

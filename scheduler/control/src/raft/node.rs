@@ -73,6 +73,8 @@ pub(super) struct Inner {
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Written while the cluster version is raised, read while an executor is registered.
     pub(super) raising: tokio::sync::RwLock<()>,
+    /// The term whose timeline this process has begun.
+    pub(super) timeline: tokio::sync::Mutex<Option<u64>>,
     pub(super) receiving: Mutex<Assembly>,
     pub(super) cancel: CancellationToken,
 }

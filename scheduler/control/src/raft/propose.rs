@@ -144,6 +144,14 @@ impl RaftNode {
 
     /// Writes a request to the log of this node, if it leads.
     pub(super) async fn propose_as_leader(&self, request: AnyRequest, deadline: Instant) -> Attempt {
+        let term = self.inner.leadership.borrow().term_led();
+        if let Some(term) = term {
+            match timeout_at(deadline, self.begin_timeline(term)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => return Attempt::NotSent(error.message),
+                Err(_) => return Attempt::NotSent("no majority of schedulers answers".into()),
+            }
+        }
         self.write(request, None, deadline).await
     }
 
@@ -191,9 +199,13 @@ impl RaftNode {
         if let Some(stamper) = stamper {
             request = stamped(&stamper, &self.state(), request);
         }
-        if let Err(error) = versions::check_command(&self.state(), &request.command) {
-            return Attempt::Applied(AnyResponse { outcome: Err(error.into()), revision: self.state().revision });
+        let state = self.state();
+        if let Err(error) =
+            versions::check_command(&state, &request.command).and_then(|()| state.check_new_ids(&request))
+        {
+            return Attempt::Applied(AnyResponse { outcome: Err(error.into()), revision: state.revision });
         }
+        drop(state);
         let written = async {
             let Some(term) = term else { return self.inner.raft.client_write(request).await };
             let (responder, outcome) = ProgressResponder::complete_only();

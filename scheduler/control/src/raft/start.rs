@@ -133,6 +133,7 @@ impl RaftNode {
             heard_leader: true.into(),
             changing: Default::default(),
             raising: Default::default(),
+            timeline: Default::default(),
             receiving: Default::default(),
             cancel,
         });

@@ -130,8 +130,6 @@ struct Inner {
     quarantine: Arc<Mutex<Quarantine>>,
     /// A suspicion was reported.
     suspected: Notify,
-    /// The term whose timeline this process has begun.
-    timeline: tokio::sync::Mutex<Option<u64>>,
     /// Ends all sessions when this scheduler stops.
     stop: CancellationToken,
 }
@@ -142,9 +140,8 @@ impl SessionManager {
     pub fn new(raft: RaftNode, options: SessionOptions, stop: CancellationToken) -> Self {
         let ledger = Mutex::new(Ledger::new(options.ttl + options.margin, sweep_interval(options.ttl)));
         let (fanout, copies, copied) = (Mutex::default(), Mutex::default(), Notify::new());
-        let timeline = tokio::sync::Mutex::new(None);
         let (quarantine, suspected) = (Arc::default(), Notify::new());
-        let inner = Inner { raft, options, ledger, fanout, copies, copied, quarantine, suspected, timeline, stop };
+        let inner = Inner { raft, options, ledger, fanout, copies, copied, quarantine, suspected, stop };
         Self { inner: Arc::new(inner) }
     }
 
@@ -195,7 +192,7 @@ impl Inner {
 
     /// Writes what this scheduler decides as the leader of a term. A later leader must not carry it out: by then it may be wrong.
     async fn propose(&self, term: u64, command: Command) -> Result<(), ancho_core::error::Error> {
-        self.begin_timeline(term).await?;
+        self.raft.begin_timeline(term).await?;
         // The leader fills in the time when it writes the entry.
         let request = Request { id: RequestId::new(), now_ms: 0, command };
         self.raft.propose_in_term(term, request).await?.outcome?;

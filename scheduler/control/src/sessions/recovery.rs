@@ -4,37 +4,23 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, Result},
-    ids::{ExecutorId, RequestId},
+    ids::ExecutorId,
     recovery::Lineage,
     release::ClusterVersion,
 };
 use ancho_proto::v1::Hello;
-use uuid::Uuid;
 
 use super::{Inner, claims::Claims};
-use crate::state::{ClusterState, Command, Request, Waiting};
+use crate::state::{ClusterState, Command, Waiting};
 
 /// How often a leader without a timeline tries to begin one.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-impl Inner {
-    /// Begins the timeline of a term, once per process: a leader that restarts may resume its term on an older log.
-    pub(super) async fn begin_timeline(&self, term: u64) -> Result<()> {
-        let mut begun = self.timeline.lock().await;
-        if *begun != Some(term) && self.raft.state().cluster_version() >= ClusterVersion::V2 {
-            let command = Command::BeginTimeline { id: Uuid::new_v4() };
-            self.raft.propose_in_term(term, Request { id: RequestId::new(), now_ms: 0, command }).await?.outcome?;
-            *begun = Some(term);
-        }
-        Ok(())
-    }
-}
 
 /// Begins a timeline as soon as this scheduler leads.
 pub(super) async fn begin_timeline(inner: Arc<Inner>, term: u64) {
     // An error means that the node has stopped.
     let _ = inner.raft.watch().wait_for(|state| state.cluster_version() >= ClusterVersion::V2).await;
-    while let Err(error) = inner.begin_timeline(term).await {
+    while let Err(error) = inner.raft.begin_timeline(term).await {
         tracing::debug!(%error, "a timeline could not be begun yet");
         tokio::time::sleep(RETRY_PAUSE).await;
     }

@@ -2,6 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_core::{
+    error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     recovery::{History, Lineage, Timeline},
     snapshot::address::Address,
@@ -10,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
+    any::AnyRequest,
     apply::Applied,
     cluster::{ClusterState, Liveness},
-    command::Outcome,
+    command::{Command, Outcome},
 };
 
 /// See the module. Empty at cluster version 1.
@@ -91,6 +93,21 @@ impl ClusterState {
     #[must_use]
     pub fn is_behind_an_executor(&self) -> bool {
         self.waiting().values().any(|waiting| self.is_own_cluster(&waiting.cluster_id))
+    }
+
+    /// Refuses a new table or partition while a restore is awaited: an executor may hold other rows under its ID.
+    pub(crate) fn check_new_ids(&self, request: &AnyRequest) -> Result<()> {
+        if !self.is_behind_an_executor() || matches!(request.command.as_released(), Some(Command::Restore(_))) {
+            return Ok(());
+        }
+        let mut trial = self.clone();
+        trial.apply_any(request.clone());
+        if (trial.next_table, trial.next_partition) == (self.next_table, self.next_partition) {
+            return Ok(());
+        }
+        Err(Error::conflict(
+            "an executor has seen a newer cluster state, so no table or partition can be created; run `ancho cluster restore`",
+        ))
     }
 
     pub(super) fn begin_timeline(&mut self, id: Uuid, began_ms: u64) -> Applied {

@@ -11,7 +11,7 @@ use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 
 use super::*;
 use crate::state::{
-    Command, NewPartition, NewTable, Request, TableName,
+    Command, NewPartition, NewTable, Request, TableName, Waiting,
     testing::{Cluster, bucket, id, new_table, write},
     violations,
 };
@@ -159,6 +159,34 @@ fn a_table_that_reuses_ids_does_not_get_the_rows_on_the_disk() {
     assert_eq!((rows(&old, "t"), report.adopted.len(), report.losses.len()), (0, 0, 2));
     let next = old.create(new_table("u", 1, &["a"]));
     assert_eq!(old.partition(next, 0).id, PartitionId(3), "IDs on the disk are not given out again");
+}
+
+#[test]
+fn no_id_is_given_out_while_a_restore_is_awaited() {
+    let mut old = cluster("one", &["a", "b"]);
+    let table = old.create(new_table("t", 1, &["b"]));
+    let check = |cluster: &Cluster, command: Command| {
+        cluster.0.check_new_ids(&Request { id: RequestId::new(), now_ms: LATER_MS, command }.into())
+    };
+    let create = || Command::CreateTable(Box::new(new_table("u", 1, &["b"])));
+    let ensure =
+        |key| Command::EnsurePartitions { table, partitions: vec![NewPartition { key, owners: vec![id("b")] }] };
+    let waits = |cluster_id: &str| Command::AwaitRestore {
+        executor: id("a"),
+        waiting: Waiting { url: "http://a".into(), cluster_id: cluster_id.into() },
+        adopted_from: None,
+    };
+    old.ok(waits("other"));
+    check(&old, create()).unwrap();
+
+    old.ok(waits("one"));
+    for refused in [create(), ensure(bucket(7))] {
+        assert!(check(&old, refused).unwrap_err().message.contains("ancho cluster restore"));
+    }
+    check(&old, ensure(bucket(0))).unwrap();
+    check(&old, write(table, WriteId::new(), vec![old.part(table, 0, 5)])).unwrap();
+    restore(&mut old, None, vec![]);
+    check(&old, create()).unwrap();
 }
 
 #[test]
