@@ -52,3 +52,16 @@ impl Offsets {
 pub(super) fn order(offsets: &[Offset]) -> u64 {
     offsets.iter().fold(0, |sum, offset| sum.saturating_add_signed(offset.next))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_positions_are_read_and_written_alike() {
+        for token in include_str!("../../../../integration/golden/v4/positions/debezium.jsonl").lines() {
+            let position = Position { token: token.to_owned(), order: Some(12) };
+            assert_eq!(Offsets::of(&position).unwrap().position().unwrap(), position);
+        }
+    }
+}

@@ -37,7 +37,11 @@ mod tests {
 
     #[test]
     fn stored_positions_are_read_and_written_alike() {
-        for token in include_str!("../../../../../integration/golden/v3/positions/mysql.jsonl").lines() {
+        let stored = concat!(
+            include_str!("../../../../../integration/golden/v3/positions/mysql.jsonl"),
+            include_str!("../../../../../integration/golden/v4/positions/mysql.jsonl")
+        );
+        for token in stored.lines() {
             let position = Position { token: token.to_owned(), order: Some(12) };
             let read = BinlogToken::of(&position).unwrap();
             assert_eq!(read.position(), position);
