@@ -11,7 +11,7 @@ use ancho_integration::{
 use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep_until};
 
-use crate::mixed_releases::holds;
+use crate::{mixed_releases::holds, scripts};
 
 const EXECUTORS: usize = 2;
 /// The least time of a round.
@@ -55,16 +55,9 @@ fn count_files(directory: &Path) -> usize {
     paths.map(|path| if path.is_dir() { count_files(&path) } else { 1 }).sum()
 }
 
-async fn update_all(client: &Client, script: &str) -> Result<()> {
-    for sql in script.split(';') {
-        client.update(sql).await.with_context(|| sql.to_owned())?;
-    }
-    Ok(())
-}
-
 async fn transact(client: &Client, script: &str) -> Result<()> {
     let transaction = client.begin().await?;
-    if let Err(error) = update_all(&transaction, script).await {
+    if let Err(error) = scripts::script(&transaction, script).await {
         transaction.roll_back().await?;
         return Err(error);
     }
@@ -82,7 +75,7 @@ async fn round(client: &Client, number: usize, minute: u64) -> Result<()> {
          INSERT INTO minutes VALUES ({minute});
          DELETE FROM minutes WHERE m < {minute}"
     );
-    update_all(client, &script).await?;
+    scripts::script(client, &script).await?;
     let script = format!(
         "UPDATE totals SET v = v + 1 WHERE k < 100;
          INSERT INTO recent VALUES ({number});
@@ -95,10 +88,10 @@ async fn round(client: &Client, number: usize, minute: u64) -> Result<()> {
         }
     }
     holds(client, &format!("SELECT sum(t.v - j.v) FROM totals t JOIN {done} j ON t.k = j.k"), "100").await?;
-    update_all(client, &format!("DROP TABLE {done}; UNDROP TABLE {done}")).await?;
+    scripts::script(client, &format!("DROP TABLE {done}; UNDROP TABLE {done}")).await?;
     holds(client, &format!("SELECT count(*) FROM {done}"), "500").await?;
     // Without PURGE, the store would keep it for a day.
-    update_all(client, &format!("DROP TABLE {done} PURGE")).await
+    scripts::script(client, &format!("DROP TABLE {done} PURGE")).await
 }
 
 async fn check_bounds(cluster: &Processes, store: &Path, warm: &[Usage], rounds: usize) -> Result<()> {
@@ -139,7 +132,7 @@ fn an_hour_of_mixed_use_leaves_bounded_memory_files_series_and_objects() {
             INSERT INTO totals SELECT value, 0 FROM range(1000);
             CREATE TABLE recent (n BIGINT) WITH (replicas = 2);
             CREATE TABLE minutes (m BIGINT) WITH (durability = 'local') PARTITION BY (m)";
-        update_all(&client, tables).await?;
+        scripts::script(&client, tables).await?;
 
         let (start, mut rounds, mut warm) = (Instant::now(), 0, None);
         while start.elapsed().as_secs() < seconds {
@@ -155,7 +148,7 @@ fn an_hour_of_mixed_use_leaves_bounded_memory_files_series_and_objects() {
         holds(&client, "SELECT max(v) FROM totals", &rounds.to_string()).await?;
         // The history of a day is bounded too, but an hour cannot show that.
         for table in ["totals", "recent"] {
-            update_all(&client, &format!("OPTIMIZE TABLE {table}; PURGE HISTORY OF {table}")).await?;
+            scripts::script(&client, &format!("OPTIMIZE TABLE {table}; PURGE HISTORY OF {table}")).await?;
         }
         wait_until("the cluster to be within its bounds", SETTLING, || async {
             check_bounds(&cluster, store.path(), &warm, rounds).await.map(Some)

@@ -55,7 +55,7 @@ struct Outlet(Sender<Vec<u8>>);
 
 impl Write for Outlet {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // Without a receiver, the file has been given up.
+        // Without a receiver, the write was aborted.
         let _ = self.0.send(bytes.to_vec());
         Ok(bytes.len())
     }

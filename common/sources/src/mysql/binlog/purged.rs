@@ -39,18 +39,25 @@ impl PurgedWatch {
 }
 
 async fn poll(server: Server, sender: watch::Sender<GtidSet>) {
+    let mut kept = None;
     loop {
         sleep(INTERVAL).await;
         // The stream reports a server that is down.
-        if let Ok(purged) = ask(&server).await {
+        if let Ok(purged) = ask(&server, &mut kept).await {
             sender.send_replace(purged);
         }
     }
 }
 
-async fn ask(server: &Server) -> Result<GtidSet> {
-    let mut connection = Connection::open(server).await?;
-    gtids(&mut connection, "gtid_purged").await
+/// Keeps the connection unless it fails.
+async fn ask(server: &Server, kept: &mut Option<Connection>) -> Result<GtidSet> {
+    let mut connection = match kept.take() {
+        Some(connection) => connection,
+        None => Connection::open(server).await?,
+    };
+    let purged = gtids(&mut connection, "gtid_purged").await?;
+    *kept = Some(connection);
+    Ok(purged)
 }
 
 /// The purged transactions that had not been received at the last answer.
