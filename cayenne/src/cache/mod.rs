@@ -1,6 +1,7 @@
 //! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's zone maps and
 //! the position of every segment, and [`segments`]. Each has a bound of its own.
 pub(crate) mod column_block;
+mod ledger;
 pub(crate) mod segments;
 
 use std::fmt;

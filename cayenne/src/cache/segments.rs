@@ -6,9 +6,11 @@
 //! * A chunk displaces only pieces that were not used since its own previous miss. So one scan evicts nothing, and repeated
 //!   scans of a table that is too large keep the same part of it.
 //! * Expanded chunks take only spare memory, and go before everything else.
+//!
+//! A hit takes only the read lock of one shard. The bound and the order are those of the whole cache, so a change also locks the
+//! [`Ledger`].
 
 use std::any::Any;
-use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -16,17 +18,17 @@ use std::time::{Duration, Instant, SystemTime};
 use arrow::array::ArrayRef;
 use bytes::Bytes;
 use datafusion::common::HashMap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
 
 use super::column_block::{Chunk, Dictionary};
+use super::ledger::{Eviction, Ledger, Times, Weight};
 use crate::schema::TableSchema;
 
 /// What an entry costs beside its content, in bytes.
 const OVERHEAD: usize = 512;
-/// Evicting the pieces of replaced files visits all entries, so it waits for one such file per this many entries.
-const ENTRIES_PER_REPLACED_FILE: usize = 256;
+const SHARDS: usize = 128;
 /// Expanded chunks leave this part of the cache free, so that the next new chunk does not evict them.
 const HEADROOM_SHARE: u64 = 4;
 /// The memory of a piece that was not used for so long counts as spare.
@@ -61,11 +63,21 @@ pub(crate) enum Key {
 }
 
 impl Key {
-    fn file(&self) -> Uuid {
+    pub(super) fn file(&self) -> Uuid {
         match *self {
             Key::Layout(file) | Key::Tail(file) | Key::Block(file, _) | Key::Run(file, _) => file,
             Key::Chunk(id) | Key::Expanded(id) => id.file,
         }
+    }
+
+    fn shard(&self) -> usize {
+        let part = match *self {
+            Key::Layout(_) | Key::Tail(_) => 0,
+            Key::Block(_, number) | Key::Run(_, number) => number,
+            Key::Chunk(id) | Key::Expanded(id) => id.column ^ id.number as u64,
+        };
+        let mixed = (self.file().as_u128() as u64 ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (mixed >> (u64::BITS - SHARDS.ilog2())) as usize
     }
 }
 
@@ -92,7 +104,7 @@ impl Piece {
         Some((Arc::as_ptr(dictionary).addr(), dictionary.bytes() as u64))
     }
 
-    fn weight(&self) -> u64 {
+    fn weight(&self) -> Weight {
         let bytes = match self {
             Piece::Bytes(bytes) => bytes.len(),
             Piece::Rows(_, block) => {
@@ -102,7 +114,7 @@ impl Piece {
             Piece::Chunk(_, bytes, _) | Piece::Layout(_, bytes) => *bytes,
             Piece::Run(bytes) => bytes.len(),
         };
-        (bytes + OVERHEAD) as u64
+        Weight { own: (bytes + OVERHEAD) as u64, shared: self.dictionary() }
     }
 }
 
@@ -119,189 +131,170 @@ pub struct SegmentStats {
     pub misses: u64,
 }
 
-/// The lowest is evicted first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    /// False for an expanded chunk.
-    is_needed: bool,
-    used_at: u64,
+struct Entry {
+    piece: Piece,
+    used_at: AtomicU64,
 }
 
-struct State {
-    pieces: HashMap<Key, (Piece, Rank)>,
-    /// Keys and weights.
-    order: BTreeMap<Rank, (Key, u64)>,
-    /// How many pieces use each dictionary.
-    users: HashMap<usize, usize>,
-    /// Files whose pieces are to be evicted.
-    replaced: HashSet<Uuid>,
-    started: Instant,
-    last_tick: u64,
-    stats: SegmentStats,
-}
-
-impl State {
-    /// Nanoseconds since the start; never 0, and never the same twice.
-    fn tick(&mut self) -> u64 {
-        self.last_tick = (self.started.elapsed().as_nanos() as u64).max(self.last_tick + 1);
-        self.last_tick
-    }
-
-    fn touch(&mut self, key: Key) -> Option<Piece> {
-        let now = self.tick();
-        let (piece, rank) = self.pieces.get_mut(&key)?;
-        let listed = self.order.remove(&*rank)?;
-        rank.used_at = now;
-        self.order.insert(*rank, listed);
-        Some(piece.clone())
-    }
-
-    fn remove(&mut self, key: Key) {
-        if let Some((piece, rank)) = self.pieces.remove(&key) {
-            self.release_dictionary(&piece);
-            self.stats.bytes -= self.order.remove(&rank).map_or(0, |(_, weight)| weight);
-        }
-    }
-
-    fn release_dictionary(&mut self, piece: &Piece) {
-        let Some((address, weight)) = piece.dictionary() else { return };
-        match self.users.get_mut(&address) {
-            Some(users) if *users > 1 => *users -= 1,
-            _ => {
-                self.users.remove(&address);
-                self.stats.bytes -= weight;
-            }
-        }
-    }
-
-    /// Frees `weight` bytes of the limit, or evicts nothing.
-    fn make_room(&mut self, weight: u64, may_evict: &dyn Fn(Rank) -> bool) -> bool {
-        if weight > self.stats.limit_bytes {
-            return false;
-        }
-        let mut missing = (self.stats.bytes + weight).saturating_sub(self.stats.limit_bytes);
-        let (mut victims, mut users) = (Vec::new(), BTreeMap::new());
-        for is_needed in [false, true] {
-            let ranks = Rank { is_needed, used_at: 0 }..Rank { is_needed, used_at: u64::MAX };
-            for (rank, (key, freed)) in self.order.range(ranks) {
-                if missing == 0 || !may_evict(*rank) {
-                    break;
-                }
-                missing = missing.saturating_sub(*freed);
-                victims.push(*key);
-                if let Some((address, shared)) = self.pieces[key].0.dictionary() {
-                    let left = users.entry(address).or_insert(self.users[&address]);
-                    *left -= 1;
-                    missing = missing.saturating_sub(if *left == 0 { shared } else { 0 });
-                }
-            }
-        }
-        if missing == 0 {
-            victims.into_iter().for_each(|key| self.remove(key));
-        }
-        missing == 0
-    }
-
-    fn insert(&mut self, key: Key, piece: Piece, may_evict: &dyn Fn(Rank) -> bool) -> bool {
-        self.remove(key);
-        let weight = piece.weight();
-        if let Some((address, shared)) = piece.dictionary() {
-            let users = self.users.entry(address).or_insert(0);
-            self.stats.bytes += if *users == 0 { shared } else { 0 };
-            *users += 1;
-        }
-        if !self.make_room(weight, may_evict) {
-            self.release_dictionary(&piece);
-            return false;
-        }
-        let rank = Rank { is_needed: !matches!(key, Key::Expanded(_)), used_at: self.tick() };
-        self.order.insert(rank, (key, weight));
-        self.pieces.insert(key, (piece, rank));
-        self.stats.bytes += weight;
-        true
-    }
+/// Aligned, so that no two share a cache line.
+#[derive(Default)]
+#[repr(align(128))]
+struct Shard {
+    entries: RwLock<HashMap<Key, Entry>>,
+    hits: AtomicU64,
+    misses: AtomicU64,
 }
 
 /// See the module.
-pub(crate) struct Segments(Mutex<State>);
+pub(crate) struct Segments {
+    shards: Box<[Shard]>,
+    limit_bytes: u64,
+    started: Instant,
+    /// It has the keys of all shards, and is locked before any of them is written.
+    ledger: Mutex<Ledger>,
+    /// Copies from the ledger, by which a full cache refuses pieces without a lock.
+    free_bytes: AtomicU64,
+    oldest: [AtomicU64; 2],
+}
 
 impl Segments {
     pub(super) fn new(limit_bytes: u64) -> Self {
-        Self(Mutex::new(State {
-            pieces: HashMap::default(),
-            order: BTreeMap::new(),
-            users: HashMap::default(),
-            replaced: HashSet::new(),
+        Self {
+            shards: (0..SHARDS).map(|_| Shard::default()).collect(),
+            limit_bytes,
             started: Instant::now(),
-            last_tick: 0,
-            stats: SegmentStats { bytes: 0, limit_bytes, hits: 0, misses: 0 },
-        }))
+            ledger: Mutex::new(Ledger::new(limit_bytes)),
+            free_bytes: AtomicU64::new(limit_bytes),
+            oldest: [const { AtomicU64::new(u64::MAX) }; 2],
+        }
     }
 
     pub(crate) fn get(&self, key: Key) -> Option<Piece> {
-        let mut state = self.0.lock();
-        let found = state.touch(key);
-        match (&found, key) {
-            // The look-up of its encoded form was counted.
-            (_, Key::Expanded(_)) => {}
-            (Some(_), _) => state.stats.hits += 1,
-            (None, _) => state.stats.misses += 1,
+        let (shard, now) = (&self.shards[key.shard()], self.now());
+        let found = shard.entries.read().get(&key).map(|entry| {
+            entry.used_at.store(now, Ordering::Relaxed);
+            entry.piece.clone()
+        });
+        // The look-up of its encoded form was counted.
+        if !matches!(key, Key::Expanded(_)) {
+            let count = if found.is_some() { &shard.hits } else { &shard.misses };
+            count.fetch_add(1, Ordering::Relaxed);
         }
         found
     }
 
     /// Does not count as a use.
     pub(crate) fn contains(&self, key: Key) -> bool {
-        self.0.lock().pieces.contains_key(&key)
+        self.entries_of(key).read().contains_key(&key)
     }
 
     pub(crate) fn put(&self, key: Key, piece: Piece) {
-        self.0.lock().insert(key, piece, &|_| true);
+        self.insert(key, piece, [u64::MAX; 2]);
     }
 
     /// Whether it keeps a piece that a scan has missed. The caller keeps `missed_at` for the piece, starting at 0.
     pub(crate) fn offer(&self, key: Key, piece: Piece, missed_at: &AtomicU64) -> bool {
-        let mut state = self.0.lock();
-        let now = state.tick();
-        let before = missed_at.swap(now, Ordering::Relaxed).max(idle_before(now));
-        state.insert(key, piece, &|rank| !rank.is_needed || rank.used_at < before)
+        let now = self.now();
+        let cutoffs = [u64::MAX, missed_at.swap(now, Ordering::Relaxed).max(idle_before(now))];
+        (self.is_free(piece.weight().own) || self.may_evict(cutoffs)) && self.insert(key, piece, cutoffs)
     }
 
     /// Whether an expanded chunk of this size may be put. Evicts idle pieces for it.
     pub(crate) fn make_spare_room(&self, bytes: usize) -> bool {
-        let mut state = self.0.lock();
-        let before = idle_before(state.tick());
-        let weight = bytes as u64 + state.stats.limit_bytes / HEADROOM_SHARE;
-        state.make_room(weight, &|rank| rank.used_at < before)
+        let (wanted, cutoffs) = (bytes as u64 + self.limit_bytes / HEADROOM_SHARE, [idle_before(self.now()); 2]);
+        if self.is_free(wanted) {
+            return true;
+        }
+        self.may_evict(cutoffs)
+            && self.change(cutoffs, |ledger, eviction, gone| {
+                let Some(victims) = ledger.make_room(wanted, eviction) else { return false };
+                self.take(&victims, gone);
+                true
+            })
     }
 
-    /// Evicts the pieces of files that only readers of former versions need, now or with a later call.
+    /// Evicts the pieces of files that only readers of former versions need.
     pub(crate) fn evict(&self, files: &[Uuid]) {
-        let mut state = self.0.lock();
-        state.replaced.extend(files);
-        if state.replaced.len() >= state.pieces.len() / ENTRIES_PER_REPLACED_FILE {
-            let replaced = std::mem::take(&mut state.replaced);
-            let keys: Vec<Key> = state.pieces.keys().filter(|key| replaced.contains(&key.file())).copied().collect();
-            keys.into_iter().for_each(|key| state.remove(key));
+        for file in files {
+            self.change([0; 2], |ledger, _, gone| self.take(&ledger.remove_file(*file), gone));
         }
     }
 
     pub(crate) fn limit_bytes(&self) -> u64 {
-        self.stats().limit_bytes
+        self.limit_bytes
     }
 
     pub(super) fn entries(&self) -> usize {
-        self.0.lock().pieces.len()
+        self.ledger.lock().entries()
     }
 
     pub(super) fn stats(&self) -> SegmentStats {
-        self.0.lock().stats
+        let bytes = self.ledger.lock().bytes();
+        let hits = self.shards.iter().map(|shard| shard.hits.load(Ordering::Relaxed)).sum();
+        let misses = self.shards.iter().map(|shard| shard.misses.load(Ordering::Relaxed)).sum();
+        SegmentStats { bytes, limit_bytes: self.limit_bytes, hits, misses }
+    }
+
+    /// Nanoseconds since the start; never 0.
+    fn now(&self) -> u64 {
+        self.started.elapsed().as_nanos() as u64 + 1
+    }
+
+    fn entries_of(&self, key: Key) -> &RwLock<HashMap<Key, Entry>> {
+        &self.shards[key.shard()].entries
+    }
+
+    fn is_free(&self, bytes: u64) -> bool {
+        bytes <= self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    /// False if no piece was last used before these times.
+    fn may_evict(&self, cutoffs: Times) -> bool {
+        self.oldest.iter().zip(cutoffs).any(|(oldest, cutoff)| oldest.load(Ordering::Relaxed) < cutoff)
+    }
+
+    fn insert(&self, key: Key, piece: Piece, cutoffs: Times) -> bool {
+        let weight = piece.weight();
+        self.change(cutoffs, |ledger, eviction, gone| {
+            let Some(victims) = ledger.insert(key, weight, eviction) else {
+                self.take(&[key], gone);
+                return false;
+            };
+            self.take(&victims, gone);
+            // A reader finds the former piece of this key or the new one, never none.
+            let former = self.entries_of(key).write().insert(key, Entry { piece, used_at: eviction.now.into() });
+            gone.extend(former);
+            true
+        })
+    }
+
+    fn take(&self, keys: &[Key], gone: &mut Vec<Entry>) {
+        gone.extend(keys.iter().filter_map(|key| self.entries_of(*key).write().remove(key)));
+    }
+
+    /// Runs `change` on the locked ledger. The entries that it puts into the list are freed after the lock is released.
+    fn change<T>(&self, cutoffs: Times, change: impl FnOnce(&mut Ledger, &Eviction<'_>, &mut Vec<Entry>) -> T) -> T {
+        let used_at =
+            |key: Key| self.entries_of(key).read().get(&key).map_or(0, |entry| entry.used_at.load(Ordering::Relaxed));
+        let mut gone = Vec::new();
+        let mut ledger = self.ledger.lock();
+        let result = change(&mut ledger, &Eviction { cutoffs, now: self.now(), used_at: &used_at }, &mut gone);
+        self.free_bytes.store(self.limit_bytes.saturating_sub(ledger.bytes()), Ordering::Relaxed);
+        for (copy, time) in self.oldest.iter().zip(ledger.oldest()) {
+            copy.store(time, Ordering::Relaxed);
+        }
+        drop(ledger);
+        result
     }
 }
 
 fn idle_before(now: u64) -> u64 {
     now.saturating_sub(IDLE.as_nanos() as u64)
 }
+
+#[cfg(test)]
+#[path = "../../../benchmarks/micro/contention.rs"]
+mod contention;
 
 #[cfg(test)]
 mod tests {
@@ -370,5 +363,82 @@ mod tests {
         for (key, stays) in keys {
             assert_eq!(cache.get(key).is_some(), stays, "{key:?}");
         }
+    }
+
+    fn stored(cache: &Segments) -> usize {
+        cache.shards.iter().map(|shard| shard.entries.read().len()).sum()
+    }
+
+    #[test]
+    fn the_least_recently_used_piece_of_all_shards_goes_first() {
+        let (cache, mut recent) = (Segments::new(20 * OVERHEAD as u64), Vec::new());
+        for step in 0..2000_usize {
+            let number = (step.wrapping_mul(2_654_435_761) >> 7) % if step.is_multiple_of(3) { 50 } else { 15 };
+            let was_there = recent.contains(&number);
+            assert_eq!(cache.get(Key::Chunk(id(number))).is_some(), was_there, "step {step}");
+            if !was_there {
+                cache.put(Key::Chunk(id(number)), piece());
+            }
+            recent.retain(|other| *other != number);
+            recent.insert(0, number);
+            recent.truncate(20);
+            // Uses within one tick of the clock have no order.
+            let now = cache.now();
+            while cache.now() == now {
+                std::hint::spin_loop();
+            }
+        }
+        assert_eq!((cache.entries(), stored(&cache)), (20, 20));
+    }
+
+    #[test]
+    fn hits_and_refusals_do_not_wait_for_the_ledger() {
+        let cache = Segments::new(OVERHEAD as u64);
+        cache.put(Key::Chunk(id(0)), piece());
+        let _ledger = cache.ledger.lock();
+        assert!(cache.get(Key::Chunk(id(0))).is_some() && cache.get(Key::Chunk(id(1))).is_none());
+        assert!(!cache.offer(Key::Chunk(id(1)), piece(), &AtomicU64::new(0)));
+        assert!(!cache.make_spare_room(1));
+    }
+
+    #[test]
+    fn threads_keep_the_limit_and_the_counts() {
+        let (cache, missed_at) = (&Segments::new(16 * OVERHEAD as u64), &[const { AtomicU64::new(0) }; 64]);
+        std::thread::scope(|scope| {
+            for thread in 0..8_usize {
+                scope.spawn(move || {
+                    for number in (0..500).map(|step| (step * (thread + 1)) % 64) {
+                        let key = Key::Chunk(id(number));
+                        match (cache.get(key), number) {
+                            (_, 63) => cache.evict(&[Uuid::nil()]),
+                            (Some(found), _) => cache.put(key, found),
+                            (None, _) => _ = cache.offer(key, piece(), &missed_at[number]),
+                        }
+                        assert!(cache.stats().bytes <= cache.limit_bytes());
+                    }
+                });
+            }
+        });
+        let stats = cache.stats();
+        assert_eq!((stats.hits + stats.misses, stats.bytes), (4000, (stored(cache) * OVERHEAD) as u64));
+        cache.evict(&[Uuid::nil()]);
+        assert_eq!((cache.stats().bytes, cache.entries(), stored(cache)), (0, 0, 0));
+    }
+
+    #[test]
+    #[ignore = "a measurement"]
+    fn contention_of_the_segment_cache() {
+        const CHUNKS: usize = 4096;
+        let cache = Segments::new((CHUNKS * OVERHEAD) as u64);
+        for number in 0..CHUNKS {
+            cache.put(Key::Chunk(id(number)), Piece::Layout(Arc::new(number), 0));
+        }
+        contention::compare("hits of the segment cache", &|number| {
+            assert!(cache.get(Key::Chunk(id(number % CHUNKS))).is_some());
+        });
+        contention::compare("misses of a full segment cache", &|number| {
+            let key = Key::Chunk(id(CHUNKS + number));
+            assert!(cache.get(key).is_none() && !cache.offer(key, Piece::Run(Bytes::new()), &AtomicU64::new(0)));
+        });
     }
 }
