@@ -4,7 +4,7 @@ use std::{
     ptr::null_mut,
     sync::{
         Mutex,
-        atomic::{AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicPtr, AtomicUsize, Ordering::Relaxed},
     },
 };
 
@@ -15,6 +15,9 @@ const LARGEST: usize = 4 << 20;
 /// Classes for each doubling of the size, as in mimalloc, so that rounding costs nothing more.
 const STEPS: usize = 4;
 const CLASSES: usize = (LARGEST / SMALLEST).ilog2() as usize * STEPS + 1;
+/// Stacks of each class, and the neighbouring cores that share one.
+const SHARDS: usize = 16;
+const CORES_PER_SHARD: usize = 4;
 
 pub(super) static POOL: Pool = Pool::new();
 
@@ -36,16 +39,52 @@ impl Class {
     }
 }
 
-/// The top of a stack. Each block begins with the address of the next.
+/// Each block begins with the address of the next.
 #[repr(align(64))]
-struct Stack(*mut u8);
+struct Stack {
+    /// Written only under the lock. It is atomic so that an empty stack is passed without locking it.
+    top: AtomicPtr<u8>,
+    lock: Mutex<()>,
+}
 
-// SAFETY: the stack owns its blocks, and any thread may free them.
-unsafe impl Send for Stack {}
+impl Stack {
+    const fn new() -> Self {
+        Self { top: AtomicPtr::new(null_mut()), lock: Mutex::new(()) }
+    }
 
-/// No thread waits for it: one that finds a class locked uses mimalloc.
+    fn pop(&self, align: usize) -> Option<*mut u8> {
+        if self.top.load(Relaxed).is_null() {
+            return None;
+        }
+        let _guard = self.lock.try_lock().ok()?;
+        let block = self.top.load(Relaxed);
+        if block.is_null() || block.addr() & (align - 1) != 0 {
+            return None;
+        }
+        // SAFETY: `put` wrote the address.
+        self.top.store(unsafe { block.cast::<*mut u8>().read_unaligned() }, Relaxed);
+        Some(block)
+    }
+}
+
+/// The core that runs this thread.
+#[cfg(target_os = "linux")]
+fn current_core() -> usize {
+    // SAFETY: the signature is that of sched.h.
+    unsafe extern "C" {
+        safe fn sched_getcpu() -> std::ffi::c_int;
+    }
+    usize::try_from(sched_getcpu()).unwrap_or(0)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn current_core() -> usize {
+    0
+}
+
+/// No thread waits for it: one that finds a stack locked tries the next.
 pub(super) struct Pool {
-    stacks: [Mutex<Stack>; CLASSES],
+    stacks: [[Stack; SHARDS]; CLASSES],
     bytes: AtomicUsize,
     capacity: AtomicUsize,
     evictions: AtomicUsize,
@@ -54,7 +93,7 @@ pub(super) struct Pool {
 impl Pool {
     const fn new() -> Self {
         Self {
-            stacks: [const { Mutex::new(Stack(null_mut())) }; CLASSES],
+            stacks: [const { [const { Stack::new() }; SHARDS] }; CLASSES],
             bytes: AtomicUsize::new(0),
             capacity: AtomicUsize::new(0),
             evictions: AtomicUsize::new(0),
@@ -65,14 +104,14 @@ impl Pool {
         self.capacity.store(bytes, Relaxed);
     }
 
+    /// The stacks of a class, that of this core first.
+    fn nearest(&self, class: Class) -> impl Iterator<Item = &Stack> {
+        let (before, from_own) = self.stacks[class.0].split_at(current_core() / CORES_PER_SHARD % SHARDS);
+        from_own.iter().chain(before)
+    }
+
     pub(super) fn take(&self, class: Class, align: usize) -> Option<*mut u8> {
-        let mut top = self.stacks[class.0].try_lock().ok()?;
-        let block = top.0;
-        if block.is_null() || block.addr() & (align - 1) != 0 {
-            return None;
-        }
-        // SAFETY: `put` wrote the address.
-        top.0 = unsafe { block.cast::<*mut u8>().read_unaligned() };
+        let block = self.nearest(class).find_map(|stack| stack.pop(align))?;
         self.bytes.fetch_sub(class.size(), Relaxed);
         Some(block)
     }
@@ -84,11 +123,11 @@ impl Pool {
     #[inline(never)]
     pub(super) unsafe fn put(&self, class: Class, block: *mut u8) {
         let grown = |bytes: usize| Some(bytes + class.size()).filter(|bytes| *bytes <= self.capacity.load(Relaxed));
-        if let Ok(mut top) = self.stacks[class.0].try_lock()
+        if let Some((stack, _guard)) = self.nearest(class).find_map(|stack| Some((stack, stack.lock.try_lock().ok()?)))
             && self.bytes.fetch_update(Relaxed, Relaxed, grown).is_ok()
         {
-            unsafe { block.cast::<*mut u8>().write_unaligned(top.0) };
-            top.0 = block;
+            unsafe { block.cast::<*mut u8>().write_unaligned(stack.top.load(Relaxed)) };
+            stack.top.store(block, Relaxed);
             return;
         }
         unsafe { free(block) };
@@ -112,6 +151,10 @@ impl Pool {
 unsafe fn free(block: *mut u8) {
     unsafe { MiMalloc.dealloc(block, Layout::new::<u8>()) }
 }
+
+#[cfg(test)]
+#[path = "../../../benchmarks/micro/contention.rs"]
+mod contention;
 
 #[cfg(test)]
 mod tests {
@@ -142,6 +185,42 @@ mod tests {
         }
         let reused = (0..1000).find_map(|_| Some((put(Class(8)), pool.take(Class(8), 8)?))).unwrap();
         assert_eq!(reused.0, reused.1);
+        pool.clear();
+        assert_eq!(pool.bytes.load(Relaxed), 0);
+    }
+
+    fn new_block(class: Class) -> *mut u8 {
+        // SAFETY: the size is not zero.
+        unsafe { MiMalloc.alloc(Layout::from_size_align(class.size(), 8).unwrap()) }
+    }
+
+    #[test]
+    fn a_block_is_kept_and_found_while_all_other_stacks_are_locked() {
+        let pool = Pool::new();
+        pool.set_capacity(1 << 20);
+        let block = new_block(Class(0));
+        for open in 0..SHARDS {
+            let others = pool.stacks[0].iter().enumerate().filter(|(shard, _)| *shard != open);
+            let _guards: Vec<_> = others.map(|(_, stack)| stack.lock.lock().unwrap()).collect();
+            // SAFETY: the block has the size of its class, and is taken back.
+            unsafe { pool.put(Class(0), block) };
+            assert_eq!(pool.bytes.load(Relaxed), SMALLEST);
+            assert_eq!([pool.take(Class(0), 8), pool.take(Class(0), 8)], [Some(block), None]);
+        }
+        // SAFETY: the pool has given it back.
+        unsafe { free(block) };
+    }
+
+    #[test]
+    #[ignore = "a measurement"]
+    fn contention_of_the_buffer_pool() {
+        let pool = Pool::new();
+        pool.set_capacity(256 << 20);
+        contention::compare("reuses of a buffer", &|_| {
+            let block = pool.take(Class(4), 8).unwrap_or_else(|| new_block(Class(4)));
+            // SAFETY: the block is mimalloc's, and has the size of its class.
+            unsafe { pool.put(Class(4), block) };
+        });
         pool.clear();
         assert_eq!(pool.bytes.load(Relaxed), 0);
     }
