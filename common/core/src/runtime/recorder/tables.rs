@@ -3,19 +3,20 @@ use std::{
     collections::{HashMap, HashSet},
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Level, Metadata, Recorder, SharedString, Unit};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 /// The labels whose value is the name of a table.
 const LABELS: [&str; 2] = ["table", "dataset"];
 /// How long a series outlives its table. A node that starts, or hands a partition over, may soon list it again.
 const KEEP_UNLISTED: Duration = Duration::from_secs(600);
+const SHARDS: usize = 32;
 
 /// Lists the tables that a node knows now.
 #[doc(hidden)]
@@ -49,6 +50,8 @@ struct Series {
     value: Arc<AtomicU64>,
     /// When it was last used, or its table listed.
     seen: Instant,
+    /// It was used again since the last maintenance, which then advances `seen`.
+    is_used: AtomicBool,
 }
 
 impl Series {
@@ -65,21 +68,23 @@ impl Series {
 /// Passes everything on to a Prometheus recorder, except the counters and gauges of tables.
 pub(super) struct TableRecorder {
     others: PrometheusRecorder,
-    /// `None` once they are passed on too.
-    series: Mutex<Option<HashMap<Key, Series>>>,
+    /// By the hash of the key. `None` once they are passed on too.
+    shards: [RwLock<Option<HashMap<Key, Series>>>; SHARDS],
     help: Mutex<HashMap<KeyName, SharedString>>,
 }
 
 impl TableRecorder {
     pub(super) fn new(others: PrometheusRecorder) -> Self {
-        Self { others, series: Mutex::new(Some(HashMap::new())), help: Mutex::default() }
+        Self { others, shards: std::array::from_fn(|_| RwLock::new(Some(HashMap::new()))), help: Mutex::default() }
     }
 
     /// A handle that renders all series. From now on none is removed or hidden.
     pub(super) fn complete_handle(&self) -> PrometheusHandle {
-        let mut all = self.series.lock();
-        for (key, series) in all.take().unwrap_or_default() {
-            series.copy_to(&key, &self.others);
+        for shard in &self.shards {
+            let mut all = shard.write();
+            for (key, series) in all.take().unwrap_or_default() {
+                series.copy_to(&key, &self.others);
+            }
         }
         self.others.handle()
     }
@@ -87,9 +92,11 @@ impl TableRecorder {
     /// The Prometheus text. With `tables`, it leaves out the series of other tables.
     pub(super) fn render(&self, tables: Option<&HashSet<String>>) -> String {
         let shown = PrometheusBuilder::new().build_recorder();
-        for (key, series) in self.series.lock().iter().flatten() {
-            if tables.is_none_or(|tables| tables.contains(&series.table)) {
-                series.copy_to(key, &shown);
+        for shard in &self.shards {
+            for (key, series) in shard.read().iter().flatten() {
+                if tables.is_none_or(|tables| tables.contains(&series.table)) {
+                    series.copy_to(key, &shown);
+                }
             }
         }
         // A help text goes by the name alone, and is rendered only with a series.
@@ -104,9 +111,11 @@ impl TableRecorder {
     /// Folds histograms, and removes the series whose tables have long been missing from `tables`.
     pub(super) fn maintain(&self, tables: &HashSet<String>, now: Instant) {
         self.others.handle().run_upkeep();
-        if let Some(all) = self.series.lock().as_mut() {
+        for shard in &self.shards {
+            let mut shard = shard.write();
+            let Some(all) = shard.as_mut() else { continue };
             all.retain(|_, series| {
-                if tables.contains(&series.table) {
+                if std::mem::take(series.is_used.get_mut()) || tables.contains(&series.table) {
                     series.seen = now;
                 }
                 now.saturating_duration_since(series.seen) < KEEP_UNLISTED
@@ -117,11 +126,14 @@ impl TableRecorder {
     /// `None` unless the series is kept here.
     fn value_of(&self, key: &Key, is_gauge: bool) -> Option<Arc<AtomicU64>> {
         let table = key.labels().find(|label| LABELS.contains(&label.key()))?.value();
-        let (mut all, seen) = (self.series.lock(), Instant::now());
-        let new = || Series { table: table.to_owned(), is_gauge, value: Arc::default(), seen };
-        let series = all.as_mut()?.entry(key.clone()).or_insert_with(new);
-        series.seen = seen;
-        Some(Arc::clone(&series.value))
+        let shard = &self.shards[key.get_hash() as usize % SHARDS];
+        if let Some(series) = shard.read().as_ref()?.get(key) {
+            series.is_used.store(true, Ordering::Relaxed);
+            return Some(Arc::clone(&series.value));
+        }
+        let (mut all, seen) = (shard.write(), Instant::now());
+        let new = || Series { table: table.to_owned(), is_gauge, value: Arc::default(), seen, is_used: false.into() };
+        Some(Arc::clone(&all.as_mut()?.entry(key.clone()).or_insert_with(new).value))
     }
 }
 
@@ -152,6 +164,10 @@ impl Recorder for TableRecorder {
         self.others.register_histogram(key, metadata)
     }
 }
+
+#[cfg(test)]
+#[path = "../../../../../benchmarks/micro/contention.rs"]
+mod contention;
 
 #[cfg(test)]
 mod tests {
@@ -209,5 +225,25 @@ mod tests {
         for text in [handle.render(), recorder.render(None)] {
             assert_eq!(samples(&text)[1], ["3"], "{text}");
         }
+    }
+
+    #[test]
+    fn a_series_that_is_still_used_outlives_its_table() {
+        let (recorder, later) = (recorder(), Instant::now() + KEEP_UNLISTED);
+        with_local_recorder(&recorder, || counter!("errors", "dataset" => "dropped").increment(1));
+        recorder.maintain(&HashSet::new(), later);
+        assert_eq!(samples(&recorder.render(None)), [vec![], vec!["3"], vec!["1"]]);
+        recorder.maintain(&HashSet::new(), later + KEEP_UNLISTED);
+        assert_eq!(samples(&recorder.render(None)), [vec![], vec![], vec!["1"]]);
+    }
+
+    #[test]
+    #[ignore = "a measurement"]
+    fn contention_of_the_metrics_of_tables() {
+        let key = |table: usize| Key::from_parts("rows", vec![metrics::Label::new("table", table.to_string())]);
+        let (recorder, keys) = (recorder(), (0..256).map(key).collect::<Vec<_>>());
+        contention::compare("look-ups of a table's counter", &|number| {
+            assert!(recorder.value_of(&keys[number % keys.len()], false).is_some());
+        });
     }
 }
