@@ -5,7 +5,7 @@ use std::{
 };
 
 use arrow::array::{Array, ArrayRef, StringViewArray, StringViewBuilder};
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use regex::{CaptureLocations, Regex};
 
 /// Few, since a compiled expression may take 10 MiB.
@@ -13,13 +13,13 @@ const CACHED: usize = 8;
 
 /// `None` if the pattern or a flag is invalid.
 pub(crate) fn compiled(pattern: &str, flags: &str) -> Option<Arc<Regex>> {
-    static RECENT: Mutex<Vec<Arc<Regex>>> = Mutex::new(Vec::new());
+    static RECENT: RwLock<Vec<Arc<Regex>>> = RwLock::new(Vec::new());
     let pattern = if flags.is_empty() { Cow::Borrowed(pattern) } else { Cow::Owned(format!("(?{flags}){pattern}")) };
-    if let Some(known) = RECENT.lock().iter().find(|known| known.as_str() == pattern) {
+    if let Some(known) = RECENT.read().iter().find(|known| known.as_str() == pattern) {
         return Some(Arc::clone(known));
     }
     let regex = Arc::new(Regex::new(&pattern).ok()?);
-    let mut recent = RECENT.lock();
+    let mut recent = RECENT.write();
     recent.truncate(CACHED - 1);
     recent.insert(0, Arc::clone(&regex));
     Some(regex)

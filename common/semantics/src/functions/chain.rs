@@ -26,7 +26,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 
 use super::{compile::physical, session::SESSION};
 
@@ -52,7 +52,7 @@ impl Step {
     /// `last` is tried first: most chains repeat one step.
     fn find(last: Option<Arc<Self>>, left: &DataType, link: Link, right: &DataType) -> Result<Arc<Self>> {
         type Key = (DataType, Link, DataType);
-        static STEPS: LazyLock<Mutex<HashMap<Key, Arc<Step>>>> = LazyLock::new(Mutex::default);
+        static STEPS: LazyLock<RwLock<HashMap<Key, Arc<Step>>>> = LazyLock::new(RwLock::default);
         let takes = |step: &Arc<Self>| {
             step.link == link
                 && step.operands.field(0).data_type() == left
@@ -62,11 +62,11 @@ impl Step {
             return Ok(step);
         }
         let key = (left.clone(), link, right.clone());
-        if let Some(step) = STEPS.lock().get(&key) {
+        if let Some(step) = STEPS.read().get(&key) {
             return Ok(Arc::clone(step));
         }
         let step = Arc::new(Self::plan(left, link, right)?);
-        let mut steps = STEPS.lock();
+        let mut steps = STEPS.write();
         if steps.len() >= CACHED_STEPS {
             steps.clear();
         }

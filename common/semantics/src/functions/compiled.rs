@@ -22,7 +22,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use prost::Message;
 use xxhash_rust::xxh64::xxh64;
 
@@ -101,13 +101,13 @@ struct Cache {
 
 impl Program {
     fn of(argument: Option<&ScalarValue>) -> Result<Arc<Self>> {
-        static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
+        static CACHE: LazyLock<RwLock<Cache>> = LazyLock::new(RwLock::default);
         let Some(ScalarValue::Binary(Some(bytes))) = argument else { return plan_err!("{NAME} needs a program") };
-        if let Some(program) = CACHE.lock().programs.get(bytes) {
+        if let Some(program) = CACHE.read().programs.get(bytes) {
             return Ok(Arc::clone(program));
         }
         let program = Arc::new(Self::decode(bytes)?);
-        let mut cache = CACHE.lock();
+        let mut cache = CACHE.write();
         if cache.bytes > CACHED_BYTES {
             *cache = Cache::default();
         }
