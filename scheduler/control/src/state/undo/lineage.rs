@@ -164,12 +164,24 @@ impl ClusterState {
         Some(found.version.min(table.version))
     }
 
-    /// Whether a command that is about to be applied only commits rows or positions, and so gives and takes no name.
+    /// Whether a command that is about to be applied is a frequent one that gives and takes no name.
     pub(in crate::state) fn keeps_names(&self, command: &Command) -> bool {
         match command {
             // The commit of a load gives its table the name.
             Command::CommitWrite { table, .. } => self.tables.get(table).is_none_or(|table| table.load.is_none()),
-            Command::CommitTransaction { .. } | Command::SetPositions { .. } => true,
+            Command::CommitTransaction { .. }
+            | Command::SetPositions { .. }
+            | Command::EnsurePartitions { .. }
+            | Command::Draw(_)
+            | Command::Reserve { .. }
+            | Command::AbortWrites { .. }
+            | Command::RenewLoad { .. }
+            | Command::ReportLoaded { .. }
+            | Command::ChangeLoaded { .. }
+            | Command::SetRooms { .. }
+            | Command::TakeSnapshotLease { .. }
+            | Command::RenewSnapshotLease { .. }
+            | Command::ReleaseSnapshotLease { .. } => true,
             Command::CommitGroup { command, .. }
             | Command::WithPositions { command, .. }
             | Command::WithReads { command, .. }

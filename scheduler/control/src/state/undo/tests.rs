@@ -247,6 +247,23 @@ fn names_are_recorded_from_version_4_on_and_reach_the_stored_catalog() {
 }
 
 #[test]
+fn frequent_commands_leave_no_name_to_record() {
+    let mut cluster = cluster(ClusterVersion::V4);
+    let table = cluster.create(new_table("t", 1, &["a"]));
+    for command in [
+        Command::RenewLoad { table },
+        Command::EnsurePartitions { table, partitions: Vec::new() },
+        Command::TakeSnapshotLease { table, holder: "a".to_owned(), length_ms: 1000 },
+    ] {
+        assert!(cluster.0.keeps_names(&command));
+        cluster.ok(command);
+        let before = cluster.0.undo.clone();
+        cluster.0.record_names(77);
+        assert_eq!(cluster.0.undo, before);
+    }
+}
+
+#[test]
 fn only_the_commit_of_a_load_changes_names() {
     let mut cluster = cluster(ClusterVersion::V4);
     let old = cluster.create(new_table("t", 1, &["a"]));
