@@ -44,6 +44,38 @@ pub(crate) fn split(files: &[u64], streams: usize) -> Vec<Vec<Piece>> {
     result
 }
 
+/// As [`split`], by the `work` that each file has in each of its runs of `block_rows` rows. Only the first `used` lists get
+/// pieces. Rows without work stay with their neighbours, so they add no piece.
+pub(crate) fn split_by_work(
+    files: &[u64],
+    work: &[Vec<u64>],
+    block_rows: u64,
+    used: usize,
+    streams: usize,
+) -> Vec<Vec<Piece>> {
+    let mut result: Vec<Vec<Piece>> = vec![Vec::new(); streams];
+    let total: u64 = work.iter().flatten().sum();
+    let stream_after = |done: u64| (done * used as u64 / total) as usize;
+    let (mut stream, mut done) = (0, 0);
+    for (file, (rows, blocks)) in files.iter().zip(work).enumerate() {
+        if blocks.iter().any(|work| *work > 0) {
+            stream = stream_after(done);
+        }
+        for (block, work) in (0_u64..).zip(blocks) {
+            if *work > 0 {
+                stream = stream_after(done);
+                done += work;
+            }
+            let end = ((block + 1) * block_rows).min(*rows);
+            match result[stream].last_mut() {
+                Some(last) if last.file == file => last.rows.end = end,
+                _ => result[stream].push(Piece { file, rows: block * block_rows..end }),
+            }
+        }
+    }
+    result
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,5 +116,27 @@ mod tests {
         let split_up = split(&[small, small], 4);
         assert_eq!(split_up[0].len(), 2);
         assert!(split_up[1..].iter().all(Vec::is_empty));
+    }
+
+    #[test]
+    fn work_is_spread_and_rows_without_it_add_no_piece() {
+        let piece = |file: usize, rows: Range<u64>| Piece { file, rows };
+        let work = [vec![0, 10, 10, 0], vec![0, 0], vec![], vec![0, 0, 10], vec![0]];
+        let expected = [
+            vec![piece(0, 0..20)],
+            vec![piece(0, 20..35), piece(1, 0..20)],
+            vec![piece(3, 0..30), piece(4, 0..1)],
+            vec![],
+        ];
+        assert_eq!(split_by_work(&[35, 20, 0, 30, 1], &work, 10, 3, 4), expected);
+        assert_eq!(split_by_work(&[15], &[vec![0, 0]], 10, 2, 2), [vec![piece(0, 0..15)], vec![]]);
+    }
+
+    #[test]
+    fn a_narrow_range_of_each_file_takes_one_piece_of_one_stream() {
+        let work = vec![vec![0, 0, 0, 0, 0, 0, 1, 0, 0, 0]; 16];
+        let streams = split_by_work(&[100; 16], &work, 10, 64, 64);
+        assert_eq!(streams.iter().filter(|pieces| pieces.len() == 1).count(), 16);
+        assert_eq!(streams.iter().flatten().count(), 16);
     }
 }

@@ -371,3 +371,27 @@ async fn a_filter_that_stays_empty_does_not_keep_batches_small() {
     let batches = run(plan(&partition, vec![predicate(&rows, "id % 8192 = 0"), filter as _], 1)).await;
     assert_eq!(batches.iter().map(RecordBatch::num_rows).max(), Some(8));
 }
+
+#[tokio::test]
+async fn a_narrow_range_uses_all_streams_once_its_zone_maps_are_cached() {
+    let (dir, rows) = (TempDir::new().unwrap(), numbers(0, 450_000).project(&[0]).unwrap());
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let planned = |in_order: bool| {
+        let predicates = vec![predicate(&rows, "id < 200000")];
+        let request = ScanRequest { predicates, streams: 4, in_order, ..ScanRequest::default() };
+        scan_cached(&[partition.pin(None).unwrap()], &request).unwrap()
+    };
+    let counted = async |plan: &Arc<dyn ExecutionPlan>| {
+        let streams = datafusion::physical_plan::collect_partitioned(Arc::clone(plan), Arc::default()).await.unwrap();
+        assert!(first_column(&streams.concat()).into_iter().eq(0..200_000));
+        streams.iter().map(|batches| first_column(batches).len()).collect::<Vec<_>>()
+    };
+    let (first, by_stored_rows) = (planned(false), [114_688, 85_312, 0, 0]);
+    assert_eq!(counted(&first).await, by_stored_rows);
+    let second = planned(false);
+    assert_eq!(counted(&second).await, [65_536, 65_536, 65_536, 3392]);
+    assert_eq!(["zones_total", "zones_pruned"].map(|name| metric(&second, name)), [55, 30]);
+    assert_eq!(counted(&first).await, by_stored_rows, "a plan keeps its streams");
+    assert_eq!(counted(&planned(true)).await, by_stored_rows);
+}

@@ -21,22 +21,22 @@ use datafusion::physical_plan::filter_pushdown::{
 };
 use datafusion::physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
 use datafusion::physical_plan::statistics::StatisticsArgs;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::stream::{EmptyRecordBatchStream, RecordBatchStreamAdapter};
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, apply_expression_roots,
 };
 
 use super::Mode;
 use super::condition::Condition;
+use super::cut::pieces;
 use super::stream::BlockStream;
 use super::zone_map::ZonePruner;
-use crate::cache::column_block::ZONE_ROWS;
 use crate::format::row_id::{FILE_COLUMN, ROW_COLUMN};
 use crate::scan::facts::Pruning;
 use crate::scan::join_keys::JoinKeyHint;
 use crate::scan::memory::buffer_bytes;
 use crate::scan::reader::PinnedFile;
-use crate::scan::{Predicates, ScanRequest, split};
+use crate::scan::{Predicates, ScanRequest};
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
 
@@ -150,15 +150,16 @@ impl BlockScanExec {
             EmissionType::Incremental,
             Boundedness::Bounded,
         );
+        let conditions = Condition::exact(&predicates.exact, &table.logical)?;
         let scan = BlockScan {
             mode,
             table: table.clone(),
-            conditions: Condition::exact(&predicates.exact, &table.logical)?,
             buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams),
-            streams: pieces(&files, request.streams),
+            streams: pieces(mode, table, &files, &conditions, &request),
             counts: Counts::new(&metrics),
             exact: predicates.exact,
             pruners: OnceLock::new(),
+            conditions,
             request,
             projection,
             output,
@@ -171,15 +172,6 @@ impl BlockScanExec {
         let properties = Arc::new(properties.with_scheduling_type(SchedulingType::Cooperative));
         Ok(Self { scan: Arc::new(scan), pushed: Vec::new(), properties })
     }
-}
-
-fn pieces(files: &[PinnedFile], streams: usize) -> Vec<Vec<Piece>> {
-    let sizes: Vec<u64> = files.iter().map(|file| file.entry.file.summary.rows).collect();
-    let zones = |piece: split::Piece| {
-        let zone = |row: u64| row.div_ceil(ZONE_ROWS as u64);
-        Piece { file: files[piece.file].clone(), zones: zone(piece.rows.start)..zone(piece.rows.end) }
-    };
-    split::split(&sizes, streams).into_iter().map(|pieces| pieces.into_iter().map(zones).collect()).collect()
 }
 
 impl DisplayAs for BlockScanExec {
@@ -220,6 +212,10 @@ impl ExecutionPlan for BlockScanExec {
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let scan = &self.scan;
         let Some(pieces) = scan.streams.get(stream) else { return internal_err!("a scan has no stream {stream}") };
+        if pieces.is_empty() {
+            // A reader would register with the memory pool.
+            return Ok(Box::pin(EmptyRecordBatchStream::new(Arc::clone(&scan.output))));
+        }
         let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let batch_rows = context.session_config().batch_size();
         // Boxed, since it moves with each batch.

@@ -28,6 +28,7 @@ use crate::file::sizes::detached;
 use crate::format::session::read_session;
 use crate::partition::verify::verify_file;
 use crate::scan::reader::PinnedFile;
+use crate::schema::TableSchema;
 use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
 
@@ -185,7 +186,7 @@ impl BlockFile {
     }
 
     fn stays_encoded(&self, column: usize) -> bool {
-        self.scan.mode != Mode::Plain && is_flat(self.scan.table.stored.field(column).data_type())
+        stays_encoded(self.scan.mode, &self.scan.table, column)
     }
 
     /// Values in the table's type, with its names for nested fields.
@@ -246,10 +247,7 @@ impl BlockFile {
             return Ok(());
         }
         let file = self.layout().await?;
-        let (mut hasher, stays_encoded) = (DefaultHasher::new(), self.stays_encoded(column));
-        (field.name(), field.data_type(), scan.table.logical.field(column).data_type(), stays_encoded)
-            .hash(&mut hasher);
-        let hash = hasher.finish();
+        let (hash, stays_encoded) = (column_hash(scan.mode, &scan.table, column), self.stays_encoded(column));
         let mut known = file.columns.lock();
         if !known.contains_key(&hash) {
             let layout = file.column(field.name(), stays_encoded).map_err(|error| self.failed(error))?;
@@ -442,6 +440,32 @@ impl BlockFile {
             self.bytes.read_ahead(wanted);
         }
     }
+}
+
+fn stays_encoded(mode: Mode, table: &TableSchema, column: usize) -> bool {
+    mode != Mode::Plain && is_flat(table.stored.field(column).data_type())
+}
+
+/// See [`ChunkId::column`].
+fn column_hash(mode: Mode, table: &TableSchema, column: usize) -> u64 {
+    let (field, mut hasher) = (table.stored.field(column), DefaultHasher::new());
+    let wanted = table.logical.field(column).data_type();
+    (field.name(), field.data_type(), wanted, stays_encoded(mode, table, column)).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// The layout of a column, if an earlier scan has cached it.
+pub(super) fn cached_column(
+    mode: Mode,
+    table: &TableSchema,
+    file: &PinnedFile,
+    column: usize,
+) -> Option<Arc<ColumnLayout>> {
+    let found = file.pin.inner().options.cache.footers().get(Key::Layout(file.entry.file.id))?;
+    let Piece::Layout(cached, _) = found else { return None };
+    let (layout, hash) = (cached.downcast::<FileLayout>().ok()?, column_hash(mode, table, column));
+    let columns = layout.columns.lock();
+    columns.get(&hash).cloned()
 }
 
 /// Replaces an error by the file's corruption, if it has any. That also marks the partition, which gets it repaired.

@@ -3,7 +3,7 @@
 //! A *chunk* is a stored run of one column, a *zone* is 8,192 rows with stored bounds, and a *block* is the up to eight
 //! consecutive zones that a stream works on. Only rows that pass become Arrow.
 //!
-//! * [`exec`]: the plan node;
+//! * [`exec`]: the plan node, whose files [`cut`] divides among its streams;
 //! * [`stream`]: goes through the files and cuts batches, following the dynamic filters in [`hints`];
 //! * [`cursor`]: orders, prunes and filters the zones of one file;
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
@@ -15,6 +15,7 @@
 mod bytes;
 mod condition;
 mod cursor;
+mod cut;
 mod decode;
 mod exec;
 mod file;
