@@ -10,6 +10,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_optimizer::pruning::PruningPredicateBuilder;
 
 use crate::error::Result;
+use crate::scan::blocks::prune_by_range;
 use crate::scan::reader::PinnedFile;
 
 /// For each file whether it can hold a row that satisfies all predicates.
@@ -22,15 +23,20 @@ pub(crate) fn prune(
     if files.is_empty() || predicates.is_empty() {
         return Ok(keep);
     }
-    let groups = by_known_bounds(files, predicates, schema);
+    let mut groups = None;
     // One by one: a predicate that cannot be turned into one about bounds must not keep the others from working.
     for predicate in predicates {
+        // The usual case needs no rewritten predicate and no arrays of statistics.
+        if let Some(possible) = prune_by_range(files, predicate, schema) {
+            keep.iter_mut().zip(possible).for_each(|(keep, possible)| *keep &= possible);
+            continue;
+        }
         let Ok(pruning) =
             PruningPredicateBuilder::new().with_file_schema(Arc::clone(schema)).try_build(Arc::clone(predicate))
         else {
             continue;
         };
-        for (members, statistics) in &groups {
+        for (members, statistics) in groups.get_or_insert_with(|| by_known_bounds(files, predicates, schema)).iter() {
             match pruning.prune(statistics) {
                 Ok(possible) => members.iter().zip(possible).for_each(|(file, possible)| keep[*file] &= possible),
                 Err(error) => tracing::debug!(%predicate, %error, "no pruning with this predicate"),

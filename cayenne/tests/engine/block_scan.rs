@@ -395,3 +395,27 @@ async fn a_narrow_range_uses_all_streams_once_its_zone_maps_are_cached() {
     assert_eq!(counted(&first).await, by_stored_rows, "a plan keeps its streams");
     assert_eq!(counted(&planned(true)).await, by_stored_rows);
 }
+
+#[tokio::test]
+async fn comparisons_prune_files_exactly_at_their_bounds() {
+    let (dir, rows) = (TempDir::new().unwrap(), numbers(0, 30));
+    let partition = create(dir.path(), rows.schema());
+    for first in [0, 10, 20] {
+        put(&partition, WriteMode::Append, &[rows.slice(first, 10)]).await;
+    }
+    for (sql, pruned) in [
+        ("id < 10", 2),
+        ("id <= 10", 1),
+        ("id > 19", 2),
+        ("id >= 19", 1),
+        ("id = 20", 2),
+        ("id <> 20", 0),
+        ("id >= 10 AND id < 20", 2),
+        ("id >= 10 AND (id = 3 OR id = 25)", 2),
+    ] {
+        let predicate = predicate(&rows, sql);
+        let plan = plan(&partition, vec![Arc::clone(&predicate)], 1);
+        assert_eq!(metric(&plan, "files_pruned"), pruned, "{sql}");
+        assert_eq!(by_id(plan).await.column(0), filtered(&rows, &predicate).column(0), "{sql}");
+    }
+}

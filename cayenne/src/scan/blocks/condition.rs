@@ -448,6 +448,12 @@ fn text_range(expr: &Expr) -> Option<(Option<String>, Option<String>)> {
     }
 }
 
+/// The test for a comparison of a column with a literal, if it compares stored integers.
+pub(super) fn comparison_test(expr: &Expr, table: &Schema) -> Option<Test> {
+    let column = comparison(expr)?.0.downcast_ref::<Column>()?;
+    if column.index() < table.fields().len() { integer_test(expr, table) } else { None }
+}
+
 fn integer_test(expr: &Expr, table: &Schema) -> Option<Test> {
     if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         let (column, data_type) = (packed_column(list.expr(), table)?, list.expr().data_type(table).ok()?);

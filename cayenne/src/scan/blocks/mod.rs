@@ -29,13 +29,14 @@ mod zone_map;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use arrow::datatypes::Schema;
 use datafusion::common::plan_datafusion_err;
-use datafusion::physical_expr::conjunction;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
+use datafusion::physical_expr::{PhysicalExpr, conjunction};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExecBuilder;
 
-use self::condition::split_off_slow;
+use self::condition::{Summary, Test, Verdict, comparison_test, split_off_slow};
 use self::exec::BlockScanExec;
 use super::facts::Pruning;
 use super::reader::PinnedFile;
@@ -52,6 +53,17 @@ pub(super) enum Mode {
     Encoded,
     /// Encoded, or expanded into spare memory when they are read often.
     Expanding,
+}
+
+/// For each file whether a row may pass a range of stored integers. `None` for another predicate, or if a file has no bounds.
+pub(super) fn prune_by_range(
+    files: &[PinnedFile],
+    predicate: &Arc<dyn PhysicalExpr>,
+    table: &Schema,
+) -> Option<Vec<bool>> {
+    let test = comparison_test(predicate, table)?;
+    let Test::Range { column, .. } = &test else { return None };
+    files.iter().map(|file| file.bounds(*column).map(|_| test.verdict(file) != Verdict::None)).collect()
 }
 
 /// The scan of the files that pruning has left, below a filter for the predicates that may be slow.
