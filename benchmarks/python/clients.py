@@ -1,4 +1,4 @@
-"""Concurrent clients of an embedded database, one thread each. It is put in front of a peer's own program."""
+"""Concurrent clients of a database, one thread each. It is put in front of a peer's own program."""
 
 import time
 from collections.abc import Callable
@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 
-def run_clients(scripts: list[list[str]], connections: list[Any], run: Callable[[Any, str], Any]) -> dict[str, Any]:
+def run_clients(scripts: list[list[Any]], connections: list[Any], run: Callable[[Any, Any], Any]) -> dict[str, Any]:
     """Runs each script on its connection, and closes them. `run` gives a query's rows as an Arrow table."""
 
-    def client(connection: Any, script: list[str]) -> list[dict[str, float]]:
+    def client(connection: Any, script: list[Any]) -> list[dict[str, float]]:
         runs = []
         for sql in script:
             start = time.perf_counter()

@@ -1,4 +1,4 @@
-"""Writes the tables of the event analytics benchmark with DuckDB.
+"""Writes the tables of the event analytics and dashboard benchmarks with DuckDB.
 
 Arguments: the scale factor, an empty folder that receives `<table>/part-<i>.parquet`, and the suite. Prints a JSON
 object: `rows` per table. Every value is a hash of its row number, so a scale always gives the same rows.
@@ -176,6 +176,40 @@ SELECT i AS incident_id, moment(i, {step}) AS opened_at, opened_at + to_microsec
 FROM range({first}, {end}) rows(i)
 """
 
+# Two years in the order of time. `replaces` names any sale, so that a join on it moves every row.
+SALES = """
+SELECT i AS sale_id, DATE '2023-01-01' + (i * 730 // {sales})::INTEGER AS sold_on,
+    steep(i, 1, {customers})::INTEGER AS customer_id, zipf(i, 2, {items})::INTEGER AS item_id,
+    steep(i, 3, {stores})::INTEGER AS store_id, favour(i, 4, ['store', 'web', 'app', 'phone', 'partner']) AS channel,
+    (1 + steep(i, 5, 20))::INTEGER AS quantity, ((100 + steep(i, 6, 200000)) * 0.01)::DECIMAL(12, 2) AS amount,
+    draw(i, 7, {sales}) AS replaces, concat_ws('/', md5(i::VARCHAR), word(i, 8), sha256(i::VARCHAR)) AS receipt
+FROM range({first}, {end}) rows(i)
+"""
+
+CUSTOMERS = """
+SELECT i::INTEGER AS customer_id, 'customer ' || i AS customer_name,
+    favour(i, 10, ['private', 'trade', 'public', 'reseller']) AS segment
+FROM range({first}, {end}) rows(i)
+"""
+
+ITEMS = """
+SELECT i::INTEGER AS item_id, 'brand ' || zipf(i, 11, 300) AS brand,
+    favour(i, 12, ['food', 'clothes', 'garden', 'toys', 'books', 'audio', 'sports', 'office']) AS category
+FROM range({first}, {end}) rows(i)
+"""
+
+STORES = """
+SELECT i::INTEGER AS store_id, favour(i, 13, ['north', 'south', 'east', 'west', 'centre', 'islands']) AS region
+FROM range({first}, {end}) rows(i)
+"""
+
+ORDERS = """
+SELECT i AS order_id, DATE '2023-01-01' + (i * 730 // {orders})::INTEGER AS placed_on,
+    favour(i, 14, ['delivered', 'open', 'returned']) AS status, draw(i, 15, 10)::INTEGER AS priority,
+    steep(i, 16, {customers})::INTEGER AS customer_id, ((100 + steep(i, 17, 500000)) * 0.01)::DECIMAL(12, 2) AS total
+FROM range({first}, {end}) rows(i)
+"""
+
 # For each table its query, its rows at scale 1, and its fewest rows. The fact table comes first.
 SUITES = {
     "shop": {
@@ -191,6 +225,13 @@ SUITES = {
         "networks": (NETWORKS, 50_000, 0),
         "deploys": (DEPLOYS, 20_000, 100),
         "incidents": (INCIDENTS, 5000, 50),
+    },
+    "sales": {
+        "sales": (SALES, 5_000_000, 0),
+        "customers": (CUSTOMERS, 200_000, 0),
+        "items": (ITEMS, 20_000, 1000),
+        "stores": (STORES, 0, 400),
+        "orders": (ORDERS, 10_000_000, 0),
     },
 }
 

@@ -42,6 +42,14 @@ impl Findings {
         self.measures.extend(measures);
     }
 
+    /// Adds all that another part of the run has found and printed.
+    #[doc(hidden)]
+    pub fn append(&mut self, other: Self) {
+        self.measures.extend(other.measures);
+        self.notes.extend(other.notes);
+        self.failures.extend(other.failures);
+    }
+
     /// Adds a remark that does not fail the run.
     pub fn note(&mut self, text: String) {
         println!("note: {text}");

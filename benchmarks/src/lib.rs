@@ -10,6 +10,7 @@
 //! * [`scale_out`]: elapsed and CPU time by the number of executors;
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
+//! * `dashboard`: short queries next to DuckDB, and beside other work on the same cluster;
 //! * [`findings`]: the figures and failures of a run in sections;
 //! * [`clients`]: concurrent clients, checked answers and alternating rounds, for such sections;
 //! * [`load`]: how fast files load, next to DuckDB;
@@ -26,6 +27,9 @@ pub mod compare;
 #[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
 pub mod conda;
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub mod dashboard;
 pub mod dataset;
 #[cfg(not(feature = "no-bench"))]
 pub mod events;

@@ -45,6 +45,23 @@ fn all_events_queries_agree_on_ancho_duckdb_and_clickhouse() {
 }
 
 #[test]
+fn dashboard_is_listed_with_the_other_benchmarks_and_reads_its_flags() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let run = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
+        command.arg("bench").args(arguments).current_dir(dir.path()).output().expect("the binary starts")
+    };
+    let help = String::from_utf8_lossy(&run(&["--help"]).stdout).into_owned();
+    assert!(
+        help.starts_with("Measure a cluster") && help.contains("  tpch ") && help.contains("  dashboard "),
+        "{help}"
+    );
+    let output = run(&["dashboard", "--binary", "missing", "--data-dir", "."]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("find missing"), "{error}");
+}
+
+#[test]
 fn a_condition_that_a_peer_would_not_share_is_refused() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     let output =
@@ -91,6 +108,35 @@ mod conditions {
                 assert!(text.contains(&format!("peak memory of {engine}: ")), "{text}");
             }
             assert!(fs::read_to_string(dir.path().join("plans/q6.txt")).expect("a plan").contains("planning="));
+        }
+
+        #[test]
+        fn dashboard_measures_every_target_and_agrees_with_duckdb() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let flags = "--scale 0.001 --duration 300ms --clients 1,3 --buckets 4 --data-dir data";
+            let (text, report) = bench_with(dir.path(), &format!("dashboard {flags}"));
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            let measures = report["measures"].as_array().expect("measures");
+            for (name, aim) in [
+                ("dashboard, first runs", None),
+                ("dashboard, 1 client", Some(1.0)),
+                ("dashboard, prepared, 3 clients", Some(1.0)),
+                ("two days, 1 client", Some(1.5)),
+                ("joins on 4 executors, total", Some(1.15)),
+                ("web analytics, medians", Some(0.8)),
+                ("web analytics, first runs", Some(1.0)),
+                ("short queries beside 4 long queries, p50", Some(1.5)),
+                ("inserts beside an import, p50", Some(1.5)),
+                ("short queries beside 8 large queries, p50", Some(1.5)),
+                ("long join alone", None),
+                ("prepared look-ups by key, 16 clients", Some(0.5)),
+            ] {
+                let measure = measures.iter().find(|measure| measure["name"] == name);
+                let found = measure.map(|measure| (measure["ancho"].as_f64() > Some(0.0), measure["aim"].as_f64()));
+                assert_eq!(found, Some((true, aim)), "{name} in {text}");
+            }
+            assert_eq!(text.matches("scheduler's CPU for each query").count(), 6, "{text}");
+            assert!(text.contains("long queries beside short ones, by CPU time"), "{text}");
         }
 
         #[test]

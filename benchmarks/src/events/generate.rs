@@ -37,18 +37,27 @@ pub fn generate(dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
 /// As [`generate`], for any suite. Each needs a directory of its own.
 #[doc(hidden)]
 pub fn generate_suite(suite: Suite, dir: &Path, scale: f64) -> anyhow::Result<Dataset> {
+    generate_tables(suite.name(), &[suite.fact()], dir, scale)
+}
+
+/// The tables that the script has under the name `suite`. `facts` names the fact tables, each with its key.
+pub(crate) fn generate_tables(
+    suite: &str,
+    facts: &[(&str, &'static str)],
+    dir: &Path,
+    scale: f64,
+) -> anyhow::Result<Dataset> {
     let dir = std::path::absolute(dir).with_context(|| format!("find the absolute path of {}", dir.display()))?;
     // The values come from DuckDB's hash function, which may change with its version.
     let duckdb = pins(REQUIREMENTS).find(|pin| pin.starts_with("duckdb==")).context("DuckDB is not pinned")?;
     let version = format!("layout {LAYOUT}, scale {scale}, {duckdb}");
     let write = |staged: &Path| -> anyhow::Result<Manifest> {
-        let printed: Manifest = GENERATOR.run(&PythonEnv::ensure(None)?, staged, scale, &[suite.name()])?;
+        let printed: Manifest = GENERATOR.run(&PythonEnv::ensure(None)?, staged, scale, &[suite])?;
         Ok(Manifest { version: version.clone(), rows: printed.rows })
     };
     let manifest = GENERATOR.once(&dir, || read_complete(&dir, &version), write)?;
-    let (fact, key) = suite.fact();
     let tables = manifest.rows.into_iter().map(|(name, rows)| {
-        let bucket_column = (name == fact).then_some(key);
+        let bucket_column = facts.iter().find(|(fact, _)| name == *fact).map(|(_, key)| *key);
         DatasetTable { name, rows, bucket_column }
     });
     Ok(Dataset { benchmark: Benchmark::Events, dir, version, tables: tables.collect() })

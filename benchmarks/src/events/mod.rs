@@ -7,6 +7,7 @@ use crate::tpch::Query;
 
 #[doc(hidden)]
 pub use generate::generate_suite;
+pub(crate) use generate::generate_tables;
 pub use generate::{DEFAULT_BUCKETS, generate};
 pub use queries::QUERIES;
 

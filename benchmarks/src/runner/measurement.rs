@@ -113,6 +113,11 @@ impl Measurement {
         }
         Self { report, ratios, observed }
     }
+
+    /// For each peer, the geometric mean of the ratios of the medians, and then of the first runs, with these names.
+    pub fn geometric_means(&self) -> Vec<(&'static str, f64)> {
+        self.ratios.iter().map(|ratios| (ratios.of, ratios.geometric_mean)).collect()
+    }
 }
 
 impl Ratios {

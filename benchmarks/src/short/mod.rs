@@ -96,6 +96,6 @@ impl ShortBench {
 }
 
 /// The name of a line, such as `look-ups by key, 16 clients`.
-fn line(what: &str, clients: usize) -> String {
+pub(crate) fn line(what: &str, clients: usize) -> String {
     format!("{what}, {clients} client{}", if clients == 1 { "" } else { "s" })
 }

@@ -33,8 +33,8 @@ impl ShortBench {
         self.measured_postgres().await.map(drop)
     }
 
-    /// Leaves the server running.
-    pub(super) async fn measured_postgres(&mut self) -> anyhow::Result<Option<Server>> {
+    /// A running server with the tables; `None` if PostgreSQL is not installed.
+    pub(super) async fn filled_postgres(&mut self) -> anyhow::Result<Option<Server>> {
         let programs = match programs() {
             Ok(programs) => programs,
             Err(error) => {
@@ -45,8 +45,7 @@ impl ShortBench {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
         let mut server = tokio::task::spawn_blocking(move || Server::create(programs, port, DURABLE)).await??;
         server.restart().await?;
-        let (rows, duration) = (self.options.rows, self.options.duration);
-        let select = format!("SELECT k, k * 7, 'row ' || k FROM generate_series(0, {}) k", rows - 1);
+        let select = format!("SELECT k, k * 7, 'row ' || k FROM generate_series(0, {}) k", self.options.rows - 1);
         for sql in [
             "CREATE TABLE numbers (k BIGINT, v BIGINT, t VARCHAR)",
             format!("INSERT INTO numbers {select}").as_str(),
@@ -57,6 +56,13 @@ impl ShortBench {
         ] {
             server.psql(sql).await?;
         }
+        Ok(Some(server))
+    }
+
+    /// Leaves the server running.
+    pub(super) async fn measured_postgres(&mut self) -> anyhow::Result<Option<Server>> {
+        let Some(server) = self.filled_postgres().await? else { return Ok(None) };
+        let (rows, duration) = (self.options.rows, self.options.duration);
         for clients in [CLIENTS, 1] {
             let (_, rate) = pgbench(&server, LOOKUP, rows, clients, duration, &[]).await?;
             self.beside_postgres(&line(lookups::NAME, clients), rate);

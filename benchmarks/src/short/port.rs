@@ -51,10 +51,34 @@ impl ShortBench {
     pub async fn postgres_and_port(&mut self, url: &str) -> anyhow::Result<()> {
         let Some(server) = self.measured_postgres().await? else { return Ok(()) };
         let sides = [url, "postgres"].map(|database| Side { server: &server, database });
+        if !self.prepared_statements(sides).await? {
+            return Ok(());
+        }
+        let expected = make_files(sides[1], self.options.rows).await?;
+        for format in FORMATS {
+            self.copies(sides, format, &expected).await?;
+        }
+        Ok(())
+    }
+
+    /// Only the prepared look-ups and inserts of [`ShortBench::postgres_and_port`].
+    #[doc(hidden)]
+    pub async fn prepared_through_port(&mut self, url: &str) -> anyhow::Result<()> {
+        let Some(server) = self.filled_postgres().await? else { return Ok(()) };
+        let sides = [url, "postgres"].map(|database| Side { server: &server, database });
+        if !self.prepared_statements(sides).await? {
+            let text = "prepared inserts are left out: set TMPDIR to a directory on the cluster's disk";
+            self.findings.note(text.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns whether writes were compared too, which needs both sides on one disk.
+    async fn prepared_statements(&mut self, sides: [Side<'_>; 2]) -> anyhow::Result<bool> {
         self.ensure_numbers().await?;
         self.prepared(sides, lookups::NAME, LOOKUP, 0.5).await?;
-        if !self.shares_disk(&server)? {
-            return Ok(());
+        if !self.shares_disk(sides[1].server)? {
+            return Ok(false);
         }
         for side in sides {
             side.psql(CREATE_SINGLES).await?;
@@ -64,11 +88,7 @@ impl ShortBench {
             let stored = side.psql("SELECT count(*) FROM prepared_singles").await?;
             ensure!(stored == inserted.to_string(), "{inserted} rows inserted and {stored} stored");
         }
-        let expected = make_files(sides[1], self.options.rows).await?;
-        for format in FORMATS {
-            self.copies(sides, format, &expected).await?;
-        }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns each side's number of transactions.

@@ -12,6 +12,7 @@ pub mod datasets;
 pub mod demo;
 pub mod down;
 pub mod executor;
+mod extended;
 mod follow;
 pub mod import;
 mod otlp_flags;
@@ -30,6 +31,8 @@ pub mod upgrade;
 mod version;
 
 use clap::Subcommand;
+
+use self::extended::Extended;
 
 /// What to do.
 #[derive(Debug, Subcommand)]
@@ -89,7 +92,7 @@ pub enum Command {
 #[derive(Debug, Subcommand)]
 pub(crate) enum AnyCommand {
     #[command(flatten)]
-    Released(Box<Command>),
+    Released(Extended),
     /// Copy all tables of a PostgreSQL, MySQL or MongoDB database, and keep them up to date
     Follow(Box<follow::Args>),
     /// Show the databases that are followed, and the status of their tables
@@ -98,7 +101,7 @@ pub(crate) enum AnyCommand {
 
 impl AnyCommand {
     pub(crate) fn released(&self) -> Option<&Command> {
-        if let Self::Released(command) = self { Some(command.as_ref()) } else { None }
+        if let Self::Released(Extended::Released(command)) = self { Some(command.as_ref()) } else { None }
     }
 
     pub(crate) async fn run(self) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
 mod conditions;
 mod control;
+mod dashboard;
 mod engine;
 mod events;
 mod import;
@@ -18,7 +19,7 @@ mod tpcds;
 
 use std::{
     collections::BTreeMap,
-    fs,
+    fmt, fs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -71,6 +72,22 @@ pub enum BenchCommand {
     Control(control::Args),
 }
 
+// `BenchCommand` is released, so it gets no new variant. A doc comment here would replace the help of `ancho bench`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum AddedBenchmark {
+    /// Short queries with fresh literals beside DuckDB, and beside long queries, an import and a shortage of memory
+    Dashboard(dashboard::Args),
+}
+
+impl AddedBenchmark {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        warn_if_unoptimised();
+        match self {
+            Self::Dashboard(args) => Box::pin(dashboard::run(args)).await,
+        }
+    }
+}
+
 /// Systems to run the same queries on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Peer {
@@ -107,11 +124,7 @@ pub struct TpchArgs {
 /// # Errors
 /// The cluster or a peer cannot be started, or a query failed.
 pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
-    if cfg!(debug_assertions) {
-        eprintln!(
-            "note: this binary is not optimised, so the times mean little; `make release` builds the one to measure"
-        );
-    }
+    warn_if_unoptimised();
     match command {
         BenchCommand::Tpch(args) => tpch(args).await,
         BenchCommand::Tpcds(args) => tpcds::run(args).await,
@@ -127,6 +140,14 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
             let dir = args.output.dir()?;
             Box::pin(storage::run(args, &dir)).await
         }
+    }
+}
+
+fn warn_if_unoptimised() {
+    if cfg!(debug_assertions) {
+        eprintln!(
+            "note: this binary is not optimised, so the times mean little; `make release` builds the one to measure"
+        );
     }
 }
 
@@ -247,11 +268,23 @@ async fn with_processes<T>(
     result.and_then(|measured| stopped.map(|()| measured))
 }
 
+/// The process was told to stop, by this signal.
+#[derive(Debug)]
+struct Stopped(&'static str);
+
+impl fmt::Display for Stopped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "stopped by {} before the end", self.0)
+    }
+}
+
+impl std::error::Error for Stopped {}
+
 /// Ends a measurement with an error when the process is told to stop.
 async fn until_signal<T>(measure: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::select! {
         result = Box::pin(measure) => result,
-        signal = stop_signal() => signal.and_then(|signal| Err(anyhow::anyhow!("stopped by {signal} before the end"))),
+        signal = stop_signal() => signal.and_then(|signal| Err(Stopped(signal).into())),
     }
 }
 
