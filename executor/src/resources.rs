@@ -5,7 +5,7 @@
 //! | a fraction (0.2) | compaction: sorting, and the file that it writes |
 //! | an eighth | a pool of its own for primary keys: their indexes, and the keys of writes |
 //! | a quarter | the segment cache, whose first 32 MiB come on top |
-//! | the rest | one pool of queries and writes; queries spill beyond their part |
+//! | the rest | one pool of queries and writes; each query has a share, and spills beyond it |
 //!
 //! What finds no room fails alone, with `RESOURCE_EXHAUSTED`. Spilled rows go to the disk of the data directory.
 mod spill;
@@ -16,11 +16,11 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{machine::spill_limit, object_stores::ObjectStores};
+use ancho_common::{machine::spill_limit, object_stores::ObjectStores, plan::budget::SharedPool};
 use cayenne::{CompactionResources, CompactionRunnerOptions, DiskLimit, PartitionOptions, ReadCache};
 use datafusion::execution::{
     disk_manager::{DiskManagerBuilder, DiskManagerMode},
-    memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool},
+    memory_pool::{GreedyMemoryPool, MemoryPool},
     runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
 };
 
@@ -89,7 +89,7 @@ impl Resources {
         };
         Ok(Self {
             memory,
-            pool: Arc::new(FairSpillPool::new(memory.saturating_sub(compaction + keys + counted(segments, memory)))),
+            pool: Arc::new(SharedPool::new(memory.saturating_sub(compaction + keys + counted(segments, memory)))),
             compaction,
             keys,
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),

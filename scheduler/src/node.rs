@@ -10,6 +10,7 @@ use ancho_common::{
     node_calls::NodeCalls,
     object_stores::ObjectStores,
     plan::{
+        budget::SharedPool,
         channels::Channels,
         running::RunningQueries,
         session::{WorkerParts, worker_with_sources},
@@ -24,7 +25,7 @@ use ancho_control::{
 };
 use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, postgres::PostgresOptions};
 use ancho_planner::session::Sessions;
-use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
+use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use futures::future::BoxFuture;
 use tokio::{net::TcpListener, time::Instant};
 use tokio_util::{
@@ -287,7 +288,7 @@ impl Scheduler {
         set_process_memory(memory);
         let runtime = RuntimeEnvBuilder::new()
             .with_max_temp_directory_size(spill_limit(&std::env::temp_dir()))
-            .with_memory_pool(Arc::new(FairSpillPool::new(memory)))
+            .with_memory_pool(Arc::new(SharedPool::new(memory)))
             .with_object_store_registry(Arc::new(ObjectStores::default()))
             .build_arc()?;
         let assigner = Arc::new(RaftAssigner::new(node.clone()));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::{
+        budget::SharedPool,
         host::{LocalAggregate, LocalScan, ScanHost, StoredScan},
         join_filters::{IndexLookup, ScanFilter},
         stable_scan::cache::SmallTableCache,
@@ -65,7 +66,7 @@ impl ScanHost for PartitionHost {
             streams: request.streams,
             row_ids: wanted.names_rows(),
             count_zones: request.count_zones,
-            memory_pool: self.memory_pool(),
+            memory_pool: self.memory_pool().map(SharedPool::of_scan),
             ..ScanRequest::default()
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();

@@ -25,12 +25,15 @@
 //! * [`reports`] – every task reports what it took
 //! * [`profile`] – what the stages of a statement did, and how far they are
 //! * [`running`] – queries whose stages run in this process
+//! * [`budget`] – a query's part of a node's memory and spill space
 //! * [`memory_settings`] – settings that a task chooses from the free memory
 //! * [`session`] – what every session has in common, on schedulers and executors
 pub mod aggregate_call;
 pub mod aggregate_scan;
 #[doc(hidden)]
 pub mod bucket_route;
+#[doc(hidden)]
+pub mod budget;
 pub mod calls;
 pub mod changes;
 pub mod channels;

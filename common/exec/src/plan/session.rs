@@ -22,6 +22,7 @@ use datafusion::{
         SessionState, SessionStateBuilder,
         runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
     },
+    logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{
@@ -30,6 +31,7 @@ use datafusion_distributed::{
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::{
+    budget,
     calls::{NodeName, WorkerCalls},
     channels::Channels,
     codec::AnchoCodec,
@@ -179,10 +181,9 @@ pub fn worker(parts: WorkerParts) -> Worker {
 #[must_use]
 pub fn worker_with_sources(parts: WorkerParts, reader: Option<SourceReader>) -> Worker {
     let runtime = Arc::clone(&parts.runtime);
-    let template = Arc::new(task_template(&runtime));
     Worker::from_session_builder(move |context: WorkerQueryContext| {
-        let (parts, template) = (parts.clone(), Arc::clone(&template));
-        async move { Ok(build_like(&template, worker_session(context, &parts, reader)?)) }
+        let parts = parts.clone();
+        async move { Ok(build_with_functions(worker_session(context, &parts, reader)?)) }
     })
     .with_runtime_env(runtime)
     .with_version(plan_key())
@@ -198,10 +199,12 @@ fn worker_session(
     let config = builder.config().get_or_insert_default();
     apply_safe_defaults(config);
     apply_options(config, &context.headers)?;
+    let mut runtime = Arc::clone(&parts.runtime);
     if let Some(account) = parts.running.accounts().of_call(&context.headers) {
+        runtime = budget::runtime_of(&account, &parts.runtime)?;
         config.set_extension(account);
     }
-    memory_settings::fit(config, parts.runtime.memory_pool.as_ref());
+    memory_settings::fit(config, runtime.memory_pool.as_ref());
     extend(config, parts)?;
     if let Some(reader) = reader {
         config.set_extension(Arc::new(reader));
@@ -220,13 +223,13 @@ fn worker_session(
     if let Some(value) = context.headers.get(S3_HEADER) {
         let options: S3Options = serde_json::from_slice(value.as_bytes())
             .map_err(|e| Error::internal(format!("the S3 options of a query cannot be read: {e}")))?;
-        builder = builder.with_runtime_env(runtime_with_s3(&parts.runtime, &options)?);
+        runtime = runtime_with_s3(&runtime, &options)?;
     }
     if let Some(end) = end_of_call().or_else(|| parts.running.end_of(&context.headers)) {
         task_span::start(builder.config().get_or_insert_default(), &context.headers, &end);
         builder.config().get_or_insert_default().set_extension(Arc::new(EndOfTask(end)));
     }
-    Ok(builder)
+    Ok(builder.with_runtime_env(runtime))
 }
 
 fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {
@@ -234,7 +237,7 @@ fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::R
     Ok(WorkerPlanRewriteEventResponse::new(task_root::wrap(plan, event.session_config)))
 }
 
-/// A session with all functions. Making and registering them costs more than a small task.
+/// A session with all functions.
 pub(super) fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
     let mut config = SessionConfig::new();
     apply_safe_defaults(&mut config);
@@ -242,28 +245,20 @@ pub(super) fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
     build_with_functions(builder.with_runtime_env(Arc::clone(runtime)))
 }
 
-/// The session of a task. Only the builder's configuration and runtime count.
-fn build_like(template: &SessionState, mut builder: SessionStateBuilder) -> SessionState {
-    let same_runtime = builder.runtime_env().as_ref().is_some_and(|own| Arc::ptr_eq(own, template.runtime_env()));
-    // Some functions take in the time zone when they are registered.
-    let zone = &template.config().options().execution.time_zone;
-    match builder.config().take_if(|config| same_runtime && config.options().execution.time_zone == *zone) {
-        Some(config) => {
-            let mut session = template.clone();
-            *session.config_mut() = config;
-            session
-        }
-        None => build_with_functions(builder),
-    }
-}
-
+/// A task cannot copy a finished session, whose runtime is fixed. But the functions, which cost more to make than a small
+/// task, are made once.
 fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
-    let functions = builder.scalar_functions().get_or_insert_default();
-    functions.extend(functions::all());
-    functions.push(super::bucket_route::function());
-    functions.extend(ancho_semantics::functions::functions());
-    builder.aggregate_functions().get_or_insert_default().extend(aggregates());
-    builder.window_functions().get_or_insert_default().extend(ancho_semantics::functions::window_functions());
+    static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
+        let mut scalars = functions::all();
+        scalars.push(super::bucket_route::function());
+        scalars.extend(ancho_semantics::functions::functions());
+        scalars
+    });
+    static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(aggregates);
+    static WINDOWS: LazyLock<Vec<Arc<WindowUDF>>> = LazyLock::new(ancho_semantics::functions::window_functions);
+    builder.scalar_functions().get_or_insert_default().extend_from_slice(&SCALARS);
+    builder.aggregate_functions().get_or_insert_default().extend_from_slice(&AGGREGATES);
+    builder.window_functions().get_or_insert_default().extend_from_slice(&WINDOWS);
     builder.build()
 }
 
@@ -379,17 +374,12 @@ mod tests {
 
     #[test]
     fn a_task_has_its_own_options_and_runtime_and_all_functions() {
-        let shared = Arc::new(RuntimeEnv::default());
-        let template = task_template(&shared);
-        let own = Arc::new(RuntimeEnv::default());
-        for (runtime, zone, is_copied) in
-            [(&shared, "+00:00", true), (&shared, "+02:00", false), (&own, "+00:00", false)]
-        {
+        for zone in ["+00:00", "+02:00"] {
+            let runtime = &Arc::new(RuntimeEnv::default());
             let mut config = SessionConfig::new().with_batch_size(7);
             config.options_mut().execution.time_zone = Some(zone.to_owned());
             let builder = SessionStateBuilder::new().with_default_features().with_config(config);
-            let session = build_like(&template, builder.with_runtime_env(Arc::clone(runtime)));
-            assert_eq!(session.session_id() == template.session_id(), is_copied);
+            let session = build_with_functions(builder.with_runtime_env(Arc::clone(runtime)));
             assert_eq!(session.config().batch_size(), 7);
             assert!(Arc::ptr_eq(session.runtime_env(), runtime));
             assert!(["bucket", "abs"].iter().all(|name| session.scalar_functions().contains_key(*name)));

@@ -18,7 +18,7 @@ use std::{
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    plan::{running::RunningQuery, scan::PlacedPartition, teardown::BackgroundTeardown},
+    plan::{budget, running::RunningQuery, scan::PlacedPartition, teardown::BackgroundTeardown},
     spec::source::S3Options,
     trace::Span,
 };
@@ -365,6 +365,11 @@ impl Attempt {
         self.execute(self.planned_with(plan, memo).await?.physical)
     }
 
+    /// The context with this query's part of the scheduler's memory and spill space.
+    pub(crate) fn on_account(&self, context: Arc<TaskContext>) -> Result<Arc<TaskContext>> {
+        Ok(budget::context_of(self.running.account(), context)?)
+    }
+
     fn execute(&self, physical: Arc<dyn ExecutionPlan>) -> PlanResult<SendableRecordBatchStream> {
         if let (Some(counts), Some(topology)) = (&self.filter_counts, self.session.config().get_extension::<Topology>())
         {
@@ -376,6 +381,7 @@ impl Attempt {
             let config = context.session_config().clone().with_extension(Arc::new(span.context().clone()));
             context = Arc::new(TaskContext::from(&self.session).with_session_config(config));
         }
+        let context = self.on_account(context)?;
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let rows = self.unless_suspected(execute_stream(physical, context)?);
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));

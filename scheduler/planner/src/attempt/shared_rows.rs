@@ -1,4 +1,4 @@
-//! Collects the rows of a subplan, and charges them to the scheduler's memory pool until the statement ends.
+//! Collects the rows of a subplan, and charges them to the query's memory pool until the statement ends.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -29,7 +29,7 @@ pub(super) async fn rows(
     let session = attempt.session();
     let end = session.config().get_extension::<EndOfTask>();
     let end = end.ok_or_else(|| Error::internal("a subplan is shared outside a statement"))?;
-    let memory = MemoryConsumer::new("shared subplan").register(&session.runtime_env().memory_pool);
+    let memory = MemoryConsumer::new("shared subplan").register(attempt.on_account(session.task_ctx())?.memory_pool());
     let mut batches = Vec::new();
     while let Some(batch) = stream.try_next().await? {
         // The strings of other rows would be sent along with its views.

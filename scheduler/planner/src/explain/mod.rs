@@ -101,8 +101,8 @@ pub async fn analyze(
     let Planned { physical, costed } = attempt.planned(plan).await?;
     let subqueries = sharing + attempt.subqueries_took().saturating_sub(nested);
     let planned = started.elapsed().saturating_sub(subqueries);
-    let mut stream =
-        execute_stream(Arc::clone(&physical), crate::batch_size::task_context(attempt.session(), &physical))?;
+    let context = attempt.on_account(crate::batch_size::task_context(attempt.session(), &physical))?;
+    let mut stream = execute_stream(Arc::clone(&physical), context)?;
     let (mut count, mut bytes) = (0usize, 0usize);
     while let Some(batch) = stream.try_next().await? {
         count += batch.num_rows();

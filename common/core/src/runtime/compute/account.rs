@@ -37,6 +37,7 @@ impl Accounts {
             waited_nanos: AtomicU64::new(0),
             peak_memory: AtomicU64::new(0),
             spilled: AtomicU64::new(0),
+            spill_held: AtomicU64::new(0),
             memory: OnceLock::new(),
         });
         open.insert(id.to_owned(), Arc::downgrade(&account));
@@ -60,6 +61,7 @@ pub struct Account {
     waited_nanos: AtomicU64,
     peak_memory: AtomicU64,
     spilled: AtomicU64,
+    spill_held: AtomicU64,
     memory: OnceLock<Arc<dyn MemoryPool>>,
 }
 
@@ -123,6 +125,16 @@ impl Account {
     /// Adds bytes written to spill files.
     pub fn add_spill(&self, bytes: u64) {
         self.spilled.fetch_add(bytes, Relaxed);
+    }
+
+    /// Adds to what its spill files take now, and returns the sum.
+    pub fn hold_spill(&self, bytes: u64) -> u64 {
+        self.spill_held.fetch_add(bytes, Relaxed) + bytes
+    }
+
+    /// Undoes [`Account::hold_spill`].
+    pub fn release_spill(&self, bytes: u64) {
+        self.spill_held.fetch_sub(bytes, Relaxed);
     }
 }
 

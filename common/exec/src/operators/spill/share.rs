@@ -17,19 +17,21 @@ pub(in crate::operators) struct Share {
     pool: Arc<dyn MemoryPool>,
     reservation: MemoryReservation,
     guaranteed: usize,
-    /// Bytes of the whole pool beyond which it does not grow.
-    ceiling: usize,
+}
+
+fn limit(pool: &dyn MemoryPool) -> usize {
+    match pool.memory_limit() {
+        MemoryLimit::Finite(limit) => limit,
+        MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
+    }
 }
 
 impl Share {
     pub(in crate::operators) fn new(name: &str, context: &TaskContext) -> Self {
         let pool = Arc::clone(context.memory_pool());
-        let limit = match pool.memory_limit() {
-            MemoryLimit::Finite(limit) => limit,
-            MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
-        };
+        let guaranteed = GUARANTEED_BYTES.min(limit(pool.as_ref()) / 16);
         let reservation = MemoryConsumer::new(name).with_can_spill(true).register(&pool);
-        Self { pool, reservation, guaranteed: GUARANTEED_BYTES.min(limit / 16), ceiling: limit - limit / 4 }
+        Self { pool, reservation, guaranteed }
     }
 
     /// `false` if the operator should spill instead.
@@ -38,7 +40,9 @@ impl Share {
             self.grow(bytes);
             return true;
         }
-        self.pool.reserved().saturating_add(bytes) <= self.ceiling && self.reservation.try_grow(bytes).is_ok()
+        // A query's limit changes as others come and go.
+        let limit = limit(self.pool.as_ref());
+        self.pool.reserved().saturating_add(bytes) <= limit - limit / 4 && self.reservation.try_grow(bytes).is_ok()
     }
 
     /// For the least that the operator needs to make progress.
