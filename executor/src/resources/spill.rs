@@ -1,4 +1,4 @@
-//! Spill files that leave the disk's reserve free. A fixed limit could not, since partitions grow on the same disk.
+//! Spill files that leave the disk's reserve free, and room for writes. A fixed limit could not, since partitions grow on the same disk.
 use std::{
     io::{self, Write},
     path::{Path, PathBuf},
@@ -17,8 +17,10 @@ use crate::disk::DiskSpace;
 
 /// A writer checks the free space once for this many bytes, so each may exceed the limit by as much.
 const CHECK_EVERY: usize = 1 << 20;
+/// For so many spilled bytes, one stays free for writes, which are refused at the reserve.
+const SPILLED_PER_FREE: u64 = 4;
 
-/// Creates spill files in `dir` that take no more rows once only `reserve` bytes are free.
+/// Creates spill files in `dir` that together take at most four fifths of the space above `reserve`.
 ///
 /// # Errors
 /// The directory cannot be used.
@@ -27,25 +29,33 @@ pub(super) fn files(dir: PathBuf, reserve: u64) -> Result<Arc<dyn TempFileFactor
         .with_mode(DiskManagerMode::Directories(vec![dir.clone()]))
         .with_max_temp_directory_size(u64::MAX)
         .build()?;
-    Ok(Arc::new(Guarded { inner: Arc::new(manager), reserve: Reserve { dir, bytes: reserve } }))
+    let manager = Arc::new(manager);
+    Ok(Arc::new(Guarded { inner: Arc::clone(&manager), reserve: Reserve { dir, bytes: reserve, manager } }))
+}
+
+/// Whether `needed` more bytes may be spilled.
+fn has_room(free: u64, reserve: u64, spilled: u64, needed: u64) -> bool {
+    free >= reserve.saturating_add(needed + (spilled + needed) / SPILLED_PER_FREE)
 }
 
 #[derive(Clone)]
 struct Reserve {
     dir: PathBuf,
     bytes: u64,
+    manager: Arc<DiskManager>,
 }
 
 impl Reserve {
     fn check(&self, needed: usize) -> io::Result<()> {
         let DiskSpace { total, free } = DiskSpace::of(&self.dir).map_err(|e| io::Error::other(e.to_string()))?;
+        let spilled = self.manager.used_disk_space();
         // Some file systems report no size.
-        if total == 0 || free >= self.bytes.saturating_add(needed as u64) {
+        if total == 0 || has_room(free, self.bytes, spilled, needed as u64) {
             return Ok(());
         }
         let error = Error::exhausted(format!(
-            "no room to spill rows to {}: {free} bytes are free, and --disk-reserve keeps {}; free disk space or raise \
-             --memory",
+            "no room to spill rows to {}: {free} bytes are free, --disk-reserve keeps {}, and spill files, now {spilled} \
+             bytes, leave a fifth of the rest to writes; free disk space or raise --memory",
             self.dir.display(),
             self.bytes
         ));
@@ -110,5 +120,18 @@ impl Write for Writer {
 impl SpillWriter for Writer {
     fn finish(&mut self) -> Result<()> {
         self.inner.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fifth_of_the_space_above_the_reserve_stays_free() {
+        let (free, reserve) = (1100, 100);
+        let spilled = (0..free).take_while(|&spilled| has_room(free - spilled, reserve, spilled, 1)).count();
+        assert_eq!(spilled, 800);
+        assert!(!has_room(free, u64::MAX, 0, 1));
     }
 }
