@@ -249,8 +249,9 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let assigner = SchedulerAssigner::new(Arc::clone(running.host.cluster()));
     let forwarded = ForwardService::server(&running.url, Arc::clone(&assigner), Arc::clone(&runtime.memory_pool));
     let forwarded = OnCompute::new(forwarded, compute.clone()).tracked_by(running.task_calls.clone());
+    let accounts = queries.accounts().clone();
     let worker = cluster_worker(host, assigner, runtime, queries);
-    let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute);
+    let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute).charging(accounts);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
     let routes = routes.add_service(Traced(reads)).add_service(forwarded);

@@ -316,12 +316,13 @@ impl Scheduler {
         crate::scrub::serve(node.clone(), &calls);
         crate::failover::serve(manager.clone(), &calls);
         crate::disks::serve(node.clone(), &calls);
+        let accounts = parts.running.accounts().clone();
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
             .max_frame_size(None)
             .add_service(service)
             .add_service(calls.clone())
-            .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()))
+            .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()).charging(accounts))
             .serve_with_incoming_shutdown(
                 Listener::new(listener, Port::Internal).incoming(),
                 stop.clone().cancelled_owned(),

@@ -1,7 +1,10 @@
 //! Work on chunks in parallel, with results in the order of the file.
 use std::{collections::VecDeque, num::NonZero, sync::LazyLock};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    compute::task,
+    error::{Error, Result},
+};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Each task holds a chunk in memory, and one thread cannot cut chunks for many more.
@@ -18,6 +21,11 @@ impl<T> Default for Tasks<T> {
 impl<T: Send + 'static> Tasks<T> {
     /// Starts `work`. If all cores are busy, waits for the oldest task and returns its result.
     pub async fn push(&mut self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<Option<T>> {
+        let account = task::current();
+        let work = move || match &account {
+            Some(account) => task::enter(account, work),
+            None => work(),
+        };
         // A plain task would wait in this worker's own slot, which no other worker takes from.
         self.0.push_back(AbortOnDropHandle::new(tokio::task::spawn_blocking(work)));
         if self.0.len() > *LIMIT { self.pop().await } else { Ok(None) }

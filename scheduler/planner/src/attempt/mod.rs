@@ -16,6 +16,7 @@ use std::{
 };
 
 use ancho_common::{
+    compute::task,
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     plan::{budget, running::RunningQuery, scan::PlacedPartition, teardown::BackgroundTeardown},
@@ -383,7 +384,7 @@ impl Attempt {
         }
         let context = self.on_account(context)?;
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
-        let rows = self.unless_suspected(execute_stream(physical, context)?);
+        let rows = self.unless_suspected(self.start(physical, context)?);
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
             let _ = (&running, &sources, &span);
@@ -392,6 +393,19 @@ impl Attempt {
             }
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.inspect(held))))
+    }
+
+    /// Starts a plan on the query's account, which the tasks that it spawns inherit.
+    pub(crate) fn start(
+        &self,
+        physical: Arc<dyn ExecutionPlan>,
+        context: Arc<TaskContext>,
+    ) -> datafusion::error::Result<SendableRecordBatchStream> {
+        let account = Arc::clone(self.running.account());
+        let mut rows = task::enter(&account, || execute_stream(physical, context))?;
+        let schema = rows.schema();
+        let counted = stream::poll_fn(move |context| task::enter(&account, || rows.poll_next_unpin(context)));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, counted)))
     }
 
     /// All rows of a logical plan.

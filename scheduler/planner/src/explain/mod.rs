@@ -15,7 +15,7 @@ use arrow::{
 };
 use datafusion::{
     logical_expr::LogicalPlan,
-    physical_plan::{ExecutionPlan, displayable, execute_stream},
+    physical_plan::{ExecutionPlan, displayable},
 };
 use datafusion_distributed::{
     DistributedExec, DistributedMetricsFormat, display_plan_ascii, rewrite_distributed_plan_with_metrics,
@@ -102,7 +102,7 @@ pub async fn analyze(
     let subqueries = sharing + attempt.subqueries_took().saturating_sub(nested);
     let planned = started.elapsed().saturating_sub(subqueries);
     let context = attempt.on_account(crate::batch_size::task_context(attempt.session(), &physical))?;
-    let mut stream = execute_stream(Arc::clone(&physical), context)?;
+    let mut stream = attempt.start(Arc::clone(&physical), context)?;
     let (mut count, mut bytes) = (0usize, 0usize);
     while let Some(batch) = stream.try_next().await? {
         count += batch.num_rows();

@@ -15,6 +15,8 @@ mod priority;
 pub mod refresh;
 mod service;
 #[doc(hidden)]
+pub mod task;
+#[doc(hidden)]
 pub mod workload;
 
 use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
@@ -111,6 +113,7 @@ impl Compute {
     }
 
     fn start_with(thread_name: &str, on_refresh_thread: fn()) -> Result<Self> {
+        task::inherit_accounts();
         let refresh = Pool::new(network(), on_refresh_thread);
         let pool = Arc::downgrade(&refresh);
         let (handle, runtime) = start_runtime(thread_name, network(), move || {

@@ -15,7 +15,7 @@ use tokio_util::{
 };
 use tonic::{Status, body::Body, codegen::Service, server::NamedService};
 
-use super::{Compute, refresh, run_on};
+use super::{Compute, account::Accounts, refresh, run_on, task};
 
 tokio::task_local! {
     static CALL: CancellationToken;
@@ -35,13 +35,14 @@ pub struct OnCompute<S> {
     inner: S,
     compute: Compute,
     calls: Option<TaskTracker>,
+    accounts: Option<Accounts>,
     refreshes_only: bool,
 }
 
 impl<S> OnCompute<S> {
     /// The service, there.
     pub fn new(inner: S, compute: Compute) -> Self {
-        Self { inner, compute, calls: None, refreshes_only: false }
+        Self { inner, compute, calls: None, accounts: None, refreshes_only: false }
     }
 
     /// The same for the calls of refreshes. The others stay on the network runtime.
@@ -54,6 +55,13 @@ impl<S> OnCompute<S> {
     #[must_use]
     pub fn tracked_by(self, calls: TaskTracker) -> Self {
         Self { calls: Some(calls), ..self }
+    }
+
+    /// The same, with each call that names a query on that query's account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn charging(self, accounts: Accounts) -> Self {
+        Self { accounts: Some(accounts), ..self }
     }
 }
 
@@ -86,8 +94,9 @@ where
         let pool = if is_refresh { self.compute.refresh.handle() } else { None };
         let over = CancellationToken::new();
         let guard = (over.clone().drop_guard(), self.calls.as_ref().map(TaskTracker::token));
+        let account = self.accounts.as_ref().and_then(|accounts| accounts.of_call(request.headers()));
         let call = CALL.scope(over, async move {
-            let Ok(response) = ready.call(request).await;
+            let Ok(response) = task::counted(account, ready.call(request)).await;
             Ok(response)
         });
         let work = run_on(pool.unwrap_or(self.compute.handle()), call);

@@ -1,7 +1,7 @@
 //! Runs long steps that cannot yield on a thread of their own, so that their task still yields and can be cancelled.
 use std::time::Duration;
 
-use ancho_core::limits::watch::Watch;
+use ancho_core::{compute::task, limits::watch::Watch};
 use datafusion::error::{DataFusionError, Result};
 use futures::FutureExt;
 use tokio::runtime::Handle;
@@ -20,6 +20,7 @@ pub(in crate::operators) async fn offload<T: Send + 'static>(
     let abandoned = CancellationToken::new();
     let _cancel = abandoned.clone().drop_guard();
     let watch = Watch { time_limit: Duration::MAX, abandoned: abandoned.clone(), stack_bytes: 0 };
+    let work = task::counted(task::current(), work).boxed();
     let run = move || Handle::current().block_on(abandoned.run_until_cancelled_owned(watch.run(work)));
     let outcome = tokio::task::spawn_blocking(run).await.map_err(|e| DataFusionError::ExecutionJoin(Box::new(e)))?;
     outcome.unwrap_or_else(|| Err(DataFusionError::Internal("work was cancelled while its task waited".into())))

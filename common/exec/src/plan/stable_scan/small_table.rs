@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_core::{error::Error, row_ids, tree::Tree};
+use ancho_core::{compute::task, error::Error, row_ids, tree::Tree};
 use ancho_proto::v1;
 use ancho_semantics::figures::{Figures, counted};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
@@ -209,7 +209,7 @@ impl Reader {
 
     /// In a task of its own: other queries may wait for this read, also when its own join is no longer polled.
     async fn open(self) -> Result<Batches> {
-        let joined = SpawnedTask::spawn(self.cached().boxed()).join_unwind().await;
+        let joined = task::shared(|| SpawnedTask::spawn(self.cached().boxed())).join_unwind().await;
         joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
     }
 
