@@ -19,6 +19,7 @@
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `postgres` – the PostgreSQL port, its catalog, dialect and clients
 //! * `abandoned` – statements whose client is gone, or whose time is over
+//! * `long_queries` – short statements beside long queries
 //! * `limits` – generated SQL, and statements and values beyond the limits
 //! * `memory` – queries over more rows than fit in memory
 //! * `funnels` – constraints, `NOT IN` and `COPY … TO`, whose rows stay away from the scheduler
@@ -77,6 +78,7 @@ mod history;
 mod leader_kill;
 mod limits;
 mod loading;
+mod long_queries;
 mod manual;
 mod many_partitions;
 mod membership;

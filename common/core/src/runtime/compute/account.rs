@@ -17,6 +17,9 @@ use super::workload::Workload;
 /// Header that names a query in all its tasks.
 pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 
+/// A query that has used so much CPU time in a process is *long* there, and gives way to the others.
+pub(super) const LONG: Duration = Duration::from_millis(50);
+
 /// The open accounts of a process. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Accounts(Arc<Mutex<HashMap<String, Weak<Account>>>>);
@@ -109,7 +112,14 @@ impl Account {
 
     /// Adds CPU time.
     pub fn add_cpu(&self, time: Duration) {
-        self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed);
+        let before = Duration::from_nanos(self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed));
+        if before < LONG && before + time >= LONG {
+            metrics::counter!("ancho_long_queries_total").increment(1);
+        }
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        Duration::from_nanos(self.cpu_nanos.load(Relaxed)) >= LONG
     }
 
     /// Adds time spent waiting for other queries.

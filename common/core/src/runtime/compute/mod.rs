@@ -8,12 +8,15 @@
 //! * the *compute* runtime: planning, tasks of plans, the streams between them. Its threads have a lower priority.
 //!
 //! What computes needs the network, too: connections that are made on a compute thread are driven by the network
-//! runtime, which [`network`] finds. Bulk refreshes of datasets have a third runtime, [`refresh`].
+//! runtime, which [`network`] finds. Long queries and each dataset's [`refresh`] move to runtimes of a still lower priority.
 #[doc(hidden)]
 pub mod account;
+mod gate;
+mod pool;
 mod priority;
 pub mod refresh;
 mod service;
+mod stride;
 #[doc(hidden)]
 pub mod task;
 #[doc(hidden)]
@@ -25,7 +28,7 @@ use futures::future::BoxFuture;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::refresh::Pool;
+use self::pool::Pools;
 pub use self::{
     priority::{expect_short_calls, give_way},
     service::{OnCompute, end_of_call},
@@ -66,7 +69,7 @@ pub async fn on_network<T>(connecting: impl Future<Output = T>) -> T {
 #[derive(Clone)]
 pub struct Compute {
     handle: Handle,
-    refresh: Arc<Pool>,
+    pools: Arc<Pools>,
     _runtime: Arc<Owned>,
 }
 
@@ -104,7 +107,7 @@ impl Compute {
         Self::start_with(thread_name, || {})
     }
 
-    /// As [`start`](Self::start). Each thread of its [`refresh`] pool first calls `on_refresh_thread`.
+    /// As [`start`](Self::start). Each thread for a [`refresh`] or for long queries first calls `on_refresh_thread`.
     ///
     /// # Errors
     /// No thread can be started.
@@ -114,13 +117,13 @@ impl Compute {
 
     fn start_with(thread_name: &str, on_refresh_thread: fn()) -> Result<Self> {
         task::inherit_accounts();
-        let refresh = Pool::new(network(), on_refresh_thread);
-        let pool = Arc::downgrade(&refresh);
+        let pools = Pools::new(network(), on_refresh_thread);
+        let attached = Arc::downgrade(&pools);
         let (handle, runtime) = start_runtime(thread_name, network(), move || {
             priority::lower(priority::NICE);
-            Pool::attach(pool.clone());
+            Pools::attach(attached.clone());
         })?;
-        Ok(Self { handle, refresh, _runtime: Arc::new(runtime) })
+        Ok(Self { handle, pools, _runtime: Arc::new(runtime) })
     }
 
     /// The runtime, to start tasks on.
@@ -186,7 +189,11 @@ where
 /// More threads than cores: some operators work for seconds between two awaits (sorting a large batch, building a hash
 /// table), and the system shares the cores fairly between those and the statements beside them.
 fn threads() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get).saturating_mul(4).max(8)
+    cores().saturating_mul(4).max(8)
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use tokio_util::{
 };
 use tonic::{Status, body::Body, codegen::Service, server::NamedService};
 
-use super::{Compute, account::Accounts, refresh, run_on, task};
+use super::{Compute, account::Accounts, pool::Pool, run_on, task};
 
 tokio::task_local! {
     static CALL: CancellationToken;
@@ -29,7 +29,7 @@ pub fn end_of_call() -> Option<CancellationToken> {
 
 /// Runs the calls of `S` on the compute runtime, and with them whatever tasks they start. Messages are read from and
 /// written to the connection on the network runtime. A call whose client goes away is ended. The calls of a
-/// [`refresh`] run on its pool.
+/// [`refresh`](super::refresh), of a long query or of a large write run on threads of a lower priority.
 #[derive(Debug, Clone)]
 pub struct OnCompute<S> {
     inner: S,
@@ -45,7 +45,7 @@ impl<S> OnCompute<S> {
         Self { inner, compute, calls: None, accounts: None, refreshes_only: false }
     }
 
-    /// The same for the calls of refreshes. The others stay on the network runtime.
+    /// The same for the calls that have a lower priority. The others stay on the network runtime.
     #[must_use]
     pub fn refreshes_only(self) -> Self {
         Self { refreshes_only: true, ..self }
@@ -87,11 +87,11 @@ where
         // The one that was polled ready is the one to call.
         let other = self.inner.clone();
         let mut ready = mem::replace(&mut self.inner, other);
-        let is_refresh = refresh::is_marked(request.headers());
-        if self.refreshes_only && !is_refresh {
+        let pool = Pool::read_from(request.headers());
+        if self.refreshes_only && pool.is_none() {
             return Box::pin(ready.call(request));
         }
-        let pool = if is_refresh { self.compute.refresh.handle() } else { None };
+        let pool = pool.and_then(|pool| self.compute.pools.handle(pool));
         let over = CancellationToken::new();
         let guard = (over.clone().drop_guard(), self.calls.as_ref().map(TaskTracker::token));
         let account = self.accounts.as_ref().and_then(|accounts| accounts.of_call(request.headers()));

@@ -1,21 +1,33 @@
 //! Runs the tasks of a query on its [`Account`].
 //!
 //! A thread knows whose work it does. The tasks that DataFusion and datafusion-distributed spawn inherit that account; those of
-//! `tokio::spawn` do not.
+//! `tokio::spawn` do not. The tasks of a short query never wait. Once it is long, they move to threads of a lower priority, and
+//! take turns with those of other long queries.
 use std::{
     any::Any,
     cell::{Cell, RefCell},
-    future::poll_fn,
+    future::{pending, poll_fn},
+    panic::resume_unwind,
     pin::pin,
     sync::Arc,
+    task::Poll,
     time::Duration,
 };
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::future::BoxFuture;
 use rustix::time::{ClockId, clock_gettime};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::account::Account;
+use super::{
+    account::Account,
+    gate::{GATE, Gate, GatedTask},
+    pool::Pool,
+    priority,
+};
+
+/// Beside long queries, a refresh has its weight divided by this.
+const REFRESH_DIVISOR: u32 = 4;
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Account>>> = const { RefCell::new(None) };
@@ -39,7 +51,7 @@ pub fn shared<T>(work: impl FnOnce() -> T) -> T {
     timed(None, work).0
 }
 
-/// As [`enter`], for each poll of `work`.
+/// As [`enter`], for each poll of `work`. It never waits for other queries.
 pub async fn counted<F: Future>(account: Option<Arc<Account>>, work: F) -> F::Output {
     let mut work = pin!(work);
     poll_fn(|context| match &account {
@@ -47,6 +59,36 @@ pub async fn counted<F: Future>(account: Option<Arc<Account>>, work: F) -> F::Ou
         None => work.as_mut().poll(context),
     })
     .await
+}
+
+/// Runs the whole of a task. Dropping the future ends it.
+async fn scheduled(gate: &'static Gate, account: Arc<Account>, mut work: BoxFuture<'static, Output>) -> Output {
+    let ended = poll_fn(|context| {
+        if account.is_long() {
+            return Poll::Ready(None);
+        }
+        priority::expect_short_queries();
+        enter(&account, || work.as_mut().poll(context)).map(Some)
+    })
+    .await;
+    if let Some(output) = ended {
+        return output;
+    }
+
+    let pool = Pool::current();
+    let weight = account.workload().weight / if pool == Some(Pool::Refresh) { REFRESH_DIVISOR } else { 1 };
+    let mut task = GatedTask::new(gate, account, weight);
+    let gated: BoxFuture<'static, Output> =
+        Box::pin(poll_fn(move |context| task.poll(context, |context| work.as_mut().poll(context))));
+    let lower = if pool.is_none() { Pool::Long.handle() } else { None };
+    let Some(lower) = lower else { return gated.await };
+    let moved = AbortOnDropHandle::new(lower.spawn(gated));
+    match moved.await {
+        Ok(output) => output,
+        Err(ended) if ended.is_panic() => resume_unwind(ended.into_panic()),
+        // The node is ending, and drops this task too.
+        Err(_) => pending().await,
+    }
 }
 
 /// Also returns the CPU time that `work` took.
@@ -92,7 +134,7 @@ type Output = Box<dyn Any + Send>;
 impl JoinSetTracer for Inherit {
     fn trace_future(&self, work: BoxFuture<'static, Output>) -> BoxFuture<'static, Output> {
         match current() {
-            Some(account) => Box::pin(counted(Some(account), work)),
+            Some(account) => Box::pin(scheduled(&GATE, account, work)),
             None => work,
         }
     }
@@ -107,10 +149,26 @@ impl JoinSetTracer for Inherit {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        sync::{
+            LazyLock,
+            atomic::{AtomicUsize, Ordering::Relaxed},
+        },
+        task::{Context, Waker},
+    };
+
     use datafusion::common::runtime::SpawnedTask;
+    use futures::FutureExt;
+    use rustix::process::getpriority_process;
+    use tokio::sync::{mpsc, oneshot};
 
     use super::*;
-    use crate::runtime::compute::{account::Accounts, workload::Workload};
+    use crate::runtime::compute::{
+        Compute,
+        account::{Accounts, LONG},
+        refresh,
+        workload::Workload,
+    };
 
     const WORK: Duration = Duration::from_millis(2);
 
@@ -154,5 +212,111 @@ mod tests {
         let found = enter(&query, || SpawnedTask::spawn(nested)).join().await.unwrap();
         assert_eq!(found, (Some("query".to_owned()), Some("query".to_owned()), None));
         assert_eq!(SpawnedTask::spawn(async { owner() }).join().await.unwrap(), None);
+    }
+
+    fn long(id: &str) -> Arc<Account> {
+        let account = account(id);
+        account.add_cpu(LONG);
+        account
+    }
+
+    fn at(
+        gate: &'static Gate,
+        account: &Arc<Account>,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> BoxFuture<'static, Output> {
+        scheduled(gate, Arc::clone(account), work.map(|()| Box::new(()) as Output).boxed()).boxed()
+    }
+
+    /// Yields for ever, and counts its polls.
+    fn endless(polls: &Arc<AtomicUsize>) -> impl Future<Output = ()> + Send + use<> {
+        let polls = Arc::clone(polls);
+        poll_fn(move |context| {
+            polls.fetch_add(1, Relaxed);
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+    }
+
+    #[tokio::test]
+    async fn a_task_that_is_never_polled_again_blocks_neither_short_nor_long_queries() {
+        static ONE_CORE: LazyLock<Gate> = LazyLock::new(|| Gate::new(1));
+        let (polls, mut context) = (Arc::<AtomicUsize>::default(), Context::from_waker(Waker::noop()));
+        // Each is left with the permit, or in the queue for it.
+        let mut left: Vec<_> = (0..3).map(|_| at(&ONE_CORE, &long("left"), endless(&polls))).collect();
+        for task in &mut left {
+            assert!(task.as_mut().poll(&mut context).is_pending());
+        }
+        let short = account("short");
+        assert!(at(&ONE_CORE, &short, async {}).as_mut().poll(&mut context).is_ready());
+        assert_eq!(short.usage().waited, Duration::ZERO);
+        at(&ONE_CORE, &long("next"), async {}).await;
+    }
+
+    #[tokio::test]
+    async fn pipelines_end_on_one_core_beside_endless_queries() {
+        static ONE_CORE: LazyLock<Gate> = LazyLock::new(|| Gate::new(1));
+        let (polls, mut ends, mut others) = (Arc::<AtomicUsize>::default(), Vec::new(), Vec::new());
+        for _ in 0..4 {
+            others.push(AbortOnDropHandle::new(tokio::spawn(at(&ONE_CORE, &long("endless"), endless(&polls)))));
+            let (query, (sender, mut receiver)) = (long("pipeline"), mpsc::channel(1));
+            let produce = async move {
+                for number in 0..20 {
+                    sender.send(number).await.unwrap();
+                }
+            };
+            let consume = async move {
+                for number in 0..20 {
+                    assert_eq!(receiver.recv().await, Some(number));
+                }
+            };
+            ends.push(tokio::spawn(at(&ONE_CORE, &query, produce)));
+            ends.push(tokio::spawn(at(&ONE_CORE, &query, consume)));
+        }
+        for end in ends {
+            end.await.unwrap();
+        }
+        assert!(polls.load(Relaxed) > 0);
+        drop(others);
+    }
+
+    #[tokio::test]
+    async fn a_task_moves_to_a_lower_priority_when_its_query_becomes_long() {
+        let this_thread = || (Pool::current(), getpriority_process(None).unwrap(), owner());
+        let (compute, own, query) = (Compute::start().unwrap(), getpriority_process(None).unwrap(), account("query"));
+        let lowered = |by: i32| if cfg!(target_os = "linux") { (own + by).min(19) } else { own };
+        let work = async move {
+            let before = this_thread();
+            current().unwrap().add_cpu(LONG);
+            tokio::task::yield_now().await;
+            (before, this_thread())
+        };
+        let spawning = async move { Ok(enter(&query, || SpawnedTask::spawn(work)).join().await.unwrap()) };
+        let (before, after) = compute.run(spawning).await.unwrap();
+        assert_eq!(before, (None, lowered(priority::NICE), Some("query".to_owned())));
+        assert_eq!(after, (Some(Pool::Long), lowered(priority::NICE + refresh::NICE), Some("query".to_owned())));
+    }
+
+    #[tokio::test]
+    async fn a_moved_task_reports_its_panic_and_ends_when_it_is_dropped() {
+        let compute = Compute::start().unwrap();
+        let checks = async {
+            let query = long("query");
+            let failing = enter(&query, || SpawnedTask::<()>::spawn(async { panic!("oh no") }));
+            assert!(failing.join().await.unwrap_err().is_panic());
+
+            let ((start, started), (alive, gone)) = (oneshot::channel(), oneshot::channel::<()>());
+            let waiting = async move {
+                let _alive = alive;
+                start.send(()).unwrap();
+                pending::<()>().await;
+            };
+            let task = enter(&query, || SpawnedTask::spawn(waiting));
+            started.await.unwrap();
+            drop(task);
+            assert!(gone.await.is_err());
+            Ok(())
+        };
+        compute.run(checks).await.unwrap();
     }
 }

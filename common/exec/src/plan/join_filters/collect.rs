@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use ancho_core::key_filter::{KeyFilter, KeySet, MAX_KEYS};
+use ancho_core::{
+    compute::task,
+    key_filter::{KeyFilter, KeySet, MAX_KEYS},
+};
 use ancho_semantics::figures::{Figures, counted};
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -204,8 +207,15 @@ impl ExecutionPlan for JoinKeysExec {
 /// Delays the end of `rows`: the first stream of a join to poll its probe side starts the scans for all.
 fn ending_after(settled: CancellationToken, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
     let end = stream::once(async move {
-        if tokio::time::timeout(MAX_WAIT, settled.cancelled()).await.is_err() {
-            settled.cancel();
+        let waited = || task::current().map_or(Duration::ZERO, |account| account.usage().waited);
+        let mut before = waited();
+        while tokio::time::timeout(MAX_WAIT, settled.cancelled()).await.is_err() {
+            // The other streams may only be waiting for their turn beside other queries.
+            let now = waited();
+            if now.saturating_sub(before) < MAX_WAIT / 2 {
+                settled.cancel();
+            }
+            before = now;
         }
         stream::empty::<Result<RecordBatch>>()
     });
