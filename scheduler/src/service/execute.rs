@@ -3,7 +3,10 @@
 //! The first three steps stay on the network threads, so they are served however busy the compute threads are.
 use std::{pin::pin, sync::Arc};
 
-use ancho_common::{compute::Compute, error::Result};
+use ancho_common::{
+    compute::{Compute, task},
+    error::Result,
+};
 use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, Request},
@@ -200,7 +203,7 @@ impl SchedulerSql {
         let work = statement.execute(request.sql.clone(), request.parameters.cloned(), operation);
         let outcome = match is_sql {
             true => planning::run(&self.compute, limit, request.sql.as_str().into(), work).await?,
-            false => self.computed(work).await?,
+            false => self.computed(task::lowered_if_long(work)).await?,
         };
         let Outcome::Rows(mut rows) = outcome else { return Ok(outcome) };
         rows.stream = drawn(&self.compute, rows.stream);

@@ -1,10 +1,14 @@
 //! The call by which a scheduler has an executor convert and route one chunk of a client's rows.
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    compute::task,
+    error::{Error, Result},
+};
 use ancho_proto::v1::{ForwardReply, ForwardRequest, ForwardedRows, forward_client::ForwardClient};
 use arrow::array::RecordBatch;
+use http::HeaderMap;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
+use tonic::{Request, Streaming, metadata::MetadataMap};
 
 use super::{
     channels::Channels,
@@ -65,7 +69,10 @@ impl ForwardedChunk {
         let (requests, receiver) = mpsc::channel(1);
         requests.try_send(request).map_err(|_| Error::internal("a new channel is closed"))?;
         let mut client = ForwardClient::new(channels.get(&url)?).max_decoding_message_size(usize::MAX);
-        let replies = client.route_rows(ReceiverStream::new(receiver)).await;
+        let (mut call, mut headers) = (Request::new(ReceiverStream::new(receiver)), HeaderMap::new());
+        task::mark_large(&mut headers);
+        *call.metadata_mut() = MetadataMap::from_headers(headers);
+        let replies = client.route_rows(call).await;
         let replies = replies.map_err(|status| Error::of_call(&caller, &url, status))?.into_inner();
         Ok(Self { caller, url, requests, replies })
     }

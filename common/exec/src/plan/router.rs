@@ -13,7 +13,7 @@ use std::{
 };
 
 use ancho_core::{
-    compute::refresh,
+    compute::{refresh, task},
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, Partitioner, limit::MAX_PARTITIONS},
@@ -155,6 +155,8 @@ pub struct RowRouter {
     sources: HashMap<PartitionId, Route>,
     held: HashMap<(PartitionId, Content), Held>,
     held_bytes: usize,
+    /// It has held more than a small write, so its owners give way to queries.
+    is_large: bool,
     deferred: Deferred,
     /// Takes the place of the connections.
     unsent: Option<UnsentRows>,
@@ -195,6 +197,7 @@ impl RowRouter {
             sources,
             held: HashMap::new(),
             held_bytes: 0,
+            is_large: false,
             deferred: Deferred::default(),
             unsent: None,
             memory: None,
@@ -445,6 +448,7 @@ impl RowRouter {
 
     async fn flush(&mut self, partition: PartitionId, content: Content) -> Result<()> {
         let Some(held) = self.held.remove(&(partition, content)) else { return Ok(()) };
+        self.is_large |= self.held_bytes >= SMALL_WRITE_BYTES || held.rows >= FLUSH_ROWS;
         self.held_bytes = self.held_bytes.saturating_sub(held.bytes);
         let Some(sent) = self.sent.get_mut(&partition) else {
             return Err(Error::internal(format!("partition {partition} has rows but no route")));
@@ -514,7 +518,11 @@ impl RowRouter {
         sender.send(first).await.map_err(|_| Error::internal("a new channel is closed"))?;
         let (caller, url) = (self.caller.clone(), route.url.clone());
         let (mut request, mut headers) = (Request::new(ReceiverStream::new(receiver)), HeaderMap::new());
-        refresh::mark(&mut headers);
+        if self.is_large {
+            task::mark_large(&mut headers);
+        } else {
+            refresh::mark(&mut headers);
+        }
         self.trace.write_to(&mut headers);
         *request.metadata_mut() = MetadataMap::from_headers(headers);
         let call = tokio::spawn(async move {

@@ -39,13 +39,17 @@ fn loads_run_on_low_priority_threads_of_each_node_unless_the_pool_is_disabled() 
         ensure!(single_integer(&client.query("SELECT count(k) FROM shared").await?)? == ROWS);
         for &pid in &pids {
             let found = threads(pid)?;
-            ensure!(found.iter().all(|(name, _)| !name.starts_with("refresh-")), "{found:?}");
+            ensure!(found.iter().all(|(name, _)| name != THREAD_NAME), "{found:?}");
         }
 
         client.apply(&spec("apart")).await?;
         let of_executor = threads(pids[1])?;
         ensure!(of_executor.iter().any(|(name, _)| name == "refresh-encoder"), "{of_executor:?}");
         ensure!(single_integer(&client.query("SELECT count(k) FROM apart").await?)? == ROWS);
+        let large = "SELECT repeat(CAST(value AS VARCHAR), 2000000) AS s FROM generate_series(1, 2)";
+        ensure!(client.update(&format!("CREATE TABLE wide AS {large}")).await? == 2);
+        let of_executor = threads(pids[1])?;
+        ensure!(of_executor.iter().any(|(name, _)| name == "ancho-long"), "{of_executor:?}");
         for &pid in &pids {
             // A thread lowers its priority after it has got its name.
             wait_until("the priorities", Duration::from_secs(30), || async move {
@@ -54,7 +58,9 @@ fn loads_run_on_low_priority_threads_of_each_node_unless_the_pool_is_disabled() 
                 ensure!(found.iter().any(|(name, _)| name == THREAD_NAME), "{found:?}");
                 for (name, nice) in &found {
                     match name.as_str() {
-                        THREAD_NAME | "refresh-encoder" => ensure!(*nice == (normal + NICE).min(19), "{found:?}"),
+                        THREAD_NAME | "ancho-long" | "refresh-encoder" => {
+                            ensure!(*nice == (normal + NICE).min(19), "{found:?}")
+                        }
                         "ancho-compute" => ensure!(*nice == normal, "{found:?}"),
                         // They inherit the priority of a network thread or of a compute thread.
                         "encoder" => ensure!(*nice <= normal, "{found:?}"),

@@ -16,15 +16,17 @@ use std::{
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::future::BoxFuture;
+use http::HeaderMap;
 use rustix::time::{ClockId, clock_gettime};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    account::Account,
+    account::{Account, LONG},
     gate::{GATE, Gate, GatedTask},
     pool::Pool,
-    priority,
+    priority, run_on,
 };
+use crate::runtime::error::Result;
 
 /// Beside long queries, a refresh has its weight divided by this.
 const REFRESH_DIVISOR: u32 = 4;
@@ -59,6 +61,38 @@ pub async fn counted<F: Future>(account: Option<Arc<Account>>, work: F) -> F::Ou
         None => work.as_mut().poll(context),
     })
     .await
+}
+
+/// Moves `work` to the threads of long queries once it has used as much CPU time as one. It needs no permits, so it may commit.
+pub fn lowered_if_long<T: Send + 'static>(mut work: BoxFuture<'static, Result<T>>) -> BoxFuture<'static, Result<T>> {
+    Box::pin(async move {
+        let mut used = Duration::ZERO;
+        let ended = poll_fn(|context| {
+            if used >= LONG {
+                return Poll::Ready(None);
+            }
+            let (polled, took) = timed(None, || work.as_mut().poll(context));
+            used += took;
+            polled.map(Some)
+        })
+        .await;
+        if let Some(outcome) = ended {
+            return outcome;
+        }
+        on_long_threads(work).await
+    })
+}
+
+fn on_long_threads<T: Send + 'static>(work: BoxFuture<'static, Result<T>>) -> BoxFuture<'static, Result<T>> {
+    match Pool::Long.handle() {
+        Some(handle) => Box::pin(run_on(&handle, work)),
+        None => work,
+    }
+}
+
+/// Marks a call as part of a large write, which the receiver runs at the priority of long queries.
+pub fn mark_large(headers: &mut HeaderMap) {
+    Pool::current().unwrap_or(Pool::Long).write_to(headers);
 }
 
 /// Runs the whole of a task. Dropping the future ends it.
@@ -163,12 +197,7 @@ mod tests {
     use tokio::sync::{mpsc, oneshot};
 
     use super::*;
-    use crate::runtime::compute::{
-        Compute,
-        account::{Accounts, LONG},
-        refresh,
-        workload::Workload,
-    };
+    use crate::runtime::compute::{Compute, account::Accounts, refresh, workload::Workload};
 
     const WORK: Duration = Duration::from_millis(2);
 
@@ -295,6 +324,20 @@ mod tests {
         let (before, after) = compute.run(spawning).await.unwrap();
         assert_eq!(before, (None, lowered(priority::NICE), Some("query".to_owned())));
         assert_eq!(after, (Some(Pool::Long), lowered(priority::NICE + refresh::NICE), Some("query".to_owned())));
+    }
+
+    #[tokio::test]
+    async fn an_ingestion_moves_only_once_it_is_long() {
+        let work = async {
+            let (before, meter) = (Pool::current(), account("meter"));
+            while !meter.is_long() {
+                spin(&meter);
+            }
+            tokio::task::yield_now().await;
+            Ok((before, Pool::current()))
+        };
+        let compute = Compute::start().unwrap();
+        assert_eq!(compute.run(lowered_if_long(Box::pin(work))).await.unwrap(), (None, Some(Pool::Long)));
     }
 
     #[tokio::test]
