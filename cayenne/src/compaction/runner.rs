@@ -74,6 +74,12 @@ impl CompactionRunner {
     /// # Errors
     /// [`Error::Io`] when the system gives no threads, DataFusion's when it cannot use the spill directory.
     pub fn start(options: CompactionRunnerOptions) -> Result<Self> {
+        Self::start_with_thread_hook(options, || {})
+    }
+
+    /// As [`start`](Self::start). Each thread first calls `on_thread_start`.
+    #[doc(hidden)]
+    pub fn start_with_thread_hook(options: CompactionRunnerOptions, on_thread_start: fn()) -> Result<Self> {
         let threads = options.threads.max(1);
         // First: what can fail must not leave a runtime behind, which cannot be dropped everywhere.
         let resources = CompactionResources::new(options.memory_bytes, options.spill_directory)?;
@@ -82,6 +88,7 @@ impl CompactionRunner {
             // Encoding and syncing run on these; each partition keeps a few busy at most.
             .max_blocking_threads(threads * 4)
             .thread_name("compaction-worker")
+            .on_thread_start(on_thread_start)
             .enable_all()
             .build()
             .map_err(|source| Error::io("start threads for", "compaction", source))?;

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::ids::PartitionId;
+use ancho_common::{compute::task::rank_with_queries, ids::PartitionId};
 use cayenne::{CompactionRunner, Partition};
 use futures::{StreamExt, stream};
 use parking_lot::{Mutex, RwLock};
@@ -51,7 +51,7 @@ impl PartitionHost {
         let aside = data_dir.path().join("aside");
         fs::create_dir_all(&aside).map_err(Error::io("creating", &aside))?;
         let found = list(&dir)?;
-        let compaction = CompactionRunner::start(options.compaction.clone())
+        let compaction = CompactionRunner::start_with_thread_hook(options.compaction.clone(), rank_with_queries)
             .map_err(|e| Error::Options(format!("compaction cannot be started: {e}")))?;
         let slots: BTreeMap<PartitionId, Arc<Slot>> = stream::iter(found)
             .map(|(id, path)| {

@@ -61,7 +61,7 @@ fn loads_run_on_low_priority_threads_of_each_node_unless_the_pool_is_disabled() 
                         THREAD_NAME | "ancho-long" | "refresh-encoder" => {
                             ensure!(*nice == (normal + NICE).min(19), "{found:?}")
                         }
-                        "ancho-compute" => ensure!(*nice == normal, "{found:?}"),
+                        "ancho-compute" | "compaction-work" => ensure!(*nice == normal, "{found:?}"),
                         // They inherit the priority of a network thread or of a compute thread.
                         "encoder" => ensure!(*nice <= normal, "{found:?}"),
                         _ => {}

@@ -95,6 +95,11 @@ pub fn mark_large(headers: &mut HeaderMap) {
     Pool::current().unwrap_or(Pool::Long).write_to(headers);
 }
 
+/// Gives this thread the priority of the compute threads.
+pub fn rank_with_queries() {
+    priority::lower(priority::NICE);
+}
+
 /// Runs the whole of a task. Dropping the future ends it.
 async fn scheduled(gate: &'static Gate, account: Arc<Account>, mut work: BoxFuture<'static, Output>) -> Output {
     let ended = poll_fn(|context| {
