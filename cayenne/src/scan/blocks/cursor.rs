@@ -244,7 +244,7 @@ impl Cursor {
             let mut list = Vec::new();
             for start in (0..rows.len()).step_by(step) {
                 self.passing(predicate, &rows.slice(start, step.min(rows.len() - start)))?.append_to(&mut list);
-                tokio::task::yield_now().await;
+                super::yielding::yield_now().await;
             }
             rows = Rows::Listed(list.into());
         }

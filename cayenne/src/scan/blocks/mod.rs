@@ -24,6 +24,7 @@ mod layout;
 mod like;
 mod select;
 mod stream;
+mod yielding;
 mod zone_map;
 
 use std::collections::BTreeSet;

@@ -68,7 +68,7 @@ impl BlockStream {
         let mut turn = Instant::now();
         while self.remaining > 0 {
             if turn.elapsed() > TURN {
-                tokio::task::yield_now().await;
+                super::yielding::yield_now().await;
                 turn = Instant::now();
             }
             let tightened = self.read_hints()?;

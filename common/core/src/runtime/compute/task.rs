@@ -100,6 +100,20 @@ pub fn rank_with_queries() {
     priority::lower(priority::NICE);
 }
 
+/// Returns to the runtime once. It wakes itself, as paced streams do: after Tokio's `yield_now` those would run dozens of
+/// turns first, and the task would lose its place at the gate.
+pub async fn yield_now() {
+    let mut yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 /// Runs the whole of a task. Dropping the future ends it.
 async fn scheduled(gate: &'static Gate, account: Arc<Account>, mut work: BoxFuture<'static, Output>) -> Output {
     let ended = poll_fn(|context| {

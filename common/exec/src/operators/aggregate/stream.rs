@@ -133,7 +133,7 @@ impl Aggregation {
     async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         loop {
             if self.turn.elapsed() >= TURN {
-                tokio::task::yield_now().await;
+                ancho_core::compute::task::yield_now().await;
                 self.turn = Instant::now();
             }
             let batch = if let Some(table) = self.finishing.take() {

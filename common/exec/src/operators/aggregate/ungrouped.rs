@@ -120,7 +120,7 @@ impl OnlyGroup {
             }
             time.add_elapsed(start);
             if turn.elapsed() >= TURN {
-                tokio::task::yield_now().await;
+                ancho_core::compute::task::yield_now().await;
                 turn = Instant::now();
             }
         }

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_core::compute::task::yield_now;
 use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
 use datafusion::{
     error::Result,
@@ -29,20 +30,11 @@ impl Turn {
         Self(Instant::now())
     }
 
-    /// It wakes itself, as paced streams do. After Tokio's `yield_now` those would run dozens of turns first.
     pub(super) async fn yield_if_due(&mut self) {
         if self.0.elapsed() < TURN {
             return;
         }
-        let mut yielded = false;
-        poll_fn(|context| {
-            if std::mem::replace(&mut yielded, true) {
-                return Poll::Ready(());
-            }
-            context.waker().wake_by_ref();
-            Poll::Pending
-        })
-        .await;
+        yield_now().await;
         self.0 = Instant::now();
     }
 }

@@ -1,10 +1,7 @@
 //! Times an operator's own work, and interrupts long work so that the task can be cancelled.
-use std::{
-    future::poll_fn,
-    task::Poll,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
+use ancho_core::compute::task::yield_now;
 use datafusion::physical_plan::metrics::Time;
 
 /// Longest time between two yields, as far as the steps of the work allow.
@@ -22,20 +19,11 @@ impl Timer {
         Self { metric: metric.clone(), since: Instant::now() }
     }
 
-    /// Returns to the runtime if the time slice is used up. It wakes itself, as paced streams do: after Tokio's `yield_now`
-    /// those would run dozens of turns first.
+    /// Returns to the runtime if the time slice is used up.
     pub(in crate::operators) async fn yield_if_due(&mut self) {
         if self.since.elapsed() >= TIME_SLICE {
             self.metric.add_elapsed(self.since);
-            let mut yielded = false;
-            poll_fn(|context| {
-                if std::mem::replace(&mut yielded, true) {
-                    return Poll::Ready(());
-                }
-                context.waker().wake_by_ref();
-                Poll::Pending
-            })
-            .await;
+            yield_now().await;
             self.since = Instant::now();
         }
     }
