@@ -8,8 +8,9 @@ use std::{
 
 use ancho_common::{
     clock::now_ms,
+    compute::account::Usage,
     error::{Error, ErrorKind},
-    plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile},
+    plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile, combined},
     usage::StatementTotals,
 };
 use ancho_frontend::request::{Principal, RequestContext};
@@ -67,6 +68,9 @@ pub(crate) struct QueryInfo {
     pub(super) progress: Option<f64>,
     pub(super) error_code: Option<String>,
     pub(super) error: Option<String>,
+    /// `None` for a statement that had no plan, or from an older release.
+    #[serde(default)]
+    pub(super) cost: Option<Cost>,
     /// In the answer to a kill: whether that is what ended the statement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) killed: Option<bool>,
@@ -77,6 +81,16 @@ pub(crate) struct QueryInfo {
     pub(super) tasks: Option<Vec<TaskProfile>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) conditions: Option<Vec<OperatorCondition>>,
+}
+
+/// What statements took on all nodes.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Cost {
+    pub(super) planning_ms: f64,
+    pub(super) cpu_ms: f64,
+    pub(super) waited_ms: f64,
+    pub(super) peak_memory_bytes: u64,
+    pub(super) spilled_bytes: u64,
 }
 
 /// Who looks at statements.
@@ -125,9 +139,16 @@ struct Status {
     error: Option<Error>,
     /// That of the latest attempt.
     profile: Option<Arc<Profile>>,
+    /// The usage and the planning time of the attempts before it.
+    earlier: (Usage, Duration),
 }
 
 impl Status {
+    fn spent(&self) -> Option<(Usage, Duration)> {
+        let profile = self.profile.as_ref()?;
+        Some((combined(self.earlier.0, profile.usage()), self.earlier.1 + profile.planning()))
+    }
+
     fn enter(&mut self, state: State) {
         let now = Instant::now();
         if self.state == State::Queued {
@@ -147,6 +168,7 @@ impl Entry {
             rows: 0,
             error: None,
             profile: None,
+            earlier: (Usage::default(), Duration::ZERO),
         };
         Self {
             id,
@@ -198,7 +220,21 @@ impl Entry {
     }
 
     pub(super) fn set_profile(&self, profile: Arc<Profile>) {
-        self.status.lock().profile = Some(profile);
+        let mut status = self.status.lock();
+        status.earlier = status.spent().unwrap_or_default();
+        status.profile = Some(profile);
+    }
+
+    /// Over all its attempts.
+    pub(super) fn cost(&self) -> Option<Cost> {
+        let (usage, planning) = self.status.lock().spent()?;
+        Some(Cost {
+            planning_ms: precise_millis(planning),
+            cpu_ms: precise_millis(usage.cpu),
+            waited_ms: precise_millis(usage.waited),
+            peak_memory_bytes: usage.peak_memory,
+            spilled_bytes: usage.spilled,
+        })
     }
 
     /// Asks the statement to end. The first reason counts.
@@ -287,12 +323,17 @@ impl Entry {
             error_code: error.as_ref().map(|error| error.kind.code().to_owned()),
             // An error may quote the statement, secrets included.
             error: error.filter(|_| sql == self.text).map(|error| error.message),
+            cost: self.cost(),
             killed: None,
             plans: None,
             tasks: None,
             conditions: None,
         }
     }
+}
+
+fn precise_millis(time: Duration) -> f64 {
+    time.as_micros() as f64 / 1e3
 }
 
 fn timeout_passed(timeout: Duration) -> Error {
@@ -310,12 +351,29 @@ fn shortened(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ancho_common::plan::running::RunningQueries;
+
     use super::*;
 
     fn failed(sql: &str) -> QueryInfo {
         let entry = Entry::new("q".into(), &RequestContext::default(), sql);
         entry.end(Some(&Error::invalid(format!("cannot run {sql}"))));
         entry.info(1)
+    }
+
+    #[test]
+    fn the_cost_is_that_of_all_attempts() {
+        let entry = Entry::new("q".into(), &RequestContext::default(), "SELECT 1");
+        assert!(entry.cost().is_none());
+        for bytes in [30, 20] {
+            let (attempt, profile) = (RunningQueries::default().begin(), Arc::<Profile>::default());
+            attempt.set_profile(Arc::clone(&profile));
+            entry.set_profile(profile);
+            attempt.account().record_memory(bytes);
+            attempt.account().add_spill(bytes);
+        }
+        let cost = entry.info(1).cost.unwrap();
+        assert_eq!((cost.peak_memory_bytes, cost.spilled_bytes), (30, 50));
     }
 
     #[test]

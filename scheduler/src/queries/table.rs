@@ -5,13 +5,13 @@ use ancho_common::error::{Error, Result};
 use ancho_planner::catalog::queries::schema;
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array};
 
-use super::entry::QueryInfo;
+use super::entry::{Cost, QueryInfo};
 
 pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
     let text = |of: fn(&QueryInfo) -> Option<&str>| Arc::new(all.iter().map(of).collect::<StringArray>()) as ArrayRef;
     let number = |of: fn(&QueryInfo) -> u64| Arc::new(UInt64Array::from_iter_values(all.iter().map(of))) as ArrayRef;
     let started = all.iter().map(|info| i64::try_from(info.started_ms).unwrap_or(i64::MAX));
-    let columns: Vec<ArrayRef> = vec![
+    let mut columns: Vec<ArrayRef> = vec![
         text(|info| Some(info.id.as_str())),
         number(|info| info.scheduler),
         text(|info| Some(info.user.as_str())),
@@ -27,5 +27,19 @@ pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
         text(|info| info.error_code.as_deref()),
         text(|info| info.error.as_deref()),
     ];
+    columns.extend(costs(&all.iter().map(|info| info.cost).collect::<Vec<_>>()));
     RecordBatch::try_new(schema(), columns).map_err(|e| Error::internal(format!("system.queries: {e}")))
+}
+
+fn costs(all: &[Option<Cost>]) -> [ArrayRef; 5] {
+    let time =
+        |of: fn(Cost) -> f64| Arc::new(all.iter().map(|cost| cost.map(of)).collect::<Float64Array>()) as ArrayRef;
+    let size = |of: fn(Cost) -> u64| Arc::new(all.iter().map(|cost| cost.map(of)).collect::<UInt64Array>()) as ArrayRef;
+    [
+        time(|cost| cost.planning_ms),
+        time(|cost| cost.cpu_ms),
+        time(|cost| cost.waited_ms),
+        size(|cost| cost.peak_memory_bytes),
+        size(|cost| cost.spilled_bytes),
+    ]
 }

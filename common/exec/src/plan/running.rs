@@ -102,6 +102,7 @@ impl RunningQuery {
 
     /// Records its plans in `profile` from now on.
     pub fn set_profile(&self, profile: Arc<Profile>) {
+        profile.attempt_began(&self.0.account);
         if let Some(query) = self.0.all.queries.lock().get_mut(&self.0.id) {
             query.profile = Some(profile);
         }
@@ -126,7 +127,10 @@ impl RunningQuery {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.all.queries.lock().remove(&self.id);
+        let query = self.all.queries.lock().remove(&self.id);
+        if let Some(profile) = query.and_then(|query| query.profile) {
+            profile.attempt_ended(&self.account);
+        }
         self.end.cancel();
     }
 }
@@ -134,6 +138,17 @@ impl Drop for Running {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_profile_keeps_the_usage_but_not_the_account() {
+        let (query, profile) = (RunningQueries::default().begin(), Arc::<Profile>::default());
+        query.set_profile(Arc::clone(&profile));
+        let account = Arc::downgrade(query.account());
+        query.account().add_spill(5);
+        assert_eq!(profile.usage().spilled, 5);
+        drop(query);
+        assert_eq!((profile.usage().spilled, account.strong_count()), (5, 0));
+    }
 
     #[test]
     fn a_query_ends_with_its_last_owner_and_is_known_to_its_own_process_only() {

@@ -214,7 +214,7 @@ fn worker_session(
     }
     config.set_distributed_worker_plan_rewrite_handler(with_own_operators);
     let local = parts.running.profile_of(&context.headers);
-    if let Some(follower) = Follower::of_task(&context.headers, parts.running.tasks(), local) {
+    if let Some(follower) = Follower::of_task(&context.headers, parts.running.tasks(), local, config.get_extension()) {
         config.set_extension(Arc::new(follower));
     }
     if let Some(name) = NodeName::read_from(&context.headers) {

@@ -70,6 +70,8 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
             stages.iter().filter_map(|stage| stage["operators"].as_array()).flatten().collect();
         let scan = operators.into_iter().find(|operator| operator["table"].is_string()).context("a scan")?;
         ensure!(scan["rows"] == 20_000 && stages[0]["rows"] == 7 && stages[0]["inputs"][0].is_u64(), "{profile}");
+        let planned = "SELECT count(*) FROM system.queries WHERE query_id = 'groups' AND planning_ms > 0";
+        ensure!(single_integer(&there.query(planned).await?)? == 1 && profile["cost"]["cpu_ms"].is_f64(), "{profile}");
         ensure!(there.update("KILL QUERY 'groups'").await? == 0);
         ensure!(there.update("KILL QUERY 'none'").await.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
 

@@ -1060,6 +1060,15 @@ components:
         progress: { $ref: "#/components/schemas/Progress" }
         error_code: { type: [string, "null"] }
         error: { type: [string, "null"] }
+        cost:
+          description: What it took on all nodes. Null for a statement without a plan.
+          type: [object, "null"]
+          properties:
+            planning_ms: { type: number }
+            cpu_ms: { type: number }
+            waited_ms: { type: number }
+            peak_memory_bytes: { type: integer }
+            spilled_bytes: { type: integer }
     Plan:
       type: object
       required: [elapsed_ms, stages]

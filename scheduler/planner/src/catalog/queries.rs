@@ -29,6 +29,11 @@ pub fn schema() -> SchemaRef {
         ("progress", DataType::Float64),
         ("error_code", DataType::Utf8),
         ("error", DataType::Utf8),
+        ("planning_ms", DataType::Float64),
+        ("cpu_ms", DataType::Float64),
+        ("waited_ms", DataType::Float64),
+        ("peak_memory_bytes", DataType::UInt64),
+        ("spilled_bytes", DataType::UInt64),
     ];
     Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
 }

@@ -20,6 +20,8 @@ pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 /// A query that has used so much CPU time in a process is *long* there, and gives way to the others.
 pub(super) const LONG: Duration = Duration::from_millis(50);
 
+static OPENED: AtomicU64 = AtomicU64::new(0);
+
 /// The open accounts of a process. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Accounts(Arc<Mutex<HashMap<String, Weak<Account>>>>);
@@ -34,6 +36,7 @@ impl Accounts {
         }
         let account = Arc::new(Account {
             id: id.to_owned(),
+            serial: OPENED.fetch_add(1, Relaxed),
             workload,
             all: self.clone(),
             cpu_nanos: AtomicU64::new(0),
@@ -58,6 +61,7 @@ impl Accounts {
 #[derive(Debug)]
 pub struct Account {
     id: String,
+    serial: u64,
     workload: Workload,
     all: Accounts,
     cpu_nanos: AtomicU64,
@@ -86,6 +90,12 @@ impl Account {
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
+    }
+
+    /// Tells it from an earlier account of the same query in this process.
+    #[must_use]
+    pub fn serial(&self) -> u64 {
+        self.serial
     }
 
     /// The limits of its workload class.

@@ -6,10 +6,18 @@ mod conditions;
 pub(super) mod memory;
 mod stages;
 pub(super) mod task;
+mod usage;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
 
-use ancho_core::node_calls::{self, decode, encode};
+use ancho_core::{
+    compute::account::{Account, Usage},
+    node_calls::{self, decode, encode},
+};
 use datafusion::physical_plan::{ExecutionPlan, metrics::MetricsSet};
 use datafusion_distributed::{DistributedExec, NetworkBoundaryExt, TaskKey};
 use futures::future::join_all;
@@ -19,7 +27,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 #[doc(hidden)]
-pub use self::{conditions::OperatorCondition, stages::TaskProfile};
+pub use self::{conditions::OperatorCondition, stages::TaskProfile, usage::combined};
 use self::{
     memory::TaskMemory,
     stages::{Plan, Task},
@@ -50,6 +58,14 @@ struct Plans {
     begun: usize,
     /// Has a receiver for each call that may still bring a summary.
     calls: watch::Sender<()>,
+    reports: usage::Reports,
+    /// The account in this process, and what it had used when the attempt ended.
+    own: (Weak<Account>, Usage),
+    /// Plans that run now.
+    open: usize,
+    /// Since when none does.
+    idle_since: Option<Instant>,
+    planning: Duration,
 }
 
 impl Plans {
@@ -72,11 +88,41 @@ impl Profile {
             plans.all.pop_last();
         }
         plans.begun += 1;
+        plans.open += 1;
+        if let Some(since) = plans.idle_since.take() {
+            plans.planning += since.elapsed();
+        }
         let number = plans.begun;
         plans.all.insert(number, plan);
         // A distributed plan runs copies of its nodes, so these would never have metrics.
         let local = (!physical.is::<DistributedExec>()).then(|| Arc::clone(physical));
         FollowedPlan { profile: Arc::clone(self), number, local, rows: 0 }
+    }
+
+    pub(super) fn attempt_began(&self, account: &Arc<Account>) {
+        let mut plans = self.0.lock();
+        plans.own.0 = Arc::downgrade(account);
+        plans.idle_since = Some(Instant::now());
+    }
+
+    pub(super) fn attempt_ended(&self, account: &Account) {
+        self.0.lock().own.1 = account.usage();
+    }
+
+    /// What the attempt has used in this process, and on the executors as far as they have reported.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        let plans = self.0.lock();
+        let own = plans.own.0.upgrade().map_or(plans.own.1, |account| account.usage());
+        combined(own, plans.reports.total())
+    }
+
+    /// The time before and between its plans.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn planning(&self) -> Duration {
+        self.0.lock().planning
     }
 
     /// Notes where a task runs, and names it in its headers.
@@ -103,8 +149,11 @@ impl Profile {
     }
 
     pub(super) fn task_ended(&self, key: &TaskKey, metrics: &[MetricsSet]) {
-        if let Some(ended) = self.0.lock().task(key) {
-            (ended.is_running, ended.summary) = (false, task::from_metrics(metrics));
+        let mut plans = self.0.lock();
+        let Some(ended) = plans.task(key) else { return };
+        (ended.is_running, ended.summary) = (false, task::from_metrics(metrics));
+        if let (Some(node), Some(report)) = (ended.node.clone(), usage::from_metrics(metrics)) {
+            plans.reports.note(&node, report);
         }
     }
 
@@ -188,6 +237,9 @@ async fn refresh_tasks(channels: Channels, url: String, tasks: Vec<(Arc<Profile>
     let answer = node_calls::call(channel, TASKS_CALL, body, REFRESH_TIMEOUT).await.ok()?;
     let mut summaries: BTreeMap<String, String> = decode(&answer).ok()?;
     for ((profile, key), name) in tasks.iter().zip(&names) {
+        if let Some(report) = summaries.get(&usage::key(name)) {
+            profile.0.lock().reports.note(&url, report);
+        }
         if let Some(summary) = summaries.remove(name)
             && let Some(task) = profile.0.lock().task(key).filter(|task| task.is_running)
         {
@@ -220,7 +272,12 @@ impl FollowedPlan {
 impl Drop for FollowedPlan {
     fn drop(&mut self) {
         let summary = self.local.as_ref().map(Summary::of);
-        if let Some(plan) = self.profile.0.lock().all.get_mut(&self.number) {
+        let mut plans = self.profile.0.lock();
+        plans.open -= 1;
+        if plans.open == 0 {
+            plans.idle_since = Some(Instant::now());
+        }
+        if let Some(plan) = plans.all.get_mut(&self.number) {
             plan.end(self.rows, summary);
         }
     }
@@ -230,22 +287,29 @@ impl Drop for FollowedPlan {
 #[derive(Debug)]
 pub(super) enum Follower {
     /// A scheduler, which knows the task by this name.
-    Remote(String, LiveTasks),
+    Remote(String, LiveTasks, Option<Arc<Account>>),
     /// A profile in this process.
     Local(Arc<Profile>),
 }
 
 impl Follower {
-    pub(super) fn of_task(headers: &HeaderMap, tasks: &LiveTasks, local: Option<Arc<Profile>>) -> Option<Self> {
+    pub(super) fn of_task(
+        headers: &HeaderMap,
+        tasks: &LiveTasks,
+        local: Option<Arc<Profile>>,
+        account: Option<Arc<Account>>,
+    ) -> Option<Self> {
+        // The account of the query's own process is read there, and would count twice.
+        let account = account.filter(|_| local.is_none());
         match headers.get(TASK_HEADER) {
-            Some(name) => Some(Self::Remote(name.to_str().ok()?.to_owned(), tasks.clone())),
+            Some(name) => Some(Self::Remote(name.to_str().ok()?.to_owned(), tasks.clone(), account)),
             None => local.map(Self::Local),
         }
     }
 
     pub(super) fn task_started(&self, plan: &Arc<dyn ExecutionPlan>, memory: &Arc<TaskMemory>) -> Option<LiveTask> {
         match self {
-            Self::Remote(name, tasks) => Some(tasks.add(name, plan, memory)),
+            Self::Remote(name, tasks, account) => Some(tasks.add(name, plan, memory, account.as_ref())),
             Self::Local(_) => None,
         }
     }
@@ -253,7 +317,13 @@ impl Follower {
     /// The metrics that the library is to send.
     pub(super) fn task_ended(&self, plan: &Arc<dyn ExecutionPlan>, memory: &TaskMemory) -> Option<MetricsSet> {
         match self {
-            Self::Remote(..) => Some(task::as_metrics(plan, memory.peak_bytes())),
+            Self::Remote(_, _, account) => {
+                let mut metrics = task::as_metrics(plan, memory.peak_bytes());
+                if let Some(account) = account {
+                    metrics.push(usage::as_metric(account));
+                }
+                Some(metrics)
+            }
             Self::Local(profile) => {
                 profile.local_task_ended(plan, memory);
                 None

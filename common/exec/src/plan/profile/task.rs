@@ -4,7 +4,10 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use ancho_core::node_calls::{NodeCalls, decode, encode};
+use ancho_core::{
+    compute::account::Account,
+    node_calls::{NodeCalls, decode, encode},
+};
 use datafusion::physical_plan::{
     ExecutionPlan,
     coop::CooperativeExec,
@@ -14,7 +17,7 @@ use datafusion_distributed::{DistributedExec, NetworkBoundaryExt};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::memory::TaskMemory;
+use super::{memory::TaskMemory, usage};
 use crate::plan::{pace::PacedExec, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec};
 
 /// The call that takes names of tasks and returns their summaries so far.
@@ -163,7 +166,7 @@ pub(super) fn from_metrics(nodes: &[MetricsSet]) -> Option<String> {
 
 /// The tasks that run in this process for a scheduler, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct LiveTasks(Arc<Mutex<HashMap<String, (Weak<dyn ExecutionPlan>, Weak<TaskMemory>)>>>);
+pub struct LiveTasks(Arc<Mutex<HashMap<String, (Weak<dyn ExecutionPlan>, Weak<TaskMemory>, Weak<Account>)>>>);
 
 /// Keeps a task in [`LiveTasks`].
 #[derive(Debug)]
@@ -173,8 +176,15 @@ pub(in crate::plan) struct LiveTask {
 }
 
 impl LiveTasks {
-    pub(super) fn add(&self, name: &str, plan: &Arc<dyn ExecutionPlan>, memory: &Arc<TaskMemory>) -> LiveTask {
-        self.0.lock().insert(name.to_owned(), (Arc::downgrade(plan), Arc::downgrade(memory)));
+    pub(super) fn add(
+        &self,
+        name: &str,
+        plan: &Arc<dyn ExecutionPlan>,
+        memory: &Arc<TaskMemory>,
+        account: Option<&Arc<Account>>,
+    ) -> LiveTask {
+        let account = account.map(Arc::downgrade).unwrap_or_default();
+        self.0.lock().insert(name.to_owned(), (Arc::downgrade(plan), Arc::downgrade(memory), account));
         LiveTask { name: name.to_owned(), all: self.clone() }
     }
 
@@ -189,10 +199,12 @@ impl LiveTasks {
 
     fn summaries(&self, names: Vec<String>) -> BTreeMap<String, String> {
         let summary = |name: String| {
-            let (plan, memory) = self.0.lock().get(&name)?.clone();
-            Some((name, Summary::measured(&plan.upgrade()?, memory.upgrade()?.peak_bytes())))
+            let (plan, memory, account) = self.0.lock().get(&name)?.clone();
+            let report = account.upgrade().map(|account| (usage::key(&name), usage::report(&account)));
+            let summary = Summary::measured(&plan.upgrade()?, memory.upgrade()?.peak_bytes());
+            Some(report.into_iter().chain([(name, summary)]))
         };
-        names.into_iter().filter_map(summary).collect()
+        names.into_iter().filter_map(summary).flatten().collect()
     }
 }
 

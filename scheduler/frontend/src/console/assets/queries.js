@@ -1,7 +1,7 @@
 // Running and recent statements of all schedulers.
 import * as api from "./api.js";
 import { h } from "./dom.js";
-import { count, duration, oneLine, time } from "./format.js";
+import { bytes, count, duration, oneLine, time } from "./format.js";
 import { live } from "./live.js";
 import { isActive, killButton, queryLink } from "./query.js";
 import { badge, card, page, progress, searchField, table } from "./widgets.js";
@@ -13,12 +13,15 @@ const ORDERS = {
   "Newest first": "started_at DESC",
   "Oldest first": "started_at",
   "Slowest first": "elapsed_ms DESC",
+  "Most CPU first": "cpu_ms DESC NULLS LAST",
+  "Most memory first": "peak_memory_bytes DESC NULLS LAST",
   "Most rows first": "rows DESC",
   "By user": "user_name, started_at DESC",
 };
 
 const listing = (condition, order) =>
-  `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress FROM system.queries
+  `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress,
+cpu_ms, peak_memory_bytes FROM system.queries
 WHERE strpos(lower(concat_ws(' ', sql, user_name, state, query_id, application, error)), CAST($1 AS VARCHAR)) > 0
 ${condition} ORDER BY state IN ('queued', 'running') DESC, ${order} LIMIT ${MAX_QUERIES}`;
 
@@ -40,6 +43,8 @@ export function queriesPage({ user, signal }) {
       ["Scheduler", (query) => query.scheduler, "number"],
       ["Started", (query) => time(query.started_at), "time"],
       ["Time", (query) => duration(query.elapsed_ms), "number"],
+      ["CPU", (query) => duration(query.cpu_ms), "number"],
+      ["Memory", (query) => bytes(query.peak_memory_bytes), "number"],
       ["Rows", (query) => count(query.rows), "number"],
     ];
     const active = [

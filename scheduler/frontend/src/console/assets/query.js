@@ -1,7 +1,7 @@
 // One statement: its text, its outcome, and the stages of its plans.
 import * as api from "./api.js";
 import { fill, h } from "./dom.js";
-import { count, duration, time } from "./format.js";
+import { bytes, count, duration, time } from "./format.js";
 import { live } from "./live.js";
 import { operatorName, stagePicture } from "./stages.js";
 import { resourcesCard, taskTable } from "./tasks.js";
@@ -33,11 +33,18 @@ export function queryPage({ path: [id], editor, signal }) {
   );
 
   function render(query) {
-    const { plans, tasks = [] } = query;
+    const { plans, tasks = [], cost } = query;
     const summary = facts({
       State: [badge(query.state), isActive(query) && progress(query.progress, "Progress")],
       Time: duration(query.elapsed_ms),
       Queued: duration(query.queued_ms),
+      ...(cost && {
+        Planning: duration(cost.planning_ms),
+        CPU: duration(cost.cpu_ms),
+        "Waited for others": duration(cost.waited_ms),
+        "Peak memory": bytes(cost.peak_memory_bytes),
+        Spilled: bytes(cost.spilled_bytes),
+      }),
       Rows: count(query.rows),
       User: query.user,
       Scheduler: query.scheduler,
