@@ -410,7 +410,11 @@ impl StatementContext {
             transaction.check_partitions(&self.node.state())?;
         }
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
-        let (mut session, running) = self.sessions.open_within(state, options, staged)?;
+        // Not from `state`, which in a transaction is its snapshot.
+        let class =
+            self.request.settings.workload_class.as_ref().and_then(|name| self.node.state().workload_class(name));
+        let (mut session, running) =
+            self.sessions.open_as(state, options, staged, class.unwrap_or_default().workload)?;
         session.config_mut().set_extension(files);
         session.config_mut().set_extension(Arc::new(self.dialect()));
         session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));

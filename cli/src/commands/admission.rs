@@ -13,7 +13,7 @@ pub struct AdmissionArgs {
     /// Statements that run at a time on this scheduler, plus a quarter as many short ones; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = 32)]
     max_concurrent_statements: usize,
-    /// Statements that may wait to run; further ones are refused
+    /// Statements of one workload class that may wait to run; further ones are refused
     #[arg(long, value_name = "N", default_value_t = 512)]
     max_queued_statements: usize,
     /// Longest time that a statement waits to run before it is refused

@@ -5,6 +5,7 @@ use std::{
 };
 
 use ancho_common::{
+    compute::workload::Workload,
     error::{Error, Result},
     functions::{aggregates, functions, window_functions},
     operators::Switches,
@@ -228,7 +229,22 @@ impl Sessions {
         options: PlanOptions,
         staged: Arc<StagedWrites>,
     ) -> Result<(SessionState, RunningQuery)> {
-        let running = self.running.begin();
+        self.open_as(state, options, staged, Workload::default())
+    }
+
+    /// The same, with the limits of a workload class.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_as(
+        &self,
+        state: &Arc<ClusterState>,
+        options: PlanOptions,
+        staged: Arc<StagedWrites>,
+        workload: Workload,
+    ) -> Result<(SessionState, RunningQuery)> {
+        let running = self.running.begin_as(workload);
         let preference = self.suspects.preference(!options.any_replica);
         let urls = workers(state, &BTreeSet::new());
         let healthy = Some(workers(state, &preference.avoid)).filter(|healthy| !healthy.is_empty());

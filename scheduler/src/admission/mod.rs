@@ -4,6 +4,8 @@
 //! serve that queue in short turns, so that short queries pass long ones without any estimate. A query that outlasts its
 //! turn goes back into the queue. A statement that waits for its client or for the object store holds no slot.
 //!
+//! Each workload class has its own queue, and may have a limit on its slots.
+//!
 //! Prepares have slots and a queue of their own, so a prepare and a running statement never wait for each other's slot.
 mod budget;
 mod class;
@@ -32,11 +34,11 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-pub(crate) use self::class::Class;
 use self::{
     budget::{Budget, Share},
     slots::{Claim, Id, Slot, Slots},
 };
+pub(crate) use self::{class::Class, slots::Quota};
 
 /// A query's first turn in a reserved slot. Each further one is twice as long.
 const FIRST_TURN: Duration = Duration::from_secs(1);
@@ -70,7 +72,7 @@ pub(crate) fn describe_metrics() {
 pub struct AdmissionOptions {
     /// General slots; 0 for no limit. A quarter as many, at least two, are reserved for short statements in addition.
     pub max_concurrent: usize,
-    /// Statements that may wait for a slot.
+    /// Statements of one workload class that may wait for a slot.
     pub max_queued: usize,
     /// How long a statement may wait for a slot in all.
     pub queue_timeout: Duration,
@@ -125,11 +127,11 @@ impl Admission {
     }
 
     /// A ticket for a new statement. It holds no slot yet.
-    pub(crate) fn ticket(self: &Arc<Self>) -> Ticket {
+    pub(crate) fn ticket(self: &Arc<Self>, quota: Quota) -> Ticket {
         Ticket {
             admission: Arc::clone(self),
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
-            claim: Claim { preemptible: true, turns: 0 },
+            claim: Claim { preemptible: true, turns: 0, quota },
             turn_ends: None,
             waited: Duration::ZERO,
             request: None,
@@ -192,7 +194,7 @@ impl Ticket {
 
     /// Takes a general slot, if one is free.
     pub(crate) fn try_enter(&self) -> bool {
-        self.admission.change(|state| state.slots.enter(self.id))
+        self.admission.change(|state| state.slots.enter(self.id, self.claim.quota))
     }
 
     /// Waits for a slot.
@@ -200,13 +202,14 @@ impl Ticket {
     /// # Errors
     /// `Exhausted` if the queue is full or the wait too long.
     pub(crate) async fn enter(&mut self, class: Class) -> Result<()> {
-        let id = self.id;
-        if class == Class::Control || (class == Class::Metadata && self.admission.change(|s| s.slots.exempt(id))) {
+        let (id, quota) = (self.id, self.claim.quota);
+        if class == Class::Control || (class == Class::Metadata && self.admission.change(|s| s.slots.exempt(id, quota)))
+        {
             return Ok(());
         }
         self.claim.preemptible = class != Class::Write;
         let claim = self.claim;
-        let Some(granted) = self.admission.change(|s| s.slots.accepts(claim).then(|| s.enqueue(id, claim))) else {
+        let Some(granted) = self.admission.change(|s| s.slots.accepts(id, claim).then(|| s.enqueue(id, claim))) else {
             let limit = self.admission.options.max_queued;
             return Err(overloaded(&format!("its queue of {limit} statements is full (--max-queued-statements)")));
         };
@@ -286,7 +289,7 @@ impl Ticket {
         } else {
             self.admission.change(|state| {
                 state.evictions.remove(&id);
-                state.slots.force(id);
+                state.slots.force(id, self.claim.quota);
             });
         }
         Ok(outcome)
@@ -344,16 +347,20 @@ fn overloaded(why: &str) -> Error {
 mod tests {
     use super::*;
 
+    fn quota() -> Quota {
+        Quota::new("default", 100, None)
+    }
+
     #[tokio::test]
     async fn a_statement_is_refused_with_a_hint_or_gets_the_slot_of_an_idle_one() {
         let options = AdmissionOptions { max_concurrent: 1, max_queued: 1, queue_timeout: Duration::from_millis(10) };
         let admission = Admission::new(options);
-        let [mut first, mut second, mut third] = [(); 3].map(|()| admission.ticket());
+        let [mut first, mut second, mut third] = [(); 3].map(|()| admission.ticket(quota()));
         assert!(first.try_enter());
         second.enter(Class::Write).await.unwrap();
-        let late = admission.ticket().enter(Class::Write).await.unwrap_err();
+        let late = admission.ticket(quota()).enter(Class::Write).await.unwrap_err();
         assert_eq!((late.sqlstate(), late.retry_after().is_some()), ("53300", true));
-        admission.ticket().enter(Class::Control).await.unwrap();
+        admission.ticket(quota()).enter(Class::Control).await.unwrap();
 
         third.pin();
         // The first one's client goes on only once the third has a slot.
@@ -368,8 +375,8 @@ mod tests {
         let options = AdmissionOptions { max_concurrent: 1, ..AdmissionOptions::default() };
         let admission = Admission::with(options, Arc::new(Budget::new(1 << 20)), Budget::new(1 << 20), false);
         let prepares = admission.for_prepares();
-        let (mut statement, mut prepare) = (admission.ticket(), prepares.ticket());
-        assert!(statement.try_enter() && prepare.try_enter() && !prepares.ticket().try_enter());
+        let (mut statement, mut prepare) = (admission.ticket(quota()), prepares.ticket(quota()));
+        assert!(statement.try_enter() && prepare.try_enter() && !prepares.ticket(quota()).try_enter());
 
         statement.hold(1 << 20).unwrap();
         assert_eq!(prepare.hold(1 << 20).unwrap_err().sqlstate(), "53300");

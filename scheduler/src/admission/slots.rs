@@ -1,5 +1,8 @@
 //! Decides which statement runs next. It reads no clock and waits for nothing.
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    hash::{DefaultHasher, Hash, Hasher},
+};
 
 /// Turns that a query gets in reserved slots. After them it waits for a general one.
 const MAX_TURNS: u32 = 3;
@@ -20,6 +23,28 @@ pub(super) enum Slot {
     Exempt,
 }
 
+/// What a workload class gets of the slots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Quota {
+    /// The hash of its name.
+    class: u64,
+    weight: u32,
+    /// The most slots that it may hold.
+    limit: Option<u64>,
+}
+
+impl Quota {
+    pub(crate) fn new(name: &str, weight: u32, limit: Option<u64>) -> Self {
+        let mut hasher = DefaultHasher::new();
+        name.hash(&mut hasher);
+        Self { class: hasher.finish(), weight: weight.max(1), limit }
+    }
+
+    fn allows_more_than(self, held: u64) -> bool {
+        self.limit.is_none_or(|limit| held < limit)
+    }
+}
+
 /// What is known of a statement that wants a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Claim {
@@ -27,6 +52,7 @@ pub(super) struct Claim {
     pub(super) preemptible: bool,
     /// Turns that it has used up.
     pub(super) turns: u32,
+    pub(super) quota: Quota,
 }
 
 impl Claim {
@@ -40,13 +66,15 @@ impl Claim {
 pub(super) struct Slots {
     general: usize,
     reserved: usize,
+    /// For each class.
     max_queued: usize,
-    running: BTreeMap<Id, Slot>,
+    /// Each with its class.
+    running: BTreeMap<Id, (Slot, u64)>,
     queued: BTreeMap<Id, Claim>,
     /// Statements that wait for their clients, longest first.
     idle: VecDeque<Id>,
-    /// Writes that wait for the object store.
-    stalled: BTreeSet<Id>,
+    /// Writes that wait for the object store, each with its class.
+    stalled: BTreeMap<Id, u64>,
 }
 
 impl Slots {
@@ -59,7 +87,7 @@ impl Slots {
             running: BTreeMap::new(),
             queued: BTreeMap::new(),
             idle: VecDeque::new(),
-            stalled: BTreeSet::new(),
+            stalled: BTreeMap::new(),
         }
     }
 
@@ -69,32 +97,37 @@ impl Slots {
     }
 
     /// Takes a general slot, if one is free.
-    pub(super) fn enter(&mut self, id: Id) -> bool {
-        let is_free = self.has_general();
+    pub(super) fn enter(&mut self, id: Id, quota: Quota) -> bool {
+        // The class may have been altered since these came.
+        for claim in self.queued.values_mut().filter(|claim| claim.quota.class == quota.class) {
+            claim.quota = quota;
+        }
+        let is_free = self.has_general() && self.is_within(id, quota);
         if is_free {
-            self.running.insert(id, Slot::General);
+            self.running.insert(id, (Slot::General, quota.class));
         }
         is_free
     }
 
     /// Runs a statement beside the others, unless very many do already.
-    pub(super) fn exempt(&mut self, id: Id) -> bool {
+    pub(super) fn exempt(&mut self, id: Id, quota: Quota) -> bool {
         let is_free = self.count(|slot| slot == Slot::Exempt) < MAX_EXEMPT;
         if is_free {
-            self.running.insert(id, Slot::Exempt);
+            self.running.insert(id, (Slot::Exempt, quota.class));
         }
         is_free
     }
 
     /// Runs a statement at once, even beyond the limit.
-    pub(super) fn force(&mut self, id: Id) {
+    pub(super) fn force(&mut self, id: Id, quota: Quota) {
         self.leave(id);
-        self.running.insert(id, Slot::General);
+        self.running.insert(id, (Slot::General, quota.class));
     }
 
     /// Whether a new statement can run or wait.
-    pub(super) fn accepts(&self, claim: Claim) -> bool {
-        self.queued.len() < self.max_queued || self.has_general() || self.has_reserved(claim)
+    pub(super) fn accepts(&self, id: Id, claim: Claim) -> bool {
+        self.queued.values().filter(|other| other.quota.class == claim.quota.class).count() < self.max_queued
+            || (self.is_within(id, claim.quota) && (self.has_general() || self.has_reserved(claim)))
     }
 
     pub(super) fn enqueue(&mut self, id: Id, claim: Claim) {
@@ -102,18 +135,28 @@ impl Slots {
         self.queued.insert(id, claim);
     }
 
-    /// Starts the next queued statement, if it can. General slots go to the oldest, so that all get their answer.
-    /// Reserved ones go to the newest, so that a short query does not wait for a backlog of long ones.
+    /// Starts the next queued statement, if it can. A general slot goes to the class that holds fewest for its weight,
+    /// and there to the oldest, so that all get their answer. Reserved ones go to the newest, so that a short query does
+    /// not wait for a backlog of long ones.
     pub(super) fn start_next(&mut self) -> Option<(Id, Slot)> {
-        let oldest = *self.queued.keys().next()?;
+        if self.queued.is_empty() {
+            return None;
+        }
+        let mut by_class: BTreeMap<u64, u64> = BTreeMap::new();
+        for (_, class) in self.running.values().filter(|(slot, _)| *slot != Slot::Exempt) {
+            *by_class.entry(*class).or_default() += 1;
+        }
+        let held = |claim: &Claim| by_class.get(&claim.quota.class).copied().unwrap_or(0);
+        let mut allowed = self.queued.iter().filter(|(_, claim)| claim.quota.allows_more_than(held(claim)));
         let (id, slot) = if self.has_general() {
-            (oldest, Slot::General)
+            let (id, _) = allowed.min_by_key(|(_, claim)| (held(claim) << 32) / u64::from(claim.quota.weight))?;
+            (*id, Slot::General)
         } else {
-            let (id, claim) = self.queued.iter().rev().find(|(_, claim)| self.has_reserved(**claim))?;
+            let (id, claim) = allowed.rfind(|(_, claim)| self.has_reserved(**claim))?;
             (*id, Slot::Reserved(*claim))
         };
-        self.queued.remove(&id);
-        self.running.insert(id, slot);
+        let claim = self.queued.remove(&id)?;
+        self.running.insert(id, (slot, claim.quota.class));
         Some((id, slot))
     }
 
@@ -126,21 +169,19 @@ impl Slots {
 
     /// Frees the slot, if it has one, of a write that waits for the object store. False if too many do.
     pub(super) fn stall(&mut self, id: Id) -> bool {
-        if !self.running.contains_key(&id) {
-            return true;
-        }
+        let Some(&(_, class)) = self.running.get(&id) else { return true };
         let has_room = self.stalled.len() < self.max_idle().max(self.max_queued);
         if has_room {
             self.running.remove(&id);
-            self.stalled.insert(id);
+            self.stalled.insert(id, class);
         }
         has_room
     }
 
     /// Lets a stalled write run at once, even beyond the limit.
     pub(super) fn unstall(&mut self, id: Id) {
-        if self.stalled.contains(&id) {
-            self.force(id);
+        if let Some(class) = self.stalled.remove(&id) {
+            self.running.insert(id, (Slot::General, class));
         }
     }
 
@@ -153,6 +194,15 @@ impl Slots {
 
     fn max_idle(&self) -> usize {
         self.general.saturating_mul(4).max(MIN_IDLE)
+    }
+
+    /// Whether the class may hold a slot for this statement, beside those of its others.
+    fn is_within(&self, id: Id, quota: Quota) -> bool {
+        let others = self
+            .running
+            .iter()
+            .filter(|(other, (slot, class))| **other != id && *slot != Slot::Exempt && *class == quota.class);
+        quota.limit.is_none() || quota.allows_more_than(others.count() as u64)
     }
 
     fn has_general(&self) -> bool {
@@ -169,7 +219,7 @@ impl Slots {
     }
 
     fn count(&self, is_counted: impl Fn(Slot) -> bool) -> usize {
-        self.running.values().filter(|slot| is_counted(**slot)).count()
+        self.running.values().filter(|(slot, _)| is_counted(*slot)).count()
     }
 }
 
@@ -177,8 +227,9 @@ impl Slots {
 mod tests {
     use super::*;
 
-    const QUERY: Claim = Claim { preemptible: true, turns: 0 };
-    const WRITE: Claim = Claim { preemptible: false, turns: 0 };
+    const QUOTA: Quota = Quota { class: 0, weight: 100, limit: None };
+    const QUERY: Claim = Claim { preemptible: true, turns: 0, quota: QUOTA };
+    const WRITE: Claim = Claim { preemptible: false, ..QUERY };
 
     fn started(slots: &mut Slots) -> Vec<Id> {
         std::iter::from_fn(|| slots.start_next()).map(|(id, _)| id).collect()
@@ -187,7 +238,7 @@ mod tests {
     /// One general slot, which statement 0 holds, two reserved ones and a queue.
     fn busy(queue: &[Claim]) -> Slots {
         let mut slots = Slots::new(1, 4);
-        assert!(slots.enter(0) && !slots.enter(1));
+        assert!(slots.enter(0, QUOTA) && !slots.enter(1, QUOTA));
         (1..).zip(queue).for_each(|(id, claim)| slots.enqueue(id, *claim));
         slots
     }
@@ -202,15 +253,37 @@ mod tests {
     }
 
     #[test]
+    fn a_class_at_its_limit_fills_only_its_own_queue() {
+        let capped = Claim { quota: Quota::new("etl", 100, Some(1)), ..QUERY };
+        let mut slots = Slots::new(4, 1);
+        assert!(slots.enter(0, capped.quota) && !slots.enter(1, capped.quota) && slots.accepts(1, capped));
+        slots.enqueue(1, capped);
+        assert_eq!(slots.start_next(), None);
+        assert!(!slots.accepts(2, capped) && slots.accepts(2, QUERY) && slots.enter(2, QUOTA));
+        // A higher limit also reaches those that wait.
+        assert!(slots.enter(3, Quota::new("etl", 100, Some(3))));
+        assert_eq!(started(&mut slots), [1]);
+    }
+
+    #[test]
+    fn general_slots_are_shared_by_weight_and_no_class_is_left_out() {
+        let of = |name: &str, weight: u32| Claim { quota: Quota::new(name, weight, None), turns: MAX_TURNS, ..QUERY };
+        let mut slots = Slots::new(5, 100);
+        (0..10).for_each(|id| slots.enqueue(id, of("light", 100)));
+        (10..20).for_each(|id| slots.enqueue(id, of("heavy", 400)));
+        assert_eq!(started(&mut slots), [0, 10, 11, 12, 13]);
+    }
+
+    #[test]
     fn writes_and_long_queries_leave_a_slot_for_a_new_query() {
         for lasting in [WRITE, Claim { turns: 1, ..QUERY }] {
             let mut slots = busy(&[lasting; 4]);
             assert_eq!(started(&mut slots), [4]);
             slots.enqueue(5, lasting);
-            assert!(!slots.accepts(lasting) && slots.accepts(QUERY));
+            assert!(!slots.accepts(9, lasting) && slots.accepts(9, QUERY));
             slots.enqueue(6, QUERY);
             assert_eq!(started(&mut slots), [6]);
-            assert!(!slots.accepts(QUERY) && slots.exempt(7));
+            assert!(!slots.accepts(9, QUERY) && slots.exempt(7, QUOTA));
         }
     }
 
@@ -242,7 +315,7 @@ mod tests {
         assert!(slots.stall(2));
         assert_eq!(slots.counts(), [0; 4]);
 
-        let stalled = (0..1000).take_while(|id| slots.enter(*id) && slots.stall(*id)).count();
+        let stalled = (0..1000).take_while(|id| slots.enter(*id, QUOTA) && slots.stall(*id)).count();
         assert_eq!((stalled, slots.counts()), (MIN_IDLE, [1, 0, 0, MIN_IDLE]));
     }
 
@@ -251,7 +324,7 @@ mod tests {
         let mut slots = Slots::new(1, 0);
         let ended: Vec<Id> = (0..MIN_IDLE as Id + 2).filter_map(|id| slots.park(id)).collect();
         assert_eq!(ended, [0, 1]);
-        assert_eq!((1000..2000).filter(|id| slots.exempt(*id)).count(), MAX_EXEMPT);
-        assert!(slots.enter(2000));
+        assert_eq!((1000..2000).filter(|id| slots.exempt(*id, QUOTA)).count(), MAX_EXEMPT);
+        assert!(slots.enter(2000, QUOTA));
     }
 }

@@ -26,6 +26,7 @@ use crate::{
         dml::{Change, insert::updates_rows},
         materialized::Materialized,
         statement::Statement,
+        workload_classes,
     },
 };
 
@@ -61,6 +62,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Snapshot(statement) => statement.needs(of_catalog)?,
         Statement::Catalog(statement) => of_catalog(statement)?,
         Statement::Grant(statement) => vec![Need::Role(Role::Admin, statement.name())],
+        Statement::Workload(_) => vec![Need::Role(Role::Admin, workload_classes::NAME)],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
         Statement::User(statement) => vec![Need::Role(Role::Admin, statement.name())],
         // The registry lets users kill only their own statements.
@@ -86,6 +88,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
         Statement::User(_) => Some("user"),
+        Statement::Workload(_) => Some("workload_class"),
         Statement::Kill(_) => Some("kill"),
     }
 }

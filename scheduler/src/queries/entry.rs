@@ -68,6 +68,8 @@ pub(crate) struct QueryInfo {
     pub(super) progress: Option<f64>,
     pub(super) error_code: Option<String>,
     pub(super) error: Option<String>,
+    #[serde(default)]
+    pub(super) workload_class: Option<String>,
     /// `None` for a statement that had no plan, or from an older release.
     #[serde(default)]
     pub(super) cost: Option<Cost>,
@@ -119,6 +121,7 @@ pub(crate) struct Entry {
     pub(crate) ended: CancellationToken,
     client: Option<SocketAddr>,
     application: Option<String>,
+    workload_class: Option<String>,
     text: String,
     /// Made when somebody first looks, so that statements do not pay for it.
     redacted: OnceLock<String>,
@@ -176,6 +179,7 @@ impl Entry {
             ended: CancellationToken::new(),
             client: context.peer,
             application: context.settings.application_name.clone(),
+            workload_class: context.settings.workload_class.clone(),
             text: shortened(sql),
             redacted: OnceLock::new(),
             started_ms: now_ms(),
@@ -323,6 +327,7 @@ impl Entry {
             error_code: error.as_ref().map(|error| error.kind.code().to_owned()),
             // An error may quote the statement, secrets included.
             error: error.filter(|_| sql == self.text).map(|error| error.message),
+            workload_class: self.workload_class.clone(),
             cost: self.cost(),
             killed: None,
             plans: None,

@@ -26,6 +26,7 @@ pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
         Arc::new(all.iter().map(|info| info.progress).collect::<Float64Array>()),
         text(|info| info.error_code.as_deref()),
         text(|info| info.error.as_deref()),
+        text(|info| info.workload_class.as_deref()),
     ];
     columns.extend(costs(&all.iter().map(|info| info.cost).collect::<Vec<_>>()));
     RecordBatch::try_new(schema(), columns).map_err(|e| Error::internal(format!("system.queries: {e}")))

@@ -19,7 +19,12 @@ use super::{
     SchedulerSql,
     run::{Kind, Run, received},
 };
-use crate::{admission::Ticket, context::StatementContext, planning, statements::explain::with_short_path};
+use crate::{
+    admission::{Class, Ticket},
+    context::StatementContext,
+    planning,
+    statements::explain::with_short_path,
+};
 
 /// Batches that a query may be ahead of its client.
 const AHEAD: usize = 1;
@@ -28,18 +33,18 @@ impl SchedulerSql {
     /// Takes a statement from its request to its result.
     pub(super) async fn serve(&self, request: Request<'_>, mut operation: Operation) -> Result<Outcome> {
         let mut statement = self.engine.for_request(request.context);
-        statement.request.settings.statement_timeout.get_or_insert(self.statement_timeout);
+        let quota = self.classify(&mut statement, Class::of(request.sql, true) == Class::Control);
         if let Some(id) = request.transaction {
             statement = statement.inside(&self.engine.transactions.get(id)?);
         }
         let (kind, ticket) = match operation {
-            Operation::Prepare | Operation::Split(_) => (Kind::Prepare, self.prepares.ticket()),
-            Operation::Query => (Kind::Query, self.admission.ticket()),
-            Operation::QueryMany => (Kind::QueryMany, self.admission.ticket()),
+            Operation::Prepare | Operation::Split(_) => (Kind::Prepare, self.prepares.ticket(quota)),
+            Operation::Query => (Kind::Query, self.admission.ticket(quota)),
+            Operation::QueryMany => (Kind::QueryMany, self.admission.ticket(quota)),
             Operation::Update(_) if request.parameters.is_some_and(|rows| rows.num_rows() == 0) => {
                 return Ok(Outcome::Changed(0));
             }
-            Operation::Update(_) | Operation::Ingest(..) => (Kind::Write, self.admission.ticket()),
+            Operation::Update(_) | Operation::Ingest(..) => (Kind::Write, self.admission.ticket(quota)),
         };
         // Bound rows are one statement only if a slot is free. Otherwise they queue one by one.
         if kind == Kind::QueryMany && (request.transaction.is_some() || !ticket.try_enter()) {
@@ -81,7 +86,7 @@ impl SchedulerSql {
     /// Commits a transaction, without a slot. It is listed while it runs, so that it can be killed.
     pub(super) async fn serve_commit(&self, caller: &Caller, transaction: &str) -> Result<()> {
         let mut statement = self.engine.for_request(caller.context());
-        statement.request.settings.statement_timeout.get_or_insert(self.statement_timeout);
+        self.classify(&mut statement, false);
         let run = Run::register(statement, "COMMIT", Kind::Write);
         let (statement, id) = (run.statement.clone(), transaction.to_owned());
         let (caller, stopper) = caller.clone().stoppable();

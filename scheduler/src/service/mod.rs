@@ -2,6 +2,7 @@
 //!
 //! * `execute` – the path of every statement, from its request to its result
 //! * `run` – a statement's place in the registry and in admission, and the delivery of its rows
+//! * `workload` – its workload class and timeout
 //! * `statement`, `transaction`, `audited` – the part of the path on the compute runtime
 //! * `listing`, `copied`, `hints` – the catalog as clients see it
 mod audited;
@@ -12,6 +13,7 @@ mod listing;
 mod run;
 mod statement;
 mod transaction;
+mod workload;
 
 use std::{sync::Arc, time::Duration};
 

@@ -39,3 +39,4 @@ mod update;
 pub mod users;
 mod vacuum;
 pub mod views;
+pub(crate) mod workload_classes;

@@ -111,6 +111,7 @@ impl StatementContext {
             | Statement::Analyze { .. }
             | Statement::Snapshot(_)
             | Statement::Grant(_)
+            | Statement::Workload(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
         let parameters = match statement {

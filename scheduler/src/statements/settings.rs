@@ -145,6 +145,9 @@ impl StatementContext {
         if wanted.isolation == Some(Isolation::Serializable) {
             self.require_serializable().await?;
         }
+        if let Some(class) = &wanted.workload_class {
+            self.check_class(class).await?;
+        }
         let is_mode = name.starts_with("transaction_");
         match (self.transaction(), name) {
             (Some(transaction), "transaction_isolation") => transaction.choose_isolation(wanted.isolation),

@@ -3,6 +3,7 @@ use ancho_common::{
     error::{Error, Result, unknown_explain_format},
     sql_text::{Text, Verb},
 };
+use ancho_control::state::workload_classes::ClassChange;
 use ancho_frontend::{service::StatementKind, session::commands::SessionCommand};
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{
@@ -31,6 +32,7 @@ use super::{
     snapshot_sql::SnapshotStatement,
     undo::{UndoStatement, parse as undo},
     users::{UserStatement, parse as users},
+    workload_classes as classes,
 };
 
 /// A statement, sorted by what runs it. It may grow: released programs see the enum in `compat`.
@@ -82,6 +84,9 @@ pub enum Statement {
     User(UserStatement),
     /// `GRANT` and `REVOKE`.
     Grant(GrantStatement),
+    /// About workload classes, and who has them.
+    #[doc(hidden)]
+    Workload(ClassChange),
     /// `KILL QUERY`, with the ID.
     Kill(String),
     /// `DISCARD PENDING WRITES OF …`, with the dataset as written.
@@ -112,6 +117,13 @@ impl Statement {
         }
         match text.verb() {
             Verb::Vacuum => super::vacuum::parse(text, names),
+            Verb::CreateClass => whole(text, classes::create).map(Self::Workload),
+            Verb::AlterClass => whole(text, classes::alter).map(Self::Workload),
+            Verb::DropClass => whole(text, classes::drop_class).map(Self::Workload),
+            Verb::GrantClass => whole(text, classes::grant).map(Self::Workload),
+            Verb::RevokeClass => whole(text, classes::revoke).map(Self::Workload),
+            Verb::ShowClasses => simple(text, |_| Ok(())).and_then(|()| Self::parse_standard(classes::LISTING, names)),
+            Verb::AlterUser if classes::is_assignment(text) => classes::assignment(text).map(Self::Workload),
             Verb::CreateUser => users::whole(text, users::create).map(Self::User),
             Verb::AlterUser => users::whole(text, users::alter).map(Self::User),
             Verb::DropUser => users::whole(text, users::drop_user).map(Self::User),
@@ -329,6 +341,7 @@ impl Statement {
             | Self::Analyze { .. }
             | Self::AlterTable(_)
             | Self::Grant(_)
+            | Self::Workload(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
     }

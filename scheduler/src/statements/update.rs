@@ -82,6 +82,7 @@ impl StatementContext {
             Statement::Change(change) => self.change(&change, parameters, caller).await,
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,
+            Statement::Workload(change) => self.change_classes(change).await,
             Statement::Kill(id) => Box::pin(self.kill(&id)).await,
             Statement::DiscardPending(name) => {
                 let name = &object_name(&name)?;

@@ -97,6 +97,44 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
     });
 }
 
+#[test]
+fn a_workload_class_limits_only_its_own_statements() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let admin = cluster.client()?;
+        // Another connection, and so another session.
+        let etl = Client::new(admin.url())?;
+        create_table(&admin).await?;
+        let unknown = etl.update("SET workload_class = etl").await;
+        ensure!(unknown.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
+        admin.update("CREATE WORKLOAD CLASS etl WITH (slots = 1)").await?;
+        etl.update("SET workload_class = etl").await?;
+        ensure!(first_column(&etl.query("SHOW workload_class").await?)? == ["etl"]);
+        let listed = first_column(&admin.query("SHOW WORKLOAD CLASSES").await?)?;
+        ensure!(listed == ["background", "default", "etl", "interactive"], "{listed:?}");
+
+        let mut statements = Vec::new();
+        for (id, state) in [("first", "running"), ("second", "queued")] {
+            statements.push((id, start(&etl, id, &format!("INSERT INTO t {ENDLESS}"))));
+            wait_for_state(&admin, id, state).await?;
+        }
+        ensure!(single_integer(&admin.query("SELECT count(*) FROM t").await?)? == 20_000);
+        let class = "SELECT workload_class FROM system.queries WHERE query_id = 'second'";
+        ensure!(first_column(&admin.query(class).await?)? == ["etl"]);
+        for (id, statement) in statements.into_iter().rev() {
+            kill(&admin, id, statement).await?;
+        }
+
+        admin.update("ALTER WORKLOAD CLASS etl SET (statement_timeout = '100ms')").await?;
+        etl.update("SET statement_timeout = 0").await?;
+        ensure!(etl.query(ENDLESS).await.is_err_and(|failure| failure.kind() == ErrorKind::Deadline));
+        admin.update("DROP WORKLOAD CLASS etl").await?;
+        ensure!(first_column(&etl.query("SHOW workload_class").await?)? == ["default"]);
+        cluster.stop().await
+    });
+}
+
 mod full {
     use std::sync::Arc;
 

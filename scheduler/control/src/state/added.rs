@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AddedCommand {
+    WorkloadClasses(super::workload_classes::ClassChange),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

@@ -57,6 +57,7 @@ impl ClusterState {
                 AnyWrapper::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             },
             AnyCommand::Added(added) => match added {
+                super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

@@ -62,6 +62,8 @@ pub mod undo;
 mod users;
 mod version;
 mod views;
+#[doc(hidden)]
+pub mod workload_classes;
 mod writes;
 
 mod answered;

@@ -8,7 +8,9 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{apply::Applied, cluster::ClusterState, command::Outcome, file_readers::FileReaders};
+use super::{
+    apply::Applied, cluster::ClusterState, command::Outcome, file_readers::FileReaders, workload_classes::Classes,
+};
 
 /// Most users of a cluster.
 pub const MAX_USERS: usize = 10_000;
@@ -57,18 +59,20 @@ pub(crate) struct Accounts {
     keys: Arc<BTreeMap<String, ApiKey>>,
     #[serde(default, skip_serializing_if = "FileReaders::is_default")]
     pub(super) file_readers: FileReaders,
+    #[serde(default, skip_serializing_if = "Classes::is_empty")]
+    pub(super) classes: Classes,
 }
 
 impl Accounts {
     /// Without keys, and without other users than this one.
     pub(super) fn only(&self, name: Option<&str>) -> Self {
         let user = name.and_then(|name| Some((name.to_owned(), self.users.get(name)?.clone())));
-        let file_readers = self.file_readers.only(name);
-        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default(), file_readers }
+        let (file_readers, classes) = (self.file_readers.only(name), self.classes.only(name));
+        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default(), file_readers, classes }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.keys.is_empty() && self.file_readers.is_default()
+        self.users.is_empty() && self.keys.is_empty() && self.file_readers.is_default() && self.classes.is_empty()
     }
 }
 
@@ -309,6 +313,7 @@ impl ClusterState {
         Arc::make_mut(&mut self.tokens.revoked).remove(name);
         self.forget_grants(name);
         self.accounts.file_readers.remove(name);
+        self.accounts.classes.forget_user(name);
         self.forget_user_in_dropped(name);
         Ok(Outcome::Dropped { existed: true })
     }
@@ -359,7 +364,7 @@ impl ClusterState {
 }
 
 /// Basic credentials end the name at a colon, and the names of JWT subjects have one.
-fn check_name(of: &str, name: &str) -> Result<()> {
+pub(super) fn check_name(of: &str, name: &str) -> Result<()> {
     if name.is_empty() || name.len() > MAX_USER_NAME_BYTES || name.contains(|c: char| c == ':' || c.is_control()) {
         return Err(Error::invalid(format!(
             "the name of {of} must have 1 to {MAX_USER_NAME_BYTES} bytes, without colons or control characters"
@@ -381,7 +386,7 @@ fn check_not_built_in(name: &str) -> Result<()> {
     Ok(())
 }
 
-fn no_user(name: &str) -> Error {
+pub(super) fn no_user(name: &str) -> Error {
     Error::not_found(format!("user {name} does not exist")).in_postgresql(Refinement::UnknownObject)
 }
 

@@ -1060,6 +1060,7 @@ components:
         progress: { $ref: "#/components/schemas/Progress" }
         error_code: { type: [string, "null"] }
         error: { type: [string, "null"] }
+        workload_class: { type: [string, "null"] }
         cost:
           description: What it took on all nodes. Null for a statement without a plan.
           type: [object, "null"]

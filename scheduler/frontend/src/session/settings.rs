@@ -16,7 +16,7 @@ const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
 /// `transaction_isolation` is one of `default_transaction_isolation`.
-const VARIABLE: [&str; 11] = [
+const VARIABLE: [&str; 12] = [
     "application_name",
     "client_min_messages",
     "default_transaction_isolation",
@@ -28,6 +28,7 @@ const VARIABLE: [&str; 11] = [
     "short_paths",
     "statement_timeout",
     "timezone",
+    "workload_class",
 ];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
@@ -88,6 +89,9 @@ pub struct Settings {
     /// The mode of the transaction that a statement runs in, if it chose one. No session stores it.
     #[doc(hidden)]
     pub transaction_read_only: Option<bool>,
+    /// The session's workload class; without it the user's. The scheduler replaces it by the class that applies.
+    #[doc(hidden)]
+    pub workload_class: Option<String>,
     dialect: SqlDialect,
     /// That of the front end, to which `RESET` returns.
     default_dialect: SqlDialect,
@@ -187,6 +191,7 @@ impl Settings {
             "search_path" => values::names_text(&self.search_path),
             "short_paths" => values::switch_text(self.short_paths()),
             "timezone" => self.time_zone.as_deref().unwrap_or("UTC").to_owned(),
+            "workload_class" => self.workload_class.clone().unwrap_or_default(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
         })
     }
@@ -249,6 +254,7 @@ impl Settings {
                     .ok_or_else(|| bad("a time zone such as 'Europe/Madrid' or '+02:00'"))?;
                 self.time_zone = Some(zone).filter(|zone| zone != "UTC");
             }
+            "workload_class" => self.workload_class = value.filter(|v| !v.is_empty()).map(str::to_owned),
             _ => value.map_or(Ok(()), |value| check_fixed(name, value))?,
         }
         Ok(())
@@ -268,6 +274,7 @@ impl Settings {
             self.plans_every_statement,
             self.statement_timeout.is_some(),
             self.time_zone.is_some(),
+            self.workload_class.is_some(),
         ];
         let names = VARIABLE.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
         names.filter_map(|(name, _)| Some((name.to_owned(), self.get(name).ok()?))).collect()
@@ -324,6 +331,7 @@ mod tests {
             ("result_endpoints", "64", "64"),
             ("dialect", "PostgreSQL", "postgresql"),
             ("short_paths", "FALSE", "off"),
+            ("workload_class", "default", "default"),
             ("default_transaction_isolation", "SNAPSHOT", "repeatable read"),
             ("transaction_isolation", "Serializable", "serializable"),
             ("schema", "a, b", "a, b"),

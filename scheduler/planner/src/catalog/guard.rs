@@ -23,7 +23,7 @@ use datafusion::{
 use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, loads::RunningLoads, rows_schema, system};
 
 /// System tables that are computed from the part of the state that the user may see.
-const OF_STATE: [&str; 14] = [
+const OF_STATE: [&str; 15] = [
     "clustering_advice",
     "comments",
     "dropped_tables",
@@ -37,6 +37,7 @@ const OF_STATE: [&str; 14] = [
     "snapshots",
     "tables",
     "versions",
+    "workload_classes",
     "writes",
 ];
 /// System tables that leave out the rows of other users themselves.

@@ -37,6 +37,7 @@ pub mod time_travel;
 pub mod time_zone;
 mod users;
 pub mod views;
+mod workload_classes;
 mod write_back;
 
 use std::sync::Arc;

@@ -29,6 +29,7 @@ pub fn schema() -> SchemaRef {
         ("progress", DataType::Float64),
         ("error_code", DataType::Utf8),
         ("error", DataType::Utf8),
+        ("workload_class", DataType::Utf8),
         ("planning_ms", DataType::Float64),
         ("cpu_ms", DataType::Float64),
         ("waited_ms", DataType::Float64),

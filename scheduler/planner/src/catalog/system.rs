@@ -23,7 +23,7 @@ use super::{
     clustering, disks,
     guard::shown_cause,
     loads::{LoadStatus, RunningLoads},
-    queries, scrub,
+    queries, scrub, workload_classes,
 };
 
 pub(super) const LOADS: &str = "loads";
@@ -35,6 +35,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
         NAMES
             .into_iter()
             .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
+            .chain([workload_classes::NAME])
             .collect()
     });
     ALL.iter().copied()
@@ -124,6 +125,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads, access: &Acces
         "tables" => tables(state)?,
         "users" => batch(super::users::users(state))?,
         "versions" => versions(state)?,
+        workload_classes::NAME => batch(workload_classes::columns(state))?,
         "write_back" => batch(super::write_back::datasets(state))?,
         "writes" => writes(state)?,
         _ => return Ok(None),

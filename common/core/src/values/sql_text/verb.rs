@@ -70,10 +70,16 @@ statements! {
     Unlisten, Control, "UNLISTEN", "channel | *";
     Vacuum, Data, "VACUUM", "[FULL] [ANALYZE] [table]";
     ShowGrants, Metadata, "SHOW GRANTS";
+    ShowClasses, Metadata, "SHOW WORKLOAD CLASSES";
     Show, Metadata, "SHOW";
     Set, Setting, "SET";
     Reset, Setting, "RESET";
     Use, Setting, "USE";
+    CreateClass, Control, "CREATE WORKLOAD CLASS", "[IF NOT EXISTS] name [WITH (option = value, …)]";
+    AlterClass, Control, "ALTER WORKLOAD CLASS", "name SET (option = value | DEFAULT, …)";
+    DropClass, Control, "DROP WORKLOAD CLASS", "[IF EXISTS] name";
+    GrantClass, Control, "GRANT WORKLOAD CLASS", "name TO user | PUBLIC, …";
+    RevokeClass, Control, "REVOKE WORKLOAD CLASS", "name FROM user | PUBLIC, …";
     Grant, Control, "GRANT";
     Revoke, Control, "REVOKE";
     Kill, Control, "KILL", "QUERY 'id', with a query_id of system.queries";

@@ -93,6 +93,13 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("DROP API KEY IF EXISTS gone", User, Succeeds),
     ("GRANT INSERT ON u TO ann", Admin, Succeeds),
     ("REVOKE INSERT ON u FROM ann", Admin, Succeeds),
+    ("CREATE WORKLOAD CLASS etl", Admin, Succeeds),
+    ("ALTER WORKLOAD CLASS etl SET (slots = 2)", Admin, Succeeds),
+    ("GRANT WORKLOAD CLASS etl TO ann", Admin, Succeeds),
+    ("REVOKE WORKLOAD CLASS etl FROM ann", Admin, Succeeds),
+    ("ALTER USER ann SET workload_class = background", Admin, Succeeds),
+    ("SHOW WORKLOAD CLASSES", User, Succeeds),
+    ("DROP WORKLOAD CLASS etl", Admin, Succeeds),
     ("DROP USER ann", Admin, Succeeds),
     ("DROP TABLE u", Write, Succeeds),
 ];

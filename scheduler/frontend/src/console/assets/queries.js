@@ -21,14 +21,14 @@ const ORDERS = {
 
 const listing = (condition, order) =>
   `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress,
-cpu_ms, peak_memory_bytes FROM system.queries
-WHERE strpos(lower(concat_ws(' ', sql, user_name, state, query_id, application, error)), CAST($1 AS VARCHAR)) > 0
+workload_class, cpu_ms, peak_memory_bytes FROM system.queries
+WHERE strpos(lower(concat_ws(' ', sql, user_name, state, query_id, application, error, workload_class)), CAST($1 AS VARCHAR)) > 0
 ${condition} ORDER BY state IN ('queued', 'running') DESC, ${order} LIMIT ${MAX_QUERIES}`;
 
 export function queriesPage({ user, signal }) {
   const outcome = h("div", {});
   const showAll = h("input", { type: "checkbox", onchange: () => view.reload() });
-  const search = searchField("Search queries", () => view.reload(), "Text, user, state, ID or error");
+  const search = searchField("Search queries", () => view.reload(), "Text, user, class, state, ID or error");
   const choices = Object.keys(ORDERS).map((name) => h("option", {}, name));
   const order = h("select", { "aria-label": "Order", onchange: () => view.reload() }, choices);
   const load = () =>
@@ -40,6 +40,7 @@ export function queriesPage({ user, signal }) {
       ["State", (query) => badge(query.state)],
       ["Statement", (query) => queryLink(query.query_id, oneLine(query.sql)), "statement mono"],
       ["User", (query) => query.user_name],
+      ["Class", (query) => query.workload_class ?? "–"],
       ["Scheduler", (query) => query.scheduler, "number"],
       ["Started", (query) => time(query.started_at), "time"],
       ["Time", (query) => duration(query.elapsed_ms), "number"],

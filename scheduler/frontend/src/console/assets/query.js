@@ -47,6 +47,7 @@ export function queryPage({ path: [id], editor, signal }) {
       }),
       Rows: count(query.rows),
       User: query.user,
+      Class: query.workload_class ?? "–",
       Scheduler: query.scheduler,
       Client: query.application || query.client || "–",
       Started: time(query.started_ms),

@@ -1,0 +1,62 @@
+//! Chooses the workload class and the timeout of a statement.
+use std::time::Duration;
+
+use ancho_control::state::workload_classes::DEFAULT_CLASS;
+
+use super::SchedulerSql;
+use crate::{admission::Quota, context::StatementContext};
+
+impl SchedulerSql {
+    /// Puts both into the statement's settings. `is_control`: it may be meant to raise the class's timeout.
+    ///
+    /// The session's choice is checked again each time: it may come from a cookie, or have been revoked.
+    pub(super) fn classify(&self, statement: &mut StatementContext, is_control: bool) -> Quota {
+        let state = statement.node().state();
+        let chosen = statement.request.settings.workload_class.take();
+        // A user who is gone is refused when the statement is authorized.
+        let name = statement.access(&state).map_or_else(
+            |_| DEFAULT_CLASS.to_owned(),
+            |access| {
+                let own = state.workload_class_of(&access);
+                let Some(chosen) = chosen else { return own.to_owned() };
+                let Err(error) = state.check_workload_class(&access, &chosen) else { return chosen };
+                statement.request.notices.warn(format!("{}; the statement runs in class {own}", error.message));
+                own.to_owned()
+            },
+        );
+        let class = state.workload_class(&name).unwrap_or_default();
+        let quota = Quota::new(&name, class.workload.weight, class.slots);
+        let (settings, limit) = (&mut statement.request.settings, class.timeout.filter(|_| !is_control));
+        settings.statement_timeout = Some(timeout(settings.statement_timeout, limit, self.statement_timeout));
+        settings.workload_class = Some(name);
+        quota
+    }
+}
+
+/// That of the class replaces the scheduler's, and a session can only lower it. Zero stands for none.
+fn timeout(session: Option<Duration>, class: Option<Duration>, scheduler: Duration) -> Duration {
+    match class {
+        Some(limit) => session.filter(|own| !own.is_zero()).map_or(limit, |own| own.min(limit)),
+        None => session.unwrap_or(scheduler),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_can_only_lower_the_timeout_of_its_class() {
+        let seconds = Duration::from_secs;
+        for (session, class, expected) in [
+            (None, None, 5),
+            (Some(0), None, 0),
+            (None, Some(9), 9),
+            (Some(0), Some(9), 9),
+            (Some(20), Some(9), 9),
+            (Some(2), Some(9), 2),
+        ] {
+            assert_eq!(timeout(session.map(seconds), class.map(seconds), seconds(5)), seconds(expected));
+        }
+    }
+}

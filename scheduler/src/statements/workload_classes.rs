@@ -1,0 +1,207 @@
+//! The statements about workload classes.
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+    machine::parse_size,
+    release::ClusterVersion,
+    sql_text::{Text, significant},
+};
+use ancho_control::{
+    raft::submit::propose_any,
+    state::{
+        AddedCommand,
+        workload_classes::{ClassChange, ClassOption},
+    },
+};
+use ancho_frontend::session::Settings;
+use ancho_sql::parse::statement::{after_keywords, end, expect, takes};
+use datafusion::logical_expr::sqlparser::{parser::Parser, tokenizer::Token};
+use futures::future::BoxFuture;
+
+use crate::context::StatementContext;
+
+/// What errors call these statements.
+pub(crate) const NAME: &str = "a change of workload classes";
+/// `SHOW WORKLOAD CLASSES`.
+pub(super) const LISTING: &str = "SELECT * FROM system.workload_classes ORDER BY class_name";
+
+pub(super) fn create(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+    let if_not_exists = takes(parser, "IF NOT EXISTS");
+    let name = identifier(parser)?;
+    let options = if takes(parser, "WITH") { options(parser)? } else { Vec::new() };
+    Ok(ClassChange::Create { name, options, if_not_exists })
+}
+
+pub(super) fn alter(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+    let name = identifier(parser)?;
+    expect(parser, "SET")?;
+    Ok(ClassChange::Alter { name, options: options(parser)? })
+}
+
+pub(super) fn drop_class(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+    let if_exists = takes(parser, "IF EXISTS");
+    Ok(ClassChange::Drop { name: identifier(parser)?, if_exists })
+}
+
+pub(super) fn grant(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+    grantees(parser, false)
+}
+
+pub(super) fn revoke(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+    grantees(parser, true)
+}
+
+fn grantees(parser: &mut Parser<'_>, revoke: bool) -> Result<ClassChange, String> {
+    let name = identifier(parser)?;
+    expect(parser, if revoke { "FROM" } else { "TO" })?;
+    let mut users = vec![identifier(parser)?];
+    while parser.consume_token(&Token::Comma) {
+        users.push(identifier(parser)?);
+    }
+    Ok(ClassChange::Grant { name, users, revoke })
+}
+
+/// Whether an `ALTER USER` sets the user's class.
+pub(super) fn is_assignment(text: &Text) -> bool {
+    significant(text).nth(3).is_some_and(|word| word.is("set"))
+        && significant(text).nth(4).is_some_and(|word| word.is("workload_class"))
+}
+
+/// The error quotes nothing, since any word of an `ALTER USER` may be a password.
+pub(super) fn assignment(text: &Text) -> Result<ClassChange> {
+    fn read(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
+        let user = identifier(parser)?;
+        expect(parser, "SET WORKLOAD_CLASS")?;
+        if !parser.consume_token(&Token::Eq) {
+            expect(parser, "TO")?;
+        }
+        let name = identifier(parser)?;
+        end(parser).map(|()| ClassChange::Assign { name, user })
+    }
+    after_keywords(text, |parser| {
+        read(parser).map_err(|_| Error::invalid("write ALTER USER name SET workload_class = class | DEFAULT"))
+    })
+}
+
+fn identifier(parser: &mut Parser<'_>) -> Result<String, String> {
+    let next = parser.peek_token().token;
+    parser.parse_identifier().map(|name| folded(&name)).map_err(|_| format!("a name is needed, not {next}"))
+}
+
+fn sign(parser: &mut Parser<'_>, token: &Token) -> Result<(), String> {
+    if parser.consume_token(token) { Ok(()) } else { Err(format!("{token} is missing")) }
+}
+
+fn options(parser: &mut Parser<'_>) -> Result<Vec<(ClassOption, Option<u64>)>, String> {
+    sign(parser, &Token::LParen)?;
+    let mut all = vec![option(parser)?];
+    while parser.consume_token(&Token::Comma) {
+        all.push(option(parser)?);
+    }
+    sign(parser, &Token::RParen).map(|()| all)
+}
+
+fn option(parser: &mut Parser<'_>) -> Result<(ClassOption, Option<u64>), String> {
+    let name = identifier(parser)?;
+    let option = match name.as_str() {
+        "weight" => ClassOption::Weight,
+        "memory_percent" => ClassOption::MemoryPercent,
+        "spill_quota" => ClassOption::SpillBytes,
+        "slots" => ClassOption::Slots,
+        "statement_timeout" => ClassOption::TimeoutMs,
+        _ => {
+            let known = "weight, memory_percent, spill_quota, slots and statement_timeout";
+            return Err(format!("{name} is not an option; there are {known}"));
+        }
+    };
+    sign(parser, &Token::Eq)?;
+    if takes(parser, "DEFAULT") {
+        return Ok((option, None));
+    }
+    let (Token::Number(text, _) | Token::SingleQuotedString(text)) = parser.next_token().token else {
+        return Err(format!("{name} takes a number, a string in quotes or DEFAULT"));
+    };
+    let value = match option {
+        ClassOption::SpillBytes => parse_size(&text)?,
+        ClassOption::TimeoutMs => {
+            let mut settings = Settings::default();
+            settings.set(&name, Some(&text)).map_err(|error| error.message)?;
+            settings.statement_timeout.unwrap_or_default().as_millis() as u64
+        }
+        _ => text.parse::<u64>().map_err(|_| format!("{name} takes a whole number, not {text}"))?,
+    };
+    Ok((option, Some(value)))
+}
+
+impl StatementContext {
+    pub(super) fn change_classes(&self, change: ClassChange) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(self.at_once(NAME, move |engine: Self| async move {
+            Box::pin(engine.node().linearizable()).await?.require(ClusterVersion::V4, NAME)?;
+            propose_any(engine.node(), AddedCommand::WorkloadClasses(change).into()).await?;
+            Ok(0)
+        }))
+    }
+
+    /// Checks that the user may choose a class with `SET`.
+    pub(super) fn check_class<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let state = self.node().linearizable().await?;
+            state.require(ClusterVersion::V4, "SET workload_class")?;
+            state.check_workload_class(&self.access(&state)?, name)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::statements::statement::Statement;
+
+    #[test]
+    fn each_statement_becomes_one_change() {
+        let name = || "etl".to_owned();
+        let options = vec![
+            (ClassOption::SpillBytes, Some(2048)),
+            (ClassOption::TimeoutMs, Some(60_000)),
+            (ClassOption::Slots, Some(2)),
+        ];
+        for (sql, expected) in [
+            (
+                "create workload class ETL with (spill_quota = '2KiB', statement_timeout = '1min', slots = 2);",
+                ClassChange::Create { name: name(), options, if_not_exists: false },
+            ),
+            (
+                "ALTER WORKLOAD CLASS etl SET (weight = DEFAULT)",
+                ClassChange::Alter { name: name(), options: vec![(ClassOption::Weight, None)] },
+            ),
+            ("DROP WORKLOAD CLASS IF EXISTS etl", ClassChange::Drop { name: name(), if_exists: true }),
+            (
+                "REVOKE WORKLOAD CLASS etl FROM ann, PUBLIC",
+                ClassChange::Grant { name: name(), users: vec!["ann".into(), "public".into()], revoke: true },
+            ),
+            ("ALTER USER ann SET workload_class TO 'etl'", ClassChange::Assign { name: name(), user: "ann".into() }),
+            (
+                "ALTER USER ann SET workload_class = DEFAULT",
+                ClassChange::Assign { name: "default".into(), user: "ann".into() },
+            ),
+        ] {
+            assert!(matches!(Statement::parse(sql), Ok(Statement::Workload(change)) if change == expected), "{sql}");
+        }
+    }
+
+    #[test]
+    fn errors_name_their_cause() {
+        for (sql, cause) in [
+            ("CREATE WORKLOAD CLASS", "a name is needed"),
+            ("CREATE WORKLOAD CLASS c WITH (cores = 1)", "cores is not an option"),
+            ("CREATE WORKLOAD CLASS c WITH (slots = 1.5)", "whole number"),
+            ("CREATE WORKLOAD CLASS c WITH (slots = -1)", "takes a number"),
+            ("ALTER WORKLOAD CLASS c SET (spill_quota = 'much')", "not a size"),
+            ("GRANT WORKLOAD CLASS c FROM ann", "TO is missing"),
+            ("ALTER USER ann SET workload_class = c PASSWORD 'x'", "SET workload_class = class"),
+        ] {
+            let message = Statement::parse(sql).unwrap_err().message;
+            assert!(message.contains(cause), "{sql}: {message}");
+        }
+    }
+}
