@@ -36,6 +36,21 @@ pub trait AdmissionSlot: Debug + Send + Sync {
 
     /// Takes a slot again without waiting: others may be waiting for the update.
     fn retake(&self);
+
+    /// As [`release`](Self::release), while the update waits for other updates. If too many do, it keeps the slot.
+    fn step_aside(&self);
+}
+
+/// An update holds no slot until this is dropped.
+#[doc(hidden)]
+#[derive(Debug)]
+#[must_use]
+pub struct Aside(Arc<dyn AdmissionSlot>);
+
+impl Drop for Aside {
+    fn drop(&mut self) {
+        self.0.retake();
+    }
 }
 
 /// The one who waits for an update. Clones are the same.
@@ -246,6 +261,15 @@ impl Caller {
             let text = "the client went away or its time ran out; nothing was changed";
             Err(Error::new(ErrorKind::Cancelled, text).into())
         })
+    }
+
+    /// Frees the update's slot while it waits for other updates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn step_aside(&self) -> Option<Aside> {
+        let slot = Arc::clone(self.slot.as_ref()?);
+        slot.step_aside();
+        Some(Aside(slot))
     }
 
     /// As [`unless_gone`](Self::unless_gone), for work that waits for the object store: if that takes long, the update

@@ -2,7 +2,7 @@
 //!
 //! A statement takes a *general* slot if one is free, and otherwise waits in a bounded queue. A few *reserved* slots
 //! serve that queue in short turns, so that short queries pass long ones without any estimate. A query that outlasts its
-//! turn goes back into the queue. A statement that waits for its client or for the object store holds no slot.
+//! turn goes back into the queue. A statement that waits for its client, another write or the object store holds no slot.
 //!
 //! Each workload class has its own queue, and may have a limit on its slots.
 //!
@@ -10,6 +10,7 @@
 mod budget;
 mod class;
 mod slots;
+mod turn;
 
 use std::{
     collections::HashMap,
@@ -17,7 +18,7 @@ use std::{
     pin::pin,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -31,17 +32,18 @@ use metrics::{Gauge, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use tokio::{
     sync::oneshot,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, timeout},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use self::{
     budget::{Budget, Share},
     slots::{Claim, Id, Slot, Slots},
 };
-pub(crate) use self::{class::Class, slots::Quota};
+pub(crate) use self::{class::Class, slots::Quota, turn::CpuMeter};
 
-/// A query's first turn in a reserved slot. Each further one is twice as long.
-const FIRST_TURN: Duration = Duration::from_secs(1);
+/// General slots for each core of the executors, where they follow those.
+const SLOTS_PER_CORE: usize = 2;
 /// How long a statement keeps its slot while it waits for its client.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// The least size of each budget.
@@ -76,11 +78,14 @@ pub struct AdmissionOptions {
     pub max_queued: usize,
     /// How long a statement may wait for a slot in all.
     pub queue_timeout: Duration,
+    /// `max_concurrent` is only the least number of general slots: they grow with the executors' cores.
+    #[doc(hidden)]
+    pub follows_cores: bool,
 }
 
 impl Default for AdmissionOptions {
     fn default() -> Self {
-        Self { max_concurrent: 32, max_queued: 512, queue_timeout: Duration::from_secs(60) }
+        Self { max_concurrent: 32, max_queued: 512, queue_timeout: Duration::from_secs(60), follows_cores: false }
     }
 }
 
@@ -88,6 +93,8 @@ impl Default for AdmissionOptions {
 pub(crate) struct Admission {
     options: AdmissionOptions,
     next_id: AtomicU64,
+    /// Those of the executors, when the slots were last sized.
+    cores: AtomicUsize,
     state: Mutex<State>,
     /// For the texts and parameters of statements.
     requests: Arc<Budget>,
@@ -123,7 +130,26 @@ impl Admission {
         let slots = Slots::new(general, options.max_queued);
         let state = Mutex::new(State { slots, grants: HashMap::new(), evictions: HashMap::new() });
         let gauges = has_gauges.then(OnceLock::new);
-        Arc::new(Self { options, next_id: AtomicU64::new(0), state, requests, results, gauges })
+        Arc::new(Self {
+            options,
+            next_id: AtomicU64::new(0),
+            cores: AtomicUsize::new(0),
+            state,
+            requests,
+            results,
+            gauges,
+        })
+    }
+
+    /// Sizes the slots for executors with so many cores in all, unless their number was set.
+    pub(crate) fn follow_cores(&self, cores: usize) {
+        if self.options.follows_cores && self.options.max_concurrent > 0 && self.cores.load(Ordering::Relaxed) != cores
+        {
+            self.change(|state| {
+                self.cores.store(cores, Ordering::Relaxed);
+                state.slots.resize(self.options.max_concurrent.max(SLOTS_PER_CORE * cores));
+            });
+        }
     }
 
     /// A ticket for a new statement. It holds no slot yet.
@@ -132,7 +158,8 @@ impl Admission {
             admission: Arc::clone(self),
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
             claim: Claim { preemptible: true, turns: 0, quota },
-            turn_ends: None,
+            turn: None,
+            meter: None,
             waited: Duration::ZERO,
             request: None,
         }
@@ -174,7 +201,9 @@ pub(crate) struct Ticket {
     admission: Arc<Admission>,
     id: Id,
     claim: Claim,
-    turn_ends: Option<Instant>,
+    /// Ends with its turn in a reserved slot.
+    turn: Option<AbortOnDropHandle<()>>,
+    meter: Option<Arc<dyn CpuMeter>>,
     waited: Duration,
     request: Option<Share>,
 }
@@ -190,6 +219,11 @@ impl Ticket {
             return Err(overloaded("the memory for the texts and parameters of statements is full (--memory)"));
         }
         Ok(())
+    }
+
+    /// Says how its turns are measured.
+    pub(crate) fn measure_by(&mut self, meter: Arc<dyn CpuMeter>) {
+        self.meter = Some(meter);
     }
 
     /// Takes a general slot, if one is free.
@@ -219,9 +253,9 @@ impl Ticket {
     /// Returns at the end of a turn in a reserved slot, unless a general one is free then. [`restart`](Self::restart)
     /// or [`resume`](Self::resume) must follow. Cancel safe.
     pub(crate) async fn preempted(&mut self) {
-        if let Some(end) = self.turn_ends {
-            sleep_until(end).await;
-            self.turn_ends = None;
+        if let Some(turn) = &mut self.turn {
+            let _ = turn.await;
+            self.turn = None;
             if !self.try_enter() {
                 self.claim.turns += 1;
                 counter!(PREEMPTED).increment(1);
@@ -248,7 +282,7 @@ impl Ticket {
 
     /// Marks the statement as one that must not wait for a slot once it runs: others may be waiting for it.
     pub(crate) fn pin(&mut self) {
-        (self.claim.preemptible, self.turn_ends) = (false, None);
+        (self.claim.preemptible, self.turn) = (false, None);
     }
 
     /// Lets a write give the ticket's slot up. It has no effect once the ticket is dropped.
@@ -305,7 +339,9 @@ impl Ticket {
 
     async fn take(&mut self, granted: oneshot::Receiver<Slot>) {
         let has_turn = matches!(granted.await, Ok(Slot::Reserved(_))) && self.claim.preemptible;
-        self.turn_ends = has_turn.then(|| Instant::now() + FIRST_TURN * (1_u32 << self.claim.turns));
+        // A task of its own, since reading the meter takes calls that each batch would interrupt.
+        self.turn =
+            has_turn.then(|| AbortOnDropHandle::new(tokio::spawn(turn::pass(self.meter.clone(), self.claim.turns))));
     }
 }
 
@@ -336,6 +372,10 @@ impl AdmissionSlot for WriteSlot {
     fn retake(&self) {
         self.admission.change(|state| state.slots.unstall(self.id));
     }
+
+    fn step_aside(&self) {
+        self.admission.change(|state| state.slots.step_aside(self.id));
+    }
 }
 
 fn overloaded(why: &str) -> Error {
@@ -353,7 +393,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_statement_is_refused_with_a_hint_or_gets_the_slot_of_an_idle_one() {
-        let options = AdmissionOptions { max_concurrent: 1, max_queued: 1, queue_timeout: Duration::from_millis(10) };
+        let options = AdmissionOptions {
+            max_concurrent: 1,
+            max_queued: 1,
+            queue_timeout: Duration::from_millis(10),
+            follows_cores: false,
+        };
         let admission = Admission::new(options);
         let [mut first, mut second, mut third] = [(); 3].map(|()| admission.ticket(quota()));
         assert!(first.try_enter());
@@ -368,6 +413,16 @@ mod tests {
         drop((first, second, third));
         let state = admission.state.lock();
         assert_eq!((state.slots.counts(), state.grants.len(), state.evictions.len()), ([0; 4], 0, 0));
+    }
+
+    #[test]
+    fn slots_follow_the_cores_unless_their_number_is_set() {
+        for (follows_cores, cores, expected) in [(true, 4, 32), (true, 64, 128), (false, 64, 32)] {
+            let admission = Admission::new(AdmissionOptions { follows_cores, ..AdmissionOptions::default() });
+            admission.follow_cores(cores);
+            let tickets: Vec<Ticket> = (0..200).map(|_| admission.ticket(quota())).collect();
+            assert_eq!(tickets.iter().filter(|ticket| ticket.try_enter()).count(), expected);
+        }
     }
 
     #[tokio::test]

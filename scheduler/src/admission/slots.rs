@@ -65,7 +65,6 @@ impl Claim {
 #[derive(Debug)]
 pub(super) struct Slots {
     general: usize,
-    reserved: usize,
     /// For each class.
     max_queued: usize,
     /// Each with its class.
@@ -75,20 +74,26 @@ pub(super) struct Slots {
     idle: VecDeque<Id>,
     /// Writes that wait for the object store, each with its class.
     stalled: BTreeMap<Id, u64>,
+    /// The same for those that wait for other writes.
+    aside: BTreeMap<Id, u64>,
 }
 
 impl Slots {
     pub(super) fn new(general: usize, max_queued: usize) -> Self {
-        let reserved = (general / 4).max(2);
         Self {
             general,
-            reserved,
             max_queued,
             running: BTreeMap::new(),
             queued: BTreeMap::new(),
             idle: VecDeque::new(),
             stalled: BTreeMap::new(),
+            aside: BTreeMap::new(),
         }
+    }
+
+    /// Statements beyond the new number run on.
+    pub(super) fn resize(&mut self, general: usize) {
+        self.general = general;
     }
 
     /// How many statements run, are queued, wait for their clients, and wait for the object store.
@@ -169,18 +174,28 @@ impl Slots {
 
     /// Frees the slot, if it has one, of a write that waits for the object store. False if too many do.
     pub(super) fn stall(&mut self, id: Id) -> bool {
-        let Some(&(_, class)) = self.running.get(&id) else { return true };
+        let class = self.running.get(&id).map(|(_, class)| class).or_else(|| self.aside.get(&id));
+        let Some(&class) = class else { return true };
         let has_room = self.stalled.len() < self.max_idle().max(self.max_queued);
         if has_room {
-            self.running.remove(&id);
+            self.leave(id);
             self.stalled.insert(id, class);
         }
         has_room
     }
 
-    /// Lets a stalled write run at once, even beyond the limit.
+    /// Frees the slot of a write that waits for other writes, unless very many do.
+    pub(super) fn step_aside(&mut self, id: Id) {
+        if self.aside.len() < self.max_idle().max(self.max_queued)
+            && let Some((_, class)) = self.running.remove(&id)
+        {
+            self.aside.insert(id, class);
+        }
+    }
+
+    /// Lets a write that was stalled or has stepped aside run at once, even beyond the limit.
     pub(super) fn unstall(&mut self, id: Id) {
-        if let Some(class) = self.stalled.remove(&id) {
+        if let Some(class) = self.stalled.remove(&id).or_else(|| self.aside.remove(&id)) {
             self.running.insert(id, (Slot::General, class));
         }
     }
@@ -190,6 +205,11 @@ impl Slots {
         self.queued.remove(&id);
         self.idle.retain(|idle| *idle != id);
         self.stalled.remove(&id);
+        self.aside.remove(&id);
+    }
+
+    fn reserved(&self) -> usize {
+        (self.general / 4).max(2)
     }
 
     fn max_idle(&self) -> usize {
@@ -214,8 +234,8 @@ impl Slots {
         let is_alike = |held: Claim| !held.is_brief() && held.preemptible == claim.preemptible;
         let alike = || self.count(|slot| matches!(slot, Slot::Reserved(held) if is_alike(held)));
         claim.turns < MAX_TURNS
-            && self.count(|slot| matches!(slot, Slot::Reserved(_))) < self.reserved
-            && (claim.is_brief() || alike() < self.reserved / 2)
+            && self.count(|slot| matches!(slot, Slot::Reserved(_))) < self.reserved()
+            && (claim.is_brief() || alike() < self.reserved() / 2)
     }
 
     fn count(&self, is_counted: impl Fn(Slot) -> bool) -> usize {
@@ -317,6 +337,23 @@ mod tests {
 
         let stalled = (0..1000).take_while(|id| slots.enter(*id, QUOTA) && slots.stall(*id)).count();
         assert_eq!((stalled, slots.counts()), (MIN_IDLE, [1, 0, 0, MIN_IDLE]));
+    }
+
+    #[test]
+    fn writes_that_wait_for_others_hold_no_slot_up_to_a_bound() {
+        let mut slots = Slots::new(1, 0);
+        let mut id = 0;
+        while slots.enter(id, QUOTA) {
+            slots.step_aside(id);
+            id += 1;
+        }
+        assert_eq!((id, slots.counts()), (MIN_IDLE as Id + 1, [1, 0, 0, 0]));
+        // Its group goes on to wait for the object store.
+        assert!(slots.stall(0));
+        slots.unstall(1);
+        slots.leave(2);
+        slots.unstall(2);
+        assert_eq!(slots.counts(), [2, 0, 0, 1]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::entry::{Entry, QueryInfo, State, Viewer};
+use crate::admission::CpuMeter;
 
 /// Ended statements that are kept, and the memory for them.
 const MAX_RECENT: usize = 1000;
@@ -53,6 +54,25 @@ pub(crate) struct Registry {
 impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Registry")
+    }
+}
+
+/// Asks the executors what a statement's running tasks have used.
+struct Meter(Arc<Entry>, Channels);
+
+impl fmt::Debug for Meter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Meter")
+    }
+}
+
+impl CpuMeter for Meter {
+    fn read(&self) -> BoxFuture<'_, Duration> {
+        Box::pin(async move {
+            let profile = self.0.profile();
+            Profile::refresh(profile.as_slice(), &self.1).await;
+            Duration::from_secs_f64(self.0.cost().unwrap_or_default().cpu_ms / 1e3)
+        })
     }
 }
 
@@ -93,6 +113,10 @@ impl Registry {
         {
             entries.recent_bytes -= bytes;
         }
+    }
+
+    pub(crate) fn meter(&self, entry: &Arc<Entry>) -> Arc<dyn CpuMeter> {
+        Arc::new(Meter(Arc::clone(entry), self.channels.clone()))
     }
 
     pub(super) fn totals(&self) -> StatementTotals {

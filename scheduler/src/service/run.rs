@@ -97,6 +97,7 @@ impl Run {
                 Class::Write if self.kind == Kind::Prepare => Class::Read,
                 class => class,
             };
+            ticket.measure_by(self.statement.registry.local.meter(&self.entry));
             self.entry.set_state(State::Queued);
             ticket.enter(class).await?;
             self.entry.set_state(State::Running);
@@ -217,6 +218,8 @@ impl Run {
 
     /// The rows of a query, drawn by a task of its own, so that it can be ended while its client does not read.
     fn deliver(self, mut ticket: Ticket, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+        // After waiting for its client it may get a reserved slot.
+        ticket.measure_by(self.statement.registry.local.meter(&self.entry));
         let (schema, span) = (rows.schema(), self.span.clone());
         let (sender, mut receiver) = mpsc::channel(1);
         let draw = async move {

@@ -7,11 +7,15 @@ use super::SchedulerSql;
 use crate::{admission::Quota, context::StatementContext};
 
 impl SchedulerSql {
-    /// Puts both into the statement's settings. `is_control`: it may be meant to raise the class's timeout.
+    /// Puts both into the statement's settings, and sizes the slots for the executors that are up. `is_control`: the
+    /// statement may be meant to raise the class's timeout.
     ///
     /// The session's choice is checked again each time: it may come from a cookie, or have been revoked.
     pub(super) fn classify(&self, statement: &mut StatementContext, is_control: bool) -> Quota {
         let state = statement.node().state();
+        let cores: usize = state.live_executors().map(|executor| executor.streams as usize).sum();
+        self.admission.follow_cores(cores);
+        self.prepares.follow_cores(cores);
         let chosen = statement.request.settings.workload_class.take();
         // A user who is gone is refused when the statement is authorized.
         let name = statement.access(&state).map_or_else(

@@ -111,6 +111,7 @@ impl StatementContext {
             match losses.decide(!tables.is_empty(), backoff.is_overdue()) {
                 Next::Fail => return Err(with_advice(error, &reads)),
                 Next::Reserve if reserved.is_none() => {
+                    let _aside = caller.step_aside();
                     let waiting = async { Ok::<_, Error>(Reserved::acquire(self.node(), tables, took).await) };
                     reserved = caller.unless_gone(Box::pin(waiting)).await?;
                 }

@@ -50,7 +50,10 @@ impl Writer {
         let unit = if commit.kind.fills() { Unit::Load } else { Unit::Statement };
         let searched = keys.filter(|keys| keys.depend_on_table()).map(|_| target.table_id).into_iter().collect();
         let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, searched, unit).await) };
+        let is_reserved = self.node.state().reservation(target.table_id, ancho_common::clock::now_ms()).is_some();
+        let aside = if is_reserved { caller.step_aside() } else { None };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
+        drop(aside);
         let mut coordinator = Coordinator::statement(commit.group.clone());
         while let Some(round) = coordinator.next_round(validation.is_needed()) {
             if round == Round::Validate {

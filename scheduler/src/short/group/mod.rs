@@ -103,6 +103,7 @@ impl Groups {
         if !self.join(runner, table.id, Member::new(caller.request().to_owned(), bytes, insert)) {
             return None;
         }
+        let _aside = caller.step_aside();
         let answered = async { Ok::<_, Error>((&mut receiver).await) };
         let waited = match table.durability() {
             Durability::ObjectStore => caller.await_store(answered).await,
