@@ -20,6 +20,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use super::shapes::{self, ShapeKey, ShapeRow, ShapeTotals};
+
 /// Bytes kept of a statement's text, and of an error's.
 const MAX_TEXT: usize = 2048;
 /// Scans may end long before their statement does.
@@ -109,7 +111,11 @@ impl Viewer {
     }
 
     pub(super) fn sees(&self, entry: &Entry) -> bool {
-        self.is_admin || self.owner == entry.principal.owner()
+        self.sees_owner(entry.principal.owner())
+    }
+
+    pub(super) fn sees_owner(&self, owner: &str) -> bool {
+        self.is_admin || self.owner == owner
     }
 }
 
@@ -125,6 +131,7 @@ pub(crate) struct Entry {
     text: String,
     /// Made when somebody first looks, so that statements do not pay for it.
     redacted: OnceLock<String>,
+    shape: OnceLock<String>,
     started_ms: u64,
     started: Instant,
     timeout: Option<Duration>,
@@ -182,6 +189,7 @@ impl Entry {
             workload_class: context.settings.workload_class.clone(),
             text: shortened(sql),
             redacted: OnceLock::new(),
+            shape: OnceLock::new(),
             started_ms: now_ms(),
             started,
             timeout: context.settings.statement_timeout.filter(|timeout| !timeout.is_zero()),
@@ -265,6 +273,8 @@ impl Entry {
 
     /// Notes the outcome, and returns the time spent in the queue.
     pub(crate) fn end(&self, error: Option<&Error>) -> Duration {
+        // Now, so that the registry is not locked meanwhile.
+        self.shape();
         let mut status = self.status.lock();
         status.enter(match error {
             None => State::Finished,
@@ -289,9 +299,37 @@ impl Entry {
         totals.elapsed_micros += (status.since - self.started).as_micros() as u64;
     }
 
+    fn shape(&self) -> &str {
+        self.shape.get_or_init(|| shapes::of(&self.text)).as_str()
+    }
+
+    /// What a statement that has ended adds to the totals of its shape.
+    pub(super) fn shape_row(&self) -> ShapeRow {
+        let key = ShapeKey {
+            owner: self.principal.owner().to_owned(),
+            user: self.principal.name().to_owned(),
+            workload_class: self.workload_class.clone(),
+            shape: self.shape().to_owned(),
+        };
+        let cost = self.cost().unwrap_or_default();
+        let status = self.status.lock();
+        let elapsed_ms = precise_millis(status.since - self.started);
+        let totals = ShapeTotals {
+            calls: 1,
+            failures: u64::from(status.state != State::Finished),
+            rows: status.rows,
+            elapsed_ms,
+            max_elapsed_ms: elapsed_ms,
+            queued_ms: precise_millis(status.queued),
+            last_started_ms: self.started_ms,
+            cost,
+        };
+        (key, totals)
+    }
+
     /// About how much memory it takes.
     pub(super) fn bytes(&self) -> usize {
-        size_of::<Self>() + 2 * self.text.len() + self.profile().map_or(0, |profile| profile.bytes())
+        size_of::<Self>() + 3 * self.text.len() + self.profile().map_or(0, |profile| profile.bytes())
     }
 
     pub(super) fn info(&self, scheduler: u64) -> QueryInfo {

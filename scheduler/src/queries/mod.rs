@@ -2,10 +2,12 @@
 //!
 //! * `registry`, `entry` – the statements of this scheduler, in memory
 //! * `jobs` – asynchronous queries over HTTP, from any scheduler
-//! * `table` – the rows of `system.queries`
+//! * `shapes` – their totals by shape
+//! * `table` – the rows of the system tables
 mod entry;
 mod jobs;
 mod registry;
+mod shapes;
 pub(crate) mod span;
 mod table;
 
@@ -20,7 +22,10 @@ use ancho_common::{
 };
 use ancho_control::raft::RaftNode;
 use ancho_frontend::request::{Principal, RequestContext};
-use ancho_planner::catalog::queries::QueryRows;
+use ancho_planner::catalog::{
+    activity::{Activity, ActivityRows},
+    queries::QueryRows,
+};
 use bytes::Bytes;
 use futures::StreamExt;
 use serde::Deserialize;
@@ -30,10 +35,12 @@ pub(crate) use self::entry::{Entry, State};
 use self::{
     entry::{QueryInfo, Viewer},
     registry::{Ask, KILL_WAIT, Registry},
+    shapes::{ShapeRow, Shapes},
 };
 use crate::peers::Peers;
 
 const CALL: &str = "Queries";
+const SHAPES_CALL: &str = "StatementShapes";
 pub(crate) const KILL_ACTION: &str = "ancho.kill_query";
 const MAX_ID_BYTES: usize = 128;
 /// How long another scheduler may take to answer.
@@ -55,6 +62,10 @@ impl Queries {
     pub(crate) fn serve(&self, calls: &NodeCalls) {
         let local = Arc::clone(&self.local);
         usage::serve(calls, process_memory, move || Some(local.totals()));
+        let local = Arc::clone(&self.local);
+        calls.serve(SHAPES_CALL, move |body| {
+            Box::pin(std::future::ready(decode::<Viewer>(&body).and_then(|viewer| encode(&local.shapes(&viewer)))))
+        });
         let local = Arc::clone(&self.local);
         calls.serve(CALL, move |body| {
             let local = Arc::clone(&local);
@@ -86,6 +97,35 @@ impl Queries {
             let (queries, viewer) = (queries.clone(), Viewer::of(&principal));
             Box::pin(async move { table::batch(&queries.list(viewer).await?) })
         })
+    }
+
+    /// The same for the other tables of what schedulers do.
+    pub(crate) fn activity_for(&self, principal: &Principal) -> ActivityRows {
+        let (queries, principal) = (self.clone(), principal.clone());
+        ActivityRows::new(move |activity| {
+            let (queries, viewer) = (queries.clone(), Viewer::of(&principal));
+            Box::pin(async move {
+                match activity {
+                    Activity::Shapes => table::shapes(&queries.shapes(&viewer).await?),
+                }
+            })
+        })
+    }
+
+    /// The totals of the schedulers that answer, added up.
+    async fn shapes(&self, viewer: &Viewer) -> Result<Vec<ShapeRow>> {
+        let mut all = Shapes::default();
+        for body in self.ask_others(SHAPES_CALL, viewer).await? {
+            decode::<Vec<ShapeRow>>(&body)?.into_iter().for_each(|row| all.add(row));
+        }
+        self.local.shapes(viewer).into_iter().for_each(|row| all.add(row));
+        Ok(all.into_rows())
+    }
+
+    /// The answers that arrive in time.
+    async fn ask_others(&self, call: &'static str, viewer: &Viewer) -> Result<Vec<Bytes>> {
+        let answers: Vec<_> = self.peers.call_others(call, &encode(viewer)?, PEER_TIMEOUT).collect().await;
+        Ok(answers.into_iter().filter_map(|(_, answer)| answer.ok()).collect())
     }
 
     /// Stops a statement. False if it had ended before, or ended by itself.

@@ -17,7 +17,10 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Entry, QueryInfo, State, Viewer};
+use super::{
+    entry::{Entry, QueryInfo, State, Viewer},
+    shapes::{ShapeRow, Shapes},
+};
 use crate::admission::CpuMeter;
 
 /// Ended statements that are kept, and the memory for them.
@@ -85,6 +88,8 @@ struct Entries {
     recent: VecDeque<(Arc<Entry>, usize)>,
     recent_bytes: usize,
     totals: StatementTotals,
+    /// Of those that have left `recent`. Until then their last tasks may still report.
+    shapes: Shapes,
 }
 
 impl Registry {
@@ -109,10 +114,25 @@ impl Registry {
         entries.recent.push_back((entry, bytes));
         entries.recent_bytes += bytes;
         while (entries.recent.len() > MAX_RECENT || entries.recent_bytes > MAX_RECENT_BYTES)
-            && let Some((_, bytes)) = entries.recent.pop_front()
+            && let Some((oldest, bytes)) = entries.recent.pop_front()
         {
             entries.recent_bytes -= bytes;
+            entries.shapes.add(oldest.shape_row());
+            entries.shapes.trim();
         }
+    }
+
+    /// The totals of the ended statements that `viewer` may see.
+    pub(super) fn shapes(&self, viewer: &Viewer) -> Vec<ShapeRow> {
+        let entries = self.entries.lock();
+        let mut shapes = entries.shapes.seen_by(viewer);
+        let recent: Vec<_> =
+            entries.recent.iter().map(|(entry, _)| entry).filter(|entry| viewer.sees(entry)).cloned().collect();
+        drop(entries);
+        for entry in recent {
+            shapes.add(entry.shape_row());
+        }
+        shapes.into_rows()
     }
 
     pub(crate) fn meter(&self, entry: &Arc<Entry>) -> Arc<dyn CpuMeter> {
@@ -262,6 +282,23 @@ mod tests {
         let (outcome, ()) = tokio::join!(waiting, async { entry.stop(Error::new(ErrorKind::Cancelled, "killed")) });
         assert_eq!(outcome.unwrap_err().kind, ErrorKind::Cancelled);
         assert!(registry.unless_stopped(&request, Box::pin(async { Ok(()) })).await.is_ok());
+    }
+
+    #[test]
+    fn totals_outlast_their_statements_and_are_seen_only_by_their_user_and_admins() {
+        let registry = Registry::new(1, Channels::default());
+        let (owner, namesake, admin) = (user("1", Role::Read), user("2", Role::Write), user("3", Role::Admin));
+        for _ in 0..MAX_RECENT + 5 {
+            let (number, entry) = add(&registry, "q", &owner);
+            entry.end(None);
+            registry.retire(number);
+        }
+        assert!(registry.shapes(&Viewer::of(&namesake)).is_empty());
+        for principal in [&owner, &admin] {
+            let rows = registry.shapes(&Viewer::of(principal));
+            let rows: Vec<_> = rows.iter().map(|(key, totals)| (key.shape.as_str(), totals.calls)).collect();
+            assert_eq!(rows, [("SELECT ?", MAX_RECENT as u64 + 5)]);
+        }
     }
 
     #[test]

@@ -1,11 +1,14 @@
-//! Statements as the rows of `system.queries`.
+//! What the registry knows, as the rows of system tables.
 use std::sync::Arc;
 
 use ancho_common::error::{Error, Result};
-use ancho_planner::catalog::queries::schema;
+use ancho_planner::catalog::{activity::Activity, queries::schema};
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array};
 
-use super::entry::{Cost, QueryInfo};
+use super::{
+    entry::{Cost, QueryInfo},
+    shapes::{ShapeKey, ShapeRow, ShapeTotals},
+};
 
 pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
     let text = |of: fn(&QueryInfo) -> Option<&str>| Arc::new(all.iter().map(of).collect::<StringArray>()) as ArrayRef;
@@ -30,6 +33,41 @@ pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
     ];
     columns.extend(costs(&all.iter().map(|info| info.cost).collect::<Vec<_>>()));
     RecordBatch::try_new(schema(), columns).map_err(|e| Error::internal(format!("system.queries: {e}")))
+}
+
+pub(super) fn shapes(all: &[ShapeRow]) -> Result<RecordBatch> {
+    let text = |of: fn(&ShapeKey) -> Option<&str>| {
+        Arc::new(all.iter().map(|row| of(&row.0)).collect::<StringArray>()) as ArrayRef
+    };
+    let number = |of: fn(&ShapeTotals) -> u64| {
+        Arc::new(UInt64Array::from_iter_values(all.iter().map(|row| of(&row.1)))) as ArrayRef
+    };
+    let time = |of: fn(&ShapeTotals) -> f64| {
+        Arc::new(Float64Array::from_iter_values(all.iter().map(|row| of(&row.1)))) as ArrayRef
+    };
+    let mut columns: Vec<ArrayRef> = vec![
+        text(|key| Some(key.shape.as_str())),
+        text(|key| Some(key.user.as_str())),
+        text(|key| key.workload_class.as_deref()),
+        number(|totals| totals.calls),
+        number(|totals| totals.failures),
+        number(|totals| totals.rows),
+        instants(all.iter().map(|row| Some(row.1.last_started_ms))),
+        time(|totals| totals.elapsed_ms),
+        time(|totals| totals.max_elapsed_ms),
+        time(|totals| totals.queued_ms),
+    ];
+    columns.extend(costs(&all.iter().map(|row| Some(row.1.cost)).collect::<Vec<_>>()));
+    rows_of(Activity::Shapes, columns)
+}
+
+fn rows_of(table: Activity, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+    RecordBatch::try_new(table.schema(), columns).map_err(|e| Error::internal(format!("{table:?}: {e}")))
+}
+
+fn instants(milliseconds: impl Iterator<Item = Option<u64>>) -> ArrayRef {
+    let values = milliseconds.map(|at| at.and_then(|at| i64::try_from(at).ok()));
+    Arc::new(values.collect::<TimestampMillisecondArray>().with_timezone("UTC"))
 }
 
 fn costs(all: &[Option<Cost>]) -> [ArrayRef; 5] {

@@ -72,6 +72,9 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
         ensure!(scan["rows"] == 20_000 && stages[0]["rows"] == 7 && stages[0]["inputs"][0].is_u64(), "{profile}");
         let planned = "SELECT count(*) FROM system.queries WHERE query_id = 'groups' AND planning_ms > 0";
         ensure!(single_integer(&there.query(planned).await?)? == 1 && profile["cost"]["cpu_ms"].is_f64(), "{profile}");
+        there.query("SELECT k % 5, count(*) FROM t GROUP BY 1").await?;
+        let calls = "SELECT CAST(calls AS BIGINT) FROM system.statement_shapes WHERE starts_with(shape, 'SELECT k %')";
+        ensure!(single_integer(&clients[2].query(calls).await?)? == 2);
         ensure!(there.update("KILL QUERY 'groups'").await? == 0);
         ensure!(there.update("KILL QUERY 'none'").await.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
 

@@ -1,4 +1,6 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
+#[doc(hidden)]
+pub mod activity;
 pub mod aggregates;
 mod change_streams;
 pub mod clustering;

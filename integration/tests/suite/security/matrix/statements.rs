@@ -17,6 +17,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("SELECT 1", User, Succeeds),
     ("SHOW TABLES", User, Succeeds),
     ("SELECT count(*) FROM system.queries", User, Succeeds),
+    ("SELECT * FROM system.statement_shapes", User, Succeeds),
     ("SELECT * FROM system.clustering_advice", User, Succeeds),
     ("SET application_name = 'matrix'", User, Succeeds),
     ("SHOW timezone", User, Succeeds),
