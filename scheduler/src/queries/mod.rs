@@ -3,10 +3,12 @@
 //! * `registry`, `entry` – the statements of this scheduler, in memory
 //! * `jobs` – asynchronous queries over HTTP, from any scheduler
 //! * `shapes` – their totals by shape
+//! * `sessions` – the sessions that sent them
 //! * `table` – the rows of the system tables
 mod entry;
 mod jobs;
 mod registry;
+mod sessions;
 mod shapes;
 pub(crate) mod span;
 mod table;
@@ -31,15 +33,20 @@ use futures::StreamExt;
 use serde::Deserialize;
 use uuid::Uuid;
 
-pub(crate) use self::entry::{Entry, State};
+pub(crate) use self::{
+    entry::{Entry, State},
+    sessions::OpenTransaction,
+};
 use self::{
     entry::{QueryInfo, Viewer},
     registry::{Ask, KILL_WAIT, Registry},
+    sessions::SessionInfo,
     shapes::{ShapeRow, Shapes},
 };
 use crate::peers::Peers;
 
 const CALL: &str = "Queries";
+const SESSIONS_CALL: &str = "Sessions";
 const SHAPES_CALL: &str = "StatementShapes";
 pub(crate) const KILL_ACTION: &str = "ancho.kill_query";
 const MAX_ID_BYTES: usize = 128;
@@ -65,6 +72,11 @@ impl Queries {
         let local = Arc::clone(&self.local);
         calls.serve(SHAPES_CALL, move |body| {
             Box::pin(std::future::ready(decode::<Viewer>(&body).and_then(|viewer| encode(&local.shapes(&viewer)))))
+        });
+        let local = Arc::clone(&self.local);
+        calls.serve(SESSIONS_CALL, move |body| {
+            let answer = decode::<Viewer>(&body).and_then(|viewer| encode(&local.list_sessions(&viewer)));
+            Box::pin(std::future::ready(answer))
         });
         let local = Arc::clone(&self.local);
         calls.serve(CALL, move |body| {
@@ -106,10 +118,20 @@ impl Queries {
             let (queries, viewer) = (queries.clone(), Viewer::of(&principal));
             Box::pin(async move {
                 match activity {
+                    Activity::Sessions => table::sessions(&queries.sessions(&viewer).await?),
                     Activity::Shapes => table::shapes(&queries.shapes(&viewer).await?),
                 }
             })
         })
+    }
+
+    /// The sessions of the schedulers that answer.
+    async fn sessions(&self, viewer: &Viewer) -> Result<Vec<SessionInfo>> {
+        let mut all = self.local.list_sessions(viewer);
+        for body in self.ask_others(SESSIONS_CALL, viewer).await? {
+            all.extend(decode::<Vec<SessionInfo>>(&body)?);
+        }
+        Ok(all)
     }
 
     /// The totals of the schedulers that answer, added up.

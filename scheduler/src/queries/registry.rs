@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     entry::{Entry, QueryInfo, State, Viewer},
+    sessions::{SessionInfo, Sessions},
     shapes::{ShapeRow, Shapes},
 };
 use crate::admission::CpuMeter;
@@ -52,6 +53,7 @@ pub(crate) struct Registry {
     scheduler: u64,
     channels: Channels,
     entries: Mutex<Entries>,
+    pub(crate) sessions: Sessions,
 }
 
 impl fmt::Debug for Registry {
@@ -94,7 +96,7 @@ struct Entries {
 
 impl Registry {
     pub(super) fn new(scheduler: u64, channels: Channels) -> Self {
-        Self { scheduler, channels, entries: Mutex::default() }
+        Self { scheduler, channels, entries: Mutex::default(), sessions: Sessions::default() }
     }
 
     /// Returns the number to [`retire`](Self::retire) it by.
@@ -133,6 +135,10 @@ impl Registry {
             shapes.add(entry.shape_row());
         }
         shapes.into_rows()
+    }
+
+    pub(super) fn list_sessions(&self, viewer: &Viewer) -> Vec<SessionInfo> {
+        self.sessions.list(viewer, self.scheduler)
     }
 
     pub(crate) fn meter(&self, entry: &Arc<Entry>) -> Arc<dyn CpuMeter> {

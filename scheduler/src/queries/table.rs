@@ -7,6 +7,7 @@ use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMi
 
 use super::{
     entry::{Cost, QueryInfo},
+    sessions::SessionInfo,
     shapes::{ShapeKey, ShapeRow, ShapeTotals},
 };
 
@@ -59,6 +60,27 @@ pub(super) fn shapes(all: &[ShapeRow]) -> Result<RecordBatch> {
     ];
     columns.extend(costs(&all.iter().map(|row| Some(row.1.cost)).collect::<Vec<_>>()));
     rows_of(Activity::Shapes, columns)
+}
+
+pub(super) fn sessions(all: &[SessionInfo]) -> Result<RecordBatch> {
+    let text = |of: fn(&SessionInfo) -> Option<&str>| Arc::new(all.iter().map(of).collect::<StringArray>()) as ArrayRef;
+    let columns: Vec<ArrayRef> = vec![
+        text(|info| Some(info.id.as_str())),
+        Arc::new(UInt64Array::from_iter_values(all.iter().map(|info| info.scheduler))),
+        text(|info| Some(info.user.as_str())),
+        text(|info| info.client.as_deref()),
+        text(|info| info.application.as_deref()),
+        text(|info| match (info.is_active, info.transaction_started_ms) {
+            (true, _) => Some("active"),
+            (false, Some(_)) => Some("idle in transaction"),
+            (false, None) => Some("idle"),
+        }),
+        instants(all.iter().map(|info| Some(info.first_started_ms))),
+        instants(all.iter().map(|info| Some(info.last_started_ms))),
+        text(|info| Some(info.last_query_id.as_str())),
+        instants(all.iter().map(|info| info.transaction_started_ms)),
+    ];
+    rows_of(Activity::Sessions, columns)
 }
 
 fn rows_of(table: Activity, columns: Vec<ArrayRef>) -> Result<RecordBatch> {

@@ -26,7 +26,7 @@ use uuid::Uuid;
 use crate::{
     admission::{Class, Ticket},
     context::StatementContext,
-    queries::{Entry, State, span},
+    queries::{Entry, OpenTransaction, State, span},
 };
 
 const ENDED: &str = "ancho_statements_ended_total";
@@ -76,6 +76,11 @@ impl Run {
         let span = tracing::info_span!("statement", query_id = %id, user = context.principal.name(), state = Empty);
         let (entry, trace) = (Arc::new(Entry::new(id, context, sql)), span::start(context, sql));
         let number = Some(statement.registry.local.add(Arc::clone(&entry)));
+        let transaction = statement.transaction().map(|transaction| {
+            let weak = Arc::downgrade(transaction);
+            weak as OpenTransaction
+        });
+        statement.registry.local.sessions.note(&statement.request, &entry, transaction);
         Self { kind, entry, statement, span, trace, number }
     }
 

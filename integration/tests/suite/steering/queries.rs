@@ -90,6 +90,16 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
             wait_for_state(there, id, "cancelled").await?;
         }
 
+        let open = here.begin().await?;
+        open.update("INSERT INTO t VALUES (1)").await?;
+        let waiting = "SELECT count(*) FROM system.sessions WHERE state = 'idle in transaction'";
+        ensure!(single_integer(&there.query(waiting).await?)? == 1);
+        open.roll_back().await?;
+        wait_until("the transaction has ended", WAIT, || async {
+            Ok((single_integer(&there.query(waiting).await?)? == 0).then_some(()))
+        })
+        .await?;
+
         here.update("SET statement_timeout = '100ms'").await?;
         for sql in [ENDLESS.to_owned(), format!("INSERT INTO t {ENDLESS}")] {
             let failure = start(here, "late", &sql).await?.err().context("a timeout")?;

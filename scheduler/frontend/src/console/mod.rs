@@ -36,6 +36,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "query.js",
     "results.js",
     "script.js",
+    "sessions.js",
     "shapes.js",
     "snapshots.js",
     "stages.js",

@@ -112,6 +112,13 @@ impl Session {
         self.0.ended.child_token()
     }
 
+    /// Cancelled when the session ends. Unlike [`ended`](Self::ended), it changes nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watch_end(&self) -> CancellationToken {
+        self.0.ended.clone()
+    }
+
     pub(super) fn key(&self) -> Uuid {
         self.0.key
     }

@@ -9,11 +9,13 @@ use arrow::{
 use datafusion::datasource::TableProvider;
 use futures::future::BoxFuture;
 
+pub(super) const SESSIONS: &str = "sessions";
 pub(super) const SHAPES: &str = "statement_shapes";
 
 /// One of the tables.
 #[derive(Debug, Clone, Copy)]
 pub enum Activity {
+    Sessions,
     Shapes,
 }
 
@@ -25,6 +27,18 @@ impl Activity {
     pub fn schema(self) -> SchemaRef {
         let instant = || DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
         let columns = match self {
+            Self::Sessions => vec![
+                ("session_id", DataType::Utf8),
+                ("scheduler", DataType::UInt64),
+                ("user_name", DataType::Utf8),
+                ("client", DataType::Utf8),
+                ("application", DataType::Utf8),
+                ("state", DataType::Utf8),
+                ("first_started_at", instant()),
+                ("last_started_at", instant()),
+                ("last_query_id", DataType::Utf8),
+                ("transaction_started_at", instant()),
+            ],
             Self::Shapes => vec![
                 ("shape", DataType::Utf8),
                 ("user_name", DataType::Utf8),
@@ -49,6 +63,7 @@ impl Activity {
 
     pub(super) fn table(self) -> Arc<dyn TableProvider> {
         let fetch: fn(&ActivityRows) -> Rows = match self {
+            Self::Sessions => |rows| (rows.0)(Self::Sessions),
             Self::Shapes => |rows| (rows.0)(Self::Shapes),
         };
         super::live::table(self.schema(), fetch, |rows: Result<RecordBatch>| Ok(rows?))

@@ -41,7 +41,7 @@ const OF_STATE: [&str; 15] = [
     "writes",
 ];
 /// System tables that leave out the rows of other users themselves.
-const SELF_FILTERING: [&str; 2] = ["queries", "statement_shapes"];
+const SELF_FILTERING: [&str; 3] = ["queries", "sessions", "statement_shapes"];
 
 /// The role that a system table needs. One without a rule is for admins.
 #[must_use]

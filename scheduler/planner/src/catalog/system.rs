@@ -36,7 +36,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
         NAMES
             .into_iter()
             .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
-            .chain([activity::SHAPES, workload_classes::NAME])
+            .chain([activity::SESSIONS, activity::SHAPES, workload_classes::NAME])
             .collect()
     });
     ALL.iter().copied()
@@ -83,6 +83,7 @@ pub(super) fn table_for(
 ) -> Result<Option<Arc<dyn TableProvider>>> {
     Ok(Some(match name {
         queries::NAME => queries::table(),
+        activity::SESSIONS => Activity::Sessions.table(),
         activity::SHAPES => Activity::Shapes.table(),
         disks::NAME => disks::table()?,
         clustering::NAME => clustering::table(state),
@@ -123,6 +124,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads, access: &Acces
         "relayouts" => batch(super::relayouts::columns(state, access))?,
         "rejected_writes" => batch(super::write_back::rejected(state))?,
         scrub::FINDINGS | scrub::SCRUBS => scrub::rows(name, &[])?,
+        activity::SESSIONS => RecordBatch::new_empty(Activity::Sessions.schema()),
         activity::SHAPES => RecordBatch::new_empty(Activity::Shapes.schema()),
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,

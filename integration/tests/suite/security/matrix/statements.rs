@@ -18,6 +18,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("SHOW TABLES", User, Succeeds),
     ("SELECT count(*) FROM system.queries", User, Succeeds),
     ("SELECT * FROM system.statement_shapes", User, Succeeds),
+    ("SELECT * FROM system.sessions", User, Succeeds),
     ("SELECT * FROM system.clustering_advice", User, Succeeds),
     ("SET application_name = 'matrix'", User, Succeeds),
     ("SHOW timezone", User, Succeeds),

@@ -8,6 +8,7 @@ import { loginForm } from "./login.js";
 import { nodesPage } from "./nodes.js";
 import { queriesPage } from "./queries.js";
 import { queryPage } from "./query.js";
+import { sessionsPage } from "./sessions.js";
 import { shapesPage } from "./shapes.js";
 import { snapshotsPage } from "./snapshots.js";
 import { tablePage, tablesPage } from "./table.js";
@@ -19,6 +20,7 @@ const PAGES = [
   { path: "sql", title: "SQL", open: ({ editor }) => editor.open() },
   { path: "queries", title: "Queries", open: (context) => (context.path[0] ? queryPage : queriesPage)(context) },
   { path: "shapes", title: "Shapes", open: shapesPage },
+  { path: "sessions", title: "Sessions", open: sessionsPage },
   { path: "tables", title: "Tables", open: (context) => (context.path[0] ? tablePage : tablesPage)(context) },
   { path: "nodes", title: "Nodes", open: nodesPage },
   { path: "usage", title: "Usage", open: usagePage },

@@ -3,8 +3,8 @@ import { fill, h } from "./dom.js";
 
 const TONES = {
   good: ["finished", "up", "served", "ready", "leader"],
-  busy: ["running", "refreshing", "initializing", "copying"],
-  warn: ["queued", "draining", "low"],
+  busy: ["running", "active", "refreshing", "initializing", "copying"],
+  warn: ["queued", "idle in transaction", "draining", "low"],
   bad: ["failed", "down", "unassigned", "error", "unreachable", "damaged", "full"],
 };
 
