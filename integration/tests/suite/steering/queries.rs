@@ -46,6 +46,11 @@ async fn wait_for_state(client: &Client, id: &str, state: &str) -> anyhow::Resul
     .await
 }
 
+/// A scheduler that is slow to answer is left out of a listing.
+async fn wait_for_number(client: &Client, sql: &str, number: i64) -> anyhow::Result<()> {
+    wait_until(sql, WAIT, || async { Ok((single_integer(&client.query(sql).await?)? == number).then_some(())) }).await
+}
+
 async fn kill(client: &Client, id: &str, statement: JoinHandle<Result<(), Failure>>) -> anyhow::Result<()> {
     ensure!(client.update(&format!("KILL QUERY '{id}'")).await? == 1, "{id} was not killed");
     let failure = statement.await?.err().context("a killed statement fails")?;
@@ -71,10 +76,11 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
         let scan = operators.into_iter().find(|operator| operator["table"].is_string()).context("a scan")?;
         ensure!(scan["rows"] == 20_000 && stages[0]["rows"] == 7 && stages[0]["inputs"][0].is_u64(), "{profile}");
         let planned = "SELECT count(*) FROM system.queries WHERE query_id = 'groups' AND planning_ms > 0";
-        ensure!(single_integer(&there.query(planned).await?)? == 1 && profile["cost"]["cpu_ms"].is_f64(), "{profile}");
+        wait_for_number(there, planned, 1).await?;
+        ensure!(profile["cost"]["cpu_ms"].is_f64(), "{profile}");
         there.query("SELECT k % 5, count(*) FROM t GROUP BY 1").await?;
-        let calls = "SELECT CAST(calls AS BIGINT) FROM system.statement_shapes WHERE starts_with(shape, 'SELECT k %')";
-        ensure!(single_integer(&clients[2].query(calls).await?)? == 2);
+        let calls = "SELECT CAST(coalesce(max(calls), 0) AS BIGINT) FROM system.statement_shapes WHERE starts_with(shape, 'SELECT k %')";
+        wait_for_number(&clients[2], calls, 2).await?;
         ensure!(there.update("KILL QUERY 'groups'").await? == 0);
         ensure!(there.update("KILL QUERY 'none'").await.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
 
@@ -93,12 +99,9 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
         let open = here.begin().await?;
         open.update("INSERT INTO t VALUES (1)").await?;
         let waiting = "SELECT count(*) FROM system.sessions WHERE state = 'idle in transaction'";
-        ensure!(single_integer(&there.query(waiting).await?)? == 1);
+        wait_for_number(there, waiting, 1).await?;
         open.roll_back().await?;
-        wait_until("the transaction has ended", WAIT, || async {
-            Ok((single_integer(&there.query(waiting).await?)? == 0).then_some(()))
-        })
-        .await?;
+        wait_for_number(there, waiting, 0).await?;
 
         here.update("SET statement_timeout = '100ms'").await?;
         for sql in [ENDLESS.to_owned(), format!("INSERT INTO t {ENDLESS}")] {
