@@ -44,6 +44,11 @@ impl Ports {
     }
 }
 
+/// The PostgreSQL port that goes with a chosen Flight port: 32051 for 50051.
+pub(super) fn postgres_beside(flight: u16) -> u16 {
+    POSTGRES_RANGE.start + flight % 1000
+}
+
 /// `wanted` if it is free, or else a random free port.
 pub(super) fn for_postgres(wanted: Option<u16>, taken: &BTreeSet<u16>) -> Option<u16> {
     let offset = RandomState::new().hash_one(std::process::id()) as usize % POSTGRES_RANGE.len();
@@ -63,6 +68,11 @@ pub(super) fn is_free(address: SocketAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_postgres_port_has_the_last_digits_of_its_flight_port() {
+        assert_eq!([50_051, 50_055, 65_535].map(postgres_beside), [32_051, 32_055, 32_535]);
+    }
 
     #[test]
     fn taken_ports_are_passed_over() {

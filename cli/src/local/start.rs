@@ -268,7 +268,12 @@ fn plan_new(options: &UpOptions) -> anyhow::Result<ClusterFile> {
     }
     let executors =
         (1..=options.executors).map(|number| executor(number, &mut ports)).collect::<anyhow::Result<_>>()?;
-    Ok(ClusterFile::new(schedulers, executors))
+    let mut cluster = ClusterFile::new(schedulers, executors);
+    if options.base_port.is_some() {
+        let ports = cluster.schedulers.iter().map(|s| (s.name.clone(), super::ports::postgres_beside(s.flight.port())));
+        cluster.postgres_ports = ports.collect();
+    }
+    Ok(cluster)
 }
 
 fn executor(number: usize, ports: &mut Ports) -> anyhow::Result<ExecutorEntry> {
