@@ -240,6 +240,11 @@ impl Dialect for Bounded {
         None
     }
 
+    /// `TOP` is a keyword only after `SELECT`.
+    fn is_table_alias(&self, keyword: &Keyword, parser: &mut Parser) -> bool {
+        *keyword == Keyword::TOP || GenericDialect.is_table_alias(keyword, parser)
+    }
+
     fn supports_insert_table_alias(&self) -> bool {
         self.insert_alias.get()
     }
@@ -318,6 +323,15 @@ mod tests {
         };
         assert_eq!(parse(nested("1 +")).unwrap_err().sqlstate(), "54001");
         parse(nested("1")).unwrap();
+    }
+
+    #[test]
+    fn top_can_be_the_alias_of_a_table() {
+        let sql = "SELECT top.a FROM t LEFT JOIN t top ON top.a = t.a";
+        let parsed = with_dialect(sql.len(), |dialect| {
+            Ok(DFParserBuilder::new(sql).with_dialect(dialect).build()?.parse_statement()?.to_string())
+        });
+        assert!(parsed.unwrap().ends_with(" top ON top.a = t.a"));
     }
 
     #[test]
