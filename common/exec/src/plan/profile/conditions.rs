@@ -118,12 +118,34 @@ impl Text {
         }
     }
 
+    /// The planner names a computed column by its expression, with literals such as `Int64(40)` and `Utf8("a")`.
+    fn name(&mut self, mut name: &str) {
+        while let Some((before, after)) = name.split_once('(') {
+            let (head, word) = before.split_at(before.trim_end_matches(|c: char| c.is_ascii_alphanumeric()).len());
+            if !word.starts_with(char::is_uppercase) || !word.contains(char::is_lowercase) {
+                self.push(before);
+                self.push("(");
+                name = after;
+                continue;
+            }
+            self.push(head);
+            self.push("?");
+            let is_number = ["Int", "UInt", "Float", "Decimal"].iter().any(|kind| word.starts_with(*kind));
+            // Strings are not escaped there, so only a number has a known end.
+            name = match after.split_once(')') {
+                Some((_, rest)) if rest.is_empty() || (is_number && !word.starts_with("Interval")) => rest,
+                _ => return self.push("…"),
+            };
+        }
+        self.push(name);
+    }
+
     /// An operator of less than `precedence` gets parentheses.
     fn expr(&mut self, expr: &Expr, precedence: u8, depth: usize) {
         if self.is_cut || depth > MAX_DEPTH {
             self.push("…");
         } else if let Some(column) = expr.downcast_ref::<Column>() {
-            self.push(column.name());
+            self.name(column.name());
         } else if expr.is::<Literal>() {
             self.push("?");
         } else if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
@@ -188,6 +210,20 @@ mod tests {
         session.sql("CREATE TABLE t (a BIGINT, b BIGINT, s TEXT) AS VALUES (1, 2, 'x')").await.unwrap();
         let physical = session.sql(sql).await.unwrap().create_physical_plan().await.unwrap();
         Plan::of(&physical).conditions.iter().map(|one| format!("{}: {}", one.operator, one.text)).collect()
+    }
+
+    #[test]
+    fn the_names_of_computed_columns_have_no_literals() {
+        for (name, expected) in [
+            ("a.k + Int64(40)", "a.k + ?"),
+            ("CAST(abs(k - Int64(1)) * Decimal128(1.5,2,1) AS Int32)", "CAST(abs(k - ?) * ? AS Int32)"),
+            (r#"s || Utf8("x")"#, "s || ?"),
+            (r#"concat(Utf8("a)secret"),s)"#, "concat(?…"),
+        ] {
+            let mut text = super::Text::default();
+            text.name(name);
+            assert_eq!(text.written, expected);
+        }
     }
 
     #[tokio::test]
