@@ -1,5 +1,5 @@
 //! Shows the place in a statement that an error names.
-use ancho_common::error::Error;
+use ancho_common::{error::Error, sql_text::position_of};
 use ancho_sql::redact::redacted;
 use comfy_table::Table;
 
@@ -10,14 +10,22 @@ const CONTEXT: usize = 50;
 
 /// The line that an error names, with a caret below the place.
 pub(crate) fn caret(sql: &str, error: &anyhow::Error) -> Option<String> {
-    let (_, place) = error.downcast_ref::<Error>()?.message.rsplit_once(" at Line: ")?;
-    let mut numbers = place.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse::<usize>().ok());
-    let (number, column) = (numbers.next()?, numbers.next()?.checked_sub(1)?);
+    let (number, column) = place(sql, error.downcast_ref::<Error>()?)?;
     let line = sql.lines().nth(number.checked_sub(1)?).filter(|_| redacted(sql) == sql)?.replace('\t', " ");
     let before: String = line.chars().take(column).skip(column.saturating_sub(CONTEXT)).collect();
     let after: String = line.chars().skip(column).take(CONTEXT).collect();
     let before = format!("line {number}: {}{}", if column > CONTEXT { "…" } else { "" }, escaped(&before));
     Some(format!("{before}{}\n{}^", escaped(&after), " ".repeat(width(&before))))
+}
+
+/// The line, from 1, and the characters before the place in it.
+fn place(sql: &str, error: &Error) -> Option<(usize, usize)> {
+    if let Some((_, place)) = error.message.rsplit_once(" at Line: ") {
+        let mut numbers = place.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse::<usize>().ok());
+        return Some((numbers.next()?, numbers.next()?.checked_sub(1)?));
+    }
+    let before = &sql[..position_of(sql, error.culprit()?)?];
+    Some((before.split('\n').count(), before.rsplit('\n').next()?.chars().count()))
 }
 
 /// In cells of the terminal, where a character takes none, one or two.
@@ -28,6 +36,13 @@ fn width(line: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_name_has_a_caret_if_it_is_written_once() {
+        let error = anyhow::Error::from(Error::not_found("table nope does not exist"));
+        assert_eq!(caret("SELECT 1\nFROM nope", &error), Some(format!("line 2: FROM nope\n{}^", " ".repeat(13))));
+        assert_eq!(caret("SELECT nope FROM nope", &error), None);
+    }
 
     #[test]
     fn the_caret_stands_below_its_place_after_characters_of_any_width() {

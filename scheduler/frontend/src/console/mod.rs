@@ -20,6 +20,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "app.js",
     "base.css",
     "completion.js",
+    "culprit.js",
     "datasets.js",
     "dom.js",
     "download.js",

@@ -1,10 +1,11 @@
 //! Errors and notices as clients get them, and the SQLSTATEs that only this protocol has.
 use std::{borrow::Borrow, fmt::Display, io};
 
-use ancho_core::error::{Error, ErrorKind};
+use ancho_core::{
+    error::{Error, ErrorKind},
+    sql_text::position_of,
+};
 use pgwire::{error::PgWireError, messages::response::ErrorResponse};
-
-use super::position;
 
 pub(super) const CONNECTION_FAILURE: &str = "08006";
 pub(super) const PROTOCOL_VIOLATION: &str = "08P01";
@@ -76,7 +77,7 @@ impl Failure {
 
     /// Adds the position in `text`, in characters from 1. `sql` is the slice of it that has failed.
     pub fn located(mut self, text: &str, sql: &str) -> Self {
-        let found = self.cause.culprit().and_then(|culprit| position::find(sql, culprit));
+        let found = self.cause.culprit().and_then(|culprit| position_of(sql, culprit));
         let start = sql.as_ptr().addr().checked_sub(text.as_ptr().addr());
         if let Some(before) = start.zip(found).and_then(|(start, at)| text.get(..start + at)) {
             self.details.push((b'P', (before.chars().count() + 1).to_string()));

@@ -15,7 +15,6 @@ mod login;
 mod named;
 mod parameters;
 mod portal;
-mod position;
 mod rows;
 mod startup;
 mod statement;

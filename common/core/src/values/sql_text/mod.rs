@@ -3,6 +3,7 @@
 //! Unlike sqlparser's tokenizer it allocates nothing, so it can run before the size limits are checked, and it accepts
 //! incomplete input. `verb` has the table of statements, and `text` the scan of a request's statement.
 mod literal;
+mod position;
 mod script;
 mod shape;
 mod system_tables;
@@ -12,6 +13,7 @@ mod verb;
 #[doc(hidden)]
 pub use self::{
     literal::Literal,
+    position::position_of,
     script::{TransactionWord, statements, transaction_word},
     shape::Shape,
     text::Text,

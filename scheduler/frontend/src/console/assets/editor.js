@@ -1,5 +1,6 @@
 // The SQL page: a script, its progress and its results, beside the tables and the history.
 import * as api from "./api.js";
+import { culprit } from "./culprit.js";
 import { fill, h } from "./dom.js";
 import { downloadControls, save } from "./download.js";
 import { count, duration, oneLine, plural } from "./format.js";
@@ -63,8 +64,16 @@ export function createEditor() {
       if (last.error || last.isCancelled) break;
     }
     show(last);
+    if (input.text() === text) markCulprit(text, last);
     if (left > 0) output.append(notice(`The script stopped here, with ${plural(left, "statement")} left.`, "warn"));
     if (CHANGES_TABLES.test(script)) tables.reload();
+  }
+
+  function markCulprit(text, { sql, line, error }) {
+    const token = error && culprit(sql, error);
+    const start = text.indexOf(sql, text.split("\n", line - 1).join("\n").length);
+    if (token && start >= 0) input.mark(start + token.start, start + token.start + token.text.length);
+    else input.mark(0, 0);
   }
 
   /** Shows the progress of `request(id, signal)`, and returns its `result` or `error`. */

@@ -45,7 +45,14 @@ function codeMirror({ text, onChange, catalog }) {
     return { list: list.map((one) => ({ ...one, render })), from: CodeMirror.Pos(to.line, to.ch - prefix.length), to };
   }
 
+  /** Underlines the text between two offsets, until the next change or mark. */
+  function mark(from, to) {
+    editor.getAllMarks().forEach((old) => old.className === "culprit" && old.clear());
+    if (from < to) editor.markText(editor.posFromIndex(from), editor.posFromIndex(to), { className: "culprit" });
+  }
+
   editor.on("changes", onChange);
+  editor.on("changes", () => mark(0, 0));
   editor.on("inputRead", (_, { text }) => {
     if (text.join("\n").length === 1 && /([\p{L}\d_]{3}|\.)$/u.test(beforeCursor())) complete(false);
   });
@@ -57,6 +64,7 @@ function codeMirror({ text, onChange, catalog }) {
     selection: () => ["from", "to"].map((end) => editor.indexFromPos(editor.getCursor(end))),
     insert: (text) => editor.replaceSelection(text),
     focus: () => editor.focus(),
+    mark,
     closeSuggestions: () => editor.closeHint(),
   };
 }
@@ -75,6 +83,7 @@ function plain({ text, onChange }) {
     selection: () => [element.selectionStart, element.selectionEnd],
     insert: (text) => replace(text, element.selectionStart, element.selectionEnd),
     focus: () => element.focus(),
+    mark() {},
     closeSuggestions() {},
   };
 }

@@ -1,11 +1,10 @@
 //! Finds what an error is about in the text of its statement. No position is better than a wrong one.
-use ancho_core::{
-    error::Culprit,
-    sql_text::{Kind, Token, significant},
-};
+use super::{Kind, Token, significant};
+use crate::runtime::error::Culprit;
 
 /// The byte offset of the culprit.
-pub(super) fn find(sql: &str, culprit: Culprit<'_>) -> Option<usize> {
+#[must_use]
+pub fn position_of(sql: &str, culprit: Culprit<'_>) -> Option<usize> {
     match culprit {
         Culprit::End => Some(sql.len()),
         Culprit::Token(line, column, text) => {
