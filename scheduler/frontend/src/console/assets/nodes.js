@@ -41,12 +41,17 @@ export function nodesPage({ signal }) {
   );
 }
 
+const MAX_NAMED = 5;
+
 /** One notice for each reason, with the tables that it applies to. */
 function risks(tables) {
   const exposed = tables.filter((entry) => entry.protection?.at_risk);
   return [...new Set(exposed.map((entry) => entry.protection.advice))].map((advice) => {
     const names = exposed.filter((entry) => entry.protection.advice === advice).map((entry) => entry.name);
-    return notice(`One lost disk would lose rows of ${names.join(", ")}: ${advice}.`, "bad");
+    const isFew = names.length <= MAX_NAMED;
+    const text = `One lost disk would lose rows of ${isFew ? names.join(", ") : `${count(names.length)} tables`}: ${advice}.`;
+    const list = h("details", {}, h("summary", {}, "Show the tables"), names.join(", "));
+    return notice([text, !isFew && list], "bad");
   });
 }
 

@@ -111,9 +111,9 @@ function renderProtection(stored, snapshot, protection) {
       Replicas: protection ? `${protection.copies} of ${stored.replicas}` : count(stored.replicas),
       ...(protection && {
         Journal: JOURNALS[protection.journal] + lag,
-        "A restore brings back": RESTORES[protection.restores],
+        "A cluster restore brings back": RESTORES[protection.restores],
       }),
-      "Newest snapshot": time(snapshot.newest),
+      "Newest snapshot": time(snapshot.newest) + (snapshot.newest ? ", which RESTORE TABLE can use" : ""),
       "Undo for": Number(stored.undo_retention_seconds) > 0 ? duration(stored.undo_retention_seconds * 1000) : "–",
       ...(stored.critical_zones && { "Depends on zones": stored.critical_zones }),
     }),
