@@ -303,6 +303,22 @@ async fn a_query_gets_streams_by_its_rows() {
     }
 }
 
+#[tokio::test]
+async fn few_groups_reach_the_scheduler_in_one_stream() {
+    let state = cluster();
+    for sql in [
+        "select v > 5, count(*) from a group by 1",
+        "select v > 5, count(*) from a group by 1 order by 2 limit 1",
+        "select v > 5, count(distinct k > 7) from a group by 1",
+    ] {
+        let text = plan_for(&state, sql, PlanOptions::default(), None).await.unwrap();
+        assert!(text.contains("NetworkShuffleExec: output_partitions=1, input_tasks=2"), "{sql}\n{text}");
+        assert_eq!(text.matches(" tasks=").count(), 1, "{sql}\n{text}");
+        let fixed = plan(&state, sql, PlanOptions::default()).await.unwrap();
+        assert!(fixed.contains("NetworkShuffleExec: output_partitions=4,"), "{sql}\n{fixed}");
+    }
+}
+
 /// Executors with one stream each are several streams together.
 #[tokio::test]
 async fn executors_of_one_stream_share_joins_and_aggregates() {

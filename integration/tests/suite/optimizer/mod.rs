@@ -12,6 +12,7 @@ mod range_joins;
 mod reduction;
 mod repeated_work;
 mod shuffles;
+mod small_queries;
 mod stages;
 mod sums;
 mod writes;

@@ -28,6 +28,7 @@ use self::{
     broadcasts::Broadcasts,
     estimates::Estimates,
     shuffles::Shuffles,
+    streams::FixedStreams,
     tasks::{SCHEDULER_ROWS, Tasks},
 };
 use super::{colocate, hints::is_enabled};
@@ -84,7 +85,8 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let plan = broadcasts.rewrite(&plan, 1)?;
     let sizes = sizes_stages(session);
     let estimates = sizes.then(|| Estimates::new(logical, estimator));
-    let plan = Tasks { state, prune: has(PRUNE_TASKS), estimates }.rewrite(&plan, 1, false)?;
+    let fixed_streams = config.get_extension::<FixedStreams>().is_some();
+    let plan = Tasks { state, prune: has(PRUNE_TASKS), fixed_streams, estimates }.rewrite(&plan, 1, false)?;
     let plan = if colocate::is_on(session) && shuffles.one_side { routed_builds::rewrite(&plan, 1)? } else { plan };
     if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
 }

@@ -2,7 +2,8 @@
 //!
 //! * A stage that scans tables keeps the tasks whose executors read a partition.
 //! * A stage that only finishes an aggregate or a window gets tasks by its estimated input. A single task runs in the
-//!   scheduler, as part of its consumer if that runs there too. The operators stay the same, and spill as before.
+//!   scheduler, as part of its consumer if that runs there too, and gets streams by the same estimate. The operators stay
+//!   the same, and spill as before.
 //! * So does a stage that joins shuffled rows, but it stays on the executors.
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ use datafusion::{
     },
 };
 use datafusion_distributed::{
-    BroadcastExec, DistributedLeafExec, NetworkBoundaryExt, NetworkBroadcastExec, NetworkCoalesceExec,
+    BroadcastExec, DistributedLeafExec, NetworkBoundary, NetworkBoundaryExt, NetworkBroadcastExec, NetworkCoalesceExec,
     NetworkShuffleExec, Stage,
 };
 
@@ -42,6 +43,8 @@ use crate::batch_size::has_narrow_rows;
 pub(super) const SCHEDULER_ROWS: f64 = 32_768.0;
 /// Shuffled rows for each task on an executor. Fewer take less time than setting it up and calling every producer.
 const ROWS_PER_TASK: f64 = 131_072.0;
+/// Shuffled rows for each stream of a single task. An eighth of a batch, since the estimate may be too low.
+const ROWS_PER_STREAM: f64 = 1024.0;
 /// Fewest tasks of a stage that runs on executors.
 const MIN_EXECUTOR_TASKS: usize = 2;
 
@@ -49,6 +52,8 @@ const MIN_EXECUTOR_TASKS: usize = 2;
 pub(super) struct Tasks<'a> {
     pub(super) state: &'a ClusterState,
     pub(super) prune: bool,
+    /// Every stage keeps the streams of the query.
+    pub(super) fixed_streams: bool,
     /// `None` if stages are not sized by estimates.
     pub(super) estimates: Option<Estimates<'a>>,
 }
@@ -65,9 +70,17 @@ impl Tasks<'_> {
         let (mut stage, mut sized) = (old.clone(), false);
         // The streams of a `NetworkCoalesceExec` are those of all its producers.
         if !node.is::<NetworkCoalesceExec>() || (merged && consumers == 1) {
-            let needed = self.needed_tasks(&old.plan).or_else(|| self.needed_for_joins(&old.plan, old.tasks));
+            let rows = self.shuffled_rows(&old.plan);
+            let needed = rows.map(|rows| if rows <= SCHEDULER_ROWS { 1 } else { executor_tasks(rows) });
+            let needed = needed.or_else(|| self.needed_for_joins(&old.plan, old.tasks));
             if let Some(tasks) = needed.filter(|tasks| *tasks < old.tasks) {
                 (stage.tasks, sized) = (tasks, true);
+                // A broadcast has the streams of its producer.
+                let keeps_streams = tasks > 1 || self.fixed_streams || node.is::<NetworkBroadcastExec>();
+                if let Some(rows) = rows.filter(|_| !keeps_streams) {
+                    let streams = ((rows / ROWS_PER_STREAM).ceil() as usize).next_power_of_two();
+                    stage.plan = with_streams(&old.plan, streams)?;
+                }
             } else if self.prune
                 && let Some(kept) = tasks_with_partitions(&old.plan).filter(|kept| kept.len() < old.tasks)
             {
@@ -85,8 +98,8 @@ impl Tasks<'_> {
         Ok(node)
     }
 
-    /// The tasks for a stage that reads one shuffle and makes no more rows of it; `None` for any other stage.
-    fn needed_tasks(&self, stage: &Plan) -> Option<usize> {
+    /// The input of a stage that reads one shuffle and makes no more rows of it; `None` for any other stage.
+    fn shuffled_rows(&self, stage: &Plan) -> Option<f64> {
         let estimates = self.estimates.as_ref()?;
         let (mut node, mut lowest) = (stage, None);
         while !node.is::<NetworkShuffleExec>() {
@@ -99,7 +112,7 @@ impl Tasks<'_> {
         }
         let rows = estimates.input_rows(lowest?, producer_streams(node)?)?;
         // Only then do few rows mean few bytes.
-        has_narrow_rows(stage, self.state).then(|| if rows <= SCHEDULER_ROWS { 1 } else { executor_tasks(rows) })
+        has_narrow_rows(stage, self.state).then_some(rows)
     }
 
     /// The tasks for a stage of hash joins that scans no partition; `None` for any other stage.
@@ -197,6 +210,38 @@ fn with_tasks(node: &Plan, kept: &[usize]) -> Result<Plan> {
         return Ok(Arc::new(DistributedLeafExec::try_new(Arc::clone(leaf.original()), variants)?));
     }
     if node.is_network_boundary() { Ok(Arc::clone(node)) } else { map_children(node, &|child| with_tasks(child, kept)) }
+}
+
+/// A stage that reads one shuffle, with at most so many streams. [`for_consumers`] then fits both its head and its producer's.
+fn with_streams(node: &Plan, streams: usize) -> Result<Plan> {
+    let narrowed = |wide: &Plan, input: &Plan| -> Result<Option<Plan>> {
+        match &wide.properties().partitioning {
+            Partitioning::Hash(keys, count) if streams < *count => {
+                let partitioning = Partitioning::Hash(keys.clone(), streams);
+                let narrow: Plan = Arc::new(RepartitionExec::try_new(Arc::clone(input), partitioning)?);
+                Ok(Some(narrow))
+            }
+            _ => Ok(None),
+        }
+    };
+    if let Some(boundary) = node.as_network_boundary() {
+        let stage = boundary.input_stage();
+        if let Some(head) = stage.local_plan().and_then(|plan| plan.downcast_ref::<RepartitionExec>())
+            && let Some(shape) = narrowed(node, head.input())?
+        {
+            let shuffle: Plan =
+                NetworkShuffleExec::try_new(shape, stage.task_count())?.with_input_stage(stage.clone())?;
+            return Ok(shuffle);
+        }
+        return Ok(Arc::clone(node));
+    }
+    let node = map_children(node, &|child| with_streams(child, streams))?;
+    let narrow = match node.downcast_ref::<RepartitionExec>() {
+        // The guard must still see one that relies on order.
+        Some(local) if !local.preserve_order() => narrowed(&node, local.input())?,
+        _ => None,
+    };
+    Ok(narrow.unwrap_or(node))
 }
 
 /// The stage that `boundary` reads, with its top operator sending rows to so many tasks.

@@ -1,0 +1,61 @@
+//! The stages, tasks, streams and messages of a query with few groups do not grow with the executors' cores.
+use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
+use anyhow::ensure;
+
+use super::{analyzed_without, metric_in};
+use crate::mixed_releases::holds;
+
+const PLAN: &str = "distributed_plan_with_metrics";
+const SHUFFLE: &str = "NetworkShuffleExec";
+
+/// One event a minute, from 1 January 2024 to 11 February.
+const TABLE: [&str; 2] = [
+    "CREATE TABLE events (id BIGINT, ts TIMESTAMP, status VARCHAR, flag BIGINT) PARTITION BY (bucket(8, id))",
+    "INSERT INTO events SELECT value, CAST(to_timestamp(1704067200 + value * 60) AS TIMESTAMP), 's' || (value % 3), value % 2
+     FROM range(60000)",
+];
+
+/// Queries with their rows.
+const FEW_GROUPS: &[(&str, &str)] = &[
+    ("SELECT status, count(*) FROM events GROUP BY 1 ORDER BY 1", "s0 20000, s1 20000, s2 20000"),
+    ("SELECT status, count(DISTINCT flag) FROM events GROUP BY 1 ORDER BY 1 LIMIT 2", "s0 2, s1 2"),
+];
+
+/// Each executor gets one task, and answers in one stream: with a schema and a batch.
+async fn takes_one_hop(client: &Client, executors: usize, sql: &str) -> anyhow::Result<()> {
+    let plan = analyzed_without(client, "", sql, PLAN).await?;
+    let gather = format!("{SHUFFLE}: output_partitions=1, input_tasks={executors}");
+    ensure!(plan.matches(" tasks=").count() == 1 && plan.contains(&gather), "{sql}\n{plan}");
+    ensure!(metric_in(&plan, SHUFFLE, "msg_count")? == 2 * executors as u64, "{sql}\n{plan}");
+    Ok(())
+}
+
+async fn check(executors: usize) -> anyhow::Result<()> {
+    let _turn = turns::shared().await?;
+    let cluster = ClusterBuilder::default().executors(executors).executor_streams(64).start().await?;
+    let client = cluster.client()?;
+    for statement in TABLE {
+        client.update(statement).await?;
+    }
+    // A query would wait only briefly for statistics.
+    client.update("ANALYZE events").await?;
+    for &(sql, expected) in FEW_GROUPS {
+        takes_one_hop(&client, executors, sql).await?;
+        holds(&client, sql, expected).await?;
+    }
+    // The statistics still say that `flag` has two values.
+    client.update("UPDATE events SET flag = id WHERE id < 5000").await?;
+    holds(&client, "SELECT count(*), max(n) FROM (SELECT count(*) AS n FROM events GROUP BY flag)", "5000 27501")
+        .await?;
+    cluster.stop().await
+}
+
+#[test]
+fn few_groups_take_one_hop_from_two_executors() {
+    run(check(2));
+}
+
+#[test]
+fn few_groups_take_one_hop_from_four_executors() {
+    run(check(4));
+}
