@@ -319,6 +319,21 @@ async fn few_groups_reach_the_scheduler_in_one_stream() {
     }
 }
 
+/// There are 1,024 groups. One state of each from 64 streams would be too many for the scheduler.
+#[tokio::test]
+async fn groups_count_once_for_each_task_that_merges_them() {
+    let state = cluster();
+    let key = |column: &str| {
+        let cases: Vec<String> = (0..32).map(|n| format!("when {column} < {n} then {n}")).collect();
+        format!("case {} end", cases.join(" "))
+    };
+    let sql = format!("select {} x, {} y, count(*) from a group by 1, 2", key("k"), key("v"));
+    for (hint, stages) in [("", 1), ("/*+ disable_rules(ancho_merge_partial_groups) */", 2)] {
+        let text = plan_for(&state, &format!("{hint} {sql}"), PlanOptions::default(), None).await.unwrap();
+        assert_eq!(text.matches(" tasks=").count(), stages, "{text}");
+    }
+}
+
 /// Executors with one stream each are several streams together.
 #[tokio::test]
 async fn executors_of_one_stream_share_joins_and_aggregates() {

@@ -218,6 +218,13 @@ impl Exchange<'_> {
     }
 }
 
+/// Whether the stage with this head sends one state for each group, instead of one from each stream. It needs the rules
+/// [`NARROW`] and [`MERGE_GROUPS`].
+pub(super) fn sends_merged_groups(head: &Plan) -> bool {
+    let input = head.downcast_ref::<RepartitionExec>().map(RepartitionExec::input);
+    input.is_some_and(|input| streams_of(input) >= MIN_STREAMS && merge_groups(input, head).is_some())
+}
+
 /// If `input` is a partial aggregate, merges the states that its streams have of one group. Lists would not shrink.
 fn merge_groups(mut input: &Plan, partitioned: &Plan) -> Option<Plan> {
     while input.is::<PacedExec>() || input.is::<BarrierExec>() {

@@ -31,7 +31,7 @@ use self::{
     streams::FixedStreams,
     tasks::{SCHEDULER_ROWS, Tasks},
 };
-use super::{colocate, hints::is_enabled};
+use super::{colocate, exchanges, hints::is_enabled};
 pub use crate::compat::rules::Switch;
 use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
 
@@ -86,7 +86,9 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let sizes = sizes_stages(session);
     let estimates = sizes.then(|| Estimates::new(logical, estimator));
     let fixed_streams = config.get_extension::<FixedStreams>().is_some();
-    let plan = Tasks { state, prune: has(PRUNE_TASKS), fixed_streams, estimates }.rewrite(&plan, 1, false)?;
+    let merges_groups = has(exchanges::NARROW) && has(exchanges::MERGE_GROUPS);
+    let tasks = Tasks { state, prune: has(PRUNE_TASKS), fixed_streams, merges_groups, estimates };
+    let plan = tasks.rewrite(&plan, 1, false)?;
     let plan = if colocate::is_on(session) && shuffles.one_side { routed_builds::rewrite(&plan, 1)? } else { plan };
     if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
 }

@@ -37,7 +37,7 @@ use super::{
     estimates::{Estimates, is_window},
     map_children,
 };
-use crate::batch_size::has_narrow_rows;
+use crate::{batch_size::has_narrow_rows, optimizer::exchanges::sends_merged_groups};
 
 /// Most shuffled rows for a single task, which runs in the scheduler.
 pub(super) const SCHEDULER_ROWS: f64 = 32_768.0;
@@ -54,6 +54,8 @@ pub(super) struct Tasks<'a> {
     pub(super) prune: bool,
     /// Every stage keeps the streams of the query.
     pub(super) fixed_streams: bool,
+    /// A task with many streams merges their partial groups.
+    pub(super) merges_groups: bool,
     /// `None` if stages are not sized by estimates.
     pub(super) estimates: Option<Estimates<'a>>,
 }
@@ -110,7 +112,7 @@ impl Tasks<'_> {
             }
             node = node.children().pop()?;
         }
-        let rows = estimates.input_rows(lowest?, producer_streams(node)?)?;
+        let rows = estimates.input_rows(lowest?, self.producer_streams(node)?)?;
         // Only then do few rows mean few bytes.
         has_narrow_rows(stage, self.state).then_some(rows)
     }
@@ -145,20 +147,23 @@ impl Tasks<'_> {
         let mut rows = joins.into_iter().map(|join| estimates.join_rows(join)).sum::<Option<f64>>()?;
         for (shuffle, lowest) in shuffles {
             if let Some(operator) = lowest {
-                rows += estimates.input_rows(operator, producer_streams(shuffle)?)?;
+                rows += estimates.input_rows(operator, self.producer_streams(shuffle)?)?;
             }
         }
         Some(executor_tasks(rows))
+    }
+
+    /// How many states of one group a shuffle can carry.
+    fn producer_streams(&self, shuffle: &Plan) -> Option<usize> {
+        let stage = shuffle.as_network_boundary()?.input_stage();
+        let is_merged = self.merges_groups && stage.local_plan().is_some_and(sends_merged_groups);
+        let streams = if is_merged { 1 } else { shuffle.properties().partitioning.partition_count() };
+        Some(stage.task_count() * streams)
     }
 }
 
 fn executor_tasks(rows: f64) -> usize {
     ((rows / ROWS_PER_TASK).ceil() as usize).max(MIN_EXECUTOR_TASKS)
-}
-
-fn producer_streams(shuffle: &Plan) -> Option<usize> {
-    let producers = shuffle.as_network_boundary()?.input_stage().task_count();
-    Some(producers * shuffle.properties().partitioning.partition_count())
 }
 
 /// An aggregate without grouping sets, or a window.
