@@ -8,6 +8,7 @@
 //! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
 //! * `frequencies` – hot join keys; `scan_keys` – the estimate above a scan that a copy of join keys has filtered
 //! * `sample_filters` – evaluates predicates on samples; `group_totals` – those on counts and sums
+//! * `periods` – the values of a time that is rounded to days or the like
 mod cache;
 mod collection;
 mod common_exprs;
@@ -19,6 +20,7 @@ mod group_totals;
 mod joins;
 mod needs;
 mod operators;
+mod periods;
 mod predicates;
 mod profile;
 mod queries;

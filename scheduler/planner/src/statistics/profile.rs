@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, expr::ScalarFunction},
 };
 
-use super::{group_totals::GroupTotal, sample::Sample};
+use super::{group_totals::GroupTotal, periods, sample::Sample};
 
 /// Estimates are cut here, so that their products stay finite.
 const MAX_ROWS: f64 = 1e30;
@@ -76,6 +76,17 @@ impl ColumnProfile {
             relation,
             origin: None,
             total: None,
+        }
+    }
+
+    /// The same with at most so many values, if that is known.
+    fn capped(self, values: Option<f64>) -> Self {
+        let Some(values) = values else { return self };
+        Self {
+            distinct: self.distinct.min(values),
+            domain: self.domain.min(values),
+            candidates: self.candidates.min(values),
+            ..self
         }
     }
 }
@@ -150,7 +161,7 @@ impl<'a> Scope<'a> {
             Expr::Literal(..) => ColumnProfile { measured: true, ..at_most(1.0) },
             _ if depth >= MAX_DEPTH => self.computed(expr),
             Expr::Alias(alias) => inner(&alias.expr),
-            Expr::Cast(cast) => converted(&cast.expr),
+            Expr::Cast(cast) => converted(&cast.expr).capped(periods::count(expr, self)),
             Expr::TryCast(cast) => converted(&cast.expr),
             Expr::Negative(operand) => converted(operand),
             Expr::Case(case) => {
@@ -161,7 +172,7 @@ impl<'a> Scope<'a> {
             Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::Like(_) | Expr::InList(_) => at_most(2.0),
             Expr::ScalarFunction(call) => match date_part_values(call) {
                 Some(values) => at_most(values.min(self.computed(expr).distinct)),
-                None => self.computed(expr),
+                None => self.computed(expr).capped(periods::count(expr, self)),
             },
             _ => self.computed(expr),
         }
