@@ -32,11 +32,14 @@ const MAX_COLUMNS: usize = 64;
 const MAX_STORED_ROW_BYTES: u64 = 512;
 /// Stored bytes of a partition that are not attributed to its rows.
 const PARTITION_OVERHEAD_BYTES: u64 = 64 << 10;
+/// Functions whose result is a part of an argument, or the same in another case.
+const KEEP_STRINGS_SHORT: &[&str] =
+    &["substr", "left", "right", "split_part", "btrim", "ltrim", "rtrim", "nullif", "lower", "upper"];
 
 /// The context to execute `plan` in. Executors with little free memory ignore the larger size.
 pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> Arc<TaskContext> {
     let topology = session.config().get_extension::<Topology>();
-    let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state));
+    let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state, true));
     if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) {
         // Despite its name, this sets the batch size of every operator in every task.
         let mut config = session.config().clone();
@@ -47,13 +50,14 @@ pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>
     session.task_ctx()
 }
 
-/// Whether no row of the plan can be wide.
-pub(crate) fn has_narrow_rows(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> bool {
-    largest_scan_if_narrow(plan, state).is_some()
+/// Whether no row of a stage can be wide.
+pub(crate) fn has_narrow_rows(stage: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> bool {
+    largest_scan_if_narrow(stage, state, false).is_some()
 }
 
-/// The rows of the plan's largest scan, unless some of its rows can be wide.
-fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> Option<u64> {
+/// The rows of the plan's largest scan, unless some of its rows can be wide. Without `all_stages`, a lower stage counts only
+/// if it sends strings.
+fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState, all_stages: bool) -> Option<u64> {
     let (mut open, mut largest) = (vec![Arc::clone(plan)], 0_u64);
     while let Some(node) = open.pop() {
         if !keeps_rows_narrow(node.as_ref()) {
@@ -64,7 +68,9 @@ fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -
         } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
             rows_if_narrow(table.original()?, state)?;
         } else if let Some(boundary) = node.as_network_boundary() {
-            open.push(Arc::clone(boundary.input_stage().local_plan()?));
+            if all_stages || !node.schema().fields().iter().all(|field| has_fixed_width(field.data_type())) {
+                open.push(Arc::clone(boundary.input_stage().local_plan()?));
+            }
         } else if node.children().is_empty() {
             largest = largest.max(rows_if_narrow(node.downcast_ref::<CayenneScanExec>()?, state)?);
         } else {
@@ -100,7 +106,7 @@ fn has_fixed_width(data_type: &DataType) -> bool {
 /// Whether the expression is a call whose result can be larger than its arguments.
 fn may_grow(expr: &Arc<dyn PhysicalExpr>) -> bool {
     let call = expr.downcast_ref::<ScalarFunctionExpr>();
-    call.is_some_and(|call| !has_fixed_width(call.return_type()) && call.name() != "substr")
+    call.is_some_and(|call| !has_fixed_width(call.return_type()) && !KEEP_STRINGS_SHORT.contains(&call.name()))
 }
 
 /// The rows of a scan's partitions, unless it reads strings from wide rows.
@@ -132,6 +138,7 @@ mod tests {
         for (column, narrow) in [
             ("abs(value) + 1", true),
             ("substr(CAST(value AS VARCHAR), 1, 2)", true),
+            ("upper(btrim(CAST(value AS VARCHAR)))", true),
             ("repeat(CAST(value AS VARCHAR), 100)", false),
             ("length(repeat(CAST(value AS VARCHAR), 100))", false),
             ("struct(value)", false),
@@ -141,7 +148,7 @@ mod tests {
             let is_wide = plan.exists(|node| Ok(!keeps_rows_narrow(node.as_ref()))).unwrap();
             assert_eq!(!is_wide, narrow, "{column}");
             // Nothing is known about the rows of a source that is not a table.
-            assert_eq!(largest_scan_if_narrow(&plan, &ClusterState::default()), None);
+            assert_eq!(largest_scan_if_narrow(&plan, &ClusterState::default(), true), None);
         }
     }
 }

@@ -19,6 +19,8 @@ const TABLE: [&str; 2] = [
 const FEW_GROUPS: &[(&str, &str)] = &[
     ("SELECT status, count(*) FROM events GROUP BY 1 ORDER BY 1", "s0 20000, s1 20000, s2 20000"),
     ("SELECT status, count(DISTINCT flag) FROM events GROUP BY 1 ORDER BY 1 LIMIT 2", "s0 2, s1 2"),
+    ("SELECT upper(status), count(*) FROM events GROUP BY 1 ORDER BY 1", "S0 20000, S1 20000, S2 20000"),
+    ("SELECT flag, max(length(repeat(status, 3))) FROM events GROUP BY 1 ORDER BY 1", "0 6, 1 6"),
     ("SELECT count(*) FROM events GROUP BY CAST(ts AS DATE) ORDER BY 1 LIMIT 2", "960, 1440"),
     ("SELECT count(*) FROM events GROUP BY date_trunc('month', ts) ORDER BY 1", "15360, 44640"),
     ("SELECT count(*) FROM events GROUP BY date_bin(INTERVAL '2 days', ts) ORDER BY 1 DESC LIMIT 1", "2880"),
