@@ -334,6 +334,18 @@ async fn groups_count_once_for_each_task_that_merges_them() {
     }
 }
 
+/// Without statistics an inequality keeps a third of the rows.
+#[tokio::test]
+async fn only_rows_within_a_range_need_streams() {
+    let state = cluster();
+    for (filter, streams) in [("k > 5", 8), ("k % 3 > 1", 16)] {
+        let sql = format!("select v, count(*) from \"some\" where {filter} group by v");
+        let text = plan_for(&state, &sql, PlanOptions::default(), None).await.unwrap();
+        let most = [32, 16, 8, 4].into_iter().find(|n| text.contains(&format!("input_partitions={n}")));
+        assert_eq!(most, Some(streams), "{sql}\n{text}");
+    }
+}
+
 /// Executors with one stream each are several streams together.
 #[tokio::test]
 async fn executors_of_one_stream_share_joins_and_aggregates() {

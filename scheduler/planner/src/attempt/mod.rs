@@ -273,7 +273,12 @@ impl Attempt {
     async fn distributed(&self, plan: LogicalPlan, costs: Costs<'_>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = rules::finish_logical(plan, &self.session)?;
         gather::check_with(&plan, &self.session, crate::catalog::postgres::has_call)?;
-        let fitted = fitted_session::fit(&self.session, &plan, costs.map(|(_, (_, estimator))| estimator))?;
+        let estimator = match costs {
+            Some((_, (_, estimator))) => Some(estimator.clone()),
+            None if stages::needs_statistics(&plan, &self.session) => Some(statistics::collect(self, &plan).await),
+            None => None,
+        };
+        let fitted = fitted_session::fit(&self.session, &plan, estimator.as_ref())?;
         let session = fitted.as_deref().unwrap_or(&self.session);
         let selected = match costs {
             Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, session)?.map(Box::new),
@@ -285,12 +290,8 @@ impl Attempt {
         };
         let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
-        let (logical, estimator) = match costs {
-            Some((_, (logical, estimator))) => (logical, estimator.clone()),
-            None if stages::needs_statistics(plan, &self.session) => (plan, statistics::collect(self, plan).await),
-            None => (plan, Estimator::default()),
-        };
-        let origin = rules::Origin { logical, estimator, session: &self.session };
+        let logical = costs.map_or(plan, |(_, (logical, _))| logical);
+        let origin = rules::Origin { logical, estimator: estimator.unwrap_or_default(), session: &self.session };
         let physical = rules::finish_distributed(physical, &origin)?;
         self.note_reads(&physical);
         Ok(physical)

@@ -1,8 +1,18 @@
 //! Gives a query over few rows fewer streams than the executors have cores. Each stream has its own buffers and messages.
-use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
+use datafusion::{
+    datasource::source_as_provider,
+    execution::SessionState,
+    logical_expr::{
+        BinaryExpr, Expr, Filter, LogicalPlan, Operator,
+        utils::{conjunction, split_conjunction},
+    },
+};
 
 use super::sizes_stages;
-use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
+use crate::{
+    catalog::table::AnchoTable, distribute::topology::Topology, optimizer::cost::size::largest_input,
+    statistics::Estimator,
+};
 
 /// Fewer save too little to risk a wrong estimate.
 const MIN_STREAMS: usize = 4;
@@ -10,6 +20,10 @@ const MIN_STREAMS: usize = 4;
 const ROWS_PER_STREAM: usize = 8192;
 /// A table may be on one executor, whose scan gives a stream at least this many batches.
 const MAX_SHARING_EXECUTORS: usize = 8;
+/// The least share of a table that counts. It bounds the work of a stream if a range holds far more rows than estimated.
+const MIN_SCANNED_SHARE: f64 = 1.0 / 64.0;
+/// Most joins that are estimated. Each takes a pass over the plan.
+const MAX_JOINS: usize = 128;
 
 /// In the sessions of a scheduler with `--streams`, which holds for every query.
 pub(crate) struct FixedStreams;
@@ -25,12 +39,24 @@ pub(crate) fn fewer_streams(
     if is_fixed || topology.streams <= MIN_STREAMS || !sizes_stages(session) {
         return None;
     }
-    let (mut rows, mut open) = (largest_input(plan)?, vec![plan]);
+    let (mut rows, mut joins, mut open) = (1.0_f64, 0_usize, vec![plan]);
     while let Some(node) = open.pop() {
-        if let LogicalPlan::Join(join) = node {
-            let estimator = estimator?;
-            let pairs = || estimator.rows(&join.left) * estimator.rows(&join.right);
-            rows = rows.max(if join.on.is_empty() { pairs() } else { estimator.rows(node) });
+        match node {
+            LogicalPlan::Join(join) => {
+                joins += 1;
+                let estimator = estimator.filter(|_| joins <= MAX_JOINS)?;
+                let pairs = || estimator.rows(&join.left) * estimator.rows(&join.right);
+                rows = rows.max(if join.on.is_empty() { pairs() } else { estimator.rows(node) });
+            }
+            LogicalPlan::Filter(filter) => {
+                if let Some(share) = estimator.and_then(|estimator| scanned_share(filter, estimator)) {
+                    rows = rows.max(largest_input(node)? * share);
+                    continue;
+                }
+            }
+            LogicalPlan::TableScan(_) | LogicalPlan::Values(_) => rows = rows.max(largest_input(node)?),
+            LogicalPlan::Unnest(_) | LogicalPlan::RecursiveQuery(_) => return None,
+            _ => {}
         }
         open.extend(node.inputs());
     }
@@ -38,4 +64,21 @@ pub(crate) fn fewer_streams(
     // Powers of two divide the usual bucket counts.
     let needed = (rows as usize).div_ceil(executors * ROWS_PER_STREAM).next_power_of_two().max(MIN_STREAMS);
     (needed < topology.streams).then_some(needed)
+}
+
+/// The share of a stored table within the ranges of its filter. The other rows cost little: their zones are skipped, or
+/// they are compared without being decoded.
+fn scanned_share(filter: &Filter, estimator: &Estimator) -> Option<f64> {
+    let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return None };
+    let is_stored = source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some());
+    let ranges = split_conjunction(&filter.predicate).into_iter().filter(|conjunct| is_stored && is_range(conjunct));
+    let ranges = conjunction(ranges.cloned())?;
+    Some(estimator.selectivity(&[filter.input.as_ref()], &ranges).max(MIN_SCANNED_SHARE))
+}
+
+/// Whether it bounds a column of numbers or times by a constant.
+fn is_range(conjunct: &Expr) -> bool {
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = conjunct else { return false };
+    let (Expr::Column(_), Expr::Literal(bound, _)) = (left.as_ref(), right.as_ref()) else { return false };
+    matches!(op, Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq) && bound.data_type().is_primitive()
 }
