@@ -346,6 +346,16 @@ async fn only_rows_within_a_range_need_streams() {
     }
 }
 
+#[tokio::test]
+async fn a_union_of_few_groups_is_gathered_too() {
+    let state = cluster();
+    for (key, stages) in [("v > 7", 2), ("v", 3)] {
+        let sql = format!("select count(*) from a group by v > 5 union all select count(*) from b group by {key}");
+        let text = plan(&state, &sql, PlanOptions::default()).await.unwrap();
+        assert_eq!(text.matches(" tasks=").count(), stages, "{sql}\n{text}");
+    }
+}
+
 /// Executors with one stream each are several streams together.
 #[tokio::test]
 async fn executors_of_one_stream_share_joins_and_aggregates() {

@@ -1,7 +1,7 @@
 //! Takes the tasks from a stage that its data does not need.
 //!
 //! * A stage that scans tables keeps the tasks whose executors read a partition.
-//! * A stage that only finishes an aggregate or a window gets tasks by its estimated input. A single task runs in the
+//! * A stage that only finishes aggregates or windows gets tasks by its estimated input. A single task runs in the
 //!   scheduler, as part of its consumer if that runs there too, and gets streams by the same estimate. The operators stay
 //!   the same, and spill as before.
 //! * So does a stage that joins shuffled rows, but it stays on the executors.
@@ -25,6 +25,7 @@ use datafusion::{
         projection::ProjectionExec,
         repartition::RepartitionExec,
         sorts::{sort::SortExec, sort_preserving_merge::SortPreservingMergeExec},
+        union::{InterleaveExec, UnionExec},
     },
 };
 use datafusion_distributed::{
@@ -100,19 +101,25 @@ impl Tasks<'_> {
         Ok(node)
     }
 
-    /// The input of a stage that reads one shuffle and makes no more rows of it; `None` for any other stage.
+    /// The input of a stage that reads one shuffle, or a union of them, and makes no more rows of it; `None` for any other
+    /// stage.
     fn shuffled_rows(&self, stage: &Plan) -> Option<f64> {
         let estimates = self.estimates.as_ref()?;
-        let (mut node, mut lowest) = (stage, None);
-        while !node.is::<NetworkShuffleExec>() {
+        // Each node with the lowest aggregate or window above it.
+        let mut stack: Vec<(&Plan, Option<&Plan>)> = vec![(stage, None)];
+        let mut rows = 0.0_f64;
+        while let Some((node, mut lowest)) = stack.pop() {
+            if node.is::<NetworkShuffleExec>() {
+                rows += estimates.input_rows(lowest?, self.producer_streams(node)?)?;
+                continue;
+            }
             if groups_rows(node) {
                 lowest = Some(node);
-            } else if !passes_rows_on(node) {
+            } else if !passes_rows_on(node) && !is_union(node) {
                 return None;
             }
-            node = node.children().pop()?;
+            stack.extend(node.children().into_iter().map(|child| (child, lowest)));
         }
-        let rows = estimates.input_rows(lowest?, self.producer_streams(node)?)?;
         // Only then do few rows mean few bytes.
         has_narrow_rows(stage, self.state).then_some(rows)
     }
@@ -171,6 +178,10 @@ fn groups_rows(node: &Plan) -> bool {
     node.downcast_ref::<AggregateExec>().is_some_and(|a| a.group_expr().is_single()) || is_window(node)
 }
 
+fn is_union(node: &Plan) -> bool {
+    node.is::<UnionExec>() || node.is::<InterleaveExec>()
+}
+
 fn passes_rows_on(node: &Plan) -> bool {
     node.is::<ProjectionExec>()
         || node.is::<FilterExec>()
@@ -219,6 +230,10 @@ fn with_tasks(node: &Plan, kept: &[usize]) -> Result<Plan> {
 
 /// A stage that reads one shuffle, with at most so many streams. [`for_consumers`] then fits both its head and its producer's.
 fn with_streams(node: &Plan, streams: usize) -> Result<Plan> {
+    // Its inputs may have to agree on their streams.
+    if is_union(node) {
+        return Ok(Arc::clone(node));
+    }
     let narrowed = |wide: &Plan, input: &Plan| -> Result<Option<Plan>> {
         match &wide.properties().partitioning {
             Partitioning::Hash(keys, count) if streams < *count => {
