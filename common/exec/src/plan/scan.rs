@@ -439,6 +439,19 @@ impl CayenneScanExec {
         })
     }
 
+    /// The same variant without some of its partitions; `None` if it has none of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_partitions(&self, is_left_out: &dyn Fn(&ScanPartition) -> bool) -> Option<Self> {
+        let old = self.variant.as_ref()?;
+        let kept: Vec<usize> = (0..old.partitions.len()).filter(|i| !is_left_out(&old.partitions[*i])).collect();
+        (kept.len() < old.partitions.len()).then(|| {
+            let partitions = kept.iter().map(|i| old.partitions[*i]).collect();
+            let stream_of = old.stream_of.as_ref().map(|streams| kept.iter().map(|i| streams[*i]).collect());
+            Self { variant: Some(Variant { slot: old.slot.clone(), partitions, stream_of }), ..self.clone() }
+        })
+    }
+
     /// The table's column behind an output column, if a join may filter on it.
     pub(super) fn filterable_column(&self, output: usize) -> Option<usize> {
         let column = *self.projection.get(output).filter(|_| self.aggregate.is_none())?;

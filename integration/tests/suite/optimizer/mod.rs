@@ -11,6 +11,7 @@ mod plan_cache;
 mod range_joins;
 mod reduction;
 mod repeated_work;
+mod routing;
 mod shuffles;
 mod small_queries;
 mod stages;

@@ -25,7 +25,7 @@ async fn plan(client: &Client, disabled: &str, sql: &str) -> anyhow::Result<Stri
 }
 
 /// The tasks of each stage.
-fn tasks(plan: &str) -> anyhow::Result<Vec<usize>> {
+pub(super) fn tasks(plan: &str) -> anyhow::Result<Vec<usize>> {
     let counts = plan.split(" tasks=").skip(1).filter_map(|rest| rest.split(',').next());
     counts.map(|count| count.parse::<usize>().with_context(|| plan.to_owned())).collect()
 }

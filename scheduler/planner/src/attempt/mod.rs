@@ -377,6 +377,7 @@ impl Attempt {
         {
             clustering::observe(&physical, &topology.state, counts);
         }
+        let physical = stages::prune_for_run(physical, &self.session)?;
         let mut context = crate::batch_size::task_context(&self.session, &physical);
         let span = Span::child("execute");
         if span.is_recording() {

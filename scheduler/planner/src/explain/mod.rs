@@ -26,6 +26,7 @@ use self::metrics::filled;
 use super::attempt::{Attempt, Planned};
 use crate::{
     attempt::sharing::{Purpose, Shared, share},
+    optimizer::stages::prune_for_run,
     refusal::PlanResult,
 };
 
@@ -56,6 +57,7 @@ fn rows(parts: &[(&str, String)]) -> Result<RecordBatch> {
 pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanResult<RecordBatch> {
     let Shared { plan, descriptions } = share(attempt, plan, Purpose::Explain).await;
     let Planned { physical, costed } = attempt.planned(plan.clone()).await?;
+    let physical = prune_for_run(physical, attempt.session())?;
     let mut parts = match &costed {
         Some((logical, estimator)) => vec![
             ("logical_plan", logical.display_indent().to_string()),
@@ -99,6 +101,7 @@ pub async fn analyze(
     let Shared { plan, descriptions } = share(attempt, plan, Purpose::Run).await;
     let (sharing, nested) = (sharing.elapsed(), attempt.subqueries_took());
     let Planned { physical, costed } = attempt.planned(plan).await?;
+    let physical = prune_for_run(physical, attempt.session())?;
     let subqueries = sharing + attempt.subqueries_took().saturating_sub(nested);
     let planned = started.elapsed().saturating_sub(subqueries);
     let context = attempt.on_account(crate::batch_size::task_context(attempt.session(), &physical))?;

@@ -133,7 +133,14 @@ impl ExecutionPlan for ReceiveExec {
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        Ok(Arc::new(Self::new(only_input(&children)?, Arc::clone(&self.properties))))
+        let (input, mut properties) = (only_input(&children)?, Arc::clone(&self.properties));
+        // A gather loses streams with the tasks that it reads.
+        let streams = input.output_partitioning().partition_count();
+        if streams != properties.partitioning.partition_count() {
+            let partitioning = Partitioning::UnknownPartitioning(streams);
+            properties = Arc::new(PlanProperties::clone(&properties).with_partitioning(partitioning));
+        }
+        Ok(Arc::new(Self::new(input, properties)))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -1,11 +1,13 @@
 //! Optional rules that remove stages and tasks from a distributed plan. Each task costs milliseconds, however few its rows.
 //!
+//! * `bounds` – the partitions that one run need not read
 //! * `broadcasts` – build sides that each task can make itself; `routed_builds` – those that it needs a part of
 //! * `shuffles` – inputs that stay on the executors of their buckets
 //! * `streams` – how many streams a task gets, decided before the plan is made
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
 //!
 //! Network nodes have their number of streams fixed, so only a rule that makes a new node can change it.
+mod bounds;
 mod broadcasts;
 mod estimates;
 mod routed_builds;
@@ -91,6 +93,18 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let plan = tasks.rewrite(&plan, 1, false)?;
     let plan = if colocate::is_on(session) && shuffles.one_side { routed_builds::rewrite(&plan, 1)? } else { plan };
     if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
+}
+
+/// The finished plan for one run, without the partitions that hold no row for it, and the tasks that read only those.
+pub(crate) fn prune_for_run(plan: Plan, session: &SessionState) -> Result<Plan> {
+    let applies = plan.is::<DistributedExec>() && is_enabled(session, PRUNE_TASKS);
+    let Some(topology) = session.config().get_extension::<Topology>().filter(|_| applies) else { return Ok(plan) };
+    let state = topology.state.as_ref();
+    let pruned = bounds::rewrite(&plan, state)?;
+    if Arc::ptr_eq(&pruned, &plan) {
+        return Ok(plan);
+    }
+    Tasks { state, prune: true, fixed_streams: true, merges_groups: false, estimates: None }.rewrite(&pruned, 1, false)
 }
 
 /// The node with each child rewritten; the same node if none changes.

@@ -8,7 +8,10 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    plan::{group_top_n::GroupTopNExec, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec},
+    plan::{
+        exchange::ReceiveExec, group_top_n::GroupTopNExec, pace::PacedExec, scan::CayenneScanExec,
+        stable_scan::small_table::SmallTableExec,
+    },
     workarounds::barrier::BarrierExec,
 };
 use ancho_control::state::ClusterState;
@@ -66,7 +69,9 @@ impl Tasks<'_> {
     /// of streams.
     pub(super) fn rewrite(&self, node: &Plan, consumers: usize, merged: bool) -> Result<Plan> {
         let Some(boundary) = node.as_network_boundary() else {
-            let merges = node.is::<CoalescePartitionsExec>() || node.is::<SortPreservingMergeExec>();
+            let merges = node.is::<CoalescePartitionsExec>()
+                || node.is::<SortPreservingMergeExec>()
+                || (merged && (node.is::<PacedExec>() || node.is::<ReceiveExec>()));
             return map_children(node, &|child| self.rewrite(child, consumers, merges));
         };
         let Stage::Local(old) = boundary.input_stage() else { return Ok(Arc::clone(node)) };
