@@ -14,6 +14,13 @@ const LOG: [&str; 2] = [
     "INSERT INTO log SELECT value / 100, value, 'n' || (value / 100) FROM range(800)",
 ];
 
+const SALES: [&str; 3] = [
+    "CREATE TABLE sales (id BIGINT, customer BIGINT, shop BIGINT) PARTITION BY (bucket(8, id))",
+    "INSERT INTO sales SELECT value, value, value % 1000 FROM range(150000)",
+    // A query would wait only briefly for statistics.
+    "ANALYZE sales",
+];
+
 async fn plan(client: &Client, disabled: &str, sql: &str) -> anyhow::Result<String> {
     analyzed_without(client, disabled, sql, "distributed_plan_with_metrics").await
 }
@@ -67,15 +74,27 @@ async fn skipping_hides_no_row(client: &Client) -> anyhow::Result<()> {
     holds(client, "SELECT count(*) FROM log FOR VERSION AS OF 1 WHERE id < 150", "150").await
 }
 
+/// The scans have 8 or 16 streams on each executor.
+async fn a_join_of_few_rows_has_few_streams(client: &Client, executors: usize) -> anyhow::Result<()> {
+    let sql = "SELECT count(*), count(a.id) FROM (SELECT * FROM sales WHERE shop = 3) a
+        FULL JOIN (SELECT * FROM sales WHERE shop IN (3, 4)) b ON a.customer = b.customer";
+    let plan = plan(client, "", sql).await?;
+    ensure!(tasks(&plan)? == [2, executors, executors], "{plan}");
+    ensure!(plan.matches("NetworkShuffleExec: output_partitions=4,").count() == 2, "{plan}");
+    ensure!(plan.contains("NetworkCoalesceExec: output_partitions=8,"), "{plan}");
+    holds(client, sql, "300 150").await
+}
+
 async fn check(executors: usize) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
     let cluster = ClusterBuilder::default().executors(executors).executor_streams(64).start().await?;
     let client = cluster.client()?;
-    for statement in LOG {
+    for statement in LOG.into_iter().chain(SALES) {
         client.update(statement).await?;
     }
     only_matching_partitions_are_read(&client, executors).await?;
     skipping_hides_no_row(&client).await?;
+    a_join_of_few_rows_has_few_streams(&client, executors).await?;
     cluster.stop().await
 }
 

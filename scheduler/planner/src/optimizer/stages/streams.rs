@@ -61,9 +61,14 @@ pub(crate) fn fewer_streams(
         open.extend(node.inputs());
     }
     let executors = topology.state.live_executors().count().clamp(1, MAX_SHARING_EXECUTORS);
-    // Powers of two divide the usual bucket counts.
-    let needed = (rows as usize).div_ceil(executors * ROWS_PER_STREAM).next_power_of_two().max(MIN_STREAMS);
+    let needed = streams_for(rows, executors);
     (needed < topology.streams).then_some(needed)
+}
+
+/// The streams that each of so many tasks needs for its share of `rows`.
+pub(super) fn streams_for(rows: f64, tasks: usize) -> usize {
+    // Powers of two divide the usual bucket counts.
+    (rows as usize).div_ceil(tasks * ROWS_PER_STREAM).next_power_of_two().max(MIN_STREAMS)
 }
 
 /// The share of a stored table within the ranges of its filter. The other rows cost little: their zones are skipped, or

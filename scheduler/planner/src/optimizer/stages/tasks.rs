@@ -4,7 +4,7 @@
 //! * A stage that only finishes aggregates or windows gets tasks by its estimated input. A single task runs in the
 //!   scheduler, as part of its consumer if that runs there too, and gets streams by the same estimate. The operators stay
 //!   the same, and spill as before.
-//! * So does a stage that joins shuffled rows, but it stays on the executors.
+//! * A stage that joins shuffled rows gets tasks and streams likewise, but it stays on the executors.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -40,6 +40,7 @@ use super::{
     Plan,
     estimates::{Estimates, is_window},
     map_children,
+    streams::streams_for,
 };
 use crate::{batch_size::has_narrow_rows, optimizer::exchanges::sends_merged_groups};
 
@@ -75,12 +76,13 @@ impl Tasks<'_> {
             return map_children(node, &|child| self.rewrite(child, consumers, merges));
         };
         let Stage::Local(old) = boundary.input_stage() else { return Ok(Arc::clone(node)) };
-        let (mut stage, mut sized) = (old.clone(), false);
+        let (mut stage, mut sized, mut is_narrowed) = (old.clone(), false, false);
         // The streams of a `NetworkCoalesceExec` are those of all its producers.
         if !node.is::<NetworkCoalesceExec>() || (merged && consumers == 1) {
             let rows = self.shuffled_rows(&old.plan);
             let needed = rows.map(|rows| if rows <= SCHEDULER_ROWS { 1 } else { executor_tasks(rows) });
-            let needed = needed.or_else(|| self.needed_for_joins(&old.plan, old.tasks));
+            let joined = if rows.is_none() { self.joined_rows(&old.plan, old.tasks) } else { None };
+            let needed = needed.or(joined.map(executor_tasks));
             if let Some(tasks) = needed.filter(|tasks| *tasks < old.tasks) {
                 (stage.tasks, sized) = (tasks, true);
                 // A broadcast has the streams of its producer.
@@ -94,6 +96,10 @@ impl Tasks<'_> {
             {
                 (stage.plan, stage.tasks) = (with_tasks(&old.plan, &kept)?, kept.len());
             }
+            if let Some(rows) = joined.filter(|_| !self.fixed_streams && !node.is::<NetworkBroadcastExec>()) {
+                stage.plan = with_streams(&old.plan, streams_for(rows, stage.tasks))?;
+                is_narrowed = !Arc::ptr_eq(&stage.plan, &old.plan);
+            }
         }
         stage.plan = for_consumers(node, self.rewrite(&stage.plan, stage.tasks, false)?, consumers)?;
         if sized && stage.tasks == 1 && consumers == 1 && !node.is::<NetworkBroadcastExec>() {
@@ -102,7 +108,12 @@ impl Tasks<'_> {
         if stage.tasks == old.tasks && Arc::ptr_eq(&stage.plan, &old.plan) {
             return Ok(Arc::clone(node));
         }
-        let node: Plan = boundary.with_input_stage(Stage::Local(stage))?;
+        let node: Plan = if is_narrowed && node.is::<NetworkCoalesceExec>() {
+            let gather = NetworkCoalesceExec::try_new(Arc::clone(&stage.plan), stage.tasks, consumers)?;
+            gather.with_input_stage(Stage::Local(stage))?
+        } else {
+            boundary.with_input_stage(Stage::Local(stage))?
+        };
         Ok(node)
     }
 
@@ -129,9 +140,9 @@ impl Tasks<'_> {
         has_narrow_rows(stage, self.state).then_some(rows)
     }
 
-    /// The tasks for a stage of hash joins that scans no partition; `None` for any other stage.
-    fn needed_for_joins(&self, stage: &Plan, tasks: usize) -> Option<usize> {
-        let estimates = self.estimates.as_ref().filter(|_| tasks > MIN_EXECUTOR_TASKS)?;
+    /// The rows of a stage of hash joins on executors that scans no partition; `None` for any other stage.
+    fn joined_rows(&self, stage: &Plan, tasks: usize) -> Option<f64> {
+        let estimates = self.estimates.as_ref().filter(|_| tasks >= MIN_EXECUTOR_TASKS)?;
         // Each node with the lowest aggregate or window between it and the join above.
         let mut stack: Vec<(&Plan, Option<&Plan>)> = vec![(stage, None)];
         let (mut joins, mut shuffles) = (Vec::new(), Vec::new());
@@ -162,7 +173,7 @@ impl Tasks<'_> {
                 rows += estimates.input_rows(operator, self.producer_streams(shuffle)?)?;
             }
         }
-        Some(executor_tasks(rows))
+        Some(rows)
     }
 
     /// How many states of one group a shuffle can carry.
@@ -233,7 +244,7 @@ fn with_tasks(node: &Plan, kept: &[usize]) -> Result<Plan> {
     if node.is_network_boundary() { Ok(Arc::clone(node)) } else { map_children(node, &|child| with_tasks(child, kept)) }
 }
 
-/// A stage that reads one shuffle, with at most so many streams. [`for_consumers`] then fits both its head and its producer's.
+/// A stage that reads only shuffles, with at most so many streams. [`for_consumers`] then fits its head and its producers'.
 fn with_streams(node: &Plan, streams: usize) -> Result<Plan> {
     // Its inputs may have to agree on their streams.
     if is_union(node) {
@@ -278,7 +289,8 @@ fn for_consumers(boundary: &Plan, stage: Plan, consumers: usize) -> Result<Plan>
     if let Some(head) = stage.downcast_ref::<BroadcastExec>() {
         return Ok(Arc::new(BroadcastExec::new(Arc::clone(head.input()), consumers)));
     }
-    if let Some(head) = stage.downcast_ref::<RepartitionExec>()
+    // The guard must still see one that relies on order.
+    if let Some(head) = stage.downcast_ref::<RepartitionExec>().filter(|head| !head.preserve_order())
         && let Partitioning::Hash(keys, _) = head.partitioning()
     {
         let partitioning = Partitioning::Hash(keys.clone(), streams);
