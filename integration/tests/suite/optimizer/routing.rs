@@ -3,9 +3,10 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 
-use super::{analyzed_without, stages::tasks};
+use super::{analyzed_without, metric_in, stages::tasks};
 use crate::mixed_releases::holds;
 
+const CACHE: &str = "ancho_cache_small_tables";
 const PRUNE: &str = "ancho_prune_tasks";
 
 /// Eight days of 100 rows. No filter below names the partition column.
@@ -14,11 +15,14 @@ const LOG: [&str; 2] = [
     "INSERT INTO log SELECT value / 100, value, 'n' || (value / 100) FROM range(800)",
 ];
 
-const SALES: [&str; 3] = [
+const SALES: [&str; 6] = [
     "CREATE TABLE sales (id BIGINT, customer BIGINT, shop BIGINT) PARTITION BY (bucket(8, id))",
     "INSERT INTO sales SELECT value, value, value % 1000 FROM range(150000)",
+    "CREATE TABLE shops (id BIGINT, shop BIGINT) PARTITION BY (bucket(8, id))",
+    "INSERT INTO shops SELECT value, value FROM range(100)",
     // A query would wait only briefly for statistics.
     "ANALYZE sales",
+    "ANALYZE shops",
 ];
 
 async fn plan(client: &Client, disabled: &str, sql: &str) -> anyhow::Result<String> {
@@ -45,7 +49,7 @@ async fn only_matching_partitions_are_read(client: &Client, executors: usize) ->
     }
     // The rows of a broadcast go to one task.
     let join = "SELECT count(*) FROM log a JOIN log b ON a.id = b.id + 100 WHERE a.note = 'n2' AND b.note = 'n1'";
-    holds(client, &format!("/*+ disable_rules(ancho_cache_small_tables) */ {join}"), "100").await?;
+    holds(client, &format!("/*+ disable_rules({CACHE}) */ {join}"), "100").await?;
     // With all its streams, a task merges them before a `ReceiveExec`.
     let sorted = "SELECT id FROM log WHERE note = 'n3' ORDER BY id LIMIT 2";
     holds(client, &format!("/*+ disable_rules(ancho_size_stages) */ {sorted}"), "300, 301").await
@@ -85,6 +89,27 @@ async fn a_join_of_few_rows_has_few_streams(client: &Client, executors: usize) -
     holds(client, sql, "300 150").await
 }
 
+async fn small_inputs_take_one_call_for_each_task(client: &Client, executors: usize) -> anyhow::Result<()> {
+    for (on, exchange, expected) in [
+        ("a.shop = b.shop AND a.customer > b.id", "NetworkBroadcastExec", "14900"),
+        ("a.id = b.shop AND a.customer >= b.id", "NetworkShuffleExec", "100"),
+    ] {
+        let sql = format!("SELECT count(*) FROM sales a JOIN shops b ON {on}");
+        let plan = plan(client, CACHE, &sql).await?;
+        if executors == 2 {
+            ensure!(tasks(&plan)? == [2, 2], "a relay would save no call\n{plan}");
+        } else {
+            // A schema and a batch for each consumer.
+            ensure!(tasks(&plan)? == [4, 1, 4] && metric_in(&plan, exchange, "msg_count")? == 8, "{plan}");
+        }
+        // Also as a cached plan.
+        for _ in 0..3 {
+            holds(client, &format!("/*+ disable_rules({CACHE}) */ {sql}"), expected).await?;
+        }
+    }
+    Ok(())
+}
+
 async fn check(executors: usize) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
     let cluster = ClusterBuilder::default().executors(executors).executor_streams(64).start().await?;
@@ -95,6 +120,7 @@ async fn check(executors: usize) -> anyhow::Result<()> {
     only_matching_partitions_are_read(&client, executors).await?;
     skipping_hides_no_row(&client).await?;
     a_join_of_few_rows_has_few_streams(&client, executors).await?;
+    small_inputs_take_one_call_for_each_task(&client, executors).await?;
     cluster.stop().await
 }
 

@@ -14,7 +14,10 @@ use datafusion::{
 };
 
 use super::Plan;
-use crate::{optimizer::cost::size::largest_input, statistics::Estimator};
+use crate::{
+    optimizer::{cost::size::largest_input, join_selection::builds_on_right},
+    statistics::Estimator,
+};
 
 /// Most aggregates and windows, or joins, of a plan that is estimated, and most keys of one. Each takes a pass over the plan.
 const MAX_NODES: usize = 32;
@@ -47,16 +50,35 @@ impl<'a> Estimates<'a> {
         Self { nodes, joins, estimator }
     }
 
-    /// The rows of both inputs of a join, or the pairs with equal keys if these are more; `None` if they are unknown.
-    pub(super) fn join_rows(&self, join: &HashJoinExec) -> Option<f64> {
+    /// The logical joins whose keys have the same names.
+    fn joins_like(&self, join: &HashJoinExec) -> Option<Vec<&'a Join>> {
         let physical = join.on().iter().flat_map(|(left, right)| [left, right]);
         let names = sorted(physical.map(|key| key.downcast_ref::<Column>().map(Column::name)))?;
-        let mut largest: Option<f64> = None;
-        for join in self.joins.iter().filter(|join| join.on.len() <= MAX_KEYS) {
+        let mut found = Vec::new();
+        for join in self.joins.iter().copied().filter(|join| join.on.len() <= MAX_KEYS) {
             let logical = join.on.iter().flat_map(|(left, right)| [left, right]);
-            if sorted(logical.map(|key| key.try_as_col().map(|column| column.name.as_str()))).as_ref() != Some(&names) {
-                continue;
+            if sorted(logical.map(|key| key.try_as_col().map(|column| column.name.as_str()))).as_ref() == Some(&names) {
+                found.push(join);
             }
+        }
+        Some(found)
+    }
+
+    /// The rows of a join's build side and of its probe side; `None` if they are unknown.
+    pub(super) fn side_rows(&self, join: &HashJoinExec) -> Option<[f64; 2]> {
+        let mut largest: Option<[f64; 2]> = None;
+        for join in self.joins_like(join)? {
+            let (left, right) = (self.cautious_rows(&join.left)?, self.cautious_rows(&join.right)?);
+            let (build, probe) = if builds_on_right(join, &self.estimator) { (right, left) } else { (left, right) };
+            largest = Some(largest.map_or([build, probe], |most| [most[0].max(build), most[1].max(probe)]));
+        }
+        largest
+    }
+
+    /// The rows of both inputs of a join, or the pairs with equal keys if these are more; `None` if they are unknown.
+    pub(super) fn join_rows(&self, join: &HashJoinExec) -> Option<f64> {
+        let mut largest: Option<f64> = None;
+        for join in self.joins_like(join)? {
             let (left, right) = (self.cautious_rows(&join.left)?, self.cautious_rows(&join.right)?);
             let distinct = join.on.iter().flat_map(|(left_key, right_key)| {
                 [

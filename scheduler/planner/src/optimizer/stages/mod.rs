@@ -2,6 +2,7 @@
 //!
 //! * `bounds` – the partitions that one run need not read
 //! * `broadcasts` – build sides that each task can make itself; `routed_builds` – those that it needs a part of
+//! * `relays` – small inputs of joins that pass through the scheduler
 //! * `shuffles` – inputs that stay on the executors of their buckets
 //! * `streams` – how many streams a task gets, decided before the plan is made
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
@@ -10,6 +11,7 @@
 mod bounds;
 mod broadcasts;
 mod estimates;
+mod relays;
 mod routed_builds;
 mod shuffles;
 pub(crate) mod streams;
@@ -46,7 +48,7 @@ pub const COLOCATE_BROADCASTS: &str = "ancho_colocate_broadcasts";
 /// Drops the tasks that have no partition to read.
 pub const PRUNE_TASKS: &str = "ancho_prune_tasks";
 /// Gives the consumer of a shuffle as many tasks as its estimated rows need, and a broadcast one stream for each
-/// producer. It counts as a cost-based rule.
+/// producer. Small inputs of joins pass through the scheduler. It counts as a cost-based rule.
 pub const SIZE_STAGES: &str = "ancho_size_stages";
 
 /// Over a larger table, a query takes so long that the tasks that statistics could save do not matter.
@@ -85,14 +87,14 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let plan = if colocate::is_on(session) { shuffles.rewrite(&plan, 1)? } else { plan };
     let broadcasts = Broadcasts { state, colocate: has(COLOCATE_BROADCASTS), cache: has(CACHE_SMALL_TABLES) };
     let plan = broadcasts.rewrite(&plan, 1)?;
-    let sizes = sizes_stages(session);
-    let estimates = sizes.then(|| Estimates::new(logical, estimator));
+    let estimates = sizes_stages(session).then(|| Estimates::new(logical, estimator));
     let fixed_streams = config.get_extension::<FixedStreams>().is_some();
     let merges_groups = has(exchanges::NARROW) && has(exchanges::MERGE_GROUPS);
     let tasks = Tasks { state, prune: has(PRUNE_TASKS), fixed_streams, merges_groups, estimates };
     let plan = tasks.rewrite(&plan, 1, false)?;
     let plan = if colocate::is_on(session) && shuffles.one_side { routed_builds::rewrite(&plan, 1)? } else { plan };
-    if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
+    let Some(estimates) = &tasks.estimates else { return Ok(plan) };
+    relays::rewrite(&broadcasts::merge_streams(&plan)?, estimates, state)
 }
 
 /// The finished plan for one run, without the partitions that hold no row for it, and the tasks that read only those.
