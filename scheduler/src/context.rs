@@ -74,6 +74,8 @@ pub struct Engine {
     pub(crate) usage: Arc<crate::usage::History>,
     pub(crate) working_columns: Arc<WorkingColumns>,
     pub(crate) plans: PlanCache,
+    /// Those of short paths, which a flood of other statements must not evict.
+    pub(crate) templates: PlanCache,
     pub(crate) results: ResultsCache,
     pub(crate) temporary: Arc<TemporarySchemas>,
     pub(crate) version_pins: Arc<crate::version_pins::VersionPins>,
@@ -160,6 +162,7 @@ impl Engine {
             writer,
             publisher,
             plans: PlanCache::default(),
+            templates: PlanCache::default(),
             results: ResultsCache::default(),
             temporary: Arc::default(),
             version_pins: Arc::default(),

@@ -70,7 +70,7 @@ impl Runner {
         context: &RequestContext,
         shape: &Shape,
     ) -> Option<Arc<Entry<Option<Arc<T>>>>> {
-        self.engine.plans.get(self.key(context, shape)?)
+        self.engine.templates.get(self.key(context, shape)?)
     }
 
     /// The template of a shape, with the newest state, on which it holds. On a miss, `examine` plans the parameterized
@@ -102,7 +102,7 @@ impl Runner {
             let entry = Entry { basis: Arc::new(basis), notices: context.notices.all(), plan: template.clone() };
             // A shape may have been declined for a transient reason, such as a timeout.
             let lifetime = template.is_none().then_some(MAX_IDLE);
-            self.engine.plans.put(key, Arc::new(entry), TEMPLATE_BYTES * shape.key.len(), lifetime);
+            self.engine.templates.put(key, Arc::new(entry), TEMPLATE_BYTES * shape.key.len(), lifetime);
         }
         Ok(template.zip(Some(state)))
     }
