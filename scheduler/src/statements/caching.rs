@@ -9,6 +9,7 @@ use ancho_control::state::ClusterState;
 use ancho_planner::{
     attempt::Attempt,
     catalog::{postgres::with_origins, reads_outside_state, views},
+    optimizer::hints::{DisabledRules, GENERIC_PLANS},
     reuse::{ReusablePlan, basis::Basis},
 };
 use ancho_sql::{
@@ -127,7 +128,9 @@ impl StatementContext {
             (false, None) => attempt.announced(&plan)?,
         };
         let schema = with_origins(schema, &plan, attempt.session(), None);
-        let open = open.map(|open| open.with_parameters(&wanted, attempt.session()));
+        // The session of a prepare has no hint applied.
+        let may_be_generic = DisabledRules::of(call.sql).is_ok_and(|disabled| !disabled.contains(GENERIC_PLANS));
+        let open = open.map(|own| if may_be_generic { own.with_parameters(&wanted, attempt.session()) } else { own });
         let (basis, logical) = match open.or(closed) {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
             None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),

@@ -58,6 +58,8 @@ pub mod memory_settings;
 pub mod pace;
 pub mod pacing;
 mod packed_row_ids;
+#[doc(hidden)]
+pub mod parameters;
 pub mod profile;
 pub mod reports;
 mod round_robin;

@@ -410,6 +410,11 @@ impl CayenneScanExec {
         &self.predicates
     }
 
+    /// The same scan with other values in its conjuncts.
+    pub(super) fn with_predicates(&self, predicates: Vec<Arc<dyn PhysicalExpr>>) -> Self {
+        Self { predicates, ..self.clone() }
+    }
+
     /// The part of slot `index`. Padding slots (a repeated executor, or an index past the list) read nothing.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
+    common::ScalarValue,
     error::Result,
     physical_plan::{
         ExecutionPlan,
@@ -31,6 +32,7 @@ use super::{
     group_top_n::GroupTopNExec,
     join_filters::JoinKeysExec,
     pace::PacedExec,
+    parameters,
     scan::CayenneScanExec,
 };
 
@@ -78,23 +80,33 @@ impl Template {
     /// # Errors
     /// Only what rebuilding a node can raise.
     pub fn instantiate(&self) -> Result<Plan> {
-        Ok(Arc::new(DistributedExec::new(copy(&self.head, Uuid::new_v4(), true)?).with_metrics_collection(true)))
+        self.instantiate_with(&[])
+    }
+
+    /// The same, with these values for the [`parameters`] of its scans.
+    ///
+    /// # Errors
+    /// Only what rebuilding a node can raise.
+    pub fn instantiate_with(&self, values: &[ScalarValue]) -> Result<Plan> {
+        let head = copy(&self.head, Uuid::new_v4(), true, values)?;
+        Ok(Arc::new(DistributedExec::new(head).with_metrics_collection(true)))
     }
 }
 
-fn copy(node: &Plan, query: Uuid, is_local: bool) -> Result<Plan> {
+fn copy(node: &Plan, query: Uuid, is_local: bool, values: &[ScalarValue]) -> Result<Plan> {
     if let Some(boundary) = node.as_network_boundary()
         && let Stage::Local(stage) = boundary.input_stage()
     {
         let mut stage = stage.clone();
-        stage.plan = copy(&stage.plan, query, may_run_here(boundary.input_stage()))?;
+        stage.plan = copy(&stage.plan, query, may_run_here(boundary.input_stage()), values)?;
         stage.query_id = query;
         let boundary: Plan = boundary.with_input_stage(Stage::Local(stage))?;
         return Ok(boundary);
     }
-    let children = node.children().into_iter().map(|child| copy(child, query, is_local)).collect::<Result<Vec<_>>>()?;
+    let children =
+        node.children().into_iter().map(|child| copy(child, query, is_local, values)).collect::<Result<Vec<_>>>()?;
     if children.is_empty() {
-        return Ok(Arc::clone(node));
+        return parameters::bind(node, values);
     }
     let node = replace_children_if_necessary(Arc::clone(node), children)?;
     if is_local { node.reset_state() } else { Ok(node) }

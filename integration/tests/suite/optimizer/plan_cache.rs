@@ -153,7 +153,11 @@ pub(super) async fn bound(client: &Client, sql: &str, value: Option<i64>) -> any
 async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     for (sql, expected) in [
         ("SELECT count(*) FROM t WHERE k > $1", [[3, 1, 0], [2, 0, 1], [0, 0, 0], [3, 0, 1]]),
-        ("SELECT count(*) FROM t JOIN u USING (k) WHERE t.k > $1", [[2, 1, 0], [1, 0, 0], [0, 0, 0], [2, 0, 1]]),
+        ("SELECT count(*) FROM t JOIN u ON t.k = u.k WHERE t.k > $1", [[2, 1, 0], [1, 0, 1], [0, 0, 0], [2, 0, 1]]),
+        (
+            "/*+ disable_rules(ancho_generic_plans) */ SELECT count(*) FROM t WHERE k > $1",
+            [[3, 1, 0], [2, 0, 0], [0, 0, 0], [3, 0, 1]],
+        ),
         ("SELECT count(*) FROM t WHERE k IN ($1, 2)", [[1, 1, 0], [2, 0, 0], [1, 0, 0], [1, 0, 1]]),
         ("SELECT sum(a) FROM (VALUES ($1), (2)) v(a)", [[4, 2, 0], [5, 1, 0], [2, 1, 0], [4, 0, 1]]),
     ] {
@@ -166,8 +170,8 @@ async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) 
 
 async fn a_generic_plan_replaces_those_for_single_values(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     let sql = "SELECT count(*) FROM simplified WHERE k > $1";
-    // With a join, the query is optimized for each value.
-    for (view, rows) in [("SELECT t.k FROM t JOIN u ON t.k = u.k", 2), ("SELECT k FROM t", 3)] {
+    // With a subquery, the query is optimized for each value.
+    for (view, rows) in [("SELECT k FROM t WHERE k IN (SELECT k FROM u)", 2), ("SELECT k FROM t", 3)] {
         client.update(&format!("CREATE OR REPLACE VIEW simplified AS {view}")).await?;
         assert_eq!(bound(client, sql, Some(2)).await?, rows, "{view}");
         assert_eq!(measured(cluster, bound(client, sql, Some(2))).await?, [rows, 0, 1], "{view}");

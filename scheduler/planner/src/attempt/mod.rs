@@ -3,6 +3,7 @@ mod datasets;
 #[doc(hidden)]
 pub mod divisible;
 mod fitted_session;
+mod generic;
 mod recursive;
 mod reroute;
 mod shared_rows;
@@ -244,6 +245,9 @@ impl Attempt {
             };
             rules::logical::optimize(analyzed, &self.session)
         })?;
+        if let Some((variants, parameters)) = memo.variants(&costs) {
+            return self.planned_generic(plan, variants, parameters).await;
+        }
         if reads_datasets {
             plan = self.fall_back(plan).await?;
         } else if let Some(physical) = costs.physical(&self.session)? {

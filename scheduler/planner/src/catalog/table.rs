@@ -5,6 +5,7 @@ use ancho_common::{
     ids::PartitionId,
     partition::{PartitionKey, Partitioner, key},
     plan::{
+        parameters::revealed,
         row_ids,
         scan::{CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
         stable_scan::StableScanExec,
@@ -89,6 +90,9 @@ impl AnchoTable {
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
     ) -> ancho_common::error::Result<ScanSource> {
+        // A plan with parameters is reused only for values that leave the same `partitions`.
+        let filters: Vec<Expr> = filters.iter().map(|filter| revealed(filter).into_owned()).collect();
+        let filters = filters.as_slice();
         let partitioner = topology.partitioners.of(&self.table)?;
         let mut kept = matching_partitions(&self.table, &partitioner, filters)?;
         if let Some(only) = session.config().get_extension::<OnlyPartitions>() {
@@ -113,6 +117,13 @@ impl AnchoTable {
             layout,
             statistics: self.planned_estimates(topology, &kept, projection),
         })
+    }
+
+    /// The partitions that a scan with these filters reads; `None` if it cannot be planned.
+    pub(crate) fn partitions(&self, session: &SessionState, filters: &[Expr]) -> Option<Vec<PartitionId>> {
+        let topology = session.config().get_extension::<Topology>()?;
+        let source = self.source((session as &dyn Session, topology.as_ref()), Some(&Vec::new()), filters).ok()?;
+        Some(source.partitions.iter().map(|placed| placed.scan.partition).collect())
     }
 
     fn planned_estimates(

@@ -15,7 +15,7 @@ use datafusion::{
 };
 
 /// The position of a parameter among `parameters`.
-pub(super) fn position(placeholder: &Placeholder, parameters: &Schema) -> Option<usize> {
+pub(crate) fn position(placeholder: &Placeholder, parameters: &Schema) -> Option<usize> {
     let position = placeholder.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
     (position < parameters.fields().len()).then_some(position)
 }
@@ -61,32 +61,41 @@ pub(crate) fn is_comparison(op: Operator) -> bool {
 /// Whether the plan is a chain of simple nodes with immutable functions, in which each parameter is compared with a
 /// column of its own type by a filter.
 pub(crate) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool {
-    let (mut all, mut compared, mut is_simple) = (0, 0, true);
+    are_compared_in(plan, parameters, is_simple)
+}
+
+pub(crate) fn is_simple(node: &LogicalPlan) -> bool {
+    matches!(
+        node,
+        LogicalPlan::Projection(_)
+            | LogicalPlan::Filter(_)
+            | LogicalPlan::Aggregate(_)
+            | LogicalPlan::Sort(_)
+            | LogicalPlan::Limit(_)
+            | LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::TableScan(_)
+            | LogicalPlan::EmptyRelation(_)
+    )
+}
+
+/// As [`are_only_compared`], for a plan of the nodes that are `allowed`.
+pub(crate) fn are_compared_in(plan: &LogicalPlan, parameters: &Schema, allowed: fn(&LogicalPlan) -> bool) -> bool {
+    let (mut all, mut compared, mut fits) = (0, 0, true);
     let walk = plan.apply_plans(|node| {
-        is_simple &= matches!(
-            node,
-            LogicalPlan::Projection(_)
-                | LogicalPlan::Filter(_)
-                | LogicalPlan::Aggregate(_)
-                | LogicalPlan::Sort(_)
-                | LogicalPlan::Limit(_)
-                | LogicalPlan::SubqueryAlias(_)
-                | LogicalPlan::TableScan(_)
-                | LogicalPlan::EmptyRelation(_)
-        );
+        fits &= allowed(node);
         let columns = matches!(node, LogicalPlan::Filter(_)).then(|| merge_schema(&node.inputs()));
         node.apply_expressions(|root| {
             root.apply(|expr| {
                 all += usize::from(matches!(expr, Expr::Placeholder(_)));
                 compared += columns.as_ref().map_or(0, |columns| compared_by(expr, columns, parameters));
                 if let Expr::ScalarFunction(call) = expr {
-                    is_simple &= call.func.signature().volatility == Volatility::Immutable;
+                    fits &= call.func.signature().volatility == Volatility::Immutable;
                 }
                 Ok(TreeNodeRecursion::Continue)
             })
         })
     });
-    walk.is_ok() && is_simple && all == compared
+    walk.is_ok() && fits && all == compared
 }
 
 /// How many parameters the topmost operator compares with a column of their type.
@@ -117,7 +126,7 @@ fn compared_by(expr: &Expr, columns: &DFSchema, parameters: &Schema) -> usize {
 
 /// The plan with equalities for lists of parameters. The optimizer combines lists as if different items had different
 /// values.
-pub(super) fn without_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn without_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
     let expand = |expr: Expr| -> Result<Transformed<Expr>> {
         Ok(match expr {
             Expr::InList(list) if list.list.iter().any(|item| operand(item).is_some()) => {

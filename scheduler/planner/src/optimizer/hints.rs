@@ -10,8 +10,10 @@ use datafusion::execution::{SessionState, SessionStateBuilder};
 
 use super::rules;
 
-/// The switch of the plan cache, which is above the optimizer.
+/// The switches of the plan cache, which is above the optimizer.
 pub(crate) const REUSE_PHYSICAL_PLANS: &str = "ancho_reuse_physical_plans";
+#[doc(hidden)]
+pub const GENERIC_PLANS: &str = "ancho_generic_plans";
 
 /// Whether the session's statement has left the optional rule of this name on.
 pub(crate) fn is_enabled(session: &SessionState, name: &str) -> bool {

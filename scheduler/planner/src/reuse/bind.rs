@@ -1,8 +1,10 @@
 //! Puts the table versions and parameter values of one run into a cached plan.
 use std::sync::Arc;
 
-use ancho_common::tree::{PlanTree, Tree};
-use arrow::datatypes::{DataType, Schema};
+use ancho_common::{
+    plan::parameters::{parameter, position},
+    tree::{PlanTree, Tree},
+};
 use datafusion::{
     common::{
         ScalarValue,
@@ -11,14 +13,10 @@ use datafusion::{
     datasource::{provider_as_source, source_as_provider},
     error::Result,
     execution::SessionState,
-    logical_expr::{Expr, LogicalPlan, utils::split_conjunction},
+    logical_expr::{Expr, LogicalPlan},
 };
 
-use crate::{
-    catalog::table::AnchoTable,
-    distribute::topology::Topology,
-    lookup::parameters::{are_only_compared, is_comparison},
-};
+use crate::{catalog::table::AnchoTable, distribute::topology::Topology};
 
 /// The plan with the session's version of each table.
 pub(super) fn tables(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
@@ -43,40 +41,46 @@ pub(super) fn tables(plan: LogicalPlan, session: &SessionState) -> Result<Logica
     .data()
 }
 
-/// The optimized form of a [generic](is_generic) plan with these values for `$1`, `$2`, ….
-pub(super) fn values(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+/// The optimized form of a [generic](super::generic) plan with these literals for `$1`, `$2`, ….
+pub(crate) fn values(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+    replace_all(plan, values, literal)
+}
+
+/// The same with parameters, whose values only estimates and pruning see.
+pub(crate) fn parameters(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+    replace_all(plan, values, parameter)
+}
+
+/// A filter of such a plan with these literals.
+pub(super) fn filter(filter: &Expr, values: &[ScalarValue]) -> Result<Expr> {
+    replace(filter.clone(), values, literal).data()
+}
+
+fn literal(_: usize, value: ScalarValue) -> Expr {
+    Expr::Literal(value, None)
+}
+
+fn replace_all(plan: LogicalPlan, values: &[ScalarValue], make: fn(usize, ScalarValue) -> Expr) -> Result<LogicalPlan> {
     if values.is_empty() {
         return Ok(plan);
     }
-    let literal = |expr: &Expr| {
-        let Expr::Placeholder(parameter) = expr else { return None };
-        let position = parameter.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
-        Some(Expr::Literal(values.get(position)?.clone(), None))
-    };
-    let bound = |expr: Expr| Ok(literal(&expr).map_or(Transformed::no(expr), Transformed::yes));
-    plan.transform_up(|node| node.map_exprs(|root| root.transform_up(bound))).data()
+    plan.transform_up(|node| node.map_exprs(|root| replace(root, values, make))).data()
 }
 
-/// Whether the logical optimizer would gain nothing from the values: there is no join to order, and each parameter ends up
-/// in a conjunct such as `column < $1`. Partitions and files are pruned later.
-pub(super) fn is_generic(plan: &LogicalPlan, parameters: &Schema, session: &SessionState) -> bool {
-    use DataType::{Date32, Decimal128, Timestamp};
-    let is_plain =
-        |of: &DataType| of.is_integer() || of.is_string() || matches!(of, Date32 | Decimal128(..) | Timestamp(..));
-    let is_parameter = |expr: &Expr| matches!(expr, Expr::Placeholder(_));
-    let is_final = |conjunct: &Expr| match conjunct {
-        Expr::BinaryExpr(both) if is_parameter(&both.right) => {
-            is_comparison(both.op) && matches!(*both.left, Expr::Column(_))
-        }
-        other => matches!(other.exists(|part| Ok(is_parameter(part))), Ok(false)),
+fn replace(root: Expr, values: &[ScalarValue], make: fn(usize, ScalarValue) -> Expr) -> Result<Transformed<Expr>> {
+    let bound = |expr: &Expr| {
+        let at = match expr {
+            Expr::Placeholder(placeholder) => {
+                placeholder.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?
+            }
+            other => position(other)?,
+        };
+        Some(make(at, values.get(at)?.clone()))
     };
-    let needs_values = |node: &LogicalPlan| !node.expressions().iter().flat_map(split_conjunction).all(is_final);
-    parameters.fields().iter().all(|field| is_plain(field.data_type()))
-        && are_only_compared(plan, parameters)
-        && session.optimize(plan).is_ok_and(|optimized| !any_node(&optimized, needs_values))
+    root.transform_up(|expr| Ok(bound(&expr).map_or(Transformed::no(expr), Transformed::yes)))
 }
 
-fn any_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> bool {
+pub(super) fn any_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> bool {
     use TreeNodeRecursion::{Continue, Stop};
     !matches!(plan.apply_plans(|node| Ok(if test(node) { Stop } else { Continue })), Ok(Continue))
 }

@@ -10,7 +10,7 @@ use datafusion_distributed::DistributedConfig;
 use metrics::counter;
 use parking_lot::Mutex;
 
-use super::{bind, inspect::size, physical::PhysicalPlan};
+use super::{bind, generic::only_filters_scans, inspect::size, physical::PhysicalPlan, variants::Variants};
 use crate::{
     distribute::topology::Topology,
     optimizer::{hints::DisabledRules, shared::Choice},
@@ -64,12 +64,15 @@ struct Entry {
     /// That plan after the cost-based phase, and the estimator that it was made with.
     costed: Mutex<Option<(LogicalPlan, WeakEstimator)>>,
     physical: Mutex<Option<Arc<PhysicalPlan>>>,
+    /// In place of those two, if the plan has parameters that the later phases need not see.
+    variants: Option<Variants>,
     logical_bytes: usize,
 }
 
 impl Entry {
     fn bytes(&self) -> usize {
-        self.logical_bytes + self.physical.lock().as_ref().map_or(0, |plan| plan.bytes())
+        let variants = self.variants.as_ref().map_or(0, Variants::bytes);
+        self.logical_bytes + variants + self.physical.lock().as_ref().map_or(0, |plan| plan.bytes())
     }
 }
 
@@ -193,7 +196,14 @@ impl Memo {
         }
     }
 
-    /// What `optimize` gives, which is called unless the latest run had the same inputs.
+    /// The variants of an optimized plan that still has its placeholders, and the values of this run.
+    pub(crate) fn variants<'a>(&'a self, costs: &'a CostMemo) -> Option<(&'a Variants, &'a [ScalarValue])> {
+        let variants = costs.0.as_ref()?.variants.as_ref()?;
+        (!self.parameters.is_empty()).then_some((variants, self.parameters.as_slice()))
+    }
+
+    /// What `optimize` gives, which is called unless the latest run had the same inputs. Its parameters are bound, unless
+    /// it has [variants](Self::variants).
     pub(crate) fn optimized(
         &self,
         session: &SessionState,
@@ -211,7 +221,10 @@ impl Memo {
             let entry = shared.keep(&self.path, inputs, &plan);
             (plan, entry)
         };
-        Ok((bind::values(plan, &self.parameters)?, CostMemo(entry.filter(|_| self.parameters.is_empty()))))
+        if self.parameters.is_empty() || entry.as_ref().is_some_and(|entry| entry.variants.is_some()) {
+            return Ok((plan, CostMemo(entry)));
+        }
+        Ok((bind::values(plan, &self.parameters)?, CostMemo(None)))
     }
 }
 
@@ -230,7 +243,8 @@ impl Shared {
             return None;
         }
         let (costed, physical) = (Mutex::default(), Mutex::default());
-        let entry = Arc::new(Entry { inputs, optimized: plan.clone(), costed, physical, logical_bytes: bytes });
+        let (optimized, variants) = (plan.clone(), only_filters_scans(plan).then(Variants::default));
+        let entry = Arc::new(Entry { inputs, optimized, costed, physical, variants, logical_bytes: bytes });
         entries.insert(path.to_vec(), Arc::clone(&entry));
         Some(entry)
     }

@@ -5,15 +5,19 @@
 //!
 //! * `basis` – on which states a plan is valid
 //! * `bind` – the tables and parameter values of a run
+//! * `generic` – whether one optimized plan serves all values of the parameters
 //! * `inspect` – whether a plan can be reused, and its size
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
 //! * `physical` – when their distributed plans are valid
+//! * `variants` – the cost-based and distributed plans of a generic one, by its estimates
 #[doc(hidden)]
 pub mod basis;
-mod bind;
+pub(crate) mod bind;
+mod generic;
 mod inspect;
 pub(crate) mod memo;
 mod physical;
+pub(crate) mod variants;
 
 use std::sync::Arc;
 
@@ -34,9 +38,10 @@ use datafusion::{
     sql::parser::Statement,
 };
 
-use self::{basis::Basis, memo::Memo};
+use self::{basis::Basis, generic::Generic, memo::Memo};
 use crate::{
     catalog::{scope::Scope, session_functions, table_name, views},
+    lookup::parameters::are_only_compared,
     optimizer::rules::logical::analyze,
     reads::ReadSet,
 };
@@ -50,8 +55,8 @@ pub struct ReusablePlan {
     /// The tables and views that the statement itself names.
     named: Vec<TableName>,
     basis: Arc<Basis>,
-    /// The types of its parameters, if one optimized plan serves all their values.
-    generic: Option<SchemaRef>,
+    /// Set if one optimized plan serves all values of its parameters.
+    generic: Option<Arc<Generic>>,
     has_large_views: bool,
     memo: Memo,
     /// One for all runs, so that an alias made in one run differs from those in the plans of an earlier run.
@@ -98,14 +103,16 @@ impl ReusablePlan {
     /// The same plan, which has unbound parameters of these types.
     #[doc(hidden)]
     pub fn with_parameters(self, types: &SchemaRef, session: &SessionState) -> Self {
-        Self { generic: bind::is_generic(&self.plan, types, session).then(|| Arc::clone(types)), ..self }
+        let may_fail = are_only_compared(&self.plan, types);
+        Self { generic: Generic::of(&self.plan, types, session, may_fail).map(Arc::new), ..self }
     }
 
     /// Whether it runs with these parameters without being optimized for them.
     #[doc(hidden)]
     pub fn takes(&self, row: &RecordBatch) -> bool {
         let given = row.columns().iter().map(|value| (value.len(), value.null_count(), value.data_type()));
-        let wanted = self.generic.as_ref().map(|types| types.fields().iter().map(|field| (1, 0, field.data_type())));
+        let types = self.generic.as_ref().map(|generic| generic.types.fields());
+        let wanted = types.map(|types| types.iter().map(|field| (1, 0, field.data_type())));
         wanted.is_some_and(|wanted| given.eq(wanted))
     }
 
@@ -130,9 +137,15 @@ impl ReusablePlan {
         if let Some(reads) = session.config().get_extension::<ReadSet>() {
             self.basis.views.iter().for_each(|view| reads.record_view(view));
         }
-        let columns = self.generic.as_ref().and(parameters).into_iter().flat_map(RecordBatch::columns);
-        let values = columns.map(|column| ScalarValue::try_from_array(column, 0)).collect::<Result<_>>()?;
-        Ok((bind::tables(self.plan.clone(), session)?, self.memo.with_parameters(values)))
+        let memo = match self.generic.as_ref().and(parameters) {
+            Some(row) => {
+                let values = row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0));
+                self.memo.with_parameters(values.collect::<Result<_>>()?)
+            }
+            None => self.memo.clone(),
+        };
+        let plan = self.generic.as_ref().map_or(&self.plan, |generic| &generic.plan);
+        Ok((bind::tables(plan.clone(), session)?, memo))
     }
 
     async fn reserve_stack(&self) {

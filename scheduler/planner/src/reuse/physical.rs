@@ -2,20 +2,22 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    plan::{scan::ScanSource, template::Template},
+    ids::PartitionId,
+    plan::{parameters, scan::ScanSource, template::Template},
     tree::PlanTree,
 };
 use ancho_control::state::Table;
 use datafusion::{
-    common::tree_node::TreeNodeRecursion,
+    common::{ScalarValue, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,
     execution::SessionState,
-    logical_expr::{Expr, LogicalPlan},
+    logical_expr::{Expr, LogicalPlan, TableScan},
     physical_plan::ExecutionPlan,
 };
 use datafusion_distributed::{DistributedGetterExt, WorkerResolver};
 use url::Url;
 
+use super::bind;
 use crate::{
     catalog::table::AnchoTable,
     distribute::{guard, topology::Topology},
@@ -33,6 +35,8 @@ pub(super) struct PhysicalPlan {
     /// Also those whose scans were optimized away. Any change of a table, such as a commit, makes a new `Arc`.
     tables: Vec<Arc<Table>>,
     scans: Vec<Arc<ScanSource>>,
+    /// The logical scans with parameters, and the partitions that their values left.
+    pruned: Vec<(TableScan, Vec<PartitionId>)>,
     workers: Vec<Url>,
     statistics: Generations,
 }
@@ -47,7 +51,20 @@ impl PhysicalPlan {
     ) -> Option<Self> {
         let (_, workers) = cluster(session)?;
         let (tables, template) = (tables(logical)?, Template::of(physical)?);
-        Some(Self { template, tables, scans: guard::scans(physical), workers, statistics })
+        let pruned = pruned(logical, session)?;
+        Some(Self { template, tables, scans: guard::scans(physical), pruned, workers, statistics })
+    }
+
+    pub(super) fn may_be_kept_in(session: &SessionState) -> bool {
+        cluster(session).is_some()
+    }
+
+    /// Whether these values leave the partitions that it reads. It must hold in the session.
+    pub(super) fn prunes_alike(&self, session: &SessionState, values: &[ScalarValue]) -> bool {
+        self.pruned.iter().all(|(scan, then)| {
+            let filters: Option<Vec<Expr>> = scan.filters.iter().map(|own| bind::filter(own, values).ok()).collect();
+            filters.and_then(|filters| partitions(scan, &filters, session)).is_some_and(|now| now == *then)
+        })
     }
 
     /// Whether the session would read the same versions on the same executors.
@@ -83,6 +100,24 @@ fn is_placed_alike(scan: &ScanSource, topology: &Topology, others: &[Arc<Table>]
     let Some(table) = topology.state.tables.get(&scan.table_id) else { return false };
     let partitions: Vec<_> = scan.partitions.iter().filter_map(|p| table.partitions.get(&p.scan.partition)).collect();
     topology.place_among(table, &partitions, false, others).is_ok_and(|placed| placed == scan.partitions)
+}
+
+fn partitions(scan: &TableScan, filters: &[Expr], session: &SessionState) -> Option<Vec<PartitionId>> {
+    let provider = source_as_provider(&scan.source).ok()?;
+    provider.downcast_ref::<AnchoTable>()?.partitions(session, filters)
+}
+
+fn pruned(plan: &LogicalPlan, session: &SessionState) -> Option<Vec<(TableScan, Vec<PartitionId>)>> {
+    let (mut found, mut open) = (Vec::new(), vec![plan]);
+    while let Some(node) = open.pop() {
+        if let LogicalPlan::TableScan(scan) = node
+            && scan.filters.iter().any(parameters::occur_in)
+        {
+            found.push((scan.clone(), partitions(scan, &scan.filters, session)?));
+        }
+        open.extend(node.inputs());
+    }
+    Some(found)
 }
 
 /// The tables of a plan. `None` if its physical plan may hold rows, or a value of a volatile function.

@@ -1,7 +1,7 @@
 //! The selectivity of predicates: from samples where there are any, otherwise from counts, bounds and defaults.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{functions::marker::Marker, tree::Tree};
+use ancho_common::{functions::marker::Marker, plan::parameters::revealed, tree::Tree};
 use arrow::buffer::BooleanBuffer;
 use datafusion::{
     common::{Column, DFSchema, ScalarValue},
@@ -46,7 +46,8 @@ struct Sampled<'e> {
 pub(super) fn filter(samples: &SampleFilters, schema: &DFSchema, input: &Profile, predicate: &Expr) -> Profile {
     let scope = Scope::of(schema, input);
     let predicates = Predicates { samples, scope: &scope };
-    let (conjuncts, of_others) = predicates.affordable(predicate);
+    let predicate = revealed(predicate);
+    let (conjuncts, of_others) = predicates.affordable(&predicate);
     let (selectivity, narrowed) = predicates.conjunction(&conjuncts, 0);
     let mut output = input.clone().thinned(selectivity * of_others);
 
@@ -105,7 +106,8 @@ struct Interval {
 
 impl Predicates<'_> {
     pub(super) fn selectivity(&self, predicate: &Expr) -> f64 {
-        let (conjuncts, of_others) = self.affordable(predicate);
+        let predicate = revealed(predicate);
+        let (conjuncts, of_others) = self.affordable(&predicate);
         (self.conjunction(&conjuncts, 0).0 * of_others).max(f64::MIN_POSITIVE)
     }
 

@@ -55,6 +55,7 @@ use crate::plan::{
     channels::Channels,
     host::{HostExtension, ScanHost},
     pacing::pace,
+    parameters::is_parameter,
     scan::CayenneScanExec,
 };
 
@@ -184,6 +185,7 @@ fn is_infallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
     }
     expr.is::<Column>()
         || expr.is::<Literal>()
+        || is_parameter(expr)
         || expr.is::<InListExpr>()
         || expr.is::<IsNullExpr>()
         || expr.is::<IsNotNullExpr>()

@@ -1,5 +1,5 @@
 //! Tells which expressions may be evaluated on rows that the query as written would not show them.
-use ancho_common::{digits::digits, tree::Tree};
+use ancho_common::{digits::digits, plan::parameters, tree::Tree};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue},
@@ -16,6 +16,7 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Column(_)
         | Expr::Literal(..)
+        | Expr::Placeholder(_)
         | Expr::Not(_)
         | Expr::IsNull(_)
         | Expr::IsNotNull(_)
@@ -37,7 +38,7 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
             "substr" | "left" | "lower" | "upper" => {
                 call.args.iter().skip(1).all(|bound| matches!(bound, Expr::Literal(ScalarValue::Int64(Some(1..)), _)))
             }
-            _ => false,
+            _ => parameters::position(expr).is_some(),
         },
         _ => false,
     }

@@ -243,6 +243,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Narrows numbers and encodes repeated strings, between hosts and for many rows"),
         optional("ancho_reuse_physical_plans", Part,
             "A repeated query keeps its distributed plan while its tables and their placement are unchanged"),
+        optional("ancho_generic_plans", Part,
+            "Queries that differ only in the values that their filters compare with share one plan"),
     ]),
     ("operators", &[
         required("ancho_operators",

@@ -50,7 +50,7 @@ fn parts_have_the_names_that_their_steps_ask_for() {
     asked.push(stages::SHUFFLE_ONE_SIDE);
     asked.extend([stages::COLOCATE_BROADCASTS, stages::CACHE_SMALL_TABLES, stages::PRUNE_TASKS, stages::SIZE_STAGES]);
     asked.extend([join_filters::INDEX_JOINS, exchanges::NARROW, exchanges::MERGE_GROUPS, exchanges::PACK]);
-    asked.extend([hints::REUSE_PHYSICAL_PLANS]);
+    asked.extend([hints::REUSE_PHYSICAL_PLANS, hints::GENERIC_PLANS]);
     asked.extend(operators::rule_names());
     assert_eq!(names(|step| matches!(step, Step::Part)), asked);
 }

@@ -1,0 +1,163 @@
+//! The parameters of a plan that serves many values.
+//!
+//! While such a plan is made, each is a function that cannot be evaluated, so that no rule can rely on its value. Only
+//! estimates and the pruning of partitions ask for it. The finished plan gets literals in its scans before each run.
+use std::{borrow::Cow, sync::Arc};
+
+use ancho_core::tree::Tree;
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{
+        ScalarValue, internal_datafusion_err,
+        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+    },
+    error::Result,
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    physical_expr::{PhysicalExpr, ScalarFunctionExpr, expressions::Literal},
+    physical_plan::ExecutionPlan,
+};
+use datafusion_distributed::DistributedLeafExec;
+
+use super::{scan::CayenneScanExec, stable_scan::small_table::SmallTableExec};
+
+type Plan = Arc<dyn ExecutionPlan>;
+type Predicate = Arc<dyn PhysicalExpr>;
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Parameter {
+    name: String,
+    position: usize,
+    /// That of the run for which the plan is made.
+    value: ScalarValue,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Parameter {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(self.value.data_type())
+    }
+
+    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        Err(internal_datafusion_err!("{} is evaluated before it is bound", self.name))
+    }
+}
+
+/// The parameter at this position, counted from 0.
+pub fn parameter(position: usize, value: ScalarValue) -> Expr {
+    let (name, signature) = (format!("ancho_parameter_{}", position + 1), Signature::nullary(Volatility::Immutable));
+    ScalarUDF::from(Parameter { name, position, value, signature }).call(Vec::new())
+}
+
+fn of_logical(expr: &Expr) -> Option<&Parameter> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    call.func.inner().downcast_ref::<Parameter>()
+}
+
+fn of_physical(expr: &Predicate) -> Option<&Parameter> {
+    expr.downcast_ref::<ScalarFunctionExpr>()?.fun().inner().downcast_ref::<Parameter>()
+}
+
+/// The position of a parameter; `None` for any other expression.
+pub fn position(expr: &Expr) -> Option<usize> {
+    of_logical(expr).map(|parameter| parameter.position)
+}
+
+/// Whether an expression contains a parameter.
+pub fn occur_in(expr: &Expr) -> bool {
+    matches!(expr.exists(|part| Ok(of_logical(part).is_some())), Ok(true))
+}
+
+/// The expression with the values of its parameters. Whatever is concluded from it holds for this run only.
+pub fn revealed(expr: &Expr) -> Cow<'_, Expr> {
+    if !occur_in(expr) {
+        return Cow::Borrowed(expr);
+    }
+    let reveal = |part: Expr| -> Result<Transformed<Expr>> {
+        Ok(match of_logical(&part).map(|parameter| parameter.value.clone()) {
+            Some(value) => Transformed::yes(Expr::Literal(value, None)),
+            None => Transformed::no(part),
+        })
+    };
+    expr.clone().transform_up(reveal).data().map_or(Cow::Borrowed(expr), Cow::Owned)
+}
+
+pub(super) fn is_parameter(expr: &Predicate) -> bool {
+    of_physical(expr).is_some()
+}
+
+fn has_parameter(expr: &Predicate) -> bool {
+    matches!(expr.exists(|part| Ok(is_parameter(part))), Ok(true))
+}
+
+/// A leaf of a distributed plan with literals for the parameters of its scans.
+pub(super) fn bind(leaf: &Plan, values: &[ScalarValue]) -> Result<Plan> {
+    if values.is_empty() || !is_open(leaf)? {
+        return Ok(Arc::clone(leaf));
+    }
+    if let Some(scan) = leaf.downcast_ref::<CayenneScanExec>() {
+        return Ok(Arc::new(bound_scan(scan, values)?));
+    }
+    if let Some(tasks) = leaf.downcast_ref::<DistributedLeafExec>() {
+        let variants = tasks.variants().iter().map(|variant| bind(variant, values)).collect::<Result<Vec<_>>>()?;
+        return Ok(Arc::new(DistributedLeafExec::try_new(bind(tasks.original(), values)?, variants)?));
+    }
+    if let Some(scan) = leaf.downcast_ref::<SmallTableExec>().and_then(SmallTableExec::original)
+        && let Some(table) = SmallTableExec::replacing(&bound_scan(scan, values)?)?
+    {
+        return Ok(Arc::new(table));
+    }
+    Ok(Arc::clone(leaf))
+}
+
+fn bound_scan(scan: &CayenneScanExec, values: &[ScalarValue]) -> Result<CayenneScanExec> {
+    let predicates = scan.predicates().iter().map(|predicate| bound_predicate(predicate, values));
+    Ok(scan.with_predicates(predicates.collect::<Result<Vec<_>>>()?))
+}
+
+fn bound_predicate(predicate: &Predicate, values: &[ScalarValue]) -> Result<Predicate> {
+    let literal = |part: Predicate| -> Result<Transformed<Predicate>> {
+        let Some(position) = of_physical(&part).map(|parameter| parameter.position) else {
+            return Ok(Transformed::no(part));
+        };
+        let value =
+            values.get(position).ok_or_else(|| internal_datafusion_err!("parameter {} has no value", position + 1))?;
+        Ok(Transformed::yes(Arc::new(Literal::new(value.clone())) as Predicate))
+    };
+    Arc::clone(predicate).transform_up(literal).data()
+}
+
+/// Whether the node's own expressions have a parameter.
+fn is_open(node: &Plan) -> Result<bool> {
+    let mut found = false;
+    node.apply_expressions(&mut |expr| {
+        found |= has_parameter(expr);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
+}
+
+/// Whether a distributed plan has no parameter left. A filter that no scan has taken keeps its own.
+///
+/// # Errors
+/// Only what walking a plan can raise.
+pub fn are_bound(plan: &Plan) -> Result<bool> {
+    let mut open = vec![plan];
+    while let Some(node) = open.pop() {
+        if is_open(node)? {
+            return Ok(false);
+        }
+        open.extend(node.children());
+        if let Some(tasks) = node.downcast_ref::<DistributedLeafExec>() {
+            open.extend(tasks.variants());
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,145 @@
+//! Finds out whether one optimized plan serves all values of a query's parameters.
+//!
+//! The logical optimizer sees placeholders, so its plan is right for any value. It is used if the values could not have made
+//! it better: each ends up in a comparison such as `column < $1`.
+use ancho_common::{
+    table_options::aggregates::MAINTAINED_AGGREGATES,
+    text_types::TextType,
+    tree::{PlanTree, Tree},
+};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
+use datafusion::{
+    common::{DFSchema, JoinType, tree_node::TreeNodeRecursion},
+    datasource::source_as_provider,
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, Operator},
+};
+
+use super::bind::any_node;
+use crate::{
+    catalog::table::AnchoTable,
+    lookup::parameters::{are_compared_in, is_comparison, is_simple, position, without_lists},
+    optimizer::{cost::infallible::is_infallible, shared::repeats},
+};
+
+/// A list of parameters becomes a chain of `OR`, which is slower than a long list.
+const MAX_LIST: usize = 8;
+
+/// A plan before optimization, in the form in which it is optimized without its values.
+#[derive(Debug)]
+pub(super) struct Generic {
+    pub(super) plan: LogicalPlan,
+    /// Of its parameters.
+    pub(super) types: SchemaRef,
+}
+
+impl Generic {
+    /// `None` if the plan must be optimized for its values. The optimizer orders comparisons with literals otherwise than
+    /// those with placeholders, so unless the filters that have one `may_fail`, no row may make them raise an error.
+    pub(super) fn of(plan: &LogicalPlan, types: &SchemaRef, session: &SessionState, may_fail: bool) -> Option<Self> {
+        let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
+            && are_compared_in(plan, types, is_supported)
+            && !any_node(plan, has_long_list)
+            && repeats::next(plan, &[]).is_none();
+        if !qualifies {
+            return None;
+        }
+        let plan = without_lists(plan.clone()).ok()?;
+        let optimized = session.optimize(&plan).ok()?;
+        let needs_values = |node: &LogicalPlan| match node {
+            // Its filters are copies of those above it.
+            LogicalPlan::TableScan(_) => false,
+            LogicalPlan::Filter(filter) if has_placeholder(&filter.predicate) => {
+                let columns = filter.input.schema();
+                !(is_final(&filter.predicate, columns, types)
+                    && (may_fail || is_infallible(&filter.predicate, columns)))
+            }
+            other => other.expressions().iter().any(has_placeholder),
+        };
+        let is_generic = !any_node(&optimized, needs_values) && !compares_outer_key(&optimized);
+        is_generic.then(|| Self { plan, types: types.clone() })
+    }
+}
+
+fn is_plain(data_type: &DataType) -> bool {
+    use DataType::{Date32, Decimal128, Timestamp};
+    data_type.is_integer() || data_type.is_string() || matches!(data_type, Date32 | Decimal128(..) | Timestamp(..))
+}
+
+fn is_supported(node: &LogicalPlan) -> bool {
+    use LogicalPlan::{Distinct, Join, Union, Window};
+    is_simple(node) || matches!(node, Join(_) | Distinct(_) | Union(_) | Window(_))
+}
+
+fn has_placeholder(expr: &Expr) -> bool {
+    !matches!(expr.exists(|part| Ok(matches!(part, Expr::Placeholder(_)))), Ok(false))
+}
+
+fn has_long_list(node: &LogicalPlan) -> bool {
+    let is_long =
+        |part: &Expr| matches!(part, Expr::InList(list) if list.list.len() > MAX_LIST) && has_placeholder(part);
+    node.expressions().iter().any(|expr| !matches!(expr.exists(|part| Ok(is_long(part))), Ok(false)))
+}
+
+/// Whether each placeholder is compared with a column of its type, with only `AND` and `OR` above that.
+fn is_final(predicate: &Expr, columns: &DFSchema, types: &Schema) -> bool {
+    let mut open = vec![predicate];
+    while let Some(expr) = open.pop() {
+        match expr {
+            Expr::BinaryExpr(both) if matches!(both.op, Operator::And | Operator::Or) => {
+                open.extend([both.left.as_ref(), both.right.as_ref()]);
+            }
+            other if has_placeholder(other) && !is_compared(other, columns, types) => return false,
+            _ => {}
+        }
+    }
+    true
+}
+
+fn is_compared(expr: &Expr, columns: &DFSchema, types: &Schema) -> bool {
+    let Expr::BinaryExpr(both) = expr else { return false };
+    let (Expr::Column(column), Expr::Placeholder(parameter)) = (both.left.as_ref(), both.right.as_ref()) else {
+        return false;
+    };
+    let (Some(column), Some(parameter)) = (columns.maybe_index_of_column(column), position(parameter, types)) else {
+        return false;
+    };
+    let column = columns.field(column);
+    is_comparison(both.op) && column.data_type() == types.field(parameter).data_type() && TextType::of(column).is_none()
+}
+
+/// Whether a parameter may restrict the key of an outer, semi or anti join. Only a literal also reaches the other input.
+fn compares_outer_key(optimized: &LogicalPlan) -> bool {
+    let (mut keys, mut compared) = (Vec::new(), Vec::new());
+    let names = |expr: &Expr| expr.column_refs().into_iter().map(|column| column.name.clone()).collect::<Vec<_>>();
+    let walk = optimized.apply_plans(|node| {
+        match node {
+            LogicalPlan::Join(join) if join.join_type != JoinType::Inner => {
+                keys.extend(join.on.iter().flat_map(|(left, right)| [left, right]).flat_map(names));
+            }
+            LogicalPlan::TableScan(scan) => {
+                compared.extend(scan.filters.iter().filter(|filter| has_placeholder(filter)).flat_map(names));
+            }
+            _ => {}
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    walk.is_err() || keys.iter().any(|key| compared.contains(key))
+}
+
+/// Whether an optimized plan has placeholders, and all of them filter stored tables. Then the later phases need no values
+/// either, unless a maintained aggregate may have that filter.
+pub(super) fn only_filters_scans(optimized: &LogicalPlan) -> bool {
+    let is_open = |node: &LogicalPlan| node.expressions().iter().any(has_placeholder);
+    let is_plain_table = |table: &AnchoTable| !table.table().params.contains_key(MAINTAINED_AGGREGATES);
+    let is_plain_scan = |node: &LogicalPlan| {
+        let LogicalPlan::TableScan(scan) = node else { return false };
+        source_as_provider(&scan.source)
+            .is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some_and(is_plain_table))
+    };
+    let filters_scan = |node: &LogicalPlan| match node {
+        LogicalPlan::Filter(filter) => is_plain_scan(&filter.input),
+        other => is_plain_scan(other),
+    };
+    any_node(optimized, is_open) && !any_node(optimized, |node| !filters_scan(node) && is_open(node))
+}
