@@ -1,7 +1,7 @@
 //! Plans a query, or finds it in the plan cache.
 //!
 //! A query is cached without its parameters. Where their values matter to types or to the optimizer, each set of values
-//! gets a further entry, which is made from the first.
+//! gets a further entry, which is made from the first. A text that is not cached may still have the plan of its shape.
 use std::sync::Arc;
 
 use ancho_common::{error::Result, sql_text::Text};
@@ -63,6 +63,12 @@ pub(super) enum Logical {
 struct Announced(Query);
 
 impl QueryPlan {
+    /// A query without parameters that is not cached itself.
+    pub(super) fn for_one_call(plan: ReusablePlan, schema: SchemaRef) -> Self {
+        let (logical, wanted) = (Logical::Reusable(Box::new(plan)), Arc::new(Schema::empty()));
+        Self { logical, schema, wanted, is_open: false, key: None }
+    }
+
     /// The plan and the values, if it must be planned further for them.
     pub(super) fn to_bind<'a>(&'a self, call: Call<'a>) -> Option<(&'a ReusablePlan, &'a RecordBatch)> {
         match (&self.logical, call.parameters) {
@@ -84,7 +90,8 @@ impl StatementContext {
         let query = get(call.parameters)
             .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))
             // Only these know what to authorize.
-            .filter(|query| matches!(query.plan.logical, Logical::Reusable(_)))?;
+            .filter(|query| matches!(query.plan.logical, Logical::Reusable(_)))
+            .or_else(|| self.cached_by_shape(call))?;
         self.request.notices.add_all(&query.notices);
         Some(query)
     }
@@ -148,6 +155,7 @@ impl StatementContext {
             self.plans.take::<QueryPlan>(key);
         }
         self.cache(&query);
+        self.learn_shape(attempt, state, call, &query).await;
         self.for_values(attempt, call, &query).await
     }
 
@@ -178,7 +186,7 @@ impl StatementContext {
     }
 
     /// Plans over uncommitted DDL are neither cached nor looked up.
-    fn sees_own_definitions(&self) -> bool {
+    pub(super) fn sees_own_definitions(&self) -> bool {
         self.transaction().is_some_and(|transaction| transaction.is_defining())
     }
 

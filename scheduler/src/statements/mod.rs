@@ -27,6 +27,7 @@ mod replay;
 mod resume;
 mod serializable;
 pub mod settings;
+mod shapes;
 mod show_create;
 pub mod snapshot_sql;
 pub mod statement;

@@ -3,6 +3,7 @@ mod buckets;
 mod clustering;
 mod distribution;
 mod exchanges;
+mod generic_plans;
 mod implementations;
 mod index_joins;
 mod join_filters;

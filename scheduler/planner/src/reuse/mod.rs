@@ -107,12 +107,30 @@ impl ReusablePlan {
         Self { generic: Generic::of(&self.plan, types, session, may_fail).map(Arc::new), ..self }
     }
 
+    /// The same for parameters that stand for literals. `None` unless one optimized plan serves all their values.
+    #[doc(hidden)]
+    pub fn for_literals(self, types: &SchemaRef, session: &SessionState) -> Option<Self> {
+        let generic = Generic::of(&self.plan, types, session, false)?;
+        Some(Self { generic: Some(Arc::new(generic)), ..self })
+    }
+
+    /// The types of its parameters, if one optimized plan serves all their values.
+    #[doc(hidden)]
+    pub fn parameter_types(&self) -> Option<&SchemaRef> {
+        self.generic.as_ref().map(|generic| &generic.types)
+    }
+
+    /// Such a plan for runs without parameters. The values have its types, and none is NULL.
+    #[doc(hidden)]
+    pub fn with_values(&self, values: Vec<ScalarValue>) -> Self {
+        Self { memo: self.memo.with_parameters(values), ..self.clone() }
+    }
+
     /// Whether it runs with these parameters without being optimized for them.
     #[doc(hidden)]
     pub fn takes(&self, row: &RecordBatch) -> bool {
         let given = row.columns().iter().map(|value| (value.len(), value.null_count(), value.data_type()));
-        let types = self.generic.as_ref().map(|generic| generic.types.fields());
-        let wanted = types.map(|types| types.iter().map(|field| (1, 0, field.data_type())));
+        let wanted = self.parameter_types().map(|types| types.fields().iter().map(|field| (1, 0, field.data_type())));
         wanted.is_some_and(|wanted| given.eq(wanted))
     }
 

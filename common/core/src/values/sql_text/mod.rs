@@ -2,6 +2,7 @@
 //!
 //! Unlike sqlparser's tokenizer it allocates nothing, so it can run before the size limits are checked, and it accepts
 //! incomplete input. `verb` has the table of statements, and `text` the scan of a request's statement.
+mod filter_shape;
 mod literal;
 mod position;
 mod script;
@@ -12,6 +13,7 @@ mod verb;
 
 #[doc(hidden)]
 pub use self::{
+    filter_shape::FilterShape,
     literal::Literal,
     position::position_of,
     script::{TransactionWord, statements, transaction_word},

@@ -160,7 +160,7 @@ impl Position {
 }
 
 /// The literal that the tokens begin with, and how many of them it takes.
-fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal, usize)> {
+pub(super) fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal, usize)> {
     let quoted = |token: &Token<'a>| token.text.strip_prefix('\'')?.strip_suffix('\'');
     let first = tokens.first()?;
     if let Some(text) = quoted(first) {

@@ -137,7 +137,7 @@ fn is_json_operator(previous: Option<&Token<'_>>, rest: &str) -> bool {
 }
 
 /// False for hints, and for what the parser might tokenize otherwise.
-fn is_clear(token: &Token<'_>, last: Option<&Token<'_>>) -> bool {
+pub(super) fn is_clear(token: &Token<'_>, last: Option<&Token<'_>>) -> bool {
     match token.kind {
         _ if token.unterminated => false,
         // A prefix may change where a string ends.

@@ -1,0 +1,122 @@
+//! Queries that differ only in the literals of their filters share a plan, and still get their own rows.
+use std::time::Duration;
+
+use ancho_integration::{
+    Client,
+    client::single_integer,
+    cluster::processes::{ProcessBuilder, Processes},
+    run, turns, wait_until,
+};
+use anyhow::{Context, ensure};
+
+const METRICS: [&str; 4] = [
+    "ancho_scheduler_plan_cache_misses_total",
+    "ancho_scheduler_generic_plan_replans_total",
+    "ancho_scheduler_generic_plan_hits_total",
+    "ancho_scheduler_reused_physical_plans_total",
+];
+/// What a query adds to those.
+const AS_WRITTEN: [i64; 4] = [1, 0, 0, 0];
+const COSTED: [i64; 4] = [0, 1, 0, 0];
+const DISTRIBUTED: [i64; 4] = [0, 0, 1, 0];
+const BOUND: [i64; 4] = [0, 0, 1, 1];
+
+async fn counted(cluster: &Processes, client: &Client, sql: &str) -> anyhow::Result<(i64, [i64; 4])> {
+    let mut counts = [0; 4];
+    for (count, name) in counts.iter_mut().zip(METRICS) {
+        *count -= cluster.metric(name).await? as i64;
+    }
+    let answer = single_integer(&client.query(sql).await.with_context(|| sql.to_owned())?)?;
+    for (count, name) in counts.iter_mut().zip(METRICS) {
+        *count += cluster.metric(name).await? as i64;
+    }
+    Ok((answer, counts))
+}
+
+async fn a_plan_outlives_commits_but_not_ddl(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for (before, day, kind, expected) in [
+        ("", "01-01", "k1", (250, AS_WRITTEN)),
+        ("", "02-01", "k1", (170, AS_WRITTEN)),
+        ("", "03-01", "k1", (100, COSTED)),
+        ("", "04-01", "k1", (20, BOUND)),
+        ("INSERT INTO sales VALUES (1000, DATE '2024-05-01', 'k1', 1000)", "04-02", "k1", (21, DISTRIBUTED)),
+        ("", "05-01", "k1", (1, BOUND)),
+        // A second literal begins to vary.
+        ("", "01-01", "k2", (250, AS_WRITTEN)),
+        ("", "01-02", "k0", (240, COSTED)),
+        ("ALTER TABLE sales ADD COLUMN note VARCHAR", "01-01", "k3", (250, AS_WRITTEN)),
+        ("", "01-01", "none", (0, COSTED)),
+    ] {
+        if !before.is_empty() {
+            client.update(before).await?;
+        }
+        let sql = format!("SELECT count(*) FROM sales WHERE day >= DATE '2024-{day}' AND kind = '{kind}'");
+        assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
+    }
+    ensure!(client.query("SELECT count(*) FROM sales WHERE day >= DATE '2024-13-01' AND kind = 'k1'").await.is_err());
+    Ok(())
+}
+
+async fn partitions_are_pruned_by_each_value(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for (kinds, least, expected) in [
+        ("'k0', 'k1'", "0", (500, AS_WRITTEN)),
+        ("'k1', 'k2'", "100", (450, AS_WRITTEN)),
+        ("'k2', 'k2'", "200", (200, COSTED)),
+        ("'k2', 'none'", "400", (150, BOUND)),
+        ("'k2', 'k3'", "400", (300, DISTRIBUTED)),
+        ("'k3', 'k2'", "399.5", (300, AS_WRITTEN)),
+    ] {
+        let sql = format!("SELECT count(*) FROM by_kind WHERE kind IN ({kinds}) AND v >= {least}");
+        assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
+    }
+    Ok(())
+}
+
+async fn a_join_is_planned_again_for_other_estimates(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let sql = |below: i64, label: &str| {
+        format!("SELECT count(*) FROM sales s JOIN kinds d ON s.kind = d.kind WHERE v < {below} AND label = '{label}'")
+    };
+    for (below, label, expected) in [(900, "a", (450, AS_WRITTEN)), (800, "b", (400, AS_WRITTEN))] {
+        assert_eq!(counted(cluster, client, &sql(below, label)).await?, expected);
+    }
+    // Statistics may arrive late, and then the plan is made again.
+    wait_until("the join to keep its plan", Duration::from_secs(120), || async {
+        let (first, _) = counted(cluster, client, &sql(701, "a")).await?;
+        let (second, counts) = counted(cluster, client, &sql(601, "b")).await?;
+        assert_eq!((first, second), (351, 300));
+        Ok((counts == BOUND).then_some(()))
+    })
+    .await?;
+    assert_eq!(counted(cluster, client, &sql(10, "a")).await?, (6, COSTED));
+
+    let inside = client.begin().await?;
+    inside.update("DELETE FROM sales WHERE v < 100").await?;
+    let (own, [misses, ..]) = counted(cluster, &inside, &sql(500, "a")).await?;
+    assert_eq!((own, misses, counted(cluster, client, &sql(500, "a")).await?.0), (200, 0, 250));
+    inside.roll_back().await?;
+    Ok(())
+}
+
+#[test]
+fn fresh_literals_are_bound_into_a_finished_plan() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().executors(2).start().await?;
+        let client = cluster.client(0)?;
+        for statement in [
+            "CREATE TABLE sales (k BIGINT, day DATE, kind VARCHAR, v BIGINT) PARTITION BY (bucket(2, k))",
+            "INSERT INTO sales SELECT value, DATE '2024-01-01' + CAST(value % 100 AS INT), 'k' || (value % 4), value \
+             FROM range(1000)",
+            "CREATE TABLE by_kind (kind VARCHAR, v BIGINT) PARTITION BY (kind)",
+            "INSERT INTO by_kind SELECT kind, v FROM sales",
+            "CREATE TABLE kinds (kind VARCHAR, label VARCHAR)",
+            "INSERT INTO kinds VALUES ('k0', 'a'), ('k1', 'a'), ('k2', 'b'), ('k3', 'b')",
+        ] {
+            client.update(statement).await?;
+        }
+        a_plan_outlives_commits_but_not_ddl(&cluster, &client).await?;
+        partitions_are_pruned_by_each_value(&cluster, &client).await?;
+        a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
+        cluster.stop().await
+    });
+}

@@ -1,0 +1,213 @@
+//! Runs queries that differ only in the literals of their filters from one generic plan.
+//!
+//! The literals that have changed between calls become parameters, and the others stay in the plan. So a query that is
+//! only repeated, or never, is planned as it is written.
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
+
+use ancho_common::{
+    calendar::instants::is_utc,
+    sql_text::{FilterShape, Literal, Text},
+};
+use ancho_control::state::ClusterState;
+use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, reuse::ReusablePlan};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
+use datafusion::common::ScalarValue;
+use futures::future::BoxFuture;
+
+use super::{
+    caching::{Call, Logical, Query, QueryPlan},
+    prepare::parameter_schema,
+    statement::Statement,
+};
+use crate::{
+    context::StatementContext,
+    plan_cache::{Entry, Key, MAX_IDLE},
+};
+
+/// For each condition of a shape, the literals that all calls had; `None` if they vary.
+type Fixed = Vec<Option<Vec<Literal>>>;
+
+/// What the calls of one shape have shown.
+struct Learned {
+    fixed: Fixed,
+    /// `None` if no literals vary, or the plan depends on them.
+    generic: Option<ReusablePlan>,
+    /// The columns of the result.
+    schema: SchemaRef,
+    /// The size with which the plan was last cached.
+    bytes: AtomicUsize,
+}
+
+impl StatementContext {
+    fn shape_of<'a>(&self, call: Call<'a>) -> Option<(FilterShape<'a>, Key)> {
+        if call.parameters.is_some() || self.sees_own_definitions() {
+            return None;
+        }
+        let shape = FilterShape::of(call.sql)?;
+        let key = Key::of(self.scope(), self.dialect(), &shape.key, None)?;
+        Some((shape, key))
+    }
+
+    /// The generic plan of the query's shape with the query's literals, on whatever state.
+    pub(super) fn cached_by_shape(&self, call: Call<'_>) -> Option<Query> {
+        let (shape, key) = self.shape_of(call)?;
+        let known = self.plans.get::<Learned>(key.clone())?;
+        let generic = known.plan.generic.as_ref()?;
+        // It grows as it runs.
+        let bytes = generic.bytes();
+        if known.plan.bytes.swap(bytes, Ordering::Relaxed) != bytes {
+            self.plans.put(key, Arc::clone(&known), bytes, None);
+        }
+        let is_in_utc = self.request.settings.time_zone.is_none();
+        let values = varying_values(&known.plan.fixed, &shape.conditions, generic.parameter_types()?, is_in_utc)?;
+        let plan = QueryPlan::for_one_call(generic.with_values(values), Arc::clone(&known.plan.schema));
+        Some(Arc::new(Entry { basis: Arc::clone(&known.basis), notices: known.notices.clone(), plan }))
+    }
+
+    /// Notes the literals of a query that was planned as written, and makes a generic plan if more of them vary now.
+    // Boxed: callers nest futures up to the compiler's limit.
+    pub(super) fn learn_shape<'a>(
+        &'a self,
+        attempt: &'a Attempt,
+        state: &'a ClusterState,
+        call: Call<'a>,
+        written: &'a Query,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if !matches!(&written.plan.logical, Logical::Reusable(plan) if !plan.reads_clock()) {
+                return;
+            }
+            let Some((shape, key)) = self.shape_of(call) else { return };
+            let known = self.plans.get::<Learned>(key.clone());
+            let fixed = still_fixed(known.as_ref().map(|known| known.plan.fixed.as_slice()), &shape.conditions);
+            if known.is_some_and(|known| known.plan.fixed == fixed && known.basis.holds_on(state)) {
+                return;
+            }
+            let schema = Arc::clone(&written.plan.schema);
+            let generic = self.generic_plan(attempt, state, (&shape, fixed.as_slice()), &schema).await;
+            let basis = Arc::clone(generic.as_ref().map_or(&written.basis, ReusablePlan::basis));
+            let bytes = generic.as_ref().map_or(0, ReusablePlan::bytes);
+            // The reason may be transient, or a literal that seldom varies.
+            let lifetime = generic.is_none().then_some(MAX_IDLE);
+            let plan = Learned { fixed, generic, schema, bytes: AtomicUsize::new(bytes) };
+            self.plans.put(key, Arc::new(Entry { basis, notices: written.notices.clone(), plan }), bytes, lifetime);
+        })
+    }
+
+    /// `None` unless one plan serves all values of the varying literals, and has the columns of the query as `written`.
+    async fn generic_plan(
+        &self,
+        attempt: &Attempt,
+        state: &ClusterState,
+        (shape, fixed): (&FilterShape<'_>, &[Option<Vec<Literal>>]),
+        written: &SchemaRef,
+    ) -> Option<ReusablePlan> {
+        let varying: Vec<usize> = (0..shape.conditions.len()).filter(|at| fixed.get(*at) == Some(&None)).collect();
+        let count: usize = varying.iter().map(|at| shape.conditions[*at].len()).sum();
+        if count == 0 {
+            return None;
+        }
+        let text = Text::new(&shape.parameterized(&varying));
+        let Ok(Statement::Query(statement)) = self.parse(&text, state) else { return None };
+        let plan = Box::pin(attempt.logical(statement.clone(), None)).await.ok()?;
+        let (session, types) = (attempt.session(), parameter_schema(&plan).ok()?);
+        // Proves that the parser saw each literal where the shape did.
+        if !types.fields().iter().map(|field| field.name().clone()).eq((1..=count).map(|n| format!("${n}"))) {
+            return None;
+        }
+        let generic = ReusablePlan::of(session, state, &statement, &plan)?.for_literals(&types, session)?;
+        (with_origins(attempt.announced(&plan).ok()?, &plan, session, None) == *written).then_some(generic)
+    }
+}
+
+/// What is fixed after a call with these conditions.
+fn still_fixed(before: Option<&[Option<Vec<Literal>>]>, conditions: &[Vec<Literal>]) -> Fixed {
+    let mut fixed: Fixed = conditions.iter().cloned().map(Some).collect();
+    for (now, before) in fixed.iter_mut().zip(before.unwrap_or_default()) {
+        if *now != *before {
+            *now = None;
+        }
+    }
+    fixed
+}
+
+/// The values of a call's varying literals. `None` if a fixed one has changed, or a type does not hold one exactly.
+fn varying_values(
+    fixed: &[Option<Vec<Literal>>],
+    conditions: &[Vec<Literal>],
+    types: &Schema,
+    is_in_utc: bool,
+) -> Option<Vec<ScalarValue>> {
+    let mut varying: Vec<&Literal> = Vec::new();
+    for (fixed, given) in fixed.iter().zip(conditions) {
+        match fixed {
+            Some(fixed) if fixed != given => return None,
+            Some(_) => {}
+            None => varying.extend(given),
+        }
+    }
+    if fixed.len() != conditions.len() || varying.len() != types.fields().len() {
+        return None;
+    }
+    varying.into_iter().zip(types.fields()).map(|(given, field)| value(given, field.data_type(), is_in_utc)).collect()
+}
+
+/// As [`Literal::exactly`], which also reads a day as its midnight, and a time without an offset in a session in UTC.
+fn value(literal: &Literal, data_type: &DataType, is_in_utc: bool) -> Option<ScalarValue> {
+    literal.exactly(data_type).or_else(|| {
+        let offset = match data_type {
+            DataType::Timestamp(_, None) => "",
+            DataType::Timestamp(_, zone) if is_in_utc && is_utc(zone.as_deref()) => "Z",
+            _ => return None,
+        };
+        let time = match literal {
+            Literal::Date(day) | Literal::Text(day) | Literal::Timestamp(day) if day.len() == "0000-00-00".len() => {
+                format!("{day} 00:00:00{offset}")
+            }
+            Literal::Text(time) | Literal::Timestamp(time) => format!("{time}{offset}"),
+            _ => return None,
+        };
+        Literal::Text(time).exactly(data_type)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{Field, TimeUnit};
+
+    use super::*;
+
+    fn numbers(conditions: &[&str]) -> Vec<Vec<Literal>> {
+        conditions.iter().map(|number| vec![Literal::Number((*number).to_owned())]).collect()
+    }
+
+    #[test]
+    fn only_literals_that_have_changed_are_bound() {
+        let first = still_fixed(None, &numbers(&["1", "2"]));
+        let second = still_fixed(Some(first.as_slice()), &numbers(&["1", "3"]));
+        assert_eq!(second, [first[0].clone(), None]);
+        assert_eq!(still_fixed(Some(second.as_slice()), &numbers(&["1", "2"])), second);
+
+        let types = Schema::new(vec![Field::new("$1", DataType::Int8, true)]);
+        let bound = |conditions: &[&str]| varying_values(&second, &numbers(conditions), &types, true);
+        assert_eq!(bound(&["1", "7"]), Some(vec![ScalarValue::Int8(Some(7))]));
+        assert_eq!([bound(&["2", "7"]), bound(&["1", "7.5"]), bound(&["1", "300"])], [None, None, None]);
+    }
+
+    #[test]
+    fn a_day_is_its_midnight_unless_a_time_zone_could_move_it() {
+        let day = Literal::Date("1970-01-02".into());
+        for (zone, is_in_utc, is_read) in
+            [(None, false, true), (Some("UTC"), true, true), (Some("UTC"), false, false), (Some("+09:00"), true, false)]
+        {
+            let zone: Option<Arc<str>> = zone.map(Arc::from);
+            let expected = is_read.then(|| ScalarValue::TimestampSecond(Some(86_400), zone.clone()));
+            assert_eq!(value(&day, &DataType::Timestamp(TimeUnit::Second, zone), is_in_utc), expected);
+        }
+        let cut = Literal::Date("1970-01-02 12:00:00".into());
+        assert_eq!(value(&cut, &DataType::Timestamp(TimeUnit::Second, None), true), None);
+    }
+}
