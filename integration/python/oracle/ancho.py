@@ -20,11 +20,11 @@ OUTAGES = ("unavailable", "stale_route", "deadline", "unknown", "corrupt", "canc
 class Cluster:
     """A Flight SQL connection."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, options: dict[str, str] | None = None) -> None:
         timeouts = {
             f"adbc.flight.sql.rpc.timeout_seconds.{call}": TIMEOUT_SECONDS for call in ("query", "fetch", "update")
         }
-        self._database = flightsql.connect(url, db_kwargs=timeouts, autocommit=True)
+        self._database = flightsql.connect(url, db_kwargs=timeouts | (options or {}), autocommit=True)
 
     def query(self, sql: str) -> pa.Table:
         """Runs a query without preparing it."""

@@ -1,5 +1,12 @@
 //! Generated statements, checked against DuckDB and against Ancho itself (`python/generator`).
-use ancho_integration::{cluster::in_process::ClusterBuilder, gate, run, turns};
+use ancho_integration::{
+    cluster::{
+        in_process::ClusterBuilder,
+        processes::{ADMIN_PASSWORD, ProcessBuilder},
+    },
+    gate, run, turns,
+};
+use anyhow::ensure;
 
 use crate::python::python;
 
@@ -45,14 +52,31 @@ fn no_difference_with_own_operators_on_and_off() {
     });
 }
 
+/// Also checks that at least so many runs reused a generic plan.
+fn with_and_without_the_plan_cache(statements: &'static str, reused: f64) {
+    run(async move {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().secure().executors(2).streams(2).start().await?;
+        let (url, ca) = (cluster.flight_url(0), cluster.ca_path().display().to_string());
+        let login = ["--url", url.as_str(), "--ca", ca.as_str(), "--password", ADMIN_PASSWORD];
+        python(&[&["generator.reuse", "--statements", statements][..], &login[..]].concat()).await?;
+        let hits = cluster.metric("ancho_scheduler_generic_plan_hits_total").await?;
+        ensure!(hits >= reused, "only {hits} runs reused a generic plan");
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn no_difference_under_other_literals_without_the_plan_cache() {
+    with_and_without_the_plan_cache("3", 1.0);
+}
+
 #[test]
 fn the_generator_finds_and_shrinks_planted_faults() {
     run(python(&["unittest", "generator.test_generator"]));
 }
 
 mod full {
-    use ancho_integration::cluster::processes::ProcessBuilder;
-
     use super::*;
 
     fn across_layouts(arguments: &'static [&'static str]) {
@@ -73,6 +97,11 @@ mod full {
     #[test]
     fn no_difference_in_joins_across_changes_of_layout() {
         across_layouts(&["--joins", "--statements", "75"]);
+    }
+
+    #[test]
+    fn no_difference_in_a_long_series_without_the_plan_cache() {
+        with_and_without_the_plan_cache("120", 10.0);
     }
 
     #[test]
