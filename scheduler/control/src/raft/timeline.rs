@@ -1,5 +1,6 @@
 //! A leader's first entry begins its timeline, so that a restore can tell what was done on a state that went back in time.
 use ancho_core::{error::Result, ids::RequestId, release::ClusterVersion};
+use futures::FutureExt;
 use uuid::Uuid;
 
 use super::node::RaftNode;
@@ -12,7 +13,7 @@ impl RaftNode {
         if *begun != Some(term) && self.state().cluster_version() >= ClusterVersion::V2 {
             let request =
                 Request { id: RequestId::new(), now_ms: 0, command: Command::BeginTimeline { id: Uuid::new_v4() } };
-            Box::pin(self.propose_in_term(term, request)).await?.outcome?;
+            self.propose_in_term(term, request).boxed().await?.outcome?;
             *begun = Some(term);
         }
         Ok(())

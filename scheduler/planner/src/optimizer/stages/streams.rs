@@ -1,4 +1,5 @@
 //! Gives a query over few rows fewer streams than the executors have cores. Each stream has its own buffers and messages.
+use ancho_common::plan::parameters::revealed;
 use datafusion::{
     datasource::source_as_provider,
     execution::SessionState,
@@ -76,7 +77,8 @@ pub(super) fn streams_for(rows: f64, tasks: usize) -> usize {
 fn scanned_share(filter: &Filter, estimator: &Estimator) -> Option<f64> {
     let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return None };
     let is_stored = source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some());
-    let ranges = split_conjunction(&filter.predicate).into_iter().filter(|conjunct| is_stored && is_range(conjunct));
+    let ranges =
+        split_conjunction(&filter.predicate).into_iter().filter(|conjunct| is_stored && is_range(&revealed(conjunct)));
     let ranges = conjunction(ranges.cloned())?;
     Some(estimator.selectivity(&[filter.input.as_ref()], &ranges).max(MIN_SCANNED_SHARE))
 }
