@@ -42,12 +42,13 @@ pub(super) fn rewrite(node: &Plan, state: &ClusterState) -> Result<Plan> {
     let is_current = table.schema.0.fields().iter().zip(scan.source().schema.fields().iter()).all(|(a, b)| a == b);
     let predicates = scan.predicates().iter().filter(|_| is_current);
     let condition = Condition::All(predicates.map(|one| Condition::of(one, &table.schema.0, MAX_DEPTH)).collect());
+    let has_key = !table.primary_key.is_empty();
     let is_needless = |read: &ScanPartition| {
         table.partitions.get(&read.partition).is_some_and(|partition| {
             // The state knows nothing of a former version's rows, or of those that a transaction has staged.
             partition.version == read.version
                 && read.staged.is_none()
-                && (partition.rows == 0 || condition.excludes(&partition.columns))
+                && (partition.rows == 0 || condition.excludes(&partition.columns, has_key))
         })
     };
     let (mut variants, mut is_changed) = (leaf.variants().to_vec(), false);
@@ -111,15 +112,15 @@ impl<'a> Condition<'a> {
     }
 
     /// Whether no row within these bounds passes. A missing bound is unknown.
-    fn excludes(&self, columns: &[ColumnSummary]) -> bool {
+    fn excludes(&self, columns: &[ColumnSummary], has_key: bool) -> bool {
         match self {
-            Self::All(parts) => parts.iter().any(|part| part.excludes(columns)),
-            Self::Any(parts) => parts.iter().all(|part| part.excludes(columns)),
+            Self::All(parts) => parts.iter().any(|part| part.excludes(columns, has_key)),
+            Self::Any(parts) => parts.iter().all(|part| part.excludes(columns, has_key)),
             Self::Compare { column, data_type, op, value } => columns.get(*column).is_some_and(|summary| {
                 let is = |bound: Option<&str>, wanted: fn(Ordering) -> bool| {
                     bound.and_then(|bound| key::compare(bound, value, data_type)).is_some_and(wanted)
                 };
-                let (min, max) = (summary.min.as_deref(), summary.max.as_deref());
+                let (min, max) = trusted_bounds(summary, has_key);
                 match op {
                     Operator::Eq => is(min, Ordering::is_gt) || is(max, Ordering::is_lt),
                     Operator::Lt => is(min, Ordering::is_ge),
@@ -131,6 +132,14 @@ impl<'a> Condition<'a> {
             }),
         }
     }
+}
+
+/// The smallest and largest value, if they are sure to enclose all values.
+///
+/// In a table with a primary key, cluster version 1 also counted the NULLs of rows that lost to stored ones. Rows with values
+/// could then pass for all NULL, and be left out of the bounds. A count returns to zero only when its partition is emptied.
+fn trusted_bounds(summary: &ColumnSummary, has_key: bool) -> (Option<&str>, Option<&str>) {
+    if has_key && summary.nulls != Some(0) { (None, None) } else { (summary.min.as_deref(), summary.max.as_deref()) }
 }
 
 #[cfg(test)]
@@ -157,7 +166,7 @@ mod tests {
         let (context, logical) = (SessionContext::new(), DFSchema::try_from(schema.clone()).unwrap());
         let excludes = |sql: &str| {
             let filter = context.create_physical_expr(context.parse_sql_expr(sql, &logical).unwrap(), &logical);
-            Condition::of(&filter.unwrap(), &schema, MAX_DEPTH).excludes(&bounds)
+            Condition::of(&filter.unwrap(), &schema, MAX_DEPTH).excludes(&bounds, false)
         };
         for (excluded, kept) in [
             ("k = 8", "k = 9"),
@@ -176,6 +185,18 @@ mod tests {
         }
         for kept in ["adopted = 1", "k <> 8", "k NOT IN (1, 2, 30, 40)", "NOT (k > 25)", "k IS DISTINCT FROM 8"] {
             assert!(!excludes(kept), "{kept}");
+        }
+    }
+
+    #[test]
+    fn with_a_primary_key_only_columns_without_nulls_have_bounds() {
+        let data_type = DataType::Int64;
+        let above = Condition::Compare { column: 0, data_type: &data_type, op: Operator::Gt, value: "5".to_owned() };
+        let filter = Condition::All(vec![Condition::Any(vec![above])]);
+        for (nulls, is_trusted) in [(Some(0), true), (Some(1), false), (None, false)] {
+            let bounds = [ColumnSummary { nulls, min: Some("1".to_owned()), max: Some("5".to_owned()) }];
+            assert_eq!(filter.excludes(&bounds, true), is_trusted, "{nulls:?}");
+            assert!(filter.excludes(&bounds, false), "{nulls:?}");
         }
     }
 }
