@@ -110,6 +110,14 @@ async fn small_inputs_take_one_call_for_each_task(client: &Client, executors: us
     Ok(())
 }
 
+/// Only an estimate says that the inner join has few rows.
+async fn the_scheduler_holds_no_broadcast_of_unknown_size(client: &Client, executors: usize) -> anyhow::Result<()> {
+    let sql = "SELECT count(*) FROM sales WHERE shop IN (SELECT b.shop FROM shops b JOIN shops c ON b.id = c.id)";
+    let plan = plan(client, CACHE, sql).await?;
+    ensure!(plan.contains("NetworkBroadcastExec") && tasks(&plan)? == [executors; 2], "{plan}");
+    holds(client, &format!("/*+ disable_rules({CACHE}) */ {sql}"), "15000").await
+}
+
 async fn check(executors: usize) -> anyhow::Result<()> {
     let _turn = turns::shared().await?;
     let cluster = ClusterBuilder::default().executors(executors).executor_streams(64).start().await?;
@@ -121,6 +129,7 @@ async fn check(executors: usize) -> anyhow::Result<()> {
     skipping_hides_no_row(&client).await?;
     a_join_of_few_rows_has_few_streams(&client, executors).await?;
     small_inputs_take_one_call_for_each_task(&client, executors).await?;
+    the_scheduler_holds_no_broadcast_of_unknown_size(&client, executors).await?;
     cluster.stop().await
 }
 

@@ -5,7 +5,10 @@
 use std::{cell::Cell, sync::Arc};
 
 use ancho_common::{
-    plan::exchange::{SendExec, Sending},
+    plan::{
+        exchange::{SendExec, Sending},
+        scan::{CayenneScanExec, estimated_width},
+    },
     workarounds::barrier::BarrierExec,
 };
 use ancho_control::state::ClusterState;
@@ -16,10 +19,22 @@ use datafusion::{
         projection::ProjectionExec, repartition::RepartitionExec,
     },
 };
-use datafusion_distributed::{BroadcastExec, NetworkBoundary, NetworkBoundaryExt, NetworkCoalesceExec, Stage};
+use datafusion_distributed::{
+    BroadcastExec, DistributedLeafExec, NetworkBoundary, NetworkBoundaryExt, NetworkCoalesceExec, NetworkShuffleExec,
+    Stage,
+};
 
-use super::{Plan, estimates::Estimates, map_children, tasks::SCHEDULER_ROWS, with_children};
+use super::{
+    Plan,
+    estimates::Estimates,
+    map_children,
+    tasks::{SCHEDULER_ROWS, groups_rows, passes_rows_on},
+    with_children,
+};
 use crate::batch_size::has_narrow_rows;
+
+/// Most bytes of a relayed broadcast. The scheduler holds all of it and cannot spill it, so no estimate may decide this.
+const MAX_BROADCAST_BYTES: usize = 16 << 20;
 
 /// A relay is a further hop, so it must at least halve the calls.
 const fn pays(producers: usize, consumers: usize) -> bool {
@@ -78,7 +93,7 @@ impl Relays<'_> {
             return Ok(Arc::clone(input));
         };
         let Stage::Local(old) = boundary.input_stage() else { return Ok(Arc::clone(input)) };
-        let applies = pays(old.tasks, consumers) && !input.is::<NetworkCoalesceExec>();
+        let applies = pays(old.tasks, consumers) && (input.is::<NetworkShuffleExec>() || is_surely_small(&old.plan));
         let Some(rows) = dealt_rows(&old.plan).filter(|rows| applies && has_narrow_rows(rows, self.state)) else {
             return Ok(Arc::clone(input));
         };
@@ -106,6 +121,25 @@ fn dealt_rows(head: &Plan) -> Option<&Plan> {
             head.downcast_ref::<RepartitionExec>().filter(|head| !head.preserve_order()).map(RepartitionExec::input)
         }
     }
+}
+
+/// Whether a stage broadcasts rows of one scan, which would be few enough even if its filters passed them all.
+fn is_surely_small(head: &Plan) -> bool {
+    let width: usize = head.schema().fields().iter().map(|field| estimated_width(field.data_type())).sum();
+    head.is::<BroadcastExec>() && most_rows(head).is_some_and(|rows| rows.saturating_mul(width) <= MAX_BROADCAST_BYTES)
+}
+
+/// The stored rows of the one scan below a node; `None` if the node can have more.
+fn most_rows(node: &Plan) -> Option<usize> {
+    if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
+        let scan = leaf.original().downcast_ref::<CayenneScanExec>()?;
+        return scan.source().statistics.num_rows.get_value().copied();
+    }
+    let adds_no_rows = passes_rows_on(node)
+        || groups_rows(node)
+        || node.is::<CoalescePartitionsExec>()
+        || node.is::<NetworkShuffleExec>();
+    if adds_no_rows { most_rows(node.children().pop()?) } else { None }
 }
 
 /// Each batch would be a message.

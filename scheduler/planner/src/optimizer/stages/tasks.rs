@@ -190,7 +190,7 @@ fn executor_tasks(rows: f64) -> usize {
 }
 
 /// An aggregate without grouping sets, or a window.
-fn groups_rows(node: &Plan) -> bool {
+pub(super) fn groups_rows(node: &Plan) -> bool {
     node.downcast_ref::<AggregateExec>().is_some_and(|a| a.group_expr().is_single()) || is_window(node)
 }
 
@@ -198,7 +198,7 @@ fn is_union(node: &Plan) -> bool {
     node.is::<UnionExec>() || node.is::<InterleaveExec>()
 }
 
-fn passes_rows_on(node: &Plan) -> bool {
+pub(super) fn passes_rows_on(node: &Plan) -> bool {
     node.is::<ProjectionExec>()
         || node.is::<FilterExec>()
         || node.is::<SortExec>()
