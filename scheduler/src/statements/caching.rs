@@ -138,6 +138,10 @@ impl StatementContext {
         // The session of a prepare has no hint applied.
         let may_be_generic = DisabledRules::of(call.sql).is_ok_and(|disabled| !disabled.contains(GENERIC_PLANS));
         let open = open.map(|own| if may_be_generic { own.with_parameters(&wanted, attempt.session()) } else { own });
+        let closed = closed.map(|own| {
+            let only_time_varies = may_be_generic && own.reads_clock() && wanted.fields().is_empty();
+            if only_time_varies { own.with_parameters(&wanted, attempt.session()) } else { own }
+        });
         let (basis, logical) = match open.or(closed) {
             Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
             None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),
@@ -196,7 +200,7 @@ impl StatementContext {
             && !self.sees_own_definitions()
         {
             // Column types can depend on folded constants, and so on the time.
-            self.plans.put(key.clone(), Arc::clone(query), plan.bytes(), plan.reads_clock().then_some(BETWEEN_CALLS));
+            self.plans.put(key.clone(), Arc::clone(query), plan.bytes(), plan.folds_clock().then_some(BETWEEN_CALLS));
         }
     }
 

@@ -77,7 +77,7 @@ impl StatementContext {
         written: &'a Query,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if !matches!(&written.plan.logical, Logical::Reusable(plan) if !plan.reads_clock()) {
+            if !matches!(&written.plan.logical, Logical::Reusable(plan) if !plan.folds_clock()) {
                 return;
             }
             let Some((shape, key)) = self.shape_of(call) else { return };

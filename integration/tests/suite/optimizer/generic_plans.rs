@@ -97,6 +97,27 @@ async fn a_join_is_planned_again_for_other_estimates(cluster: &Processes, client
     Ok(())
 }
 
+async fn the_clock_is_read_on_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE events (at TIMESTAMP, day DATE, kind VARCHAR) PARTITION BY (bucket(1, kind))").await?;
+    let insert = "INSERT INTO events VALUES (now(), current_date, 'a'), (now(), current_date - 100, 'b')";
+    client.update(insert).await?;
+    let past = "SELECT count(*) FROM events WHERE at <= now() AND day >= current_date - 7";
+    assert_eq!(counted(cluster, client, past).await?, (1, [1, 1, 0, 0]));
+    assert_eq!(counted(cluster, client, past).await?, (1, BOUND));
+    client.update(insert).await?;
+    assert_eq!(counted(cluster, client, past).await?, (2, DISTRIBUTED));
+
+    for (kind, rows, misses) in [("a", 2, 1), ("b", 0, 1), ("c", 0, 0)] {
+        let sql = format!("SELECT count(*) FROM events WHERE now() - INTERVAL '7 days' < day AND kind = '{kind}'");
+        let (answer, counts) = counted(cluster, client, &sql).await?;
+        assert_eq!((answer, counts[0]), (rows, misses), "{sql}");
+    }
+    // No date is at noon.
+    let noon = "SELECT count(*) FROM events WHERE day <> CAST(current_date AS TIMESTAMP) + INTERVAL '12 hours'";
+    assert_eq!(counted(cluster, client, noon).await?, (4, AS_WRITTEN));
+    Ok(())
+}
+
 #[test]
 fn fresh_literals_are_bound_into_a_finished_plan() {
     run(async {
@@ -117,6 +138,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_plan_outlives_commits_but_not_ddl(&cluster, &client).await?;
         partitions_are_pruned_by_each_value(&cluster, &client).await?;
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
+        the_clock_is_read_on_each_run(&cluster, &client).await?;
         cluster.stop().await
     });
 }

@@ -153,6 +153,7 @@ pub(super) async fn bound(client: &Client, sql: &str, value: Option<i64>) -> any
 async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     for (sql, expected) in [
         ("SELECT count(*) FROM t WHERE k > $1", [[3, 1, 0], [2, 0, 1], [0, 0, 0], [3, 0, 1]]),
+        ("SELECT count(*) FROM t WHERE k > $1 + 0", [[3, 1, 0], [2, 0, 1], [0, 0, 0], [3, 0, 1]]),
         ("SELECT count(*) FROM t JOIN u ON t.k = u.k WHERE t.k > $1", [[2, 1, 0], [1, 0, 1], [0, 0, 0], [2, 0, 1]]),
         (
             "/*+ disable_rules(ancho_generic_plans) */ SELECT count(*) FROM t WHERE k > $1",

@@ -9,13 +9,16 @@ use ancho_common::{
 };
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::{
-    common::{DFSchema, JoinType, tree_node::TreeNodeRecursion},
+    common::{DFSchema, JoinType, ScalarValue, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, Operator},
 };
 
-use super::bind::any_node;
+use super::{
+    bind::any_node,
+    constants::{self, Constant},
+};
 use crate::{
     catalog::table::AnchoTable,
     lookup::parameters::{are_compared_in, is_comparison, is_simple, position, without_lists},
@@ -29,35 +32,50 @@ const MAX_LIST: usize = 8;
 #[derive(Debug)]
 pub(super) struct Generic {
     pub(super) plan: LogicalPlan,
-    /// Of its parameters.
+    /// Of the parameters that a run is given.
     pub(super) types: SchemaRef,
+    /// What its further parameters stand for.
+    constants: Vec<Constant>,
 }
 
 impl Generic {
     /// `None` if the plan must be optimized for its values. The optimizer orders comparisons with literals otherwise than
     /// those with placeholders, so unless the filters that have one `may_fail`, no row may make them raise an error.
-    pub(super) fn of(plan: &LogicalPlan, types: &SchemaRef, session: &SessionState, may_fail: bool) -> Option<Self> {
+    pub(super) fn of(plan: &LogicalPlan, given: &SchemaRef, session: &SessionState, may_fail: bool) -> Option<Self> {
+        let (lifted, types, constants) = constants::lift(plan.clone(), given)?;
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
-            && are_compared_in(plan, types, is_supported)
+            && are_compared_in(&lifted, &types, is_supported)
             && !any_node(plan, has_long_list)
             && repeats::next(plan, &[]).is_none();
         if !qualifies {
             return None;
         }
-        let plan = without_lists(plan.clone()).ok()?;
+        let plan = without_lists(lifted).ok()?;
         let optimized = session.optimize(&plan).ok()?;
         let needs_values = |node: &LogicalPlan| match node {
             // Its filters are copies of those above it.
             LogicalPlan::TableScan(_) => false,
             LogicalPlan::Filter(filter) if has_placeholder(&filter.predicate) => {
                 let columns = filter.input.schema();
-                !(is_final(&filter.predicate, columns, types)
+                !(is_final(&filter.predicate, columns, &types)
                     && (may_fail || is_infallible(&filter.predicate, columns)))
             }
             other => other.expressions().iter().any(has_placeholder),
         };
         let is_generic = !any_node(&optimized, needs_values) && !compares_outer_key(&optimized);
-        is_generic.then(|| Self { plan, types: types.clone() })
+        is_generic.then(|| Self { plan, types: given.clone(), constants })
+    }
+
+    /// The values of all its parameters in a run with the `given` ones. `None` if it does not serve that run.
+    pub(super) fn values(&self, given: &[ScalarValue], session: &SessionState) -> Option<Vec<ScalarValue>> {
+        if given.len() != self.types.fields().len() {
+            return None;
+        }
+        let mut values = given.to_vec();
+        if !self.constants.is_empty() {
+            values.extend(constants::evaluate(&self.constants, given, session)?);
+        }
+        Some(values)
     }
 }
 

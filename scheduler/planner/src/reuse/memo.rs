@@ -113,6 +113,10 @@ impl Memo {
         Self { parameters, ..self.clone() }
     }
 
+    pub(super) fn parameters(&self) -> &[ScalarValue] {
+        &self.parameters
+    }
+
     /// A plan that may be from an earlier run, with the session's versions of its tables.
     pub(crate) fn rebound(&self, plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
         if self.shared.is_some() { bind::tables(plan, session) } else { Ok(plan) }

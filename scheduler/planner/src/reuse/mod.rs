@@ -5,6 +5,7 @@
 //!
 //! * `basis` – on which states a plan is valid
 //! * `bind` – the tables and parameter values of a run
+//! * `constants` – the parameters that a run computes, such as `current_date - 7`
 //! * `generic` – whether one optimized plan serves all values of the parameters
 //! * `inspect` – whether a plan can be reused, and its size
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
@@ -13,6 +14,7 @@
 #[doc(hidden)]
 pub mod basis;
 pub(crate) mod bind;
+mod constants;
 mod generic;
 mod inspect;
 pub(crate) mod memo;
@@ -104,14 +106,22 @@ impl ReusablePlan {
     #[doc(hidden)]
     pub fn with_parameters(self, types: &SchemaRef, session: &SessionState) -> Self {
         let may_fail = are_only_compared(&self.plan, types);
-        Self { generic: Generic::of(&self.plan, types, session, may_fail).map(Arc::new), ..self }
+        match Generic::of(&self.plan, types, session, may_fail) {
+            Some(generic) => self.with_generic(generic),
+            None => self,
+        }
     }
 
     /// The same for parameters that stand for literals. `None` unless one optimized plan serves all their values.
     #[doc(hidden)]
     pub fn for_literals(self, types: &SchemaRef, session: &SessionState) -> Option<Self> {
         let generic = Generic::of(&self.plan, types, session, false)?;
-        Some(Self { generic: Some(Arc::new(generic)), ..self })
+        Some(self.with_generic(generic))
+    }
+
+    fn with_generic(self, generic: Generic) -> Self {
+        // A generic plan has parameters in place of the clock.
+        Self { generic: Some(Arc::new(generic)), memo: Memo::unless(false), ..self }
     }
 
     /// The types of its parameters, if one optimized plan serves all their values.
@@ -155,15 +165,20 @@ impl ReusablePlan {
         if let Some(reads) = session.config().get_extension::<ReadSet>() {
             self.basis.views.iter().for_each(|view| reads.record_view(view));
         }
-        let memo = match self.generic.as_ref().and(parameters) {
-            Some(row) => {
-                let values = row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0));
-                self.memo.with_parameters(values.collect::<Result<_>>()?)
-            }
-            None => self.memo.clone(),
+        let Some(generic) = &self.generic else {
+            return Ok((bind::tables(self.plan.clone(), session)?, self.memo.clone()));
         };
-        let plan = self.generic.as_ref().map_or(&self.plan, |generic| &generic.plan);
-        Ok((bind::tables(plan.clone(), session)?, memo))
+        let given: Vec<ScalarValue> = match parameters.filter(|_| !generic.types.fields().is_empty()) {
+            Some(row) => {
+                row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0)).collect::<Result<_>>()?
+            }
+            None => self.memo.parameters().to_vec(),
+        };
+        let (plan, memo) = match generic.values(&given, session) {
+            Some(values) => (generic.plan.clone(), self.memo.with_parameters(values)),
+            None => (bind::values(self.plan.clone(), &given)?, Memo::default()),
+        };
+        Ok((bind::tables(plan, session)?, memo))
     }
 
     async fn reserve_stack(&self) {
@@ -184,10 +199,16 @@ impl ReusablePlan {
         &self.plan
     }
 
-    /// Whether it calls `now()` or the like. Then each run optimizes it anew.
+    /// Whether it calls `now()` or the like.
     #[must_use]
     pub fn reads_clock(&self) -> bool {
         self.reads_clock
+    }
+
+    /// Whether each run optimizes it anew for that reason.
+    #[doc(hidden)]
+    pub fn folds_clock(&self) -> bool {
+        self.reads_clock && self.generic.is_none()
     }
 
     /// An estimate of its memory, which grows when it first runs.
