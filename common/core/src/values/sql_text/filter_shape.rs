@@ -120,7 +120,7 @@ fn conditions<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<Vec<Vec<Found>>>
 /// The literals of the operator at this index, if they are all of its other operands.
 fn operands<'a>(sql: &'a str, tokens: &[Token<'a>], at: usize) -> Option<Vec<Found>> {
     let is = |index: usize, word: &str| tokens.get(index).is_some_and(|token| token.is(word));
-    let read = |index: usize| literal(sql, tokens.get(index..)?).map(|(value, length)| (value, index..index + length));
+    let read = |index: usize| operand(sql, tokens.get(index..)?).map(|(value, length)| (value, index..index + length));
     let (found, end) = if is(at, "between") {
         let low = read(at + 1).filter(|low| is(low.1.end, "and"))?;
         let high = read(low.1.end + 1)?;
@@ -154,6 +154,35 @@ fn operands<'a>(sql: &'a str, tokens: &[Token<'a>], at: usize) -> Option<Vec<Fou
     tokens.get(end).is_none_or(ends).then_some(found)
 }
 
+/// As [`literal`], which also reads a string that is cast to a date or timestamp, and a sum of two integers.
+fn operand<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal, usize)> {
+    let are = |at: usize, words: &[&str]| {
+        words.iter().enumerate().all(|(index, word)| tokens.get(at + index).is_some_and(|token| token.is(word)))
+    };
+    let cast = |text: String, at: usize| {
+        if are(at, &["date"]) {
+            return Some(Literal::Date(text));
+        }
+        are(at, &["timestamp"]).then_some(Literal::Timestamp(text))
+    };
+    if are(0, &["cast", "("]) && are(3, &["as"]) && are(5, &[")"]) {
+        let (Literal::Text(text), _) = literal(sql, &tokens[2..])? else { return None };
+        return Some((cast(text, 4)?, 6));
+    }
+    match literal(sql, tokens)? {
+        (Literal::Text(text), _) if are(1, &[":", ":"]) && tokens[1].end() == tokens[2].start => {
+            Some((cast(text, 3)?, 4))
+        }
+        (Literal::Number(left), at) if are(at, &["+"]) || are(at, &["-"]) => {
+            let (left, right) = (left.parse::<i32>().ok()?, tokens.get(at + 1)?.text.parse::<i32>().ok()?);
+            // No dialect computes in fewer bits.
+            let sum = if are(at, &["+"]) { left.checked_add(right) } else { left.checked_sub(right) };
+            Some((Literal::Number(sum?.to_string()), at + 2))
+        }
+        other => Some(other),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -182,7 +211,7 @@ mod tests {
             assert_eq!(parameterized(sql).as_deref(), Some(expected));
         }
         for filter in
-            ["a = 1 + 2", "f(a) = 1", "a = 1e3", "a<-1", "a << 1", "a IN (1, b)", "a LIKE 'x'", "a = 'x'::date"]
+            ["a = 1 * 2", "f(a) = 1", "a = 1e3", "a<-1", "a << 1", "a IN (1, b)", "a LIKE 'x'", "a = 'x'::time"]
         {
             assert_eq!(parameterized(&format!("SELECT 1 FROM t WHERE {filter}")), None, "{filter}");
         }
@@ -194,6 +223,31 @@ mod tests {
             "SELECT 1 FROM t WHERE k =",
         ] {
             assert_eq!(parameterized(sql), None, "{sql}");
+        }
+    }
+
+    #[test]
+    fn casts_to_times_and_sums_of_integers_are_literals() {
+        let (date, time) = (Literal::Date("x".into()), Literal::Timestamp("x".into()));
+        for (operand, expected) in [
+            ("'x'::DATE", Some(date.clone())),
+            ("CAST('x' AS date)", Some(date)),
+            ("'x' :: timestamp", Some(time.clone())),
+            ("cast('x' as timestamp)", Some(time)),
+            ("-1 + 3", Some(Literal::Number("2".into()))),
+            ("1-3", Some(Literal::Number("-2".into()))),
+            ("'x'::timestamp(0)", None),
+            ("'x'::timestamp with time zone", None),
+            ("CAST('x' AS timestamp(0))", None),
+            ("CAST(1 AS date)", None),
+            ("1 + 2 * 3", None),
+            ("1 + 2.5", None),
+            ("1.5 + 2", None),
+            ("2147483647 + 1", None),
+        ] {
+            let text = Text::new(&format!("SELECT 1 FROM t WHERE a = {operand} AND b"));
+            let found = FilterShape::of(&text).map(|shape| shape.conditions);
+            assert_eq!(found, expected.map(|value| vec![vec![value]]), "{operand}");
         }
     }
 
