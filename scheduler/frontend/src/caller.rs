@@ -11,6 +11,7 @@ use ancho_core::{
     fingerprint::Fingerprint,
 };
 use arrow::array::RecordBatch;
+use futures::{FutureExt, future::BoxFuture};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::MetadataMap;
@@ -254,13 +255,37 @@ impl Caller {
     /// # Errors
     /// `Cancelled` if the caller has gone, `Deadline` if its time is over, else those of `work`.
     pub async fn unless_gone<T, E: From<Error>>(&self, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-        self.gone.run_until_cancelled(self.context.before_deadline(work)).await.unwrap_or_else(|| {
-            if let Some(reason) = self.stop_reason.as_ref().and_then(|reason| reason.get()) {
-                return Err(Error::new(reason.kind, format!("{}; nothing was changed", reason.message)).into());
-            }
-            let text = "the client went away or its time ran out; nothing was changed";
-            Err(Error::new(ErrorKind::Cancelled, text).into())
-        })
+        self.gone
+            .run_until_cancelled(self.context.before_deadline(work))
+            .await
+            .unwrap_or_else(|| Err(leaving(&self.reason(), "nothing was changed").into()))
+    }
+
+    /// As [`unless_gone`](Self::unless_gone), where something may have changed: `left` tells the caller what. Work that
+    /// need not wait is done even if the caller has gone.
+    ///
+    /// # Errors
+    /// As [`unless_gone`](Self::unless_gone).
+    #[doc(hidden)]
+    pub async fn unless_gone_leaving<T>(&self, left: &str, work: BoxFuture<'_, Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            outcome = work => outcome,
+            reason = self.stopped().boxed() => Err(leaving(&reason, left)),
+        }
+    }
+
+    async fn stopped(&self) -> Error {
+        let gone = async {
+            self.gone.cancelled().await;
+            Ok::<_, Error>(self.reason())
+        };
+        self.context.before_deadline(gone).await.unwrap_or_else(|late| late)
+    }
+
+    fn reason(&self) -> Error {
+        let given = self.stop_reason.as_ref().and_then(|reason| reason.get()).cloned();
+        given.unwrap_or_else(|| Error::new(ErrorKind::Cancelled, "the client went away or its time ran out"))
     }
 
     /// Frees the update's slot while it waits for other updates.
@@ -278,8 +303,21 @@ impl Caller {
     /// # Errors
     /// Also those of [`AdmissionSlot::release`].
     #[doc(hidden)]
-    pub async fn await_store<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let mut work = pin!(self.unless_gone(work));
+    pub fn await_store<T>(&self, work: impl Future<Output = Result<T>>) -> impl Future<Output = Result<T>> {
+        self.without_slot(self.unless_gone(work))
+    }
+
+    /// As [`await_store`](Self::await_store), with [`unless_gone_leaving`](Self::unless_gone_leaving).
+    ///
+    /// # Errors
+    /// As [`await_store`](Self::await_store).
+    #[doc(hidden)]
+    pub async fn await_store_leaving<T>(&self, left: &str, work: BoxFuture<'_, Result<T>>) -> Result<T> {
+        self.without_slot(self.unless_gone_leaving(left, work)).await
+    }
+
+    async fn without_slot<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut work = pin!(work);
         let Some(slot) = &self.slot else { return work.await };
         if let Ok(outcome) = timeout(KEEP_SLOT, &mut work).await {
             return outcome;
@@ -291,8 +329,14 @@ impl Caller {
     }
 }
 
+fn leaving(reason: &Error, left: &str) -> Error {
+    Error::new(reason.kind, format!("{}; {left}", reason.message))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
+
     use ancho_core::identity::{Credential, Identity};
 
     use super::*;
@@ -306,6 +350,17 @@ mod tests {
         let caller = caller.with_context(context);
         assert_eq!((caller.request(), caller.with_part(2).request()), ("order-7 u1", "order-7/2 u1"));
         assert!(!caller.unnamed().request().contains(' '));
+    }
+
+    #[tokio::test]
+    async fn a_stopped_wait_says_what_it_leaves() {
+        let (caller, stopper) = Caller::default().stoppable();
+        stopper.stop(Error::new(ErrorKind::Deadline, "too late"));
+        let before = caller.unless_gone(pending::<Result<()>>()).await.unwrap_err();
+        assert_eq!((before.kind, before.message.as_str()), (ErrorKind::Deadline, "too late; nothing was changed"));
+        let after = caller.await_store_leaving("it goes on", pending::<Result<()>>().boxed()).await.unwrap_err();
+        assert_eq!((after.kind, after.message.as_str()), (ErrorKind::Deadline, "too late; it goes on"));
+        assert_eq!(caller.unless_gone_leaving("it goes on", ready(Ok(7)).boxed()).await.unwrap(), 7);
     }
 
     #[test]

@@ -103,8 +103,9 @@ impl Materialized {
                 };
                 if *with_data && engine.transaction().is_none() {
                     let (cluster, name) = (engine.as_cluster(), name.to_string());
-                    let change =
-                        caller.unless_gone(requests::refresh(&cluster, &name).boxed()).await.map_err(hide_values)?;
+                    let left = "the refresh is cancelled, unless it was committing";
+                    let refresh = requests::refresh(&cluster, &name).boxed();
+                    let change = caller.unless_gone_leaving(left, refresh).await.map_err(hide_values)?;
                     return Ok(change["rows"].as_u64().unwrap_or(0));
                 }
                 let spec = &state.effective_spec(former)?;

@@ -97,7 +97,7 @@ impl Through {
             Err(error) => return Err(error),
         };
         // No error may invite a retry that would apply the statement again.
-        caller.unless_gone(Box::pin(through.catch_up())).await.map_err(|error| {
+        caller.unless_gone_leaving("do not run it again", Box::pin(through.catch_up())).await.map_err(|error| {
             let name = &table.name;
             Error::unknown(format!(
                 "the source has committed the write, but {name} may not show it yet: {}",
