@@ -30,6 +30,7 @@ use ancho_planner::{
     session::Sessions,
 };
 use datafusion::logical_expr::LogicalPlan;
+use futures::FutureExt;
 use parking_lot::Mutex;
 
 use super::{
@@ -113,6 +114,8 @@ pub struct StatementContext {
     pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
+    /// Set for an update. Other work ends by being dropped.
+    caller: Option<Arc<Caller>>,
 }
 
 impl Deref for StatementContext {
@@ -194,6 +197,7 @@ impl Engine {
             kept_files: None,
             assignments: None,
             held: None,
+            caller: None,
         }
     }
 
@@ -278,7 +282,17 @@ impl Engine {
 impl StatementContext {
     /// The context of another statement in the same transaction.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
-        Self { within: self.within.clone(), ..self.engine.for_request(request) }
+        Self { within: self.within.clone(), caller: self.caller.clone(), ..self.engine.for_request(request) }
+    }
+
+    /// The same, for an update.
+    pub(crate) fn called_by(self, caller: &Caller) -> Self {
+        Self { caller: Some(Arc::new(caller.clone())), ..self }
+    }
+
+    /// Who can end the waits of the statement. It does not carry the request's ID.
+    pub(crate) fn caller(&self) -> Caller {
+        self.caller.as_deref().map(Caller::unnamed).unwrap_or_default()
     }
 
     /// The same, for what the cluster does itself on behalf of a request.
@@ -374,8 +388,11 @@ impl StatementContext {
     /// Comes before a transaction may take its snapshot.
     async fn keep_layouts(&self) -> Result<()> {
         let Some(transaction) = &self.within else { return Ok(()) };
-        let claiming = futures::FutureExt::boxed(self.transactions.keep_layouts(transaction));
-        futures::FutureExt::boxed(self.registry.local.unless_stopped(&self.request, claiming)).await
+        let claiming = self.transactions.keep_layouts(transaction).boxed();
+        match &self.caller {
+            Some(caller) => caller.unless_gone_leaving("nothing was changed", claiming).boxed().await,
+            None => claiming.await,
+        }
     }
 
     /// What statements read, the newest state being this.
@@ -599,9 +616,11 @@ impl StatementContext {
 
     /// What a table promises from now on also holds for the rows that it has.
     pub(crate) async fn begin_journals(&self, table: ancho_common::ids::TableId) -> Result<()> {
+        let caller = &self.caller();
         let begun = self.write_attempts(|state, _| async move {
             if let Some(table) = state.tables.get(&table) {
-                self.writer().begin_journals(&state, table).await?;
+                let upload = self.writer().begin_journals(&state, table).boxed();
+                caller.await_store_leaving("the upload was given up", upload).await?;
             }
             Ok(0)
         });

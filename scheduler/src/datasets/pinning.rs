@@ -13,6 +13,7 @@ use ancho_control::{
     raft::submit::propose,
     state::{Command, TableName, locations::location_of, lookup::existing},
 };
+use futures::FutureExt;
 use uuid::Uuid;
 
 use super::mirror::mirrored;
@@ -23,12 +24,14 @@ use crate::context::StatementContext;
 /// # Errors
 /// As [`Publisher::pin`](crate::snapshot::Publisher::pin); those of loading the copy, after which the pin holds for other clusters only.
 pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Option<Uuid>) -> Result<Head> {
+    // A write of the head that was sent may still arrive.
+    let (caller, left) = (engine.caller(), "the pin may have changed all the same; run the statement again");
     let Some(id) = pin else {
-        let head = engine.publisher().unpin(name).await?;
+        let head = caller.await_store_leaving(left, engine.publisher().unpin(name).boxed()).await?;
         propose(engine.node(), Command::DropTable { name: name.pinned(), if_exists: true }).await?;
         return Ok(head);
     };
-    let head = engine.publisher().pin(name, id).await?;
+    let head = caller.await_store_leaving(left, engine.publisher().pin(name, id).boxed()).await?;
     let state = engine.node().linearizable().await?;
     let table = existing(&state, name)?;
     // Statements that write to other tables must see what they have written.
@@ -44,7 +47,7 @@ pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Opt
     let told = |e: Error| {
         e.context(&format!("snapshot {id} is pinned, but dataset {name} shows here what it showed; pin it again"))
     };
-    match mirrored(engine, &copy).await {
+    match caller.await_store_leaving("its load was given up", mirrored(engine, &copy)).await {
         Ok(_) => Ok(head),
         Err(error) => Err(told(engine.publisher().suspect(name, error).await)),
     }

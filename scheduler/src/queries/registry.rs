@@ -2,7 +2,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
-    future::pending,
     sync::Arc,
     time::Duration,
 };
@@ -161,25 +160,6 @@ impl Registry {
         self.entries.lock().active.values().rev().find(|entry| Arc::ptr_eq(&entry.id, id)).cloned()
     }
 
-    /// Drops `wait` once the request's statement is killed or has timed out. For a step that has no `Caller`.
-    pub(crate) async fn unless_stopped(
-        &self,
-        request: &RequestContext,
-        wait: BoxFuture<'_, Result<(), Error>>,
-    ) -> Result<(), Error> {
-        let stopped = async {
-            match self.of_request(request) {
-                Some(entry) => entry.stopped().await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            outcome = wait => outcome,
-            reason = stopped => Err(reason),
-        }
-    }
-
     /// What `viewer` may see, oldest first. For an ID, the active statements that have it, or else the last one that did.
     fn select(&self, viewer: &Viewer, id: Option<&str>) -> Vec<Arc<Entry>> {
         let entries = self.entries.lock();
@@ -276,18 +256,6 @@ mod tests {
             entry.ended.cancel();
         });
         assert_eq!((answers[0].state, answers[0].killed), (State::Finished, Some(false)));
-    }
-
-    #[tokio::test]
-    async fn a_wait_ends_when_its_statement_is_stopped() {
-        let registry = Registry::new(1, Channels::default());
-        let (_, entry) = add(&registry, "q", &Principal::Anonymous);
-        let mut request = RequestContext::default();
-        request.query_id = Some(Arc::clone(&entry.id));
-        let waiting = registry.unless_stopped(&request, Box::pin(pending::<Result<(), Error>>()));
-        let (outcome, ()) = tokio::join!(waiting, async { entry.stop(Error::new(ErrorKind::Cancelled, "killed")) });
-        assert_eq!(outcome.unwrap_err().kind, ErrorKind::Cancelled);
-        assert!(registry.unless_stopped(&request, Box::pin(async { Ok(()) })).await.is_ok());
     }
 
     #[test]

@@ -21,10 +21,14 @@ impl StatementContext {
         parameters: Option<RecordBatch>,
         operation: Operation,
     ) -> BoxFuture<'static, Result<Outcome>> {
+        let statement = match &operation {
+            Operation::Update(caller) | Operation::Ingest(_, caller) => self.called_by(caller),
+            _ => self,
+        };
         Box::pin(async move {
-            match self.transaction() {
-                Some(transaction) => self.in_turn(transaction, &sql, parameters, operation).await,
-                None => self.perform(&sql, parameters, operation).await,
+            match statement.transaction() {
+                Some(transaction) => statement.in_turn(transaction, &sql, parameters, operation).await,
+                None => statement.perform(&sql, parameters, operation).await,
             }
         })
     }

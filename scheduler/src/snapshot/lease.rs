@@ -14,13 +14,14 @@ use tokio_util::task::AbortOnDropHandle;
 /// How long a lease lasts without a renewal.
 pub const LEASE: Duration = Duration::from_secs(30);
 
-/// A lease that is held.
+/// A lease that is held. If it is dropped, it is released in the background.
 #[derive(Debug)]
 pub struct Lease {
     node: RaftNode,
     table: TableId,
     epoch: u64,
     renewal: AbortOnDropHandle<()>,
+    is_released: bool,
 }
 
 impl Lease {
@@ -29,8 +30,14 @@ impl Lease {
     /// # Errors
     /// `Conflict`, naming another holder; `NotFound`; those of the log.
     pub async fn take(node: &RaftNode, table: TableId, holder: &str) -> Result<Self> {
-        let command = Command::TakeSnapshotLease { table, holder: holder.to_owned(), length_ms: millis(LEASE) };
-        let Outcome::Lease { epoch } = propose(node, command).await? else {
+        // In a task, so that a lease is also released if nobody waits for it any more.
+        let taking = tokio::spawn(Self::acquire(node.clone(), table, holder.to_owned()));
+        taking.await.map_err(|error| Error::unavailable(format!("the lease for a snapshot was not taken: {error}")))?
+    }
+
+    async fn acquire(node: RaftNode, table: TableId, holder: String) -> Result<Self> {
+        let command = Command::TakeSnapshotLease { table, holder, length_ms: millis(LEASE) };
+        let Outcome::Lease { epoch } = propose(&node, command).await? else {
             return Err(Error::internal("the answer to a lease is of another kind"));
         };
         let renewing = node.clone();
@@ -44,7 +51,7 @@ impl Lease {
                 }
             }
         };
-        Ok(Self { node: node.clone(), table, epoch, renewal: AbortOnDropHandle::new(tokio::spawn(renewal)) })
+        Ok(Self { node, table, epoch, renewal: AbortOnDropHandle::new(tokio::spawn(renewal)), is_released: false })
     }
 
     /// What its changes are known by.
@@ -54,9 +61,18 @@ impl Lease {
     }
 
     /// Gives it back, so that others need not wait for its end.
-    pub async fn release(self) {
+    pub async fn release(mut self) {
         self.renewal.abort();
         release(&self.node, self.table, self.epoch).await;
+        self.is_released = true;
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let (false, Ok(runtime)) = (self.is_released, tokio::runtime::Handle::try_current()) else { return };
+        let (node, table, epoch) = (self.node.clone(), self.table, self.epoch);
+        runtime.spawn(async move { release(&node, table, epoch).await });
     }
 }
 

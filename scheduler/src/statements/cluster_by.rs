@@ -9,6 +9,7 @@ use ancho_control::state::{Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::federation::writable;
 use datafusion::logical_expr::sqlparser::ast::Expr;
+use futures::FutureExt;
 
 use super::ddl::take_cluster_by;
 use crate::{context::StatementContext, write::optimize};
@@ -31,7 +32,8 @@ pub(super) async fn cluster_by(
     set.await?;
     let rewritten = engine.attempts(|state, _| async move {
         let table = writable(&state, name)?;
-        Ok(optimize::recluster(engine.writer(), &state, &table).await?)
+        let rewriting = optimize::recluster(engine.writer(), &state, &table).boxed();
+        Ok(caller.unless_gone_leaving(optimize::UNFINISHED, rewriting).await?)
     });
     rewritten.await.map_err(|e| e.context("the clustering is set, but not all files are rewritten; run OPTIMIZE TABLE"))
 }

@@ -5,6 +5,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::statement::{expect, string, table};
 use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser};
+use futures::FutureExt;
 use uuid::Uuid;
 
 use super::{catalog::CatalogStatement, undo::UndoStatement};
@@ -108,7 +109,10 @@ impl SnapshotStatement {
         let name = &object_name(table)?;
         let publisher = engine.publisher();
         match ask {
-            Ask::Create => publisher.snapshot(name).await.map(|made| made.snapshot.rows),
+            Ask::Create => {
+                let left = "the snapshot was given up, unless it was being published; see system.snapshots";
+                caller.await_store_leaving(left, publisher.snapshot(name).boxed()).await.map(|made| made.snapshot.rows)
+            }
             Ask::Pin(id) => crate::datasets::pinning::choose(engine, name, Some(id))
                 .await
                 .map(|head| head.entry(id).map_or(0, |entry| entry.rows)),

@@ -95,7 +95,8 @@ impl StatementContext {
                     let writer = engine.writer();
                     let optimized = engine.attempts(|state, _| async move {
                         let table = writable(&state, name)?;
-                        Ok(optimize::optimize(writer, &state, &table).await?)
+                        let rewriting = optimize::optimize(writer, &state, &table).boxed();
+                        Ok(caller.unless_gone_leaving(optimize::UNFINISHED, rewriting).await?)
                     });
                     optimized.await.map(|()| 0)
                 };
@@ -104,7 +105,7 @@ impl StatementContext {
             Statement::Analyze { name } => {
                 let name = name.as_ref().map(object_name).transpose()?;
                 let name = name.as_ref();
-                let analyze = async |engine: Self| engine.analyze(name).await;
+                let analyze = async |engine: Self| caller.unless_gone(engine.analyze(name).boxed()).await;
                 self.undoable("ANALYZE", analyze).await
             }
             Statement::DropTable { names, if_exists } => {
@@ -148,7 +149,8 @@ impl StatementContext {
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         self.statement_attempts(caller, |state, attempt| async move {
-            let write = Box::pin(dml::insert::plan(&attempt, &state, statement, parameters, true)).await?;
+            let write =
+                caller.unless_gone(dml::insert::plan(&attempt, &state, statement, parameters, true).boxed()).await?;
             self.run_write(&attempt, &state, write, parameters, caller).await
         })
         .await
@@ -176,7 +178,7 @@ impl StatementContext {
                     Ok(writer.clear(&state, &table, caller).await?)
                 }
                 dml::Planned::Changes(form, query) => {
-                    let plan = attempt.logical(of_query(query)?, parameters).await?;
+                    let plan = caller.unless_gone(attempt.logical(of_query(query)?, parameters).boxed()).await?;
                     let rows = result_types::resolve(plan, attempt.session())?;
                     let returning = change.returning(&table)?;
                     let kind = WriteKind::Change(form);
@@ -285,7 +287,8 @@ impl StatementContext {
         let create = &like::expanded(create.clone(), &state, self.dialect())?;
         let kept = object_name(&create.name).ok().and_then(|name| state.table(&name));
         let kept = kept.filter(|_| create.if_not_exists && !create.or_replace);
-        let request = ddl::create_request(attempt.session(), create.clone(), parameters).await;
+        let request =
+            caller.unless_gone(ddl::create_request(attempt.session(), create.clone(), parameters).boxed()).await;
         let request = match request.and_then(|request| self.for_cluster_version(request, create, &state)) {
             Ok(request) => request,
             // As in PostgreSQL, the definition of a table that exists does not matter.
@@ -388,7 +391,8 @@ impl StatementContext {
         caller: &Caller,
     ) -> PlanResult<u64> {
         // Planned again: what the query reads may have changed or moved since.
-        let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        let request =
+            caller.unless_gone(ddl::create_request(attempt.session(), create.clone(), parameters).boxed()).await?;
         let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
         let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
         let writer = self.writer().with_reads(attempt.session().config().get_extension::<Reads>());

@@ -106,7 +106,8 @@ impl CreateView {
             state.require(ClusterVersion::V3, &format!("a view with {form}"))?;
         }
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
-        let plan = attempt.logical(self.query.statement.clone(), None).await?;
+        let planning = futures::FutureExt::boxed(attempt.logical(self.query.statement.clone(), None));
+        let plan = engine.caller().unless_gone(planning).await?;
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
         }

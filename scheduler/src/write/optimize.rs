@@ -13,6 +13,9 @@ use tonic::{Request, metadata::MetadataValue};
 
 use super::{Writer, routes};
 
+/// What a statement leaves that stops waiting for a rewrite.
+pub(crate) const UNFINISHED: &str = "no row was changed, but the executors may still be rewriting files";
+
 /// Has all partitions of a table that hold rows rewritten, on all owners side by side.
 ///
 /// # Errors

@@ -9,11 +9,11 @@ use ancho_integration::{
     store_proxy::{Fault, StoreProxy},
     turns, wait_until,
 };
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bytes::Bytes;
 use std::time::Duration;
 
-use super::{PATIENCE, fill, number, wipe};
+use super::{PATIENCE, fails, fill, number, wipe};
 
 async fn more(client: &Client, table: &str) -> anyhow::Result<()> {
     client.update(&format!("INSERT INTO {table} VALUES (0, 'one more')")).await?;
@@ -88,26 +88,44 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
         client.update(&format!("CREATE TABLE t (k BIGINT) WITH ({options})")).await?;
         client.update("CREATE TABLE unrelated (k BIGINT)").await?;
         client.update("INSERT INTO t VALUES (1)").await?;
+        client.update(&format!("CREATE TABLE purged WITH ({options}) AS SELECT 1 AS k")).await?;
+        client.update("CREATE SNAPSHOT OF t").await?;
+        let snapshot = head(&server, "t").await?.current.context("no snapshot is current")?;
 
         proxy.set(Fault::Slow(Duration::from_secs(3600)));
         let mut waiting = Vec::new();
-        for sql in ["INSERT INTO t VALUES (10)", "INSERT INTO t VALUES (20)", "UPDATE t SET k = 30"] {
-            let client = cluster.client(0)?;
-            waiting.push(tokio::spawn(async move { client.update(sql).await }));
+        for sql in [
+            "INSERT INTO t VALUES (10)",
+            "INSERT INTO t VALUES (20)",
+            "UPDATE t SET k = 30",
+            "CREATE SNAPSHOT OF t",
+            "PIN SNAPSHOT '$id' OF t",
+            "UNPIN SNAPSHOT OF t",
+            "RESTORE TABLE t FROM SNAPSHOT '$id'",
+            "RESTORE TABLE t FROM SNAPSHOT '$id' AS restored",
+            "PURGE HISTORY OF t",
+        ] {
+            let (client, sql) = (cluster.client(0)?, sql.replace("$id", &snapshot.to_string()));
+            waiting.push(tokio::spawn(async move { client.update(&sql).await }));
         }
+        let purging = cluster.client(0)?;
+        let purge = tokio::spawn(async move { purging.update("DROP TABLE purged PURGE").await });
         wait_until("the writes have left their slots", PATIENCE, || async {
-            Ok((cluster.metric("ancho_admission_stalled").await? == 3.0).then_some(()))
+            Ok((cluster.metric("ancho_admission_stalled").await? == 10.0).then_some(()))
         })
         .await?;
         ensure!(client.update("INSERT INTO unrelated VALUES (1)").await? == 1);
         let running = "SELECT query_id FROM system.queries WHERE state = 'running' AND sql NOT LIKE 'SELECT%'";
         for id in first_column(&client.query(running).await?)? {
-            ensure!(client.update(&format!("KILL QUERY '{id}'")).await? == 1);
+            client.update(&format!("KILL QUERY '{id}'")).await?;
         }
         for write in waiting {
             let killed = write.await?;
             ensure!(killed.as_ref().is_err_and(|f| f.kind() == ErrorKind::Cancelled), "{killed:?}");
         }
+        // The drop was committed, so it only stops waiting.
+        purge.await??;
+        fails(client.update("UNDROP TABLE purged").await, "no dropped table")?;
 
         let impatient = cluster.client(0)?;
         let open = impatient.begin().await?;
@@ -126,8 +144,11 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
         proxy.set(Fault::None);
         client.update("INSERT INTO t VALUES (2)").await?;
         ensure!(number(&client, "SELECT CAST(sum(k) AS BIGINT) FROM t").await? == 3);
+        client.update("CREATE TABLE restored (k BIGINT)").await?;
+        ensure!(head(&server, "t").await?.pinned.is_none());
         wipe(&mut cluster, 0).await?;
         ensure!(number(&client, "SELECT CAST(sum(k) AS BIGINT) FROM t").await? == 3);
+        ensure!(client.update("CREATE SNAPSHOT OF t").await? == 2);
         cluster.stop().await
     });
 }

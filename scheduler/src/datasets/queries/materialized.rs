@@ -54,7 +54,7 @@ impl NewCopy<'_> {
 
     async fn load_watched(&self) -> Result<(TableId, u64)> {
         let (engine, spec) = (self.engine, self.spec);
-        let source = Source::open(engine, spec, &Origin::Query).boxed().await?;
+        let source = self.caller.unless_gone(Source::open(engine, spec, &Origin::Query).boxed()).await?;
         let schema = source.columns(spec, None)?;
         Applier::new(engine).check(spec, &source, &schema, None).boxed().await?;
         let table = table_of(spec, TableName::of_dataset(&spec.name), schema, dataset_of(spec))?;

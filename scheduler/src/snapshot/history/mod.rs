@@ -30,7 +30,7 @@ use ancho_control::{
 };
 use futures::{StreamExt, stream};
 
-pub(crate) use self::purge::{purge_dropped, purge_history, stored_checkpoints};
+pub(crate) use self::purge::{make_drops_final, purge_history, remove_journals, stored_checkpoints};
 pub(super) use self::{read::table_at, segment::Segment};
 use super::journals::{AT_ONCE, Stores};
 

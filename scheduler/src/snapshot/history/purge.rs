@@ -21,8 +21,12 @@ use crate::snapshot::{
     journals::{AT_ONCE, Stores, all_manifests, named_files, remove_all},
 };
 
-/// Makes the drop of tables final, and removes their journals. `before` is a state that knows them.
-pub(crate) async fn purge_dropped(node: &RaftNode, before: &ClusterState, tables: &[Arc<Table>]) -> Result<()> {
+/// Makes the drop of tables final. `before` is a state that knows them. Returns them with their former versions.
+pub(crate) async fn make_drops_final(
+    node: &RaftNode,
+    before: &ClusterState,
+    tables: &[Arc<Table>],
+) -> Result<Vec<Arc<Table>>> {
     let originals = tables.iter().flat_map(|table| before.dropped_originals(table.id));
     let mut tables: Vec<Arc<Table>> = tables.iter().cloned().chain(originals).collect();
     let former: Vec<Arc<Table>> = tables.iter().flat_map(|table| before.former_layouts(table.id)).collect();
@@ -31,6 +35,11 @@ pub(crate) async fn purge_dropped(node: &RaftNode, before: &ClusterState, tables
     tables.dedup_by_key(|table| table.id);
     let ids = tables.iter().map(|table| table.id).collect();
     propose(node, Command::Undo(UndoChange::Purge { tables: ids })).await?;
+    Ok(tables)
+}
+
+/// Removes the journals of what [`make_drops_final`] has returned.
+pub(crate) async fn remove_journals(node: &RaftNode, before: &ClusterState, tables: &[Arc<Table>]) -> Result<()> {
     node.check_before_cleanup().await?;
     let state = node.linearizable().await?;
     let (mut stores, mut work) = (Stores::default(), Vec::new());

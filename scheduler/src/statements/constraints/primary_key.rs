@@ -35,7 +35,8 @@ impl StatementContext {
         let all = &format!("SELECT * FROM {}.{}", quoted_identifier(&name.schema), quoted_identifier(&name.table));
         let copied = self.attempts(|state, attempt| async move {
             // The copy would keep one row of each key.
-            self.writer().verify(&existing(&state, name)?, &transaction.staged(), key_name, unique, None).await?;
+            let (table, staged) = (existing(&state, name)?, transaction.staged());
+            caller.unless_gone(self.writer().verify(&table, &staged, key_name, unique, None).boxed()).await?;
             let rows = attempt.logical(of_query(parse_query(all)?)?, None).await?;
             let rows = result_types::resolve(rows, attempt.session())?;
             let copy = state.tables.get(&id).ok_or_else(|| given_up(id))?;

@@ -12,6 +12,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
+use futures::FutureExt;
 
 use super::{
     alter::{add_index, unchanged},
@@ -94,7 +95,8 @@ impl StatementContext {
         Box::pin(self.attempts(|state, _| async move {
             let table = table_of(&state, id)?;
             if verified != Some(table.version) && table.rows() > 0 {
-                self.writer().verify(table, &Arc::default(), name, constraint, None).await?;
+                let (caller, staged) = (self.caller(), Arc::default());
+                caller.unless_gone(self.writer().verify(table, &staged, name, constraint, None).boxed()).await?;
             }
             Ok(table.version)
         }))

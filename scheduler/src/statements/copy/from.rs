@@ -91,8 +91,11 @@ impl StatementContext {
             let written = self.write_rows(&attempt, (&state, &table), plan, WriteKind::Append, caller).await;
             if let Err(failure) = &written
                 && failure.error.condition == Some(Condition::NotNull)
-                && let Ok(files) = open(self, attempt.session(), &copy.files, &table, columns, failed).boxed().await
-                && let Some(found) = Box::pin(first_null(files.as_ref(), &required(&table))).await
+                && let Ok(files) = caller
+                    .unless_gone(open(self, attempt.session(), &copy.files, &table, columns, failed).boxed())
+                    .await
+                && let Ok(Some(found)) =
+                    caller.unless_gone(first_null(files.as_ref(), &required(&table)).map(Ok::<_, Error>).boxed()).await
             {
                 return Err(found.context(&format!("copying into table {}", table.name)).into());
             }

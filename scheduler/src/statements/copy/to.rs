@@ -10,6 +10,7 @@ use ancho_planner::attempt::Attempt;
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::logical_expr::{LogicalPlan, sqlparser::ast::Query};
+use futures::FutureExt;
 
 use super::{Copy, What, directory::NewDirectory, parquet_types, style};
 use crate::context::StatementContext;
@@ -32,15 +33,21 @@ impl StatementContext {
             let directory = caller.unless_gone(Box::pin(NewDirectory::create(&copy.files, options))).await?;
             let target = &directory;
             let written = Box::pin(self.attempts(|_, attempt| async move {
-                let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format())).await?;
+                let (plan, schema) =
+                    caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
                 caller.unless_gone(Box::pin(target.write(&attempt, plan, schema, copy))).await
             }))
             .await;
-            return Box::pin(directory.finish(written)).await.map_err(|e| e.context(doing));
+            // If this is cancelled, dropping the directory removes its files.
+            let failure = written.as_ref().err().cloned();
+            let left = "the files are removed, unless their manifest was being written";
+            let finished = caller.await_store_leaving(left, directory.finish(written).boxed()).await;
+            return finished.map_err(|error| failure.unwrap_or(error).context(doing));
         }
         self.attempts(|_, attempt| async move {
             let file = caller.unless_gone(NewFile::create(&copy.files)).await?;
-            let (plan, schema) = Box::pin(self.exported(&attempt, query, parameters, options.format())).await?;
+            let (plan, schema) =
+                caller.unless_gone(self.exported(&attempt, query, parameters, options.format()).boxed()).await?;
             // If this is cancelled, dropping the file removes its parts.
             let work = async move {
                 let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;

@@ -27,7 +27,7 @@ use crate::{
     permit::Need,
     snapshot::{
         backups,
-        history::{purge_dropped, purge_history, stored_checkpoints},
+        history::{make_drops_final, purge_history, remove_journals, stored_checkpoints},
     },
 };
 
@@ -122,25 +122,30 @@ impl UndoStatement {
             Self::DropAndPurge(drop) => drop_and_purge(engine, &state, drop, caller).boxed().await?,
             Self::PurgeDropped { table, id } => {
                 let tables = dropped(engine, &state, &object_name(table)?, *id)?;
-                purge_dropped(engine.node(), &state, &tables).boxed().await?;
+                purge_dropped(engine, &state, &tables, caller).boxed().await?;
             }
             Self::PurgeAllDropped => {
                 let dropped = state.dropped_tables().map(|dropped| &dropped.table);
                 let tables: Vec<_> = dropped.filter(|table| !table.is_former_layout()).cloned().collect();
-                purge_dropped(engine.node(), &state, &tables).boxed().await?;
+                purge_dropped(engine, &state, &tables, caller).boxed().await?;
             }
             Self::PurgeHistory { table } => {
                 let table = existing(&state, &object_name(table)?)?;
-                let checkpoints = stored_checkpoints(&state, &table).boxed().await?;
-                renew_journals(engine, table.id).boxed().await?;
-                if !state.journals_async(&table) {
-                    // Such a journal keeps its former checkpoint to fall back on.
+                let checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
+                let purge = async {
                     renew_journals(engine, table.id).boxed().await?;
-                }
-                purge_history(engine.node(), &table, checkpoints).boxed().await?;
+                    if !state.journals_async(&table) {
+                        // Such a journal keeps its former checkpoint to fall back on.
+                        renew_journals(engine, table.id).boxed().await?;
+                    }
+                    purge_history(engine.node(), &table, checkpoints).boxed().await
+                };
+                // It does not go on in the background, where it would take the history of later writes too.
+                let left = "some of the history may be gone, and the rest is kept; run the statement again";
+                caller.await_store_leaving(left, purge.boxed()).await?;
                 let former = [state.former_layouts(table.id), state.dropped_originals(table.id)].concat();
                 if !former.is_empty() {
-                    purge_dropped(engine.node(), &state, &former).boxed().await?;
+                    purge_dropped(engine, &state, &former, caller).boxed().await?;
                 }
             }
             Self::SetRetention(retention) => {
@@ -174,16 +179,35 @@ fn dropped(
     Ok(found.into_iter().rev().map(|dropped| Arc::clone(&dropped.table)).collect())
 }
 
+/// Makes the drop of tables final, and removes their journals. `before` is a state that knows them.
+async fn purge_dropped(
+    engine: &StatementContext,
+    before: &Arc<ClusterState>,
+    tables: &[Arc<Table>],
+    caller: &Caller,
+) -> Result<()> {
+    let (node, before) = (engine.node().clone(), Arc::clone(before));
+    let tables = make_drops_final(&node, &before, tables).boxed().await?;
+    // No statement can name these tables again, so the removal outlives this one.
+    let removal = tokio::spawn(async move {
+        let removed = remove_journals(&node, &before, &tables).boxed().await;
+        removed.inspect_err(|error| tracing::warn!(%error, "the journals of purged tables are left to the clean-up"))
+    });
+    let removed = removal.map(|joined| joined.unwrap_or_else(|error| Err(Error::internal(error.to_string()))));
+    let left = "it cannot be undone, and the removal from the object store goes on in the background";
+    caller.await_store_leaving(left, removed.boxed()).await
+}
+
 async fn drop_and_purge(
     engine: &StatementContext,
-    state: &ClusterState,
+    state: &Arc<ClusterState>,
     drop: &CatalogStatement,
     caller: &Caller,
 ) -> Result<()> {
     let tables: Vec<Arc<Table>> = state.listed().filter(|table| drops(drop, &table.name)).cloned().collect();
     drop.run(engine, caller).await?;
     if state.cluster_version() >= ClusterVersion::V3
-        && let Err(error) = purge_dropped(engine.node(), state, &tables).await
+        && let Err(error) = purge_dropped(engine, state, &tables, caller).boxed().await
     {
         engine.request.notices.warn(format!("dropped, but not purged: {}", error.message));
     }

@@ -93,7 +93,7 @@ async fn evaluate(engine: &StatementContext, source: &Source) -> Result<Moment> 
 async fn in_place(engine: &StatementContext, name: &TableName, moment: &Moment, caller: &Caller) -> Result<u64> {
     let restored = engine.write_attempts(|state, attempt| async move {
         let table = target(&state, name)?;
-        let past = time_travel::open(attempt.session(), name, moment).boxed().await?;
+        let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let changes = changes_between(&state, &past, &table)?;
         let plan = fitted(attempt.session(), Arc::clone(&past.rows), &table, &changes, Drops::Refuse).boxed().await?;
         // The rows of another table may repeat this one's key.
@@ -128,14 +128,17 @@ async fn as_new(
     if to.is_temporary() {
         return Err(Error::unsupported("RESTORE TABLE into a temporary table is not supported"));
     }
-    let past = time_travel::open(engine.attempt(&state, PlanOptions::default())?.session(), name, moment).await?;
+    let past = {
+        let attempt = engine.attempt(&state, PlanOptions::default())?;
+        caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?
+    };
     let Begun::Load(load) = engine.begin_table(definition(&state, &past, to, engine.is_admin())?).await? else {
         return Err(Error::internal("a table that was to be created was kept"));
     };
     let id = load.id();
     let filled = engine.attempts(|state, attempt| async move {
         let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
-        let past = time_travel::open(attempt.session(), name, moment).boxed().await?;
+        let past = caller.await_store(time_travel::open(attempt.session(), name, moment).boxed()).await?;
         let plan = fitted(attempt.session(), past.rows, table, &[], Drops::Refuse).boxed().await?;
         engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
     });
