@@ -209,6 +209,13 @@ impl Caller {
         Self { slot: Some(slot), ..self }
     }
 
+    /// A token that is cancelled once the caller has gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gone_token(&self) -> CancellationToken {
+        self.gone.child_token()
+    }
+
     /// The context of the request.
     #[must_use]
     pub fn context(&self) -> &RequestContext {

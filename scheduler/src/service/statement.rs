@@ -3,6 +3,7 @@ use ancho_common::{
     error::{Error, Refinement, Result},
     sql_text::{Group, Text, Verb},
 };
+use ancho_control::raft::submit::in_statement;
 use ancho_frontend::{
     caller::Caller,
     service::{Ingest, Operation, Outcome, WhereThere},
@@ -21,16 +22,22 @@ impl StatementContext {
         parameters: Option<RecordBatch>,
         operation: Operation,
     ) -> BoxFuture<'static, Result<Outcome>> {
-        let statement = match &operation {
-            Operation::Update(caller) | Operation::Ingest(_, caller) => self.called_by(caller),
-            _ => self,
+        let (statement, stop) = match &operation {
+            Operation::Update(caller) | Operation::Ingest(_, caller) => {
+                (self.called_by(caller), Some(caller.gone_token()))
+            }
+            _ => (self, None),
         };
-        Box::pin(async move {
+        let work: BoxFuture<'static, Result<Outcome>> = Box::pin(async move {
             match statement.transaction() {
                 Some(transaction) => statement.in_turn(transaction, &sql, parameters, operation).await,
                 None => statement.perform(&sql, parameters, operation).await,
             }
-        })
+        });
+        match stop {
+            Some(stop) => in_statement(stop, work),
+            None => work,
+        }
     }
 
     // Each operation is boxed apart: their futures are large, and only one of them runs.

@@ -14,10 +14,11 @@ use ancho_core::{
     release::ClusterVersion,
     snapshot::{SnapshotLocation, SnapshotStore},
 };
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::node::RaftNode;
+use super::{node::RaftNode, submit::statement_stop};
 use crate::{
     archive::{self, Writer},
     state::{
@@ -241,7 +242,11 @@ impl RaftNode {
         let saved = match need {
             Need::None => Ok(()),
             Need::BestEffort if is_down => Ok(()),
-            Need::BestEffort => self.best_effort(self.save_revision(revision)).await,
+            // The leader saves it in the background anyway.
+            Need::BestEffort => {
+                let (stop, saving) = (statement_stop(), self.best_effort(self.save_revision(revision)).boxed());
+                stop.run_until_cancelled(saving).await.unwrap_or(Ok(()))
+            }
             Need::IfKept(id) if self.state().tables.get(&id).is_none_or(|table| !has_journal(table)) => Ok(()),
             Need::Required | Need::IfKept(_) => self.save_revision(revision).await,
         };

@@ -4,6 +4,7 @@ use ancho_core::{
     ids::RequestId,
 };
 use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::{
@@ -14,6 +15,21 @@ use crate::{
 tokio::task_local! {
     /// The dataset and the attempt of the refresh that this task runs.
     static REFRESH: (String, Uuid);
+    /// Cancelled once the statement that this task runs is to end.
+    static STOP: CancellationToken;
+}
+
+/// Runs the work of a statement. Once `stop` is cancelled, what it commits no longer waits for a catalog that it can do
+/// without.
+#[doc(hidden)]
+#[must_use]
+pub fn in_statement<T: 'static>(stop: CancellationToken, work: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+    Box::pin(STOP.scope(stop, work))
+}
+
+/// The token of [`in_statement`], or outside it one that is never cancelled.
+pub(super) fn statement_stop() -> CancellationToken {
+    STOP.try_with(Clone::clone).unwrap_or_default()
 }
 
 /// Runs the work of a refresh. What it proposes to change tables is refused once the attempt is no longer current, so a
