@@ -48,7 +48,7 @@ impl Space {
             self.account.release_spill(bytes);
             let error = Error::exhausted(format!(
                 "the query's spill files would exceed the {quota} bytes that its workload class allows on a node; raise \
-                 the class's spill quota, or --memory"
+                 the class's spill_quota, or --memory"
             ));
             // `io::Error::source` skips its payload, so the kind is only found one level below.
             return Err(io::Error::other(DataFusionError::External(Box::new(error))));
@@ -134,7 +134,7 @@ mod tests {
         let first = spill(&tasks[0], 60).unwrap();
         let error = spill(&tasks[1], 41).err().unwrap();
         assert_eq!(error.kind, ErrorKind::Exhausted, "{error}");
-        assert!(error.message.contains("100 bytes") && error.message.contains("workload class"), "{error}");
+        assert!(error.message.contains("100 bytes") && error.message.contains("spill_quota"), "{error}");
         assert_eq!(spill(&tasks[2], 100).unwrap().size(), Some(100));
         drop(first);
         assert_eq!(spill(&tasks[1], 100).unwrap().size(), Some(100));
