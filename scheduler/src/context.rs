@@ -2,6 +2,7 @@
 use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
+    compute::workload::Workload,
     dialect::SqlDialect,
     error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
     plan::channels::Channels,
@@ -116,6 +117,8 @@ pub struct StatementContext {
     pub(crate) held: Option<Arc<Held>>,
     /// Set for an update. Other work ends by being dropped.
     caller: Option<Arc<Caller>>,
+    /// The statement at hand has reserved its tables.
+    is_reserved: bool,
 }
 
 impl Deref for StatementContext {
@@ -198,6 +201,7 @@ impl Engine {
             assignments: None,
             held: None,
             caller: None,
+            is_reserved: false,
         }
     }
 
@@ -366,6 +370,19 @@ impl StatementContext {
         Self { held: Some(Arc::clone(held)), ..self.clone() }
     }
 
+    /// The same, for a statement that has reserved its tables.
+    pub(crate) fn under_reservation(&self) -> Self {
+        Self { is_reserved: true, ..self.clone() }
+    }
+
+    /// What the statement's plans may use, by its class as it is now, and not in a transaction's snapshot.
+    pub(crate) fn workload(&self) -> Workload {
+        let class =
+            self.request.settings.workload_class.as_ref().and_then(|name| self.node.state().workload_class(name));
+        let is_awaited = self.is_reserved || self.within.as_ref().is_some_and(|transaction| transaction.is_reserved());
+        Workload { is_awaited, ..class.unwrap_or_default().workload }
+    }
+
     fn file_tables(&self) -> Arc<FileTables> {
         self.kept_files.clone().unwrap_or_else(|| self.new_file_tables(Purpose::Run))
     }
@@ -430,11 +447,7 @@ impl StatementContext {
             transaction.check_partitions(&self.node.state())?;
         }
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
-        // Not from `state`, which in a transaction is its snapshot.
-        let class =
-            self.request.settings.workload_class.as_ref().and_then(|name| self.node.state().workload_class(name));
-        let (mut session, running) =
-            self.sessions.open_as(state, options, staged, class.unwrap_or_default().workload)?;
+        let (mut session, running) = self.sessions.open_as(state, options, staged, self.workload())?;
         session.config_mut().set_extension(files);
         session.config_mut().set_extension(Arc::new(self.dialect()));
         session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));

@@ -83,7 +83,8 @@ impl StatementContext {
         loop {
             let (started, is_reserved) = (Instant::now(), reserved.is_some());
             let last = Mutex::new(Arc::<Reads>::default());
-            let run = self.attempts(|state, attempt| {
+            let reserving = is_reserved.then(|| Box::new(self.under_reservation()));
+            let run = reserving.as_deref().unwrap_or(self).attempts(|state, attempt| {
                 let reads = Arc::new(Reads::new(Arc::default(), is_reserved));
                 *last.lock() = Arc::clone(&reads);
                 let attempt = if is_serializable { attempt.with_extension(Arc::clone(&reads.set)) } else { attempt };

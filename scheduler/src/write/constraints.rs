@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    compute::workload::Workload,
     dialect::SqlDialect,
     error::{Condition, Error, Result},
     plan::row_checks::{KeyList, RowChecks},
@@ -124,10 +125,12 @@ impl Writer {
         name: &str,
         constraint: &Constraint,
         filter: Option<Expr>,
+        workload: Workload,
     ) -> Result<()> {
         let mut options = PlanOptions::default();
         loop {
-            let (session, running) = self.sessions()?.open_within(&self.node.state(), options, Arc::clone(staged))?;
+            let (session, running) =
+                self.sessions()?.open_as(&self.node.state(), options, Arc::clone(staged), workload)?;
             let attempt = Box::new(Attempt::new(session, running));
             let verified = Box::pin(find_violation(&attempt, table, name, constraint, filter.clone())).await;
             let Err(failure) = verified else { return Ok(()) };

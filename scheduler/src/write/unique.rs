@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
+    compute::workload::Workload,
     error::{Error, Result},
     ids::PartitionId,
     partition::Partitioner,
@@ -160,6 +161,8 @@ impl Writer {
         let partitions = staged.keys().filter_map(|id| Some((*id, table.partitions.get(id)?.clone()))).collect();
         let written = Arc::new(Table { partitions, load: None, ..table.clone() });
         let staged = Arc::new(staged);
+        // Other commits may be queued behind this one.
+        let workload = Workload { is_awaited: true, ..Workload::default() };
         for (name, columns) in &keys.constraints {
             let filter = match &keys.rows {
                 KeyList::Listed(rows) => match matching(columns, rows)? {
@@ -171,7 +174,7 @@ impl Writer {
             let is_anywhere = keys.scope == Scope::WholeTable && !decide_partition(columns, &partitioner);
             let searched = if is_anywhere { Arc::new(table.clone()) } else { Arc::clone(&written) };
             let constraint = Constraint { columns: columns.clone(), check: None, validated: true };
-            self.verify(&searched, &staged, name, &constraint, filter).await?;
+            self.verify(&searched, &staged, name, &constraint, filter, workload).await?;
         }
         Ok(())
     }

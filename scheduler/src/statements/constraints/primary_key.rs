@@ -36,7 +36,9 @@ impl StatementContext {
         let copied = self.attempts(|state, attempt| async move {
             // The copy would keep one row of each key.
             let (table, staged) = (existing(&state, name)?, transaction.staged());
-            caller.unless_gone(self.writer().verify(&table, &staged, key_name, unique, None).boxed()).await?;
+            caller
+                .unless_gone(self.writer().verify(&table, &staged, key_name, unique, None, self.workload()).boxed())
+                .await?;
             let rows = attempt.logical(of_query(parse_query(all)?)?, None).await?;
             let rows = result_types::resolve(rows, attempt.session())?;
             let copy = state.tables.get(&id).ok_or_else(|| given_up(id))?;

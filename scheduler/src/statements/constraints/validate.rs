@@ -96,7 +96,9 @@ impl StatementContext {
             let table = table_of(&state, id)?;
             if verified != Some(table.version) && table.rows() > 0 {
                 let (caller, staged) = (self.caller(), Arc::default());
-                caller.unless_gone(self.writer().verify(table, &staged, name, constraint, None).boxed()).await?;
+                caller
+                    .unless_gone(self.writer().verify(table, &staged, name, constraint, None, self.workload()).boxed())
+                    .await?;
             }
             Ok(table.version)
         }))

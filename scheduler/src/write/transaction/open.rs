@@ -191,6 +191,11 @@ impl Transaction {
         Ok(())
     }
 
+    /// Whether it has reserved its tables.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.inner.lock().reserved.is_some()
+    }
+
     pub(crate) fn read_only(&self) -> Option<bool> {
         self.inner.lock().read_only
     }
@@ -583,7 +588,7 @@ impl Transactions {
         }
         // Nobody can have read a new table, so its load alone is serialized at the snapshot.
         let validated = transaction.validated_reads(is_serializable && !own.is_empty());
-        let is_reserved = transaction.inner.lock().reserved.is_some();
+        let is_reserved = transaction.is_reserved();
         let reads = Some(Arc::new(Reads::new(validated, is_reserved)));
         let writer = Writer { definitions, ..self.writer.with_reads(reads) };
         let written: Vec<_> = own.iter().map(|write| write.target.table_id).collect();

@@ -129,13 +129,16 @@ async fn scheduled(gate: &'static Gate, account: Arc<Account>, mut work: BoxFutu
     }
 
     let pool = Pool::current();
-    let weight = account.workload().weight / if pool == Some(Pool::Refresh) { REFRESH_DIVISOR } else { 1 };
-    let mut task = GatedTask::new(gate, account, weight);
-    let gated: BoxFuture<'static, Output> =
-        Box::pin(poll_fn(move |context| task.poll(context, |context| work.as_mut().poll(context))));
+    let rest: BoxFuture<'static, Output> = if account.workload().is_awaited {
+        Box::pin(poll_fn(move |context| enter(&account, || work.as_mut().poll(context))))
+    } else {
+        let weight = account.workload().weight / if pool == Some(Pool::Refresh) { REFRESH_DIVISOR } else { 1 };
+        let mut task = GatedTask::new(gate, account, weight);
+        Box::pin(poll_fn(move |context| task.poll(context, |context| work.as_mut().poll(context))))
+    };
     let lower = if pool.is_none() { Pool::Long.handle() } else { None };
-    let Some(lower) = lower else { return gated.await };
-    let moved = AbortOnDropHandle::new(lower.spawn(gated));
+    let Some(lower) = lower else { return rest.await };
+    let moved = AbortOnDropHandle::new(lower.spawn(rest));
     match moved.await {
         Ok(output) => output,
         Err(ended) if ended.is_panic() => resume_unwind(ended.into_panic()),
@@ -299,6 +302,17 @@ mod tests {
         assert!(at(&ONE_CORE, &short, async {}).as_mut().poll(&mut context).is_ready());
         assert_eq!(short.usage().waited, Duration::ZERO);
         at(&ONE_CORE, &long("next"), async {}).await;
+    }
+
+    #[tokio::test]
+    async fn work_that_others_wait_for_needs_no_permit() {
+        static CLOSED: LazyLock<Gate> = LazyLock::new(|| Gate::new(0));
+        let mut context = Context::from_waker(Waker::noop());
+        let _other = GatedTask::new(&CLOSED, long("other"), 1);
+        assert!(at(&CLOSED, &long("query"), async {}).as_mut().poll(&mut context).is_pending());
+        let check = Accounts::default().open("check", Workload { is_awaited: true, ..Workload::default() });
+        check.add_cpu(LONG);
+        assert!(at(&CLOSED, &check, async {}).as_mut().poll(&mut context).is_ready());
     }
 
     #[tokio::test]

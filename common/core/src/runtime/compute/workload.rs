@@ -14,11 +14,13 @@ pub struct Workload {
     pub memory_percent: u8,
     /// The most bytes that its spill files may take on a node. `None` stands for the node's own limit.
     pub spill_bytes: Option<u64>,
+    /// Other statements may be waiting for it, so it never waits for its turn.
+    pub is_awaited: bool,
 }
 
 impl Default for Workload {
     fn default() -> Self {
-        Self { weight: Self::NORMAL_WEIGHT, memory_percent: 100, spill_bytes: None }
+        Self { weight: Self::NORMAL_WEIGHT, memory_percent: 100, spill_bytes: None, is_awaited: false }
     }
 }
 
