@@ -1,6 +1,7 @@
 //! What one query uses in one process. All its tasks there share one [`Account`], found by a header of their calls.
 use std::{
     collections::HashMap,
+    mem,
     sync::{
         Arc, OnceLock, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -20,25 +21,38 @@ pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 /// A query that has used so much CPU time in a process is *long* there, and gives way to the others.
 pub(super) const LONG: Duration = Duration::from_millis(50);
 
+/// The CPU time of at least so many closed accounts is remembered.
+const REMEMBERED: usize = 1024;
+
 static OPENED: AtomicU64 = AtomicU64::new(0);
 
 /// The open accounts of a process. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Accounts(Arc<Mutex<HashMap<String, Weak<Account>>>>);
+pub struct Accounts(Arc<Mutex<Known>>);
+
+#[derive(Debug, Default)]
+struct Known {
+    open: HashMap<String, Weak<Account>>,
+    /// The CPU time of recently closed accounts, the newer ones first. A query has no task here between two of its plans,
+    /// such as the steps of a recursion, and must not be short again for each.
+    closed: [HashMap<String, Duration>; 2],
+}
 
 impl Accounts {
     /// The account of query `id`. It stays open until its last holder drops it.
     #[must_use]
     pub fn open(&self, id: &str, workload: Workload) -> Arc<Account> {
-        let mut open = self.0.lock();
-        if let Some(account) = open.get(id).and_then(Weak::upgrade) {
+        let mut known = self.0.lock();
+        if let Some(account) = known.open.get(id).and_then(Weak::upgrade) {
             return account;
         }
+        let earlier_cpu = known.closed.iter_mut().find_map(|closed| closed.remove(id)).unwrap_or_default();
         let account = Arc::new(Account {
             id: id.to_owned(),
             serial: OPENED.fetch_add(1, Relaxed),
             workload,
             all: self.clone(),
+            earlier_cpu,
             cpu_nanos: AtomicU64::new(0),
             waited_nanos: AtomicU64::new(0),
             peak_memory: AtomicU64::new(0),
@@ -46,7 +60,7 @@ impl Accounts {
             spill_held: AtomicU64::new(0),
             memory: OnceLock::new(),
         });
-        open.insert(id.to_owned(), Arc::downgrade(&account));
+        known.open.insert(id.to_owned(), Arc::downgrade(&account));
         account
     }
 
@@ -64,6 +78,8 @@ pub struct Account {
     serial: u64,
     workload: Workload,
     all: Accounts,
+    /// That of the query's earlier accounts in this process.
+    earlier_cpu: Duration,
     cpu_nanos: AtomicU64,
     waited_nanos: AtomicU64,
     peak_memory: AtomicU64,
@@ -122,14 +138,19 @@ impl Account {
 
     /// Adds CPU time.
     pub fn add_cpu(&self, time: Duration) {
-        let before = Duration::from_nanos(self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed));
+        let before = self.earlier_cpu + Duration::from_nanos(self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed));
         if before < LONG && before + time >= LONG {
             metrics::counter!("ancho_long_queries_total").increment(1);
         }
     }
 
+    /// The query's CPU time in this process, with that of its earlier accounts.
+    pub(super) fn total_cpu(&self) -> Duration {
+        self.earlier_cpu + Duration::from_nanos(self.cpu_nanos.load(Relaxed))
+    }
+
     pub(super) fn is_long(&self) -> bool {
-        Duration::from_nanos(self.cpu_nanos.load(Relaxed)) >= LONG
+        self.total_cpu() >= LONG
     }
 
     /// Adds time spent waiting for other queries.
@@ -160,10 +181,40 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
-        let mut open = self.all.0.lock();
+        let (id, cpu) = (mem::take(&mut self.id), self.total_cpu());
+        let mut known = self.all.0.lock();
         // A later task may have opened the account again.
-        if open.get(&self.id).is_some_and(|account| account.strong_count() == 0) {
-            open.remove(&self.id);
+        if known.open.get(&id).is_some_and(|account| account.strong_count() == 0) {
+            known.open.remove(&id);
+            if known.closed[0].len() >= REMEMBERED {
+                known.closed.swap(0, 1);
+                known.closed[0].clear();
+            }
+            known.closed[0].insert(id, cpu);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_stays_long_when_its_account_closes_between_two_plans() {
+        let accounts = Accounts::default();
+        let open = |id: &str| accounts.open(id, Workload::default());
+        for _ in 0..2 {
+            let step = open("query");
+            assert!(!step.is_long());
+            step.add_cpu(LONG / 2);
+        }
+        for (others, is_long) in [(REMEMBERED, true), (2 * REMEMBERED, false)] {
+            for other in 0..others {
+                drop(open(&format!("{others}/{other}")));
+            }
+            let step = open("query");
+            // Each account is reported by itself.
+            assert_eq!((step.is_long(), step.usage().cpu), (is_long, Duration::ZERO));
         }
     }
 }

@@ -151,7 +151,7 @@ impl GatedTask {
         signal.runnable.store(false, Ordering::Relaxed);
         let waker = waker_ref(signal);
         let (polled, took) = task::timed(Some(Arc::clone(&self.account)), || work(&mut Context::from_waker(&waker)));
-        let cost = cost(took, self.account.usage().cpu, self.weight);
+        let cost = cost(took, self.account.total_cpu(), self.weight);
         // A task that only yields competes for its own permit. Otherwise two tasks would alternate whatever their weights.
         let goes_on = polled.is_pending() && signal.runnable.load(Ordering::Relaxed);
         self.asked = goes_on;
