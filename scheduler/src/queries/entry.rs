@@ -149,7 +149,7 @@ struct Status {
     error: Option<Error>,
     /// That of the latest attempt.
     profile: Option<Arc<Profile>>,
-    /// The usage and the planning time of the attempts before it.
+    /// The usage and the planning time of the attempts before it, and the CPU time outside of any plan.
     earlier: (Usage, Duration),
 }
 
@@ -233,8 +233,13 @@ impl Entry {
 
     pub(super) fn set_profile(&self, profile: Arc<Profile>) {
         let mut status = self.status.lock();
-        status.earlier = status.spent().unwrap_or_default();
+        status.earlier = status.spent().unwrap_or(status.earlier);
         status.profile = Some(profile);
+    }
+
+    /// Adds CPU time that it used outside of its plans.
+    pub(crate) fn add_cpu(&self, time: Duration) {
+        self.status.lock().earlier.0.cpu += time;
     }
 
     /// Over all its attempts.
@@ -408,6 +413,7 @@ mod tests {
     fn the_cost_is_that_of_all_attempts() {
         let entry = Entry::new("q".into(), &RequestContext::default(), "SELECT 1");
         assert!(entry.cost().is_none());
+        entry.add_cpu(Duration::from_millis(7));
         for bytes in [30, 20] {
             let (attempt, profile) = (RunningQueries::default().begin(), Arc::<Profile>::default());
             attempt.set_profile(Arc::clone(&profile));
@@ -417,6 +423,7 @@ mod tests {
         }
         let cost = entry.info(1).cost.unwrap();
         assert_eq!((cost.peak_memory_bytes, cost.spilled_bytes), (30, 50));
+        assert_eq!(cost.cpu_ms.round() as u64, 7);
     }
 
     #[test]

@@ -154,7 +154,7 @@ impl Registry {
     }
 
     /// The active statement that a request runs.
-    pub(super) fn of_request(&self, request: &RequestContext) -> Option<Arc<Entry>> {
+    pub(crate) fn of_request(&self, request: &RequestContext) -> Option<Arc<Entry>> {
         // The entry and its request share one allocation of the ID, which tells it from equal IDs.
         let id = request.query_id.as_ref()?;
         self.entries.lock().active.values().rev().find(|entry| Arc::ptr_eq(&entry.id, id)).cloned()

@@ -205,7 +205,10 @@ impl SchedulerSql {
             statement.request.settings.planning_timeout = Some(limit);
         }
         let is_sql = !matches!(operation, Operation::Ingest(..));
-        let work = statement.execute(request.sql.clone(), request.parameters.cloned(), operation);
+        let mut work = statement.execute(request.sql.clone(), request.parameters.cloned(), operation);
+        if let Some(entry) = self.engine.registry.local.of_request(request.context) {
+            work = task::metered(work, move |time| entry.add_cpu(time));
+        }
         let outcome = match is_sql {
             true => planning::run(&self.compute, limit, request.sql.as_str().into(), work).await?,
             false => self.computed(task::lowered_if_long(work)).await?,

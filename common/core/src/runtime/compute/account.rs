@@ -93,7 +93,7 @@ pub struct Account {
 pub struct Usage {
     /// CPU time of all its tasks.
     pub cpu: Duration,
-    /// Time that its tasks waited for CPU or memory that other queries had.
+    /// Time that its tasks waited for their turns.
     pub waited: Duration,
     /// The most bytes that it reserved at once.
     pub peak_memory: u64,

@@ -35,6 +35,8 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<Account>>> = const { RefCell::new(None) };
     /// The thread's CPU time when [`CURRENT`] last changed.
     static SINCE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    /// The part of that time which went to no account.
+    static UNCHARGED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// The account that this thread works for.
@@ -61,6 +63,18 @@ pub async fn counted<F: Future>(account: Option<Arc<Account>>, work: F) -> F::Ou
         None => work.as_mut().poll(context),
     })
     .await
+}
+
+/// Tells `charge` the CPU time of each poll of `work` that goes to no account, such as that of planning.
+pub fn metered<T: 'static>(
+    mut work: BoxFuture<'static, T>,
+    charge: impl Fn(Duration) + Send + 'static,
+) -> BoxFuture<'static, T> {
+    Box::pin(poll_fn(move |context| {
+        let (before, polled) = shared(|| (UNCHARGED.get(), work.as_mut().poll(context)));
+        charge(UNCHARGED.get().saturating_sub(before));
+        polled
+    }))
 }
 
 /// Moves `work` to the threads of long queries once it has used as much CPU time as one. It needs no permits, so it may commit.
@@ -171,8 +185,10 @@ fn switch(next: Option<Arc<Account>>) -> Option<Arc<Account>> {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let now = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
     let (former, since) = (CURRENT.replace(next), SINCE.replace(now));
-    if let Some(former) = &former {
-        former.add_cpu(now.saturating_sub(since));
+    let took = now.saturating_sub(since);
+    match &former {
+        Some(former) => former.add_cpu(took),
+        None => UNCHARGED.set(UNCHARGED.get() + took),
     }
     former
 }
@@ -249,6 +265,22 @@ mod tests {
         });
         assert!(inner.usage().cpu >= WORK);
         assert_eq!(owner(), None);
+    }
+
+    #[test]
+    fn a_meter_gets_the_time_that_no_account_does() {
+        let (query, meter) = (account("query"), account("meter"));
+        let (running, charged) = (Arc::clone(&query), Arc::clone(&meter));
+        let work = async move {
+            let mut planned = Duration::ZERO;
+            while planned < WORK {
+                planned += timed(None, std::hint::spin_loop).1;
+            }
+            spin(&running);
+        };
+        let (ended, took) = timed(None, || metered(work.boxed(), move |time| charged.add_cpu(time)).now_or_never());
+        let (run, planned) = (query.usage().cpu, meter.usage().cpu);
+        assert!(ended.is_some() && planned >= WORK && run + planned <= took, "{run:?}, {planned:?}, {took:?}");
     }
 
     #[tokio::test]
