@@ -5,6 +5,8 @@
 
 /// A query that holds at most this much, and at most a sixteenth of the pool, is *small*. The others are *large*.
 const SMALL_BYTES: usize = 16 << 20;
+/// Once the small queries together hold an overdraft, each is sure only of this part of that.
+const CROWDED_DIVISOR: usize = 16;
 /// The overdraft is an eighth of the pool. A small pool gets up to this much, or half of itself.
 const LEAST_OVERDRAFT_BYTES: usize = 128 << 20;
 
@@ -38,6 +40,8 @@ pub(super) struct View {
     pub(super) background: usize,
     /// The part of that which writes hold.
     pub(super) writes: usize,
+    /// The part which other small queries hold.
+    pub(super) small: usize,
 }
 
 /// More memory for one operator.
@@ -77,7 +81,7 @@ impl View {
         // What writes may overdraw must not fail the query that feeds them.
         let beyond = self.writes.min(overdraft(self.size));
         let has_room = |counted| self.fits(request.bytes, beyond) || self.may_overdraw(counted, request.bytes);
-        let is_granted = wanted <= small_bytes(self.size)
+        let is_granted = wanted <= self.guaranteed()
             || match request.spillable {
                 Some(held) => {
                     let is_fair = held.saturating_add(request.bytes) <= self.per_spiller(self.share(), self.taken());
@@ -101,6 +105,11 @@ impl View {
     /// What all holders have together.
     pub(super) fn total(&self) -> usize {
         self.own + self.rival_bytes + self.background
+    }
+
+    /// What a query gets however full the pool is.
+    fn guaranteed(&self) -> usize {
+        small_bytes(self.size) / if self.small < overdraft(self.size) { 1 } else { CROWDED_DIVISOR }
     }
 
     fn equal_part(&self) -> usize {
@@ -180,6 +189,13 @@ mod tests {
         assert_eq!(most_for_query(view, Some(0)), 100);
         assert_eq!(most(|request| view.for_write(request), None), 800);
         assert_eq!(most(|request| alone().for_write(request), None), 1600);
+    }
+
+    #[test]
+    fn many_small_queries_cannot_overdraw_the_pool_without_bound() {
+        let most = |small, view: View| most_for_query(View { background: small, small, ..view }, None);
+        assert_eq!([799, 800].map(|small| most(small, beside(8, 10_000))), [100, 6]);
+        assert_eq!([800, 1550, 1600].map(|small| most(small, alone())), [800, 50, 6]);
     }
 
     #[test]

@@ -48,6 +48,7 @@ struct Totals {
     size: usize,
     bytes: AtomicIsize,
     write_bytes: AtomicIsize,
+    small_bytes: AtomicIsize,
     large_bytes: AtomicIsize,
     large_queries: AtomicIsize,
 }
@@ -56,6 +57,7 @@ struct Totals {
 #[derive(Clone, Copy)]
 struct Charge {
     bytes: usize,
+    small_bytes: usize,
     large_bytes: usize,
     large_queries: usize,
 }
@@ -101,7 +103,8 @@ impl SharedPool {
         let (size, is_query) = (self.node.size, matches!(self.holder, Holder::Query { .. }));
         let bytes = if is_query { used.next_multiple_of((size / CHUNKS).clamp(1, MAX_CHUNK_BYTES)) } else { used };
         let large_queries = usize::from(is_query && used > small_bytes(size));
-        Charge { bytes, large_bytes: bytes * large_queries, large_queries }
+        let large_bytes = bytes * large_queries;
+        Charge { bytes, small_bytes: if is_query { bytes - large_bytes } else { 0 }, large_bytes, large_queries }
     }
 
     fn view(&self, own: usize) -> View {
@@ -117,6 +120,7 @@ impl SharedPool {
             rival_bytes,
             background: read(&node.bytes).saturating_sub(charge.bytes + rival_bytes),
             writes: read(&node.write_bytes),
+            small: read(&node.small_bytes).saturating_sub(charge.small_bytes),
         }
     }
 
@@ -127,6 +131,7 @@ impl SharedPool {
         if matches!(self.holder, Holder::Writes) {
             change(&self.node.write_bytes, before.bytes, after.bytes);
         }
+        change(&self.node.small_bytes, before.small_bytes, after.small_bytes);
         change(&self.node.large_bytes, before.large_bytes, after.large_bytes);
         change(&self.node.large_queries, before.large_queries, after.large_queries);
     }
@@ -326,7 +331,8 @@ mod tests {
             }
         });
         let node = &root.downcast_ref::<SharedPool>().unwrap().node;
-        let totals = [&node.bytes, &node.large_bytes, &node.large_queries].map(|total| total.load(Relaxed));
-        assert_eq!(totals, [0; 3]);
+        let totals =
+            [&node.bytes, &node.small_bytes, &node.large_bytes, &node.large_queries].map(|total| total.load(Relaxed));
+        assert_eq!(totals, [0; 4]);
     }
 }
