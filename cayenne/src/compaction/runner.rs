@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{AbortHandle, Abortable};
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -56,10 +56,13 @@ pub struct CompactionStats {
 pub struct CompactionRunner {
     shared: Arc<Shared>,
     runtime: Option<Runtime>,
+    rush: Option<Runtime>,
 }
 
 struct Shared {
     resources: CompactionResources,
+    /// For partitions whose files pile up. A thread that has lowered its priority cannot raise it again.
+    rush: Handle,
     /// One for each thread.
     turns: Arc<Semaphore>,
     schedule: Mutex<Schedule>,
@@ -77,30 +80,31 @@ impl CompactionRunner {
         Self::start_with_thread_hook(options, || {})
     }
 
-    /// As [`start`](Self::start). Each thread first calls `on_thread_start`.
+    /// As [`start`](Self::start). Each thread first calls `on_thread_start`, except those for partitions
+    /// whose files pile up.
     #[doc(hidden)]
     pub fn start_with_thread_hook(options: CompactionRunnerOptions, on_thread_start: fn()) -> Result<Self> {
         let threads = options.threads.max(1);
         // First: what can fail must not leave a runtime behind, which cannot be dropped everywhere.
         let resources = CompactionResources::new(options.memory_bytes, options.spill_directory)?;
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(threads)
-            // Encoding and syncing run on these; each partition keeps a few busy at most.
-            .max_blocking_threads(threads * 4)
-            .thread_name("compaction-worker")
-            .on_thread_start(on_thread_start)
-            .enable_all()
-            .build()
-            .map_err(|source| Error::io("start threads for", "compaction", source))?;
+        let runtime = start_threads("compaction-worker", threads, on_thread_start)?;
+        let rush = match start_threads("compaction-rush", threads, || {}) {
+            Ok(rush) => rush,
+            Err(error) => {
+                runtime.shutdown_background();
+                return Err(error);
+            }
+        };
         let shared = Arc::new(Shared {
             resources,
+            rush: rush.handle().clone(),
             turns: Arc::new(Semaphore::new(threads)),
             schedule: Mutex::default(),
             stats: Mutex::default(),
             earlier: Notify::new(),
         });
         runtime.spawn(look_after(Arc::clone(&shared)));
-        Ok(Self { shared, runtime: Some(runtime) })
+        Ok(Self { shared, runtime: Some(runtime), rush: Some(rush) })
     }
 
     /// Looks after a partition until it is closed or removed; the first time after its interval. Its options are asked anew,
@@ -177,7 +181,7 @@ impl CompactionRunner {
 
 impl Drop for CompactionRunner {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        for runtime in [self.runtime.take(), self.rush.take()].into_iter().flatten() {
             // Not waiting: this may run on a thread that must not block.
             runtime.shutdown_background();
         }
@@ -233,6 +237,18 @@ impl Shared {
     }
 }
 
+fn start_threads(name: &str, threads: usize, on_thread_start: fn()) -> Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(threads)
+        // Encoding and syncing run on these; each partition keeps a few busy at most.
+        .max_blocking_threads(threads * 4)
+        .thread_name(name)
+        .on_thread_start(on_thread_start)
+        .enable_all()
+        .build()
+        .map_err(|source| Error::io("start threads for", "compaction", source))
+}
+
 /// The same for all handles of an open partition.
 fn key(inner: &Arc<Inner>) -> usize {
     Arc::as_ptr(inner).addr()
@@ -278,7 +294,7 @@ async fn look_after_one(partition: &Partition, shared: &Shared) -> Result<Compac
 async fn look_at(shared: Arc<Shared>, key: usize) {
     // Never closed.
     let _turn = shared.turns.acquire().await;
-    let (partition, busy, registration) = {
+    let (partition, busy, registration, threads) = {
         let mut schedule = shared.schedule.lock();
         let Some(entry) = schedule.entries.get_mut(&key) else { return };
         let (handle, registration) = AbortHandle::new_pair();
@@ -290,11 +306,12 @@ async fn look_at(shared: Arc<Shared>, key: usize) {
             shared.update(key, |entry| (entry.queued, entry.looked) = (false, Instant::now()));
             return;
         };
+        let threads = if entry.behind { shared.rush.clone() } else { Handle::current() };
         (entry.running, entry.written, entry.behind) = (Some(handle), false, false);
-        (Partition { inner }, busy, registration)
+        (Partition { inner }, busy, registration, threads)
     };
     // On a task of its own, so that a panic ends here.
-    let task = tokio::spawn({
+    let task = threads.spawn({
         let shared = Arc::clone(&shared);
         async move {
             let place = Arc::clone(&partition.inner.place);

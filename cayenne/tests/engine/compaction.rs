@@ -392,6 +392,36 @@ async fn the_runner_looks_after_open_partitions_on_its_own_threads() {
     panic!("the runner keeps the partition open");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_that_pile_up_are_compacted_on_other_threads() {
+    #[derive(Debug, Default)]
+    struct Passes(Mutex<Vec<String>>);
+    impl Failpoints for Passes {
+        fn at(&self, step: Step) -> Outcome {
+            if step == Step::CompactionPicked {
+                self.0.lock().push(std::thread::current().name().unwrap_or_default().to_owned());
+            }
+            Outcome::Continue
+        }
+    }
+    let (dir, passes) = (TempDir::new().unwrap(), Arc::new(Passes::default()));
+    let mut options = PartitionOptions { failpoints: Some(passes.clone()), ..eager() };
+    (options.compaction.max_levels, options.compaction.max_files_per_pick) = (2, 4);
+    let partition = numbered(&dir, options, 16, 500).await;
+    let runner = CompactionRunner::start(CompactionRunnerOptions::default()).unwrap();
+    runner.add(&partition);
+    runner.written(&partition);
+    for _ in 0..6_000 {
+        if passes.0.lock().len() >= 3 {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    runner.remove(&partition).await;
+    let threads: Vec<String> = passes.0.lock().iter().take(3).cloned().collect();
+    assert_eq!(threads, ["compaction-worker", "compaction-worker", "compaction-rush"]);
+}
+
 #[tokio::test]
 async fn a_partition_without_an_interval_is_looked_at_when_it_was_written() {
     let dir = TempDir::new().unwrap();

@@ -63,7 +63,7 @@ fn loads_run_on_low_priority_threads_of_each_node_unless_the_pool_is_disabled() 
                         }
                         "ancho-compute" | "compaction-work" => ensure!(*nice == normal, "{found:?}"),
                         // They inherit the priority of a network thread or of a compute thread.
-                        "encoder" => ensure!(*nice <= normal, "{found:?}"),
+                        "encoder" | "compaction-rush" => ensure!(*nice <= normal, "{found:?}"),
                         _ => {}
                     }
                 }
