@@ -52,7 +52,7 @@ pub(crate) fn watched<'a, T: Send + 'a>(
     Box::pin(async move { limits::watched(&query.sql, DEFAULT_PLANNING_TIME, CancellationToken::new(), work).await })
 }
 
-/// The context in which a dataset's source is read: for a query, with its owner, dialect and time zone.
+/// The context in which a dataset's source is read: for a query, with its owner, the owner's class, its dialect and time zone.
 pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> StatementContext {
     let Some(query) = spec.query() else { return engine.clone() };
     // Without an owner it is a spec's, which only admins apply, or from a cluster without authentication.
@@ -63,7 +63,11 @@ pub(crate) fn reader(engine: &StatementContext, spec: &DatasetSpec) -> Statement
     if let Some(QueryOwner { name, id, role }) = query.owner {
         request.principal = Principal::User(Arc::new(Identity { name, role, id, credential: Credential::External }));
     }
-    engine.for_request(&request)
+    let (mut reader, state) = (engine.for_request(&request), engine.node().state());
+    // An owner who is gone is refused when the query is authorized.
+    let class = reader.access(&state).ok().map(|access| state.workload_class_of(&access).to_owned());
+    reader.request.settings.workload_class = class;
+    reader
 }
 
 /// # Errors
