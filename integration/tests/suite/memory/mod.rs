@@ -1,4 +1,5 @@
 //! Sorts, windows and distinct aggregates over more rows than fit in memory.
+mod classes;
 mod neighbours;
 mod tpch;
 
