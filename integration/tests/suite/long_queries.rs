@@ -7,7 +7,6 @@ use anyhow::ensure;
 use tokio::task::JoinSet;
 
 const ROWS: i64 = 20_000;
-const LONG_QUERIES: u32 = 4;
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// It compares 400 million pairs.
@@ -19,8 +18,9 @@ const FINITE: &str = "SELECT count(*) FROM t a, t b WHERE b.id <= 10 AND md5(a.h
 fn short_statements_pass_long_queries_and_none_starves() {
     run(async {
         let _turn = turns::alone().await?;
-        // More tasks than permits, on any machine.
         let streams = std::thread::available_parallelism()?.get();
+        // More tasks than permits, on any machine: a scan of so few rows may have only one stream.
+        let long_queries = streams + 2;
         let cluster = ProcessBuilder::default().executors(1).streams(streams).start().await?;
         let client = cluster.client(0)?;
         let fill = format!(
@@ -33,14 +33,14 @@ fn short_statements_pass_long_queries_and_none_starves() {
         let long_before = cluster.metric("ancho_long_queries_total").await?;
         let waits_before = cluster.metric("ancho_cpu_waits_total").await?;
         let mut endless = JoinSet::new();
-        for _ in 0..LONG_QUERIES {
+        for _ in 0..long_queries {
             let client = cluster.client(0)?;
             endless.spawn(async move { client.query(ENDLESS).await.is_ok() });
         }
         wait_until("long queries take turns", LIMIT, || async {
             let long = cluster.metric("ancho_long_queries_total").await? - long_before;
             let waits = cluster.metric("ancho_cpu_waits_total").await? - waits_before;
-            Ok((long >= f64::from(LONG_QUERIES) && waits > 0.0).then_some(()))
+            Ok((long >= long_queries as f64 && waits > 0.0).then_some(()))
         })
         .await?;
 
