@@ -68,6 +68,13 @@ pub fn tokens(dialect: &dyn Dialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
             Token::Word(word) if word.keyword == Keyword::AS => drop_hint(&mut tokens[at + 1..]),
             _ => {}
         }
+        // The parser would read `SELECT top.a` as a limit.
+        if let [first, second, ..] = &mut tokens[at..]
+            && let (Token::Word(word), Token::Period) = (&mut first.token, &second.token)
+            && word.keyword == Keyword::TOP
+        {
+            word.keyword = Keyword::NoKeyword;
+        }
     }
     Ok(tokens)
 }
@@ -329,7 +336,8 @@ mod tests {
     fn top_can_be_the_alias_of_a_table() {
         let sql = "SELECT top.a FROM t LEFT JOIN t top ON top.a = t.a";
         let parsed = with_dialect(sql.len(), |dialect| {
-            Ok(DFParserBuilder::new(sql).with_dialect(dialect).build()?.parse_statement()?.to_string())
+            let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens(dialect, sql)?);
+            Ok(parser.parse_statement().map_err(DataFusionError::from)?.to_string())
         });
         assert!(parsed.unwrap().ends_with(" top ON top.a = t.a"));
     }
