@@ -18,7 +18,10 @@ use datafusion::{
     common::tree_node::TreeNodeRecursion,
     execution::{SessionState, TaskContext},
     physical_expr::{PhysicalExpr, ScalarFunctionExpr},
-    physical_plan::ExecutionPlan,
+    physical_plan::{
+        ExecutionPlan,
+        aggregates::{AggregateExec, AggregateMode},
+    },
 };
 use datafusion_distributed::{DistributedExt, DistributedLeafExec, NetworkBoundaryExt};
 
@@ -90,6 +93,11 @@ fn keeps_rows_narrow(node: &dyn ExecutionPlan) -> bool {
         || !(is_packed(&schema) || schema.fields().iter().all(|field| is_narrow(field.data_type())))
     {
         return false;
+    }
+    // It merges states, and evaluates no argument.
+    let is_final = |node: &AggregateExec| matches!(node.mode(), AggregateMode::Final | AggregateMode::FinalPartitioned);
+    if node.downcast_ref::<AggregateExec>().is_some_and(is_final) {
+        return true;
     }
     let mut grows = false;
     let searched = node.apply_expressions(&mut |root| {
