@@ -633,7 +633,7 @@ impl StatementContext {
         let begun = self.write_attempts(|state, _| async move {
             if let Some(table) = state.tables.get(&table) {
                 let upload = self.writer().begin_journals(&state, table).boxed();
-                caller.await_store_leaving("the upload was given up", upload).await?;
+                caller.await_store_leaving("the upload was aborted", upload).await?;
             }
             Ok(0)
         });

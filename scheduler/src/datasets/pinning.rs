@@ -47,7 +47,7 @@ pub(crate) async fn choose(engine: &StatementContext, name: &TableName, pin: Opt
     let told = |e: Error| {
         e.context(&format!("snapshot {id} is pinned, but dataset {name} shows here what it showed; pin it again"))
     };
-    match caller.await_store_leaving("its load was given up", mirrored(engine, &copy)).await {
+    match caller.await_store_leaving("its load was aborted", mirrored(engine, &copy)).await {
         Ok(_) => Ok(head),
         Err(error) => Err(told(engine.publisher().suspect(name, error).await)),
     }

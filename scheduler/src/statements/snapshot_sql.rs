@@ -110,7 +110,7 @@ impl SnapshotStatement {
         let publisher = engine.publisher();
         match ask {
             Ask::Create => {
-                let left = "the snapshot was given up, unless it was being published; see system.snapshots";
+                let left = "the snapshot was aborted, unless it was being published; see system.snapshots";
                 caller.await_store_leaving(left, publisher.snapshot(name).boxed()).await.map(|made| made.snapshot.rows)
             }
             Ask::Pin(id) => crate::datasets::pinning::choose(engine, name, Some(id))
