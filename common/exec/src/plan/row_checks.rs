@@ -2,7 +2,7 @@
 //! the values of `UNIQUE` columns.
 mod generated;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
     error::{Condition, Error, ErrorKind, Result},
@@ -15,14 +15,18 @@ use arrow::{
     datatypes::Schema,
     error::ArrowError,
 };
-use datafusion::physical_expr::PhysicalExpr;
+use datafusion::{execution::TaskContext, physical_expr::PhysicalExpr};
 use prost::Message;
 
 pub use self::generated::GeneratedColumns;
-use super::{stable_scan::wire::to_ipc, task_functions::DEFAULTS};
+use super::stable_scan::wire::to_ipc;
 
 /// Most rows whose values are listed in a filter.
 pub const MAX_LISTED_ROWS: usize = 1000;
+
+/// Not the task's own context: the time zone of a statement must not change what a constraint means.
+static DEFAULTS: LazyLock<Arc<TaskContext>> =
+    LazyLock::new(|| super::session::task_template(&Arc::default()).task_ctx());
 
 /// For rows in the columns of their table.
 #[derive(Debug, Clone, Default)]
@@ -96,7 +100,6 @@ impl RowChecks {
         let wire = Wire::decode(bytes).map_err(|e| Error::internal(format!("the checks of a write: {e}")))?;
         let mut conditions = Vec::new();
         for (condition, violation) in wire.conditions.iter().zip(wire.violations) {
-            // Not the task's own context: the time zone of a statement must not change what a constraint means.
             conditions.push((decode_expr(condition, table, &DEFAULTS)?, violation));
         }
         let mut generated = GeneratedColumns::default();
