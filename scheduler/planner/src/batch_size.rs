@@ -111,9 +111,10 @@ fn has_fixed_width(data_type: &DataType) -> bool {
     data_type.is_primitive() || matches!(data_type, DataType::Boolean | DataType::Null)
 }
 
-/// Whether the expression is a call whose result can be larger than its arguments.
+/// Whether the expression is a call whose result can be larger than its arguments. One without arguments, such as a
+/// parameter of a generic plan, counts as a literal.
 fn may_grow(expr: &Arc<dyn PhysicalExpr>) -> bool {
-    let call = expr.downcast_ref::<ScalarFunctionExpr>();
+    let call = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| !call.args().is_empty());
     call.is_some_and(|call| !has_fixed_width(call.return_type()) && !KEEP_STRINGS_SHORT.contains(&call.name()))
 }
 

@@ -8,6 +8,7 @@ use ancho_integration::{
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
+use serde_json::{Value, json};
 
 const METRICS: [&str; 4] = [
     "ancho_scheduler_plan_cache_misses_total",
@@ -54,6 +55,29 @@ async fn a_plan_outlives_commits_but_not_ddl(cluster: &Processes, client: &Clien
         assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
     }
     ensure!(client.query("SELECT count(*) FROM sales WHERE day >= DATE '2024-13-01' AND kind = 'k1'").await.is_err());
+    Ok(())
+}
+
+/// The tasks of each stage of a query that has run.
+async fn tasks(client: &Client, id: &str) -> anyhow::Result<Vec<u64>> {
+    let profile = client.action("ancho.query_profile", json!({ "id": id }).to_string()).await?;
+    let profile: Value = serde_json::from_slice(&profile)?;
+    let stages = profile["plans"][0]["stages"].as_array().context("stages")?;
+    stages.iter().map(|stage| stage["tasks"].as_u64().context("tasks")).collect()
+}
+
+async fn a_string_parameter_adds_no_stage(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let sql = |kind: &str| format!("SELECT count(*) FROM (SELECT DISTINCT kind FROM sales WHERE kind <> '{kind}') g");
+    for kind in ["k0", "k1", "k2"] {
+        client.query(&sql(kind)).await?;
+    }
+    let as_written = format!("/*+ disable_rules(ancho_generic_plans) */ {}", sql("k3"));
+    for (id, text, generic_plans) in [("generic", sql("k3"), 1), ("literal", as_written, 0)] {
+        let named = client.clone().with_header("x-ancho-query-id", id)?;
+        let (answer, [_, made, found, _]) = counted(cluster, &named, &text).await?;
+        assert_eq!((answer, made + found), (3, generic_plans), "{text}");
+    }
+    assert_eq!(tasks(client, "generic").await?, tasks(client, "literal").await?);
     Ok(())
 }
 
@@ -136,6 +160,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
             client.update(statement).await?;
         }
         a_plan_outlives_commits_but_not_ddl(&cluster, &client).await?;
+        a_string_parameter_adds_no_stage(&cluster, &client).await?;
         partitions_are_pruned_by_each_value(&cluster, &client).await?;
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
