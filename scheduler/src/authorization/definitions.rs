@@ -54,7 +54,7 @@ impl StatementContext {
             self.access(&self.node().state())?.require_role(Role::Admin, &format!("table option {option}"))?;
             let state = self.node().state();
             Address::of_cold_tier(new).map_or(Ok(()), |address| state.check_not_original(&address))?;
-            probe::check_store(&state, new).boxed().await?;
+            self.caller().await_store(probe::check_store(&state, new).boxed()).boxed().await?;
         }
         let changed = [SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS].into_iter().find(|key| old.get(*key) != new.get(*key));
         let Some(option) = changed else { return Ok(()) };
@@ -81,7 +81,7 @@ impl StatementContext {
                 let old = table.map(|table| table.params.clone());
                 self.check_table_options(&old.unwrap_or_default(), params).await?;
                 if let Some(table) = table {
-                    probe::check_same_store(&state, table, params).boxed().await?;
+                    self.caller().await_store(probe::check_same_store(&state, table, params).boxed()).boxed().await?;
                 }
                 return Ok(None);
             }

@@ -131,12 +131,15 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
         let open = impatient.begin().await?;
         open.update("INSERT INTO t VALUES (40)").await?;
         impatient.update("SET statement_timeout = '2s'").await?;
-        let (insert, delete, commit) = tokio::join!(
+        let cold =
+            format!("CREATE TABLE cold (k BIGINT) WITH (cayenne_datalake_location = 's3://{}/cold')", S3Server::BUCKET);
+        let (insert, delete, create, commit) = tokio::join!(
             impatient.update("INSERT INTO t VALUES (50)"),
             impatient.update("DELETE FROM t WHERE k = 1"),
+            impatient.update(&cold),
             open.commit()
         );
-        for late in [insert.map(drop), delete.map(drop), commit] {
+        for late in [insert.map(drop), delete.map(drop), create.map(drop), commit] {
             ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
         }
 
