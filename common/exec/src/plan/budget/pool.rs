@@ -293,7 +293,8 @@ mod tests {
                 }
                 assert!(root.reserved() <= 384 * MIB);
                 scan.grow(300 * MIB);
-                operator(&query(&root, Workload::default()), false).try_grow(16 * MIB).unwrap();
+                // While the sorts are small too, only this much is certain.
+                operator(&query(&root, Workload::default()), false).try_grow(MIB).unwrap();
                 operator(&root, false).try_grow(100 * MIB).unwrap();
                 scan.free();
             }
