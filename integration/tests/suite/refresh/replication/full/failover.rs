@@ -21,7 +21,9 @@ async fn a_promoted_standby_serves_the_positions_that_its_log_has() {
     // A standby keeps its copy of a slot only once the original has passed the standby's own horizon.
     let syncing = standby.connect().await.unwrap();
     for attempt in 0.. {
-        primary.execute("SELECT pg_log_standby_snapshot()").await.unwrap();
+        // Reading up to a record that is not flushed takes a transaction ID, which would move that horizon on.
+        let record = value(&primary, "SELECT pg_log_standby_snapshot()").await;
+        wait_for(&primary, &format!("SELECT pg_current_wal_flush_lsn() >= '{record}'")).await;
         table.read(&mut stream).await;
         confirm(&primary, &log, &table.position).await;
         wait_for_replay(&primary, &standby).await;
