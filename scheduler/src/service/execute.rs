@@ -5,7 +5,7 @@ use std::{pin::pin, sync::Arc};
 
 use ancho_common::{
     compute::{Compute, task},
-    error::Result,
+    error::{ErrorKind, Result},
 };
 use ancho_frontend::{
     caller::Caller,
@@ -67,8 +67,15 @@ impl SchedulerSql {
                     None => Err(reason),
                     // A write is never dropped, but told to stop, which it does only before its commit.
                     Some(stopper) => {
+                        let kind = reason.kind;
                         stopper.stop(reason);
-                        work.await
+                        // Lower layers know that it was stopped, but not why.
+                        work.await.map_err(|mut error| {
+                            if error.kind == ErrorKind::Cancelled {
+                                error.kind = kind;
+                            }
+                            error
+                        })
                     }
                 },
             }

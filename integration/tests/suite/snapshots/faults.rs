@@ -143,6 +143,15 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
             ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
         }
 
+        // A scheduler reads the stored catalog before its first change.
+        cluster.kill_scheduler(0)?;
+        cluster.start_scheduler(0)?;
+        cluster.wait_scheduler_ready(0).await?;
+        let (client, impatient) = (cluster.client(0)?, cluster.client(0)?);
+        impatient.update("SET statement_timeout = '1s'").await?;
+        let late = impatient.update("CREATE TABLE restored (k BIGINT)").await;
+        ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
+
         // What failed is neither in the table nor in its journal.
         proxy.set(Fault::None);
         client.update("INSERT INTO t VALUES (2)").await?;

@@ -228,11 +228,19 @@ impl RaftNode {
 
     /// Refuses a command if the state is older than the saved catalog, or if it needs a store that does not answer.
     pub(super) async fn before_proposal(&self, need: Need) -> Result<()> {
-        match need {
-            Need::None | Need::IfKept(_) => Ok(()),
-            Need::BestEffort => self.best_effort(async { self.checked_store().await.map(drop) }).await,
-            Need::Required => self.checked_store().await.map(drop),
+        let check = async { self.checked_store().await.map(drop) };
+        let check = match need {
+            Need::None | Need::IfKept(_) => return Ok(()),
+            Need::BestEffort => self.best_effort(check).boxed(),
+            Need::Required => check.boxed(),
+        };
+        let stop = statement_stop();
+        // A statement that is stopped already proposes only to clean up.
+        if stop.is_cancelled() {
+            return check.await;
         }
+        let stopped = "stopped while it waited for the catalog in the object store; the change was not made";
+        stop.run_until_cancelled(check).await.unwrap_or_else(|| Err(Error::new(ErrorKind::Cancelled, stopped)))
     }
 
     /// Saves the revision that a command made.
