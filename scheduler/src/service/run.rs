@@ -144,7 +144,7 @@ impl Run {
         let Err(mut error) = outcome else { return outcome };
         if (error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some())
             && let Some(transaction) = self.statement.transaction()
-            && self.statement.roll_back_transaction(&transaction.id).boxed().await.is_ok()
+            && self.statement.abort_transaction(transaction, &error).boxed().await
         {
             error.message.push_str("; the transaction was rolled back");
         }

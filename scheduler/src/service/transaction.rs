@@ -95,16 +95,26 @@ impl StatementContext {
 
     pub(crate) async fn roll_back_transaction(&self, transaction: &str) -> Result<()> {
         self.check_ending(transaction)?;
-        let tell = || {
-            if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
-                self.request.notices.warn(notice);
-            }
-        };
         // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
-        tell();
+        self.warn_of_applied(transaction);
         self.transactions.roll_back(transaction).await;
-        tell();
+        self.warn_of_applied(transaction);
         Ok(())
+    }
+
+    /// Rolls back for a statement that was refused or stopped, without waiting for another one. Returns whether it did.
+    pub(super) async fn abort_transaction(&self, transaction: &Transaction, error: &Error) -> bool {
+        if transaction.queue.try_lock().is_ok() {
+            return self.roll_back_transaction(&transaction.id).await.is_ok();
+        }
+        self.warn_of_applied(&transaction.id);
+        self.check_owner(transaction).is_ok() && self.transactions.end_later(transaction, error, "was rolled back")
+    }
+
+    fn warn_of_applied(&self, transaction: &str) {
+        if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
+            self.request.notices.warn(notice);
+        }
     }
 
     /// Only its user ends an open transaction.

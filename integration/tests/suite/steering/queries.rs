@@ -114,6 +114,29 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
 }
 
 #[test]
+fn a_statement_that_waits_for_another_of_its_transaction_can_be_killed() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let admin = cluster.client()?;
+        create_table(&admin).await?;
+        let open = admin.begin().await?;
+        let has_its_turn = "SELECT count(*) FROM system.queries WHERE query_id = 'first' AND planning_ms > 0";
+        let mut statements = Vec::new();
+        for id in ["first", "second"] {
+            statements.push((id, start(&open, id, &format!("INSERT INTO t {ENDLESS}"))));
+            wait_for_number(&admin, &format!("SELECT count(*) FROM system.queries WHERE query_id = '{id}'"), 1).await?;
+            wait_for_number(&admin, has_its_turn, 1).await?;
+        }
+        for (id, statement) in statements.into_iter().rev() {
+            kill(&admin, id, statement).await?;
+        }
+        ensure!(open.commit().await.is_err());
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn a_workload_class_limits_only_its_own_statements() {
     run(async {
         let _turn = turns::shared().await?;

@@ -532,11 +532,7 @@ impl Transactions {
         let turn = async { Ok::<_, Error>(transaction.turn.lock().await) };
         let _turn = match caller.unless_gone(turn).await {
             Ok(turn) => turn,
-            Err(error) if transaction.fail_unless_committing(&error) => {
-                let (transactions, id) = (self.clone(), id.to_owned());
-                tokio::spawn(async move { transactions.end(&id, "could not be committed").await });
-                return Err(error);
-            }
+            Err(error) if self.end_later(&transaction, &error, "could not be committed") => return Err(error),
             // The other commit may succeed, so its outcome is awaited.
             Err(_) => transaction.turn.lock().await,
         };
@@ -642,6 +638,16 @@ impl Transactions {
     /// Ends a transaction without effect. Fine if it is not open any more.
     pub async fn roll_back(&self, id: &str) {
         self.end(id, "was rolled back").await;
+    }
+
+    /// Fails a transaction now, and ends it after the statement that runs. Returns false if a commit has begun.
+    pub(crate) fn end_later(&self, transaction: &Transaction, error: &Error, why: &'static str) -> bool {
+        let has_failed = transaction.fail_unless_committing(error);
+        if has_failed {
+            let (transactions, id) = (self.clone(), transaction.id.clone());
+            tokio::spawn(async move { transactions.end(&id, why).await });
+        }
+        has_failed
     }
 
     async fn end(&self, id: &str, why: &'static str) {
