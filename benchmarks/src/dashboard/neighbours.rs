@@ -77,6 +77,24 @@ impl Load {
     }
 }
 
+/// Queries, and the cluster's CPU time while they ran.
+#[derive(Default)]
+struct Work {
+    queries: usize,
+    cpu_seconds: f64,
+}
+
+impl Work {
+    fn add(&mut self, queries: usize, cpu_seconds: f64) {
+        self.queries += queries;
+        self.cpu_seconds += cpu_seconds;
+    }
+
+    fn rate(&self) -> f64 {
+        self.queries as f64 / self.cpu_seconds
+    }
+}
+
 /// Runs `foreground` while `clients` repeat `step`, which gets the client's index. Waits for the steps that have begun,
 /// and returns the number of all.
 async fn beside<T>(
@@ -113,14 +131,14 @@ impl DashboardBench<'_> {
         let step = async |_: usize| load.long_query(LONG[0]).await;
         self.latencies(&load, &format!("{LONG_CLIENTS} long queries"), LONG_CLIENTS, &step).await?;
 
-        // Counts and CPU seconds: of short queries alone, long ones alone, and long ones beside `shorts` short ones.
-        let (mut short, mut long, mut shared, mut shorts) = ((0.0, 0.0), (0.0, 0.0), (0.0, 0.0), 0.0);
+        let (mut short, mut long, mut shared) = (Work::default(), Work::default(), Work::default());
+        let mut shorts_beside = 0.0;
         let cpu = || self.target.cpu_seconds().map(|[scheduler, executors]| scheduler + executors);
         let round = self.duration / ROUNDS;
         for _ in 0..ROUNDS {
             let before = cpu()?;
             let count = load.short_queries(round).await?.count();
-            short = (short.0 + count as f64, short.1 + cpu()? - before);
+            short.add(count, cpu()? - before);
 
             let before = cpu()?;
             let wait = async {
@@ -128,15 +146,20 @@ impl DashboardBench<'_> {
                 anyhow::Ok(())
             };
             let ((), count) = beside(wait, LONG_CLIENTS, &step).await?;
-            long = (long.0 + count as f64, long.1 + cpu()? - before);
+            long.add(count, cpu()? - before);
 
             let before = cpu()?;
             let (timings, count) = beside(load.short_queries(round), LONG_CLIENTS, &step).await?;
-            shared = (shared.0 + count as f64, shared.1 + cpu()? - before);
-            shorts += timings.count() as f64;
+            shared.add(count, cpu()? - before);
+            shorts_beside += timings.count() as f64;
         }
-        let rate = shared.0 / (shared.1 - shorts * short.1 / short.0);
-        self.findings.rate("long queries beside short ones, by CPU time", rate, ("alone", long.0 / long.1), Some(0.9));
+        shared.cpu_seconds -= shorts_beside / short.rate();
+        self.findings.rate(
+            "long queries beside short ones, by CPU time",
+            shared.rate(),
+            ("alone", long.rate()),
+            Some(0.9),
+        );
         self.check_answers(&load).await
     }
 

@@ -48,6 +48,13 @@ impl Totals {
     }
 }
 
+/// The same queries on Ancho and on DuckDB.
+#[derive(Default)]
+struct Sides {
+    ours: Totals,
+    theirs: Totals,
+}
+
 /// Queries that no earlier call has drawn.
 struct Draws {
     shapes: &'static [Shape],
@@ -101,60 +108,53 @@ impl DashboardBench<'_> {
     ) -> anyhow::Result<()> {
         let url = self.target.postgres_url.clone();
         let mut draws = Draws { shapes, numbers: 0.. };
-        let mut single = [Port::connect(python, &url, 1, &[]).await?];
-        let (mut ours, mut theirs) = ([Totals::default()], Totals::default());
-        self.round(&draws.scripts(1, shapes.len())?, &mut single, &mut ours, &mut theirs).await?;
-        self.findings.cost(&format!("{what}, first runs"), "ms", ours[0].time(), (DUCKDB, theirs.time()), None);
+        let mut single = Port::connect(python, &url, 1, &[]).await?;
+        let mut first = Sides::default();
+        self.round(&draws.scripts(1, shapes.len())?, &mut single, &mut first).await?;
+        self.findings.cost(
+            &format!("{what}, first runs"),
+            "ms",
+            first.ours.time(),
+            (DUCKDB, first.theirs.time()),
+            None,
+        );
 
         // Warms both sides, and tells how many queries fill a round.
-        let (mut ours, mut theirs) = ([Totals::default()], Totals::default());
+        let mut warm = Sides::default();
         let round_ms = (self.duration / ROUNDS).as_secs_f64() * 1e3;
-        while ours[0].elapsed_ms <= round_ms {
-            self.round(&draws.scripts(1, shapes.len())?, &mut single, &mut ours, &mut theirs).await?;
+        while warm.ours.elapsed_ms <= round_ms {
+            self.round(&draws.scripts(1, shapes.len())?, &mut single, &mut warm).await?;
         }
-        let per_round = ours[0].latencies_ms.len();
+        let per_round = warm.ours.latencies_ms.len();
 
         for &clients in client_counts {
-            let mut ports =
-                [Port::connect(python, &url, clients, &[]).await?, Port::connect(python, &url, clients, shapes).await?];
-            let (mut ours, mut theirs) = ([Totals::default(), Totals::default()], Totals::default());
-            for _ in 0..ROUNDS {
-                let scripts = draws.scripts(clients, per_round.div_ceil(clients))?;
-                self.round(&scripts, &mut ports, &mut ours, &mut theirs).await?;
+            for (name, prepared) in [(what.to_owned(), &[][..]), (format!("{what}, prepared"), shapes)] {
+                let mut port = Port::connect(python, &url, clients, prepared).await?;
+                let mut sides = Sides::default();
+                for _ in 0..ROUNDS {
+                    self.round(&draws.scripts(clients, per_round.div_ceil(clients))?, &mut port, &mut sides).await?;
+                }
+                self.report(&line(&name, clients), &sides, aims);
             }
-            self.report(&line(what, clients), &ours[0], &theirs, aims);
-            self.report(&line(&format!("{what}, prepared"), clients), &ours[1], &theirs, aims);
         }
         Ok(())
     }
 
-    /// Runs the scripts through each port and on DuckDB, and then checks every answer.
-    async fn round(
-        &mut self,
-        scripts: &[Vec<Query>],
-        ports: &mut [Port],
-        ours: &mut [Totals],
-        theirs: &mut Totals,
-    ) -> anyhow::Result<()> {
-        let mut answers = Vec::new();
-        for (port, totals) in ports.iter_mut().zip(ours) {
-            let before = self.target.cpu_seconds()?;
-            let (run, rows) = port.run(scripts).await?;
-            totals.add(&run, before, self.target.cpu_seconds()?);
-            answers.push(rows);
-        }
+    /// Runs the scripts through the port and on DuckDB, and then checks every answer.
+    async fn round(&mut self, scripts: &[Vec<Query>], port: &mut Port, sides: &mut Sides) -> anyhow::Result<()> {
+        let before = self.target.cpu_seconds()?;
+        let (run, rows) = port.run(scripts).await?;
+        sides.ours.add(&run, before, self.target.cpu_seconds()?);
         let texts: Vec<Vec<String>> =
             scripts.iter().map(|script| script.iter().map(|query| query.sql.clone()).collect()).collect();
         let before = self.duckdb_cpu_seconds()?;
         let run = self.reference.duckdb.run_concurrently(&texts).await?;
-        theirs.add(&run, [before, 0.0], [self.duckdb_cpu_seconds()?, 0.0]);
+        sides.theirs.add(&run, [before, 0.0], [self.duckdb_cpu_seconds()?, 0.0]);
 
         let texts = texts.concat();
-        for rows in answers {
-            ensure!(rows.len() == texts.len(), "{} queries have {} answers", texts.len(), rows.len());
-            for (sql, found) in texts.iter().zip(&rows) {
-                self.reference.check_text(sql, found).await?;
-            }
+        ensure!(rows.len() == texts.len(), "{} queries have {} answers", texts.len(), rows.len());
+        for (sql, found) in texts.iter().zip(&rows) {
+            self.reference.check_text(sql, found).await?;
         }
         Ok(())
     }
@@ -163,7 +163,7 @@ impl DashboardBench<'_> {
         self.reference.duckdb.process_ids().into_iter().map(|(_, pid)| cpu_seconds(pid)).sum()
     }
 
-    fn report(&mut self, name: &str, ours: &Totals, theirs: &Totals, aims: &Aims) {
+    fn report(&mut self, name: &str, Sides { ours, theirs }: &Sides, aims: &Aims) {
         self.findings.cost(name, "ms", ours.time(), (DUCKDB, theirs.time()), Some(aims.time));
         let p99 = |side: &Totals| percentile(&side.latencies_ms, 99);
         let name = format!("  p99 of {} queries", ours.latencies_ms.len());
