@@ -121,6 +121,8 @@ pub use scan::compare::rows_only_in;
 pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
 #[doc(hidden)]
+pub use scan::scan_balanced;
+#[doc(hidden)]
 pub use scan::scan_plain;
 pub use scan::table::CayenneTable;
 pub use scan::{ScanRequest, scan, scan_cached};

@@ -119,6 +119,17 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
     scan_in(Mode::Expanding, pins, request)
 }
 
+/// As [`scan_cached`], but a stream that has read its rows takes over unread ones of another that is running. So it is not
+/// fixed which rows come out of which. Together, the streams that are executed return the same rows, and one that is executed
+/// again repeats its own.
+///
+/// # Errors
+/// Those of [`scan`].
+#[doc(hidden)]
+pub fn scan_balanced(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+    scan_in(Mode::Balanced, pins, request)
+}
+
 /// As [`scan`], but Vortex decodes every column and each predicate runs on Arrow arrays. It is slow, and checks the others.
 ///
 /// # Errors

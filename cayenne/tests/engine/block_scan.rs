@@ -75,7 +75,7 @@ async fn stored(dir: &TempDir, cache_bytes: u64) -> (Partition, RecordBatch) {
     (partition, rows)
 }
 
-fn predicate(rows: &RecordBatch, sql: &str) -> Arc<dyn PhysicalExpr> {
+pub fn predicate(rows: &RecordBatch, sql: &str) -> Arc<dyn PhysicalExpr> {
     let (session, schema) = (SessionContext::new(), DFSchema::try_from(rows.schema()).unwrap());
     let context = datafusion::logical_expr::simplify::SimplifyContext::builder().with_schema(schema.clone().into());
     let simplifier = datafusion::optimizer::simplify_expressions::ExprSimplifier::new(context.build());
@@ -88,7 +88,7 @@ fn plan(partition: &Partition, predicates: Vec<Arc<dyn PhysicalExpr>>, streams: 
     scan_cached(&[partition.pin(None).unwrap()], &request).unwrap()
 }
 
-fn metric(plan: &Arc<dyn ExecutionPlan>, name: &str) -> usize {
+pub fn metric(plan: &Arc<dyn ExecutionPlan>, name: &str) -> usize {
     plan.metrics().unwrap().sum_by_name(name).unwrap().as_usize()
 }
 

@@ -3,6 +3,7 @@
 mod aggregates;
 mod alter;
 mod any_type;
+mod balance;
 mod block_scan;
 mod cold;
 mod columns;

@@ -152,7 +152,7 @@ fn one_plan(
     if pins.is_empty() {
         return Ok(Arc::new(EmptyExec::new(Arc::clone(schema)).with_partitions(scan.streams)));
     }
-    let plan = if cached { cayenne::scan_cached(pins, scan) } else { cayenne::scan_plain(pins, scan) };
+    let plan = if cached { cayenne::scan_balanced(pins, scan) } else { cayenne::scan_plain(pins, scan) };
     plan.map_err(|e| from_storage(&format!("reading table {table}"), e))
 }
 

@@ -190,6 +190,10 @@ impl FileBytes {
         self.started.iter().map(|started| length(&started.range)).sum()
     }
 
+    pub(super) fn started_until(&self) -> u64 {
+        self.started.iter().map(|started| started.end_row).max().unwrap_or(0)
+    }
+
     /// Enough of the file's end for its postscript.
     pub(super) async fn read_end(&mut self) -> Result<ByteBuffer> {
         let size = self.pinned.entry.file.summary.bytes;

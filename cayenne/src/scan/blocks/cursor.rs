@@ -12,15 +12,16 @@ use datafusion::error::Result;
 use roaring::RoaringTreemap;
 
 use super::Mode;
+use super::balance::Next;
 use super::condition::{Bound, Condition, Ranking, Summary, Verdict};
-use super::exec::{BlockScan, Piece};
+use super::exec::BlockScan;
 use super::file::{BlockFile, Zone};
 use super::hints::Hints;
 use super::select::{Block, count_bits, full_words, rows_of_words, rows_that_pass};
 use crate::cache::column_block::{BLOCK_ROWS, Rows, ZONE_ROWS};
 use crate::format::row_id::file_text;
 
-const BLOCK_ZONES: usize = BLOCK_ROWS / ZONE_ROWS;
+pub(super) const BLOCK_ZONES: usize = BLOCK_ROWS / ZONE_ROWS;
 /// Below a top-k, so many neighbouring zones stay together. They share chunks, which the cache may not keep.
 const RANKED_TOGETHER: usize = 32;
 /// Fewer zones are filtered faster than a general pruning predicate is built.
@@ -36,6 +37,8 @@ pub(super) struct Cursor {
     file: BlockFile,
     zones: VecDeque<u64>,
     is_ranked: bool,
+    /// Another stream counts the zones that are pruned now.
+    is_counted: bool,
     block: Block,
     /// The positions of the block's rows in the file.
     block_rows: Range<u64>,
@@ -45,12 +48,15 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) async fn open(scan: Arc<BlockScan>, piece: Piece, hints: &Hints) -> Result<Self> {
+    pub(super) async fn open(scan: Arc<BlockScan>, next: Next, hints: &Hints) -> Result<Self> {
+        let Next { piece, is_counted } = next;
+        let pinned = scan.files[piece.file].clone();
         let mut cursor = Self {
             selected: None,
-            file: BlockFile::new(Arc::clone(&scan), piece.file).await?,
+            file: BlockFile::new(Arc::clone(&scan), pinned).await?,
             zones: piece.zones.collect(),
             is_ranked: false,
+            is_counted,
             block: Block::new(scan.table.columns()),
             block_rows: 0..0,
             filtered: 0,
@@ -65,11 +71,26 @@ impl Cursor {
                 file.pinned.selection().is_none_or(|found| found.range_cardinality(zone_rows(file, zone)) > 0)
             });
         }
+        cursor.is_counted = false;
         Ok(cursor)
     }
 
     pub(super) fn is_done(&self) -> bool {
         self.zones.is_empty()
+    }
+
+    /// The zones beyond those that the next [`Self::select_zones`] may touch, or that are being read ahead. They must not
+    /// be ranked.
+    pub(super) fn spare_zones(&self) -> Range<u64> {
+        let Some((first, last)) = self.zones.front().zip(self.zones.back()) else { return 0..0 };
+        let block_end = (first + 1).next_multiple_of(BLOCK_ZONES as u64);
+        block_end.max(self.file.started_until().div_ceil(ZONE_ROWS as u64))..last + 1
+    }
+
+    /// Leaves the zones from `end` on to other streams. They must not be ranked.
+    pub(super) fn end_at(&mut self, end: u64) {
+        let kept = self.zones.partition_point(|zone| *zone < end);
+        self.zones.truncate(kept);
     }
 
     pub(super) fn memory(&self) -> usize {
@@ -125,7 +146,9 @@ impl Cursor {
             rows += if is_kept { 0 } else { zone_rows(file, *zone).count() };
             is_kept
         });
-        self.count_pruned(before - self.zones.len(), rows);
+        if !self.is_counted {
+            self.count_pruned(before - self.zones.len(), rows);
+        }
     }
 
     fn count_pruned(&self, zones: usize, rows: usize) {

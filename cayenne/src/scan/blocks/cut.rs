@@ -40,7 +40,7 @@ pub(super) fn pieces(
     }
     let zones = |piece: split::Piece| {
         let zone = |row: u64| row.div_ceil(ZONE_ROWS as u64);
-        Piece { file: files[piece.file].clone(), zones: zone(piece.rows.start)..zone(piece.rows.end) }
+        Piece { file: piece.file, zones: zone(piece.rows.start)..zone(piece.rows.end) }
     };
     streams.into_iter().map(|pieces| pieces.into_iter().map(zones).collect()).collect()
 }

@@ -27,6 +27,7 @@ use datafusion::physical_plan::{
 };
 
 use super::Mode;
+use super::balance::Balance;
 use super::condition::Condition;
 use super::cut::pieces;
 use super::stream::BlockStream;
@@ -41,9 +42,10 @@ use crate::schema::TableSchema;
 use crate::stats::DataSummary;
 
 /// Some zones of a file.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Piece {
-    pub(super) file: PinnedFile,
+    /// Index into [`BlockScan::files`].
+    pub(super) file: usize,
     pub(super) zones: Range<u64>,
 }
 
@@ -95,12 +97,14 @@ pub(super) struct BlockScan {
     pub(super) buffer_bytes: usize,
     pub(super) counts: Counts,
     pub(super) metrics: ExecutionPlanMetricsSet,
+    pub(super) files: Vec<PinnedFile>,
     exact: Vec<Arc<dyn PhysicalExpr>>,
     dynamic_filters: Vec<Arc<dyn PhysicalExpr>>,
     pruners: OnceLock<Vec<ZonePruner>>,
     pruning: Pruning,
+    /// The pieces that each stream starts with.
     streams: Vec<Vec<Piece>>,
-    files: Vec<PinnedFile>,
+    balance: Option<Arc<Balance>>,
 }
 
 impl BlockScan {
@@ -151,11 +155,16 @@ impl BlockScanExec {
             Boundedness::Bounded,
         );
         let conditions = Condition::exact(&predicates.exact, &table.logical)?;
+        let streams = pieces(mode, table, &files, &conditions, &request);
+        // With a limit or an index, the number of zones says nothing about the work.
+        let reads_all = request.limit.is_none() && files.iter().all(|file| file.selection().is_none());
+        let may_balance = mode == Mode::Balanced && reads_all && !request.in_order && !request.row_ids;
         let scan = BlockScan {
             mode,
             table: table.clone(),
             buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams),
-            streams: pieces(mode, table, &files, &conditions, &request),
+            balance: if may_balance { Balance::new(&streams) } else { None },
+            streams,
             counts: Counts::new(&metrics),
             exact: predicates.exact,
             pruners: OnceLock::new(),
@@ -218,8 +227,12 @@ impl ExecutionPlan for BlockScanExec {
         }
         let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let batch_rows = context.session_config().batch_size();
+        let (pieces, member) = match &scan.balance {
+            Some(balance) => balance.start(stream),
+            None => (pieces.clone(), None),
+        };
         // Boxed, since it moves with each batch.
-        let reader = Box::new(BlockStream::new(Arc::clone(scan), pieces.clone(), filters, batch_rows));
+        let reader = Box::new(BlockStream::new(Arc::clone(scan), pieces, member, filters, batch_rows));
         let batches = futures::stream::try_unfold(reader, |mut reader| async move {
             Ok(reader.next().await?.map(|batch| (batch, reader)))
         });

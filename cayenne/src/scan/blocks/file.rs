@@ -111,6 +111,11 @@ impl BlockFile {
         self.held_bytes + self.bytes.started_bytes()
     }
 
+    /// The row up to which reads have been started ahead.
+    pub(super) fn started_until(&self) -> u64 {
+        self.bytes.started_until()
+    }
+
     /// About what a zone takes in the chunks that were used last.
     pub(super) fn zone_bytes(&self) -> usize {
         let last = self.columns.iter().filter_map(|column| column.held.last());
@@ -318,7 +323,7 @@ impl BlockFile {
             return Ok(Some(expanded));
         }
         let hits = if chunk.text_lengths().is_some() { TEXT_HITS_TO_EXPAND } else { HITS_TO_EXPAND };
-        if self.scan.mode == Mode::Expanding
+        if matches!(self.scan.mode, Mode::Expanding | Mode::Balanced)
             && is_dense
             && (leaf.dense_hits.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(hits)
             && chunk

@@ -4,6 +4,7 @@
 //! consecutive zones that a stream works on. Only rows that pass become Arrow.
 //!
 //! * [`exec`]: the plan node, whose files [`cut`] divides among its streams;
+//! * [`balance`]: lets a stream that has ended take over zones of a busy one;
 //! * [`stream`]: goes through the files and cuts batches, following the dynamic filters in [`hints`];
 //! * [`cursor`]: orders, prunes and filters the zones of one file;
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
@@ -12,6 +13,7 @@
 //! * [`decode`]: the columns that Vortex decodes;
 //! * [`bytes`]: reads from memory, disk or the cold tier.
 
+mod balance;
 mod bytes;
 mod condition;
 mod cursor;
@@ -54,6 +56,8 @@ pub(super) enum Mode {
     Encoded,
     /// Encoded, or expanded into spare memory when they are read often.
     Expanding,
+    /// As `Expanding`, and the streams may take over each other's zones.
+    Balanced,
 }
 
 /// For each file whether a row may pass a range of stored integers. `None` for another predicate, or if a file has no bounds.

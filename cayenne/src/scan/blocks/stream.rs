@@ -12,6 +12,7 @@ use datafusion::error::Result;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::metrics::{Count, MetricBuilder};
 
+use super::balance::{Member, Next};
 use super::condition::Summary;
 use super::cursor::Cursor;
 use super::exec::{BlockScan, Piece};
@@ -27,7 +28,9 @@ const TURN: Duration = Duration::from_millis(5);
 /// See the module.
 pub(super) struct BlockStream {
     scan: Arc<BlockScan>,
+    /// Empty while `member` hands them out.
     pieces: VecDeque<Piece>,
+    member: Option<Member>,
     cursor: Option<Cursor>,
     hints: Hints,
     batch_rows: usize,
@@ -43,6 +46,7 @@ impl BlockStream {
     pub(super) fn new(
         scan: Arc<BlockScan>,
         pieces: Vec<Piece>,
+        member: Option<Member>,
         filters: Vec<Arc<dyn PhysicalExpr>>,
         batch_rows: usize,
     ) -> Self {
@@ -51,7 +55,8 @@ impl BlockStream {
         let pieces_skipped =
             if filters.is_empty() { Count::new() } else { skipped.global_counter("file_pieces_skipped") };
         Self {
-            pieces: pieces.into(),
+            pieces: if member.is_some() { VecDeque::new() } else { pieces.into() },
+            member,
             cursor: None,
             hints: Hints::new(filters),
             batch_rows: batch_rows.max(1),
@@ -73,11 +78,11 @@ impl BlockStream {
             }
             let tightened = self.read_hints()?;
             let Some(cursor) = &mut self.cursor else {
-                let Some(piece) = self.pieces.pop_front() else { break };
-                if self.hints.exclude_file(&self.scan, &piece.file)? {
+                let Some(next) = self.next_piece() else { break };
+                if self.hints.exclude_file(&self.scan, &self.scan.files[next.piece.file])? {
                     self.pieces_skipped.add(1);
                 } else {
-                    self.cursor = Some(Box::pin(Cursor::open(Arc::clone(&self.scan), piece, &self.hints)).await?);
+                    self.cursor = Some(Box::pin(Cursor::open(Arc::clone(&self.scan), next, &self.hints)).await?);
                 }
                 continue;
             };
@@ -103,6 +108,10 @@ impl BlockStream {
                 cursor.selected = Some(rows.slice(count, rows.len() - count));
                 return cursor.batch(&rows.slice(0, count)).map(Some);
             }
+            if let Some(member) = &self.member {
+                let end = member.reserve(cursor.spare_zones());
+                cursor.end_at(end);
+            }
             if cursor.is_done() {
                 self.cursor = None;
                 continue;
@@ -116,12 +125,27 @@ impl BlockStream {
         Ok(None)
     }
 
+    fn next_piece(&mut self) -> Option<Next> {
+        match &self.member {
+            Some(member) => member.next_piece(),
+            None => self.pieces.pop_front().map(|piece| Next { piece, is_counted: false }),
+        }
+    }
+
     /// True if the dynamic filters have changed.
     fn read_hints(&mut self) -> Result<bool> {
         let before = self.hints.ranking;
         let has_changed = self.hints.refresh(&self.scan)?;
         if let (None, Some(ranking)) = (before, self.hints.ranking) {
-            self.pieces.make_contiguous().sort_by_key(|piece| ranking.best(piece.file.bounds(ranking.column)));
+            // From here on it reads out of order, so no rest can be cut off.
+            if let Some((end, rest)) = self.member.take().map(Member::leave) {
+                self.pieces = rest.into();
+                if let Some(cursor) = &mut self.cursor {
+                    cursor.end_at(end);
+                }
+            }
+            let files = &self.scan.files;
+            self.pieces.make_contiguous().sort_by_key(|piece| ranking.best(files[piece.file].bounds(ranking.column)));
         }
         Ok(has_changed)
     }
