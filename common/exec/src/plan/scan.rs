@@ -507,15 +507,20 @@ impl CayenneScanExec {
             schema: Arc::clone(schema),
             partitions: variant.partitions.clone(),
             projection: Some(self.projection.clone()),
-            predicates: predicates
-                .iter()
-                .map(|p| with_interval_kernels(floats::for_storage(p, schema), schema))
-                .collect(),
+            predicates: predicates.clone(),
             limit: self.limit,
             streams: self.streams,
             stream_of: variant.stream_of.clone(),
         }
     }
+}
+
+/// The request with its predicates in the form that the storage engine evaluates.
+fn for_storage(mut request: LocalScan) -> LocalScan {
+    for predicate in &mut request.predicates {
+        *predicate = with_interval_kernels(floats::for_storage(predicate, &request.schema), &request.schema);
+    }
+    request
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
@@ -641,6 +646,8 @@ impl ExecutionPlan for CayenneScanExec {
         let states = aggregate.clone().map(|aggregate| (aggregate, self.projection.clone(), self.schema()));
         let opened = async move {
             let open = || async {
+                // Here, since only one of the streams opens the scan.
+                let request = for_storage(request);
                 let Some(aggregate) = &aggregate else {
                     // Slow predicates are in a filter of this plan.
                     let plan = pace(opener.scan_filtered(request, filters, lookups, cached).await?)?;
