@@ -378,7 +378,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SOURCE, rest)) => Ok(Arc::new(SourceScanExec::decode(rest)?)),
             Some((&STABLE_SCAN, rest)) => Ok(Arc::new(StableScanExec::decode(rest)?)),
             Some((&SMALL_TABLE, rest)) => Ok(Arc::new(SmallTableExec::decode(rest, context, converter)?)),
-            Some((&SEALED, rest)) => ancho_semantics::sealed::decode_plan(rest, context),
+            Some((&SEALED, rest)) => super::task_functions::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&FILE_WRITE, rest)) => Ok(Arc::new(FileWriteExec::decode(rest, inputs)?)),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),

@@ -79,6 +79,8 @@ pub mod source_scan;
 #[doc(hidden)]
 pub mod split_scan;
 pub mod stable_scan;
+#[doc(hidden)]
+pub mod task_functions;
 mod task_root;
 mod task_span;
 #[doc(hidden)]

@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     running::RunningQueries,
+    task_functions,
     task_root::is_analyzed,
     teardown::{self, BackgroundTeardown},
 };
@@ -54,6 +55,9 @@ impl WorkerChannel for Reporting {
         let profile = queries.and_then(|queries| queries.profile_of(&headers));
         if let Some(profile) = &profile {
             profile.task_sent(&key, request.target_worker_url.as_str(), &mut headers);
+        }
+        if matches!(request.plan, MaybeEncoded::Decoded(_)) {
+            task_functions::write_header(context.session_config(), &key, &mut headers);
         }
         let request = SetPlanRequest { plan: ancho_semantics::sealed::encode_plan(request.plan, context)?, ..request };
         let ended = CancellationToken::new();

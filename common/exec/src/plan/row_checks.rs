@@ -25,8 +25,7 @@ use super::stable_scan::wire::to_ipc;
 pub const MAX_LISTED_ROWS: usize = 1000;
 
 /// Not the task's own context: the time zone of a statement must not change what a constraint means.
-static DEFAULTS: LazyLock<Arc<TaskContext>> =
-    LazyLock::new(|| super::session::task_template(&Arc::default()).task_ctx());
+static DEFAULTS: LazyLock<Arc<TaskContext>> = LazyLock::new(|| super::task_functions::DEFAULTS.task_ctx());
 
 /// For rows in the columns of their table.
 #[derive(Debug, Clone, Default)]

@@ -11,18 +11,16 @@ use ancho_core::{
     compute::end_of_call,
     error::{Error, Result},
     object_stores::ObjectStores,
-    partition::functions,
     release::Release,
     spec::source::S3Options,
 };
-use ancho_semantics::functions::{aggregates, configure};
+use ancho_semantics::functions::configure;
 use datafusion::{
     config::ConfigOptions,
     execution::{
-        SessionState, SessionStateBuilder,
+        SessionStateBuilder,
         runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
     },
-    logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{
@@ -42,7 +40,7 @@ use super::{
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
     source_scan::SourceReader,
-    task_root, task_span,
+    task_functions, task_root, task_span,
 };
 use crate::operators::{self, Switches};
 
@@ -183,7 +181,8 @@ pub fn worker_with_sources(parts: WorkerParts, reader: Option<SourceReader>) -> 
     let runtime = Arc::clone(&parts.runtime);
     Worker::from_session_builder(move |context: WorkerQueryContext| {
         let parts = parts.clone();
-        async move { Ok(build_with_functions(worker_session(context, &parts, reader)?)) }
+        let in_keys = task_functions::read_header(&context.headers);
+        async move { Ok(task_functions::session(worker_session(context, &parts, reader)?, in_keys)) }
     })
     .with_runtime_env(runtime)
     .with_version(plan_key())
@@ -237,31 +236,6 @@ fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::R
     Ok(WorkerPlanRewriteEventResponse::new(task_root::wrap(plan, event.session_config)))
 }
 
-/// A session with all functions.
-pub(super) fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
-    let mut config = SessionConfig::new();
-    apply_safe_defaults(&mut config);
-    let builder = SessionStateBuilder::new().with_default_features().with_config(config);
-    build_with_functions(builder.with_runtime_env(Arc::clone(runtime)))
-}
-
-/// A task cannot copy a finished session, whose runtime is fixed. But the functions, which cost more to make than a small
-/// task, are made once.
-fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
-    static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
-        let mut scalars = functions::all();
-        scalars.push(super::bucket_route::function());
-        scalars.extend(ancho_semantics::functions::functions());
-        scalars
-    });
-    static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(aggregates);
-    static WINDOWS: LazyLock<Vec<Arc<WindowUDF>>> = LazyLock::new(ancho_semantics::functions::window_functions);
-    builder.scalar_functions().get_or_insert_default().extend_from_slice(&SCALARS);
-    builder.aggregate_functions().get_or_insert_default().extend_from_slice(&AGGREGATES);
-    builder.window_functions().get_or_insert_default().extend_from_slice(&WINDOWS);
-    builder.build()
-}
-
 /// Puts the process's parts into a session.
 ///
 /// # Errors
@@ -283,6 +257,8 @@ pub fn extend(config: &mut SessionConfig, parts: &WorkerParts) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::partition::functions;
+    use ancho_semantics::functions::aggregates;
     use arrow::datatypes::{DataType, Field};
     use datafusion::logical_expr::function::StateFieldsArgs;
     use xxhash_rust::xxh64::xxh64;
@@ -370,20 +346,6 @@ mod tests {
         assert!(error.message.contains("ancho-9") && error.message.contains(&plan_key()), "{error}");
         headers.remove(PLAN_KEY_HEADER);
         assert!(check_plan_key(&headers).is_err());
-    }
-
-    #[test]
-    fn a_task_has_its_own_options_and_runtime_and_all_functions() {
-        for zone in ["+00:00", "+02:00"] {
-            let runtime = &Arc::new(RuntimeEnv::default());
-            let mut config = SessionConfig::new().with_batch_size(7);
-            config.options_mut().execution.time_zone = Some(zone.to_owned());
-            let builder = SessionStateBuilder::new().with_default_features().with_config(config);
-            let session = build_with_functions(builder.with_runtime_env(Arc::clone(runtime)));
-            assert_eq!(session.config().batch_size(), 7);
-            assert!(Arc::ptr_eq(session.runtime_env(), runtime));
-            assert!(["bucket", "abs"].iter().all(|name| session.scalar_functions().contains_key(*name)));
-        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ use ancho_common::{
     compute::task,
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    plan::{budget, running::RunningQuery, scan::PlacedPartition, teardown::BackgroundTeardown},
+    plan::{budget, running::RunningQuery, scan::PlacedPartition, task_functions, teardown::BackgroundTeardown},
     spec::source::S3Options,
     trace::Span,
 };
@@ -408,6 +408,7 @@ impl Attempt {
         context: Arc<TaskContext>,
     ) -> datafusion::error::Result<SendableRecordBatchStream> {
         let account = Arc::clone(self.running.account());
+        let context = task_functions::for_plan(&physical, context);
         let mut rows = task::enter(&account, || execute_stream(physical, context))?;
         let schema = rows.schema();
         let counted = stream::poll_fn(move |context| task::enter(&account, || rows.poll_next_unpin(context)));
