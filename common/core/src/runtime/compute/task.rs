@@ -11,7 +11,7 @@ use std::{
     pin::pin,
     sync::Arc,
     task::Poll,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
@@ -31,12 +31,17 @@ use crate::runtime::error::Result;
 /// Beside long queries, a refresh has its weight divided by this.
 const REFRESH_DIVISOR: u32 = 4;
 
+/// Reading the thread's clock takes a system call. For so long after one, the elapsed time counts instead.
+const BRIEF: Duration = Duration::from_micros(100);
+
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Account>>> = const { RefCell::new(None) };
     /// The thread's CPU time when [`CURRENT`] last changed.
     static SINCE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     /// The part of that time which went to no account.
     static UNCHARGED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    /// When the thread's clock was last read, and what it showed.
+    static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
 
 /// The account that this thread works for.
@@ -179,11 +184,9 @@ impl Drop for Restore {
     }
 }
 
-/// Charges the current account, and returns it. The clock is the thread's: on a busy machine, elapsed time would make every
-/// query look long.
+/// Charges the current account, and returns it.
 fn switch(next: Option<Arc<Account>>) -> Option<Arc<Account>> {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    let now = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
+    let now = cpu_time().max(SINCE.get());
     let (former, since) = (CURRENT.replace(next), SINCE.replace(now));
     let took = now.saturating_sub(since);
     match &former {
@@ -191,6 +194,20 @@ fn switch(next: Option<Arc<Account>>) -> Option<Arc<Account>> {
         None => UNCHARGED.set(UNCHARGED.get() + took),
     }
     former
+}
+
+/// The thread's CPU time, or up to [`BRIEF`] more. On a busy machine, elapsed time alone would make every query look long.
+fn cpu_time() -> Duration {
+    let now = Instant::now();
+    if let Some((read, time)) = READING.get()
+        && now - read < BRIEF
+    {
+        return time + (now - read);
+    }
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    let time = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
+    READING.set(Some((now, time)));
+    time
 }
 
 /// Has the libraries' tasks inherit accounts from now on.
@@ -265,6 +282,13 @@ mod tests {
         });
         assert!(inner.usage().cpu >= WORK);
         assert_eq!(owner(), None);
+    }
+
+    #[test]
+    fn a_thread_that_sleeps_uses_no_cpu_time() {
+        let query = account("query");
+        enter(&query, || std::thread::sleep(2 * LONG));
+        assert!(!query.is_long(), "{:?}", query.usage());
     }
 
     #[test]
