@@ -1,5 +1,5 @@
 //! The transition function: one request in, the changed state and an answer out.
-use ancho_core::error::Error;
+use ancho_core::{error::Error, ids::TableId};
 
 use super::{
     any::{AnyCommand, AnyOutcome, AnyRequest, AnyResponse, AnyWrapper},
@@ -24,18 +24,30 @@ impl ClusterState {
             return answer.clone();
         }
         self.revision += 1;
-        let securables = self.count_securables();
+        let written = request.command.as_released().and_then(|command| self.changes_only_rows_of(command));
+        let securables = written.is_none().then(|| self.count_securables());
         let keeps_names = request.command.as_released().is_some_and(|command| self.keeps_names(command));
-        let outcome = self.execute_keeping(request.command, request.now_ms).map_err(Refusal::from);
+        let outcome = self.execute_keeping(request.command, written, request.now_ms).map_err(Refusal::from);
         if outcome.is_ok() && !keeps_names {
             self.record_names(request.now_ms);
         }
-        if self.count_securables() < securables {
+        if securables.is_some_and(|before| self.count_securables() < before) {
             self.forget_grants_on_dropped();
         }
         let response = AnyResponse { outcome, revision: self.revision };
         self.answered.push(request.id, response.clone());
         response
+    }
+
+    /// The table of a commit that touches no other, and drops nothing. Such a command needs no walk over all tables.
+    fn changes_only_rows_of(&self, command: &Command) -> Option<TableId> {
+        match command {
+            Command::CommitWrite { table, refreshed: None, .. } => {
+                self.tables.get(table).filter(|table| table.load.is_none() && !table.is_hidden()).map(|table| table.id)
+            }
+            Command::CommitGroup { command, .. } => self.changes_only_rows_of(command),
+            _ => None,
+        }
     }
 
     /// The error for the refusal of `command`. An answer is stored without its condition, so the command is tried on a

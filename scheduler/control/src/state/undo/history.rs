@@ -167,10 +167,16 @@ impl ClusterState {
         self.undo.queues.get(&partition).map(|queue| queue.runs.as_slice()).unwrap_or_default()
     }
 
-    pub(super) fn stored_tables(&self) -> Vec<Arc<Table>> {
+    pub(super) fn stored_tables(&self, only: Option<TableId>) -> Vec<Arc<Table>> {
         let has_store = self.snapshots.location.is_some();
-        let tables = self.tables.values().filter(|table| has_store || table.durability() == Durability::ObjectStore);
-        tables.filter_map(|table| self.stored_table(table.id)).cloned().collect()
+        let stored = |table: &Arc<Table>| {
+            let is_stored = has_store || table.durability() == Durability::ObjectStore;
+            if is_stored { self.stored_table(table.id).cloned() } else { None }
+        };
+        match only {
+            Some(id) => self.tables.get(&id).and_then(stored).into_iter().collect(),
+            None => self.tables.values().filter_map(stored).collect(),
+        }
     }
 
     /// Queues the versions that the journals of a table had `before`, and have no more.

@@ -128,19 +128,21 @@ impl ClusterState {
         table.durability() == Durability::ObjectStore || self.journals_async(table)
     }
 
-    /// Executes a command, and keeps what it supersedes.
-    pub(super) fn execute_keeping(&mut self, command: AnyCommand, now_ms: u64) -> AnyApplied {
+    /// Executes a command, and keeps what it supersedes. `written`: it only changes rows of this table.
+    pub(super) fn execute_keeping(&mut self, command: AnyCommand, written: Option<TableId>, now_ms: u64) -> AnyApplied {
         if self.cluster_version() < ClusterVersion::V3 {
             return self.execute_any(command, now_ms);
         }
         // What these put in place does not follow from what was there.
         let is_break = matches!(command.as_released(), Some(Command::Restore(_) | Command::AcceptLoss { .. }));
-        let before = if is_break { Vec::new() } else { self.stored_tables() };
+        let before = if is_break { Vec::new() } else { self.stored_tables(written) };
         let outcome = self.execute_any(command, now_ms)?;
         for table in &before {
             self.queue_superseded(table);
         }
-        self.settle_dropped(now_ms);
+        if written.is_none() {
+            self.settle_dropped(now_ms);
+        }
         Ok(outcome)
     }
 
