@@ -11,6 +11,7 @@ use ancho_common::{
     compute::account::Usage,
     error::{Error, ErrorKind},
     plan::profile::{OperatorCondition, PlanProfile, Profile, TaskProfile, combined},
+    sql_text::Text,
     usage::StatementTotals,
 };
 use ancho_frontend::request::{Principal, RequestContext};
@@ -131,7 +132,7 @@ pub(crate) struct Entry {
     text: String,
     /// Made when somebody first looks, so that statements do not pay for it.
     redacted: OnceLock<String>,
-    shape: OnceLock<String>,
+    shape: OnceLock<Arc<str>>,
     started_ms: u64,
     started: Instant,
     timeout: Option<Duration>,
@@ -304,8 +305,13 @@ impl Entry {
         totals.elapsed_micros += (status.since - self.started).as_micros() as u64;
     }
 
+    /// Shares its shape with the other runs of `sql`, its own statement.
+    pub(crate) fn share_shape(&self, sql: &Text) {
+        self.shape.get_or_init(|| sql.label(|| shapes::of(&self.text).into()));
+    }
+
     fn shape(&self) -> &str {
-        self.shape.get_or_init(|| shapes::of(&self.text)).as_str()
+        self.shape.get_or_init(|| shapes::of(&self.text).into())
     }
 
     /// What a statement that has ended adds to the totals of its shape.
@@ -424,6 +430,19 @@ mod tests {
         let cost = entry.info(1).cost.unwrap();
         assert_eq!((cost.peak_memory_bytes, cost.spilled_bytes), (30, 50));
         assert_eq!(cost.cpu_ms.round() as u64, 7);
+    }
+
+    #[test]
+    fn the_runs_of_one_text_share_its_shape() {
+        let sql = Text::new("SELECT a FROM t WHERE k = $1");
+        let [first, second] = [sql.clone(), sql].map(|sql| {
+            let entry = Entry::new("q".into(), &RequestContext::default(), &sql);
+            entry.share_shape(&sql);
+            entry.end(None);
+            entry
+        });
+        assert_eq!(first.shape(), "SELECT a FROM t WHERE k = ?");
+        assert!(std::ptr::eq(first.shape(), second.shape()));
     }
 
     #[test]

@@ -52,6 +52,9 @@ impl SchedulerSql {
         }
 
         let run = Run::register(statement, request.sql, kind);
+        if kind != Kind::Prepare {
+            run.entry.share_shape(request.sql);
+        }
         let mut stopper = None;
         if let Operation::Update(caller) | Operation::Ingest(_, caller) = &mut operation {
             let (stoppable, stop) = caller.clone().with_context(run.statement.request.clone()).stoppable();

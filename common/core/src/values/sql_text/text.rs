@@ -1,5 +1,9 @@
 //! A statement's text with what one scan finds in it. A front end makes it, and all later steps take it.
-use std::{collections::BTreeSet, ops::Deref, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    ops::Deref,
+    sync::{Arc, OnceLock},
+};
 
 use super::{Kind, Scanner, Shape, Token, Verb, system_tables};
 use crate::runtime::error::{Error, Result};
@@ -23,6 +27,7 @@ struct Found {
     may_return: bool,
     reads_only_system_tables: bool,
     shape: Option<Shape>,
+    label: OnceLock<Arc<str>>,
 }
 
 impl Text {
@@ -89,6 +94,12 @@ impl Text {
     /// `None` where the text alone shows that no short path runs it.
     pub fn shape(&self) -> Option<&Shape> {
         self.found.shape.as_ref()
+    }
+
+    /// What its runs are added up under. It is made once for all clones, as for all runs of a prepared statement.
+    #[doc(hidden)]
+    pub fn label(&self, make: impl FnOnce() -> Arc<str>) -> Arc<str> {
+        Arc::clone(self.found.label.get_or_init(make))
     }
 }
 
