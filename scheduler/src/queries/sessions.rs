@@ -1,6 +1,7 @@
 //! The sessions that have run a statement on this scheduler, and their open transactions.
 use std::{
     collections::HashMap,
+    hash::{BuildHasher, RandomState},
     net::SocketAddr,
     sync::{Arc, Weak},
 };
@@ -13,8 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::entry::{Entry, Viewer};
 
-/// Ended sessions are removed when the map has doubled, from this size on.
-const MIN_SWEPT: usize = 256;
+/// Ended sessions are removed when a shard has doubled, from this size on.
+const MIN_SWEPT: usize = 16;
+/// Each has its own lock, which every statement of its sessions takes.
+const SHARDS: usize = 32;
 
 /// A transaction, which is open while anybody holds it.
 pub(crate) type OpenTransaction = Weak<dyn Send + Sync>;
@@ -53,15 +56,19 @@ impl Seen {
     }
 }
 
-/// By their IDs, with the size after the last sweep.
 #[derive(Default)]
-pub(crate) struct Sessions(Mutex<(HashMap<String, Seen>, usize)>);
+pub(crate) struct Sessions {
+    hasher: RandomState,
+    /// Sessions by their IDs, with the size after the last sweep.
+    shards: [Mutex<(HashMap<String, Seen>, usize)>; SHARDS],
+}
 
 impl Sessions {
     /// Notes that a request's statement begins.
     pub(crate) fn note(&self, request: &RequestContext, entry: &Entry, transaction: Option<OpenTransaction>) {
         let Some(session) = &request.session else { return };
-        let (now, mut guard) = (now_ms(), self.0.lock());
+        let shard = &self.shards[self.hasher.hash_one(session.id()) as usize % SHARDS];
+        let (now, mut guard) = (now_ms(), shard.lock());
         let (all, swept) = &mut *guard;
         if all.len() >= MIN_SWEPT.max(2 * *swept) {
             all.retain(|_, seen| !seen.ended.is_cancelled());
@@ -84,9 +91,9 @@ impl Sessions {
     }
 
     pub(super) fn list(&self, viewer: &Viewer, scheduler: u64) -> Vec<SessionInfo> {
-        let guard = self.0.lock();
-        let shown =
-            guard.0.iter().filter(|(_, seen)| !seen.ended.is_cancelled() && viewer.sees_owner(seen.principal.owner()));
+        let shards: Vec<_> = self.shards.iter().map(|shard| shard.lock()).collect();
+        let all = shards.iter().flat_map(|shard| shard.0.iter());
+        let shown = all.filter(|(_, seen)| !seen.ended.is_cancelled() && viewer.sees_owner(seen.principal.owner()));
         let infos = shown.map(|(id, seen)| SessionInfo {
             id: id.clone(),
             scheduler,
