@@ -2,8 +2,10 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    compute::task,
     error::{Error, Result},
     plan::{
+        budget,
         host::ScanHost,
         pacing::pace,
         session::apply_safe_defaults,
@@ -16,6 +18,7 @@ use ancho_proto::v1::{
     stable_scan_server::{StableScan, StableScanServer},
 };
 use datafusion::{
+    common::runtime::SpawnedTask,
     execution::{SendableRecordBatchStream, TaskContext, runtime_env::RuntimeEnv},
     prelude::SessionConfig,
 };
@@ -53,7 +56,10 @@ impl StableScanService {
                 self.host.executor_id()
             )));
         }
-        let context = Arc::clone(&self.context);
+        let mut context = Arc::clone(&self.context);
+        if let Some(account) = task::current() {
+            context = budget::context_of(&account, context)?;
+        }
         match wire::decode_request(request)? {
             Wanted::Snapshot(scan) => self.host.read_snapshot(scan, context).await,
             Wanted::Partitions(scan) => {
@@ -90,14 +96,15 @@ impl StableScan for StableScanService {
     async fn scan(&self, request: Request<StableScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
         let (service, request) = (self.clone(), request.into_inner());
         let (replies, receiver) = mpsc::channel(IN_FLIGHT);
-        // A task of its own, because the response is polled on the network runtime.
-        tokio::spawn(async move {
-            let last = tokio::select! {
-                () = replies.closed() => return,
-                last = service.send(&request, &replies) => last,
-            };
+        // A task of its own, because the response is polled on the network runtime. It inherits the call's account.
+        let sending = SpawnedTask::spawn(async move {
+            let last = service.send(&request, &replies).await;
             let _ = replies.send(last.map_err(Status::from)).await;
         });
-        Ok(Response::new(ReceiverStream::new(receiver).boxed()))
+        // It ends when the response is dropped.
+        let replies = ReceiverStream::new(receiver).inspect(move |_| {
+            let _ = &sending;
+        });
+        Ok(Response::new(replies.boxed()))
     }
 }

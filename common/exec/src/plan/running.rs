@@ -117,11 +117,16 @@ impl RunningQuery {
     /// Names it, and the current trace, in the headers of its tasks.
     pub fn name_in(&self, headers: &mut HeaderMap) {
         TraceContext::current().write_to(headers);
-        self.0.account.workload().write_to(headers);
-        // A UUID is a header value.
-        if let Ok(id) = HeaderValue::from_str(&self.0.id) {
-            headers.insert(QUERY_HEADER, id);
-        }
+        name_account(&self.0.account, headers);
+    }
+}
+
+/// Makes the receiver of a call charge the same query, within the same limits.
+pub(super) fn name_account(account: &Account, headers: &mut HeaderMap) {
+    account.workload().write_to(headers);
+    // A UUID is a header value.
+    if let Ok(id) = HeaderValue::from_str(account.id()) {
+        headers.insert(QUERY_HEADER, id);
     }
 }
 

@@ -1,5 +1,6 @@
 //! The reader's side of one stable scan call. Replies are pulled as rows are wanted; dropping the stream ends the call.
 use ancho_core::{
+    compute::{refresh, task},
     error::{Error, Result},
     ipc,
 };
@@ -12,10 +13,11 @@ use futures::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use tonic::{Code, Status, Streaming};
+use http::HeaderMap;
+use tonic::{Code, Request, Status, Streaming, metadata::MetadataMap};
 
 use super::wire::MAX_MESSAGE;
-use crate::plan::{channels::Channels, session::plan_key};
+use crate::plan::{channels::Channels, running::name_account, session::plan_key};
 
 /// Who calls whom, and for which columns.
 pub(super) struct Call {
@@ -33,7 +35,8 @@ impl Call {
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
         let table = request.table.clone();
         let mut client = StableScanClient::new(channels.for_results(&self.url)?).max_decoding_message_size(MAX_MESSAGE);
-        let replies = client.scan(request).await.map_err(|status| self.refused(&table, status))?.into_inner();
+        let replies =
+            client.scan(on_account(request)).await.map_err(|status| self.refused(&table, status))?.into_inner();
         Ok(stream::try_unfold(Reading { call: self, replies, rows: 0 }, Reading::next_batch).boxed())
     }
 
@@ -58,6 +61,18 @@ impl Call {
         });
         typed.map_err(|e| Error::internal(format!("the rows from executor {} cannot be read: {e}", self.url)))
     }
+}
+
+/// The call, for the query that this thread works for. A read for the cache of small tables belongs to none.
+fn on_account(message: StableScanRequest) -> Request<StableScanRequest> {
+    let mut request = Request::new(message);
+    if let Some(account) = task::current() {
+        let mut headers = HeaderMap::new();
+        name_account(&account, &mut headers);
+        refresh::mark(&mut headers);
+        *request.metadata_mut() = MetadataMap::from_headers(headers);
+    }
+    request
 }
 
 struct Reading {
@@ -89,13 +104,27 @@ impl Reading {
 mod tests {
     use std::sync::Arc;
 
-    use ancho_core::{error::ErrorKind, rpc};
+    use ancho_core::{
+        compute::{account::Accounts, workload::Workload},
+        error::ErrorKind,
+        rpc,
+    };
     use arrow::datatypes::Schema;
     use datafusion_distributed::Worker;
     use tokio::net::TcpListener;
     use tonic::transport::server::TcpIncoming;
 
     use super::*;
+
+    #[test]
+    fn the_owner_learns_the_query_and_its_class() {
+        let at_owner =
+            || Accounts::default().of_call(&on_account(StableScanRequest::default()).into_parts().0.into_headers());
+        let workload = Workload { weight: 7, ..Workload::default() };
+        let account = task::enter(&Accounts::default().open("q", workload), at_owner).unwrap();
+        assert_eq!((account.id(), account.workload()), ("q", workload));
+        assert!(at_owner().is_none());
+    }
 
     #[tokio::test]
     async fn an_executor_without_the_service_is_unavailable_by_name() {
