@@ -11,7 +11,7 @@ impl QueryRunner for Attempt {
     }
 
     fn detached(&self) -> PlanResult<Box<dyn QueryRunner>> {
-        let (session, running) = session::detached(self.session())?;
+        let (session, running) = session::detached(self.session(), self.workload())?;
         Ok(Box::new(Self::new(session, running)))
     }
 

@@ -347,7 +347,7 @@ pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Optio
 ///
 /// # Errors
 /// The session was not opened by [`Sessions`], or its options do not fit a header.
-pub(crate) fn detached(session: &SessionState) -> Result<(SessionState, RunningQuery)> {
+pub(crate) fn detached(session: &SessionState, workload: Workload) -> Result<(SessionState, RunningQuery)> {
     let mut session = session.clone();
     let config = session.config_mut();
     let (Some(queries), Some(topology)) =
@@ -355,7 +355,7 @@ pub(crate) fn detached(session: &SessionState) -> Result<(SessionState, RunningQ
     else {
         return Err(Error::internal("an internal query is planned outside a statement"));
     };
-    let running = queries.begin();
+    let running = queries.begin_as(workload);
     config.options_mut().execution.target_partitions = topology.streams;
     config.options_mut().explain.show_statistics = false;
     config.set_extension(Arc::new(Topology { gather: false, staged: Arc::default(), ..Topology::clone(&topology) }));

@@ -17,7 +17,7 @@ use std::{
 };
 
 use ancho_common::{
-    compute::task,
+    compute::{task, workload::Workload},
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     plan::{budget, running::RunningQuery, scan::PlacedPartition, task_functions, teardown::BackgroundTeardown},
@@ -369,6 +369,11 @@ impl Attempt {
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         self.execute(self.planned_with(plan, memo).await?.physical)
+    }
+
+    /// The limits of its workload class.
+    pub(crate) fn workload(&self) -> Workload {
+        self.running.account().workload()
     }
 
     /// The context with this query's part of the scheduler's memory and spill space.
