@@ -31,6 +31,7 @@
 //! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
 //! * `working_columns` – the new columns that statements are filling
 //! * `peers` – calls to the other schedulers
+//! * `background` – work that outlives its statement
 //! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
@@ -39,6 +40,7 @@ mod admission;
 mod audit;
 pub mod authentication;
 mod authorization;
+mod background;
 mod cold_tier;
 mod compat;
 mod context;

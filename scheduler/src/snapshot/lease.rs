@@ -11,6 +11,8 @@ use ancho_control::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::background;
+
 /// How long a lease lasts without a renewal.
 pub const LEASE: Duration = Duration::from_secs(30);
 
@@ -31,8 +33,7 @@ impl Lease {
     /// `Conflict`, naming another holder; `NotFound`; those of the log.
     pub async fn take(node: &RaftNode, table: TableId, holder: &str) -> Result<Self> {
         // In a task, so that a lease is also released if nobody waits for it any more.
-        let taking = tokio::spawn(Self::acquire(node.clone(), table, holder.to_owned()));
-        taking.await.map_err(|error| Error::unavailable(format!("the lease for a snapshot was not taken: {error}")))?
+        background::spawn(Box::pin(Self::acquire(node.clone(), table, holder.to_owned()))).await
     }
 
     async fn acquire(node: RaftNode, table: TableId, holder: String) -> Result<Self> {

@@ -61,6 +61,7 @@ const SCHEDULER: &[&str] = &[
     "working_columns",
     "health",
     "peers",
+    "background",
     "permit",
     "audit",
 ];

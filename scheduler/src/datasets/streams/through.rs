@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{checkpoint::Checkpoint, remote_of, subscription};
 use crate::{
+    background,
     context::StatementContext,
     datasets::{apply::declared, refresher::requests::refresh},
 };
@@ -97,11 +98,9 @@ impl Through {
             Err(error) => return Err(error),
         };
         // In a task, since the dataset must get the write even if the statement stops waiting.
-        let catching_up = tokio::spawn(async move { through.catch_up().await }.boxed());
-        let caught_up =
-            catching_up.map(|joined| joined.unwrap_or_else(|error| Err(Error::internal(error.to_string()))));
+        let caught_up = background::spawn(async move { through.catch_up().await }.boxed());
         // No error may invite a retry that would apply the statement again.
-        caller.unless_gone_leaving("do not run it again", caught_up.boxed()).await.map_err(|error| {
+        caller.unless_gone_leaving("do not run it again", caught_up).await.map_err(|error| {
             let name = &table.name;
             Error::unknown(format!(
                 "the source has committed the write, but {name} may not show it yet: {}",

@@ -23,6 +23,7 @@ use futures::FutureExt;
 use self::restore::Source;
 use super::catalog::CatalogStatement;
 use crate::{
+    background,
     context::StatementContext,
     permit::Need,
     snapshot::{
@@ -189,13 +190,13 @@ async fn purge_dropped(
     let (node, before) = (engine.node().clone(), Arc::clone(before));
     let tables = make_drops_final(&node, &before, tables).boxed().await?;
     // No statement can name these tables again, so the removal outlives this one.
-    let removal = tokio::spawn(async move {
+    let removal = async move {
         let removed = remove_journals(&node, &before, &tables).boxed().await;
         removed.inspect_err(|error| tracing::warn!(%error, "the journals of purged tables are left to the clean-up"))
-    });
-    let removed = removal.map(|joined| joined.unwrap_or_else(|error| Err(Error::internal(error.to_string()))));
+    };
+    let removed = background::spawn(removal.boxed());
     let left = "it cannot be undone, and the removal from the object store goes on in the background";
-    caller.await_store_leaving(left, removed.boxed()).await
+    caller.await_store_leaving(left, removed).await
 }
 
 async fn drop_and_purge(
