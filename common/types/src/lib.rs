@@ -1,6 +1,7 @@
 //! Which Arrow types a table can store, use as a key and widen to. The catalog and the storage engine both follow these rules.
 //!
-//! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine.
+//! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine, and
+//! `yielding` the cooperative yield of both.
 
 pub mod digits;
 #[doc(hidden)]
@@ -13,6 +14,8 @@ mod storable;
 #[doc(hidden)]
 pub mod string_views;
 mod widen;
+#[doc(hidden)]
+pub mod yielding;
 
 pub use roles::{
     MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_key_type, is_sort_type, is_time_type,

@@ -26,12 +26,12 @@ mod layout;
 mod like;
 mod select;
 mod stream;
-mod yielding;
 mod zone_map;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ancho_types::yielding;
 use arrow::datatypes::Schema;
 use datafusion::common::plan_datafusion_err;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};

@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+pub use ancho_types::yielding::yield_now;
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::future::BoxFuture;
 use http::HeaderMap;
@@ -117,20 +118,6 @@ pub fn mark_large(headers: &mut HeaderMap) {
 /// Gives this thread the priority of the compute threads.
 pub fn rank_with_queries() {
     priority::lower(priority::NICE);
-}
-
-/// Returns to the runtime once. It wakes itself, as paced streams do: after Tokio's `yield_now` those would run dozens of
-/// turns first, and the task would lose its place at the gate.
-pub async fn yield_now() {
-    let mut yielded = false;
-    poll_fn(|context| {
-        if std::mem::replace(&mut yielded, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 /// Runs the whole of a task. Dropping the future ends it.
