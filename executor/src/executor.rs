@@ -251,7 +251,7 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let forwarded = OnCompute::new(forwarded, compute.clone()).tracked_by(running.task_calls.clone());
     let accounts = queries.accounts().clone();
     let worker = cluster_worker(host, assigner, runtime, queries);
-    let scans = scans.charging(accounts.clone());
+    let (scans, statistics) = (scans.charging(accounts.clone()), statistics.charging(accounts.clone()));
     let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute).charging(accounts);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));

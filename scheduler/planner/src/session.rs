@@ -52,7 +52,7 @@ use crate::{
     optimizer::{rules, stages::streams::FixedStreams},
     options::PlanOptions,
     reads::ReadSet,
-    statistics::Cache,
+    statistics::{AccountHeaders, Cache},
 };
 
 /// A build side up to this many bytes is sent to every executor instead of shuffling both sides.
@@ -362,6 +362,9 @@ pub(crate) fn detached(session: &SessionState, workload: Workload) -> Result<(Se
     // Estimates are no reads of the transaction.
     config.set_extension(Arc::new(ReadSet::default()));
     config.set_extension(Arc::new(EndOfTask(running.end())));
+    let mut headers = HeaderMap::new();
+    running.name_in(&mut headers);
+    config.set_extension(Arc::new(AccountHeaders(headers)));
     renew_headers(config, &running)?;
     Ok((session, running))
 }

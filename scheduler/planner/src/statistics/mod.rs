@@ -37,6 +37,7 @@ pub(crate) use self::estimator::WeakEstimator;
 pub(crate) use self::frequencies::Frequencies;
 pub(crate) use self::generations::Generations;
 pub(crate) use self::scan_keys::SCAN_KEYS;
+pub(crate) use self::stored::AccountHeaders;
 pub(crate) use self::table::row_count;
 pub use self::{
     collection::{analyze, collect},

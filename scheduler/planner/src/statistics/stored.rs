@@ -7,15 +7,20 @@ use ancho_common::{
     plan::stable_scan::wire::{MAX_MESSAGE, encode_partition},
     schema,
     sketch::Sketch,
+    trace,
 };
 use ancho_control::state::{Partition, Table};
 use ancho_proto::v1::{StableScanRequest, StatisticsReply, StatisticsRequest, statistics_client::StatisticsClient};
 use arrow::array::RecordBatch;
 use datafusion::execution::SessionState;
 use futures::future::try_join_all;
+use http::HeaderMap;
 
 use super::sample::sampling_rate;
 use crate::distribute::topology::Topology;
+
+/// In the session of an internal query: the headers that name its account to the executors.
+pub(crate) struct AccountHeaders(pub(crate) HeaderMap);
 
 /// The merged answers of all executors.
 pub(super) struct Stored {
@@ -80,9 +85,10 @@ async fn ask_primaries(
         });
         scan.partitions.push(encode_partition(&placed.scan));
     }
-    let mut calls = Vec::new();
+    let (account, mut calls) = (session.config().get_extension::<AccountHeaders>(), Vec::new());
     for (url, scan) in scans {
-        calls.push(call(&topology, url, StatisticsRequest { scan: Some(scan), ..template.clone() }));
+        let request = StatisticsRequest { scan: Some(scan), ..template.clone() };
+        calls.push(call(&topology, url, request, account.as_deref()));
     }
     match try_join_all(calls).await {
         Ok(replies) => Some(replies),
@@ -93,7 +99,17 @@ async fn ask_primaries(
     }
 }
 
-async fn call(topology: &Topology, url: String, request: StatisticsRequest) -> Result<StatisticsReply> {
+async fn call(
+    topology: &Topology,
+    url: String,
+    request: StatisticsRequest,
+    account: Option<&AccountHeaders>,
+) -> Result<StatisticsReply> {
+    let mut request = trace::request(request);
+    if let Some(account) = account {
+        let headers: &mut HeaderMap = request.metadata_mut().as_mut();
+        headers.extend(account.0.clone());
+    }
     let mut client = StatisticsClient::new(topology.channels.get(&url)?).max_decoding_message_size(MAX_MESSAGE);
     let reply = client.collect(request).await.map_err(|status| Error::of_call("the scheduler", &url, status))?;
     Ok(reply.into_inner())
