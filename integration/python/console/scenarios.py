@@ -83,6 +83,20 @@ def errors_updates_and_history(world: World) -> None:
     expect(tab.result.locator("td")).to_have_text(["2"])
 
 
+def an_error_is_underlined(world: World) -> None:
+    tab = world.admin
+    tab.allow("40[04] /v1/sql")
+    for sql, underlined in [
+        ("SELECT 1;\nSELECT '😀😀', n.nope FROM nation AS n", "n.nope"),
+        ("SELECT 1\nFROM nation WHERE )", ")"),
+        ("SELECT nope, nope FROM nation", ""),
+    ]:
+        tab.run(sql)
+        expect(tab.result.get_by_role("alert")).to_be_visible()
+        found = "".join(tab.page.locator(".culprit").all_text_contents())
+        assert found == underlined, (sql, found)
+
+
 def the_table_browser_quotes_names(world: World) -> None:
     tab = world.admin
     expect(tab.region("Tables").locator(".schema", has_text="reports").locator("summary").last).to_have_text(
@@ -434,6 +448,7 @@ ALL: list[Callable[[World], None]] = [
     rows_are_bounded,
     an_error_after_the_first_rows_is_shown,
     errors_updates_and_history,
+    an_error_is_underlined,
     the_table_browser_quotes_names,
     a_query_has_a_picture_of_its_stages,
     a_script_runs_in_turn_and_its_draft_is_kept,

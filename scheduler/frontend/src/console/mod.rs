@@ -20,7 +20,6 @@ const ASSETS: &[(&str, &str)] = assets![
     "app.js",
     "base.css",
     "completion.js",
-    "culprit.js",
     "datasets.js",
     "dom.js",
     "download.js",

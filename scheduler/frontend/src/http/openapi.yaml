@@ -987,6 +987,7 @@ components:
         sqlstate: { type: string, pattern: "^[0-9A-Z]{5}$" }
         message: { type: string }
         retryable: { type: boolean, description: "Sending it again can succeed, and cannot apply it twice." }
+        position: { type: integer, minimum: 1, description: "From /v1/sql, if known: where the error is in the SQL, in characters from 1." }
     User:
       type: object
       required: [user, role, authenticated]

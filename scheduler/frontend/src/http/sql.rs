@@ -18,7 +18,7 @@ use serde_json::json;
 use super::{
     FRONTEND,
     encoding::{Encoder, Encoding, not_acceptable},
-    error::HttpError,
+    error::{HttpError, located},
     extract::WholeBody,
     parameters::{self, Parameters},
     spice::{self, SpiceRenderer},
@@ -159,7 +159,11 @@ pub(super) async fn sql(
         }),
         Err(error) => {
             meter.fail(error.kind);
-            Err(error.into())
+            // Read again, so that a request that succeeds keeps no copy of its text.
+            match SqlRequest::of(&headers, &body) {
+                Ok(request) => Ok(located(error, &request.sql)),
+                Err(_) => Err(error.into()),
+            }
         }
     }
 }

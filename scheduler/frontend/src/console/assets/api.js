@@ -17,9 +17,9 @@ export const events = new EventTarget();
 
 /** An error of the API, or of the connection (code `network`). */
 export class ApiError extends Error {
-  constructor({ code, message, sqlstate, retryable }) {
+  constructor({ code, message, sqlstate, retryable, position }) {
     super(message);
-    Object.assign(this, { code, sqlstate, retryable });
+    Object.assign(this, { code, sqlstate, retryable, position });
   }
 }
 

@@ -1,6 +1,5 @@
 // The SQL page: a script, its progress and its results, beside the tables and the history.
 import * as api from "./api.js";
-import { culprit } from "./culprit.js";
 import { fill, h } from "./dom.js";
 import { downloadControls, save } from "./download.js";
 import { count, duration, oneLine, plural } from "./format.js";
@@ -8,7 +7,7 @@ import * as history from "./history.js";
 import { sqlInput } from "./input.js";
 import { queryLink } from "./query.js";
 import { resultGrid } from "./results.js";
-import { lineBreaks, split } from "./script.js";
+import { lineBreaks, spanAt, split } from "./script.js";
 import { tableBrowser } from "./tables.js";
 import { empty, failure, notice, progress } from "./widgets.js";
 
@@ -70,9 +69,9 @@ export function createEditor() {
   }
 
   function markCulprit(text, { sql, line, error }) {
-    const token = error && culprit(sql, error);
+    const span = error?.position && spanAt(sql, error.position);
     const start = text.indexOf(sql, text.split("\n", line - 1).join("\n").length);
-    if (token && start >= 0) input.mark(start + token.start, start + token.start + token.text.length);
+    if (span && start >= 0) input.mark(start + span.from, start + span.to);
     else input.mark(0, 0);
   }
 

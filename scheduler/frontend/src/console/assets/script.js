@@ -52,4 +52,14 @@ export function split(script, firstLine) {
   return requests;
 }
 
+/** The offsets of the token or qualified name at an error's `position`, which counts code points from 1. */
+export function spanAt(sql, position) {
+  const from = [...sql].slice(0, position - 1).join("").length;
+  const rest = [...tokens(sql)].filter(({ start }) => start >= from);
+  if (rest[0]?.start !== from) return null;
+  let last = 0;
+  while (rest[last + 1]?.text === "." && rest[last + 2]) last += 2;
+  return { from, to: rest[last].start + rest[last].text.length };
+}
+
 export const lineBreaks = (text) => text.split("\n").length - 1;
