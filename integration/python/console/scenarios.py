@@ -51,6 +51,96 @@ def rows_are_bounded(world: World) -> None:
         expect(tab.result.locator("tbody tr")).to_have_count(1000)
 
 
+# Each type's values in ascending order, which neither their text nor a float would give.
+ASCENDING = {
+    "BIGINT": ["-9223372036854775807", "-9", "10", "9007199254740992", "9007199254740993"],
+    "DECIMAL(38, 20)": ["-10", "-0.5", "2.00000000000000000001", "2.00000000000000000002", "10"],
+    "DOUBLE": ["-inf", "2e-7", "10", "inf", "NaN"],
+    "TIMESTAMP(9)": [
+        "1969-12-31 23:59:59.5",
+        "2024-01-01 00:00:00",
+        "2024-01-01 00:00:00.000000001",
+        "2024-01-01 00:00:00.000000002",
+        "2024-01-01 00:00:00.1",
+    ],
+    # The clocks go back between the second and the third.
+    "TIMESTAMPTZ": ["-infinity", "2024-10-27 00:45:00Z", "2024-10-27 01:15:00Z", "2024-10-27 01:15:00.5Z", "infinity"],
+    "INTERVAL": ["-2 days", "-0.5 seconds", "9 hours", "1 month", "31 days"],
+    "TEXT": ["10", "9", "a", "\ufb01", "😀"],
+}
+
+
+def a_result_is_sorted_exactly(world: World) -> None:
+    tab = world.admin
+    # The rank of each row's values; the second row has NULLs.
+    ranks = [4, None, 1, 3, 0, 2]
+    rows = (
+        ", ".join(
+            f"CAST({'NULL' if rank is None else literal(values[rank])} AS {kind})" for kind, values in ASCENDING.items()
+        )
+        + f", {'NULL' if rank is None else [1, 8 + rank]}, {number}"
+        for number, rank in enumerate(ranks)
+    )
+    columns = ", ".join(f"c{index}" for index in range(len(ASCENDING) + 1))
+    query = f"SELECT {columns} FROM (VALUES ({'), ('.join(rows)})) AS t ({columns}, n) ORDER BY n"
+    tab.run(f"SET timezone = 'Europe/Berlin'; {query}; RESET timezone")
+    tab.region("Statements").get_by_role("button").nth(1).click()
+    numbers = tab.result.locator("tbody th")
+    for index in range(len(ASCENDING) + 1):
+        heading = tab.result.locator("thead th").nth(index + 1)
+        heading.get_by_role("button").press("Enter")
+        expect(heading).to_have_attribute("aria-sort", "ascending")
+        expect(numbers, f"column {index}").to_have_text(list("536412"))
+        tab.page.keyboard.press("Space")
+        expect(numbers, f"column {index}").to_have_text(list("146352"))
+    tab.page.keyboard.press("Enter")
+    expect(numbers).to_have_text(list("123456"))
+    expect(tab.result.locator("[aria-sort]")).to_have_count(0)
+    expect(tab.result).not_to_contain_text("Only the first")
+
+
+def a_result_is_filtered_and_profiled(world: World) -> None:
+    tab = world.admin
+    tab.run(f"""SELECT * FROM (VALUES (9007199254740993, -0.05, {literal(VALUE)}), (9007199254740992, NULL, 'b 93'),
+    (9007199254740993, -0.10, {literal(VALUE)}), (NULL, 0.01, NULL)) AS t (id, price, {name(COLUMN)})""")
+    numbers, search = tab.result.locator("tbody th"), tab.page.get_by_label("Filter rows")
+    search.fill("93")
+    expect(numbers).to_have_text(["1", "2", "3"])
+    tab.page.get_by_label("Column to filter").select_option(label=COLUMN)
+    expect(numbers).to_have_text(["2"])
+    search.fill(VALUE.upper())
+    expect(numbers).to_have_text(["1", "3"])
+    expect(tab.result.get_by_role("status")).to_have_text("2 of 4 rows.")
+    search.fill(".*")
+    expect(tab.result.get_by_text("No row matches")).to_be_visible()
+    search.fill("")
+    tab.button("Profile columns").press("Enter")
+    ids, prices, texts = (tab.result.locator(".profiles tbody tr").nth(index).locator("td") for index in range(3))
+    low, high = "9007199254740992", "9007199254740993"
+    expect(ids).to_have_text(["id", "BIGINT", "1", "2", low, high, f"{low}.6667", f"{high}2 rows"])
+    expect(prices).to_have_text(["price", re.compile("DECIMAL"), "1", "3", "-0.10", "0.01", "-0.046667", "–"])
+    expect(texts).to_have_text([COLUMN, "VARCHAR", "1", "2", "b 93", VALUE, "–", f"{VALUE}2 rows"])
+    tab.screenshot("profile")
+    tab.check()
+    search.fill("null")
+    expect(ids).to_have_text(["id", "BIGINT", "1", "0", "–", "–", "–", "–"])
+
+
+def exploring_a_part_of_a_result_says_so(world: World) -> None:
+    tab = world.admin
+    tab.run("SELECT value FROM range(1001) ORDER BY value")
+    scope, first = tab.result.locator(".tools").get_by_role("status"), tab.result.locator(".grid td").first
+    tab.result.locator("thead button").dblclick()
+    expect(first).to_have_text("999")
+    expect(scope).to_have_text("Only the first 1,000 rows of the result are sorted.")
+    tab.screenshot("sorted")
+    assert tab.download().decode("utf-8-sig").split() == ["value", *map(str, range(1001))]
+    expect(first).to_have_text("999")
+    tab.page.get_by_label("Filter rows").fill("100")
+    tab.button("Profile columns").click()
+    expect(scope).to_have_text("1 of 1,000 rows. Only the first 1,000 rows of the result are filtered and profiled.")
+
+
 def an_error_after_the_first_rows_is_shown(world: World) -> None:
     tab = world.admin
     tab.allow("400 /v1/sql", ".*ERR_(INCOMPLETE_CHUNKED_ENCODING|EMPTY_RESPONSE|CONNECTION_.*)")
@@ -446,6 +536,9 @@ def the_browser_refuses_to_parse_markup(world: World) -> None:
 ALL: list[Callable[[World], None]] = [
     values_are_exact,
     rows_are_bounded,
+    a_result_is_sorted_exactly,
+    a_result_is_filtered_and_profiled,
+    exploring_a_part_of_a_result_says_so,
     an_error_after_the_first_rows_is_shown,
     errors_updates_and_history,
     an_error_is_underlined,

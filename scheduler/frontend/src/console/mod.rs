@@ -32,6 +32,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "login.js",
     "nodes.js",
     "pages.css",
+    "profile.js",
     "queries.js",
     "query.js",
     "results.js",
@@ -44,6 +45,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "tables.js",
     "tasks.js",
     "usage.js",
+    "values.js",
     "widgets.js",
 ];
 

@@ -6,7 +6,7 @@ import { count, duration, oneLine, plural } from "./format.js";
 import * as history from "./history.js";
 import { sqlInput } from "./input.js";
 import { queryLink } from "./query.js";
-import { resultGrid } from "./results.js";
+import { resultView } from "./results.js";
 import { lineBreaks, spanAt, split } from "./script.js";
 import { tableBrowser } from "./tables.js";
 import { empty, failure, notice, progress } from "./widgets.js";
@@ -151,11 +151,12 @@ export function createEditor() {
     fill(output, failure(error), namesLine && notice(`Line 1 of this statement is line ${line} of the editor.`));
   }
 
-  function showResult({ columns, rows, truncated, rows_affected, notices }) {
+  function showResult(result) {
+    const { rows, truncated, rows_affected, notices } = result;
     const told = notices.map((text) => notice(`Notice: ${text}`));
     if (!rows) return fill(output, notice(`Done. ${plural(rows_affected, "row")} affected.`, "good"), told);
     const hint = `The console shows at most ${count(api.MAX_ROWS)} rows and 16 MiB. For all rows, use Download or COPY … TO.`;
-    fill(output, told, truncated && notice(hint), resultGrid(columns, rows));
+    fill(output, told, truncated && notice(hint), (result.view ??= resultView(result)));
   }
 
   function showHistory() {
