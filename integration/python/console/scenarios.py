@@ -173,6 +173,56 @@ def errors_updates_and_history(world: World) -> None:
     expect(tab.result.locator("td")).to_have_text(["2"])
 
 
+def queries_are_saved_for_each_user(world: World) -> None:
+    tab = world.open(world.cluster.urls[0])
+    tab.log_in(USER, PASSWORD)
+    saved, field = tab.region("Saved queries"), tab.page.get_by_label("Name of the query")
+    names, sql = saved.locator(".item"), f"SELECT {literal(VALUE)}\nAS v"
+
+    def save(title: str, text: str) -> None:
+        tab.write(text)
+        field.fill(title)
+        field.press("Enter")
+
+    save(VALUE, sql)
+    save("daily", "SELECT 1")
+    save("a login", "CREATE USER guest PASSWORD 'not to be saved'")
+    expect(saved.get_by_role("status")).to_contain_text("may hold a secret")
+    assert "not to be saved" not in tab.page.evaluate("JSON.stringify({...localStorage})")
+    save("daily", "SELECT 2")
+    expect(tab.button("Replace")).to_be_visible()
+    expect(names).to_have_text(["daily", VALUE])
+    tab.screenshot("saved")
+    tab.check()
+    names.first.press("Enter")
+    tab.expect_draft("SELECT 2")
+
+    second = tab.context.new_page()
+    second.goto(tab.url)
+    names_in_second = second.locator(".saved .item")
+    expect(names_in_second).to_have_count(2)
+    tab.button("Delete daily").press("Enter")
+    expect(names_in_second).to_have_text([VALUE])
+    expect(tab.button("Undo")).to_be_focused()
+    tab.page.keyboard.press("Enter")
+    expect(names_in_second).to_have_text(["daily", VALUE])
+    second.close()
+
+    for user, password, expected in [("admin", world.cluster.admin_password, []), (USER, PASSWORD, ["daily", VALUE])]:
+        # A logout would fail a request that is on its way.
+        expect(tab.region("Tables")).to_contain_text(TABLE)
+        tab.button("Log out").click()
+        tab.log_in(user, password)
+        expect(names).to_have_text(expected)
+    tab.page.reload()
+    names.last.click()
+    tab.expect_draft(sql)
+    tab.page.evaluate("() => { Storage.prototype.setItem = () => { throw new DOMException('full') } }")
+    save("more", "SELECT 3")
+    expect(saved.get_by_role("status")).to_contain_text("storage is full")
+    expect(names).to_have_count(2)
+
+
 def an_error_is_underlined(world: World) -> None:
     tab = world.admin
     tab.allow("40[04] /v1/sql")
@@ -541,6 +591,7 @@ ALL: list[Callable[[World], None]] = [
     exploring_a_part_of_a_result_says_so,
     an_error_after_the_first_rows_is_shown,
     errors_updates_and_history,
+    queries_are_saved_for_each_user,
     an_error_is_underlined,
     the_table_browser_quotes_names,
     a_query_has_a_picture_of_its_stages,

@@ -36,6 +36,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "queries.js",
     "query.js",
     "results.js",
+    "saved.js",
     "script.js",
     "sessions.js",
     "shapes.js",

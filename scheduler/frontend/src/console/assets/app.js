@@ -43,7 +43,7 @@ async function start() {
   }
   if (history.claim(user.user) || !editor) {
     editor?.close();
-    editor = createEditor();
+    editor = createEditor(user.user);
   }
   route();
 }

@@ -1,4 +1,4 @@
-// The SQL page: a script, its progress and its results, beside the tables and the history.
+// The SQL page: a script, its progress and its results, beside the tables, the saved queries and the history.
 import * as api from "./api.js";
 import { fill, h } from "./dom.js";
 import { downloadControls, save } from "./download.js";
@@ -7,6 +7,7 @@ import * as history from "./history.js";
 import { sqlInput } from "./input.js";
 import { queryLink } from "./query.js";
 import { resultView } from "./results.js";
+import { savedQueries } from "./saved.js";
 import { lineBreaks, spanAt, split } from "./script.js";
 import { tableBrowser } from "./tables.js";
 import { empty, failure, notice, progress } from "./widgets.js";
@@ -16,10 +17,11 @@ const POLL_MS = 500;
 const MAX_STEPS = 100;
 const CHANGES_TABLES = /\b(create|drop|alter)\b/i;
 
-export function createEditor() {
+export function createEditor(user) {
   const tables = tableBrowser({ insert, preview });
   const input = sqlInput({ text: history.draft(), onChange: keepDraft, catalog: tables });
   input.element.addEventListener("keydown", onkeydown);
+  const saved = savedQueries(user, { text: input.text, open: draft });
   const unsaved = h("small", { hidden: true }, "Not kept on reload: the text may hold a secret, or is too long.");
   const downloads = h("fieldset", { class: "downloads" });
   const steps = h("section", { class: "steps", "aria-label": "Statements" });
@@ -199,6 +201,7 @@ export function createEditor() {
       "aside",
       {},
       tables.element,
+      saved.element,
       h("section", { class: "history", "aria-label": "History" }, h("h2", {}, "History"), past),
     ),
   );
@@ -209,7 +212,12 @@ export function createEditor() {
     return element;
   }
 
-  return { open, draft, close: () => running?.connection.abort() };
+  function close() {
+    running?.connection.abort();
+    saved.close();
+  }
+
+  return { open, draft, close };
 }
 
 const elapsed = (statement) => duration(performance.now() - statement.started);

@@ -8,6 +8,8 @@ const MAX_DRAFT_CHARACTERS = 1_000_000;
 const SECRET =
   /password|identified|_pass\b|secret|token|credential|authorization|connection_string|(access|api|account|private)[_ ]?key|:\/\/\S*[@?]/i;
 
+export const mayHoldSecret = (sql) => SECRET.test(sql);
+
 let stored = read();
 
 function read() {
@@ -40,7 +42,7 @@ export const clear = () => write({ entries: [] });
 export const entries = () => stored.entries;
 
 export function add(sql) {
-  if (sql.length > MAX_CHARACTERS || SECRET.test(sql)) return;
+  if (sql.length > MAX_CHARACTERS || mayHoldSecret(sql)) return;
   write({ ...stored, entries: [sql, ...stored.entries.filter((entry) => entry !== sql)].slice(0, MAX_ENTRIES) });
 }
 
@@ -48,7 +50,7 @@ export const draft = () => stored.draft ?? "";
 
 /** Returns whether the text will survive a reload. */
 export function keepDraft(text) {
-  const isKept = text.length <= MAX_DRAFT_CHARACTERS && !SECRET.test(text);
+  const isKept = text.length <= MAX_DRAFT_CHARACTERS && !mayHoldSecret(text);
   write({ ...stored, draft: isKept ? text : "" });
   return isKept;
 }
