@@ -54,6 +54,12 @@ class Tab:
     def row(self, region: str, text: str) -> Locator:
         return self.region(region).locator("tbody tr").filter(has_text=text)
 
+    def cell(self, row: Locator, heading: str) -> Locator:
+        """A row's cell in the column with this heading."""
+        expect(row).to_be_visible()
+        headings = row.locator("xpath=ancestor::table").locator("thead th").all_text_contents()
+        return row.locator("td").nth(headings.index(heading))
+
     def submit_login(self, user: str, password: str) -> None:
         self.page.get_by_label("User").fill(user)
         self.page.get_by_label("Password").fill(password)

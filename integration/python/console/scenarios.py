@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from .browser import Tab
 from .cluster import COLUMN, NATIONS, ORDERS, PASSWORD, REVENUE, TABLE, USER, VALUE, Cluster, literal, name
@@ -378,6 +378,90 @@ def queries_are_searched_and_sorted(world: World) -> None:
     expect(counts).to_have_text(["3", "2", "1"])
 
 
+def a_query_shows_what_it_cost(world: World) -> None:
+    tab = world.admin
+    tab.run("SELECT count(DISTINCT md5(CAST(l_orderkey AS TEXT))) AS costly FROM lineitem")
+    tab.go("Queries")
+    row = tab.row("Recent", "AS costly")
+    some_time, any_time, some_bytes = (re.compile(p) for p in (r"^(?!0 ms)\d.*s$", r"^\d.*s$", r"^[\d.]+ [KM]iB$"))
+    for heading, value in [("CPU", some_time), ("Waited", any_time), ("Memory", some_bytes)]:
+        expect(tab.cell(row, heading)).to_have_text(value)
+    expect(tab.cell(row, "Spilled")).to_have_text("0 B")
+    tab.screenshot("costs")
+    row.get_by_role("link").click()
+    for term, value in [("CPU", some_time), ("Waited for others", any_time), ("Peak memory", some_bytes)]:
+        expect(tab.region("Summary").locator(f"dt:text-is('{term}') + dd")).to_have_text(value)
+    expect(tab.region("Summary").locator("dt:text-is('Spilled') + dd")).to_have_text("0 B")
+
+
+def statements_add_up_by_shape(world: World) -> None:
+    tab, other = world.admin, world.open(world.cluster.urls[1])
+    other.allow("400 /v1/sql")
+    other.log_in(USER, PASSWORD)
+    alias = name(f"shaped{COLUMN}")
+    for divisor in (7, 0, 9):
+        other.run(f"SELECT 6000 / (value + {divisor}) AS {alias} FROM range(1)")
+    world.cluster.sql("SELECT count(*) AS shaped FROM nation")
+    tab.go("Shapes")
+    tab.page.get_by_label("Search shapes").fill("SHAPED")
+    tab.page.get_by_label("Order").select_option("Most calls first")
+    expect(tab.region("Totals").locator("td:nth-child(2)")).to_have_text([USER, "admin"])
+    row = tab.row("Totals", USER)
+    for heading, value in [("Calls", "3"), ("Failures", "1"), ("Class", "default"), ("Spilled", "0 B")]:
+        expect(tab.cell(row, heading)).to_have_text(value)
+    for heading in ("Time", "Mean", "Planning", "CPU", "Waited", "Peak memory"):
+        expect(tab.cell(row, heading)).to_have_text(re.compile(r"^\d.*[sB]$"))
+    expect(tab.cell(row, "Shape")).to_contain_text(alias)
+    expect(tab.cell(row, "Shape")).not_to_contain_text("6000")
+    tab.screenshot("shapes")
+    other.go("Shapes")
+    other.page.get_by_label("Search shapes").fill("shaped")
+    expect(other.region("Totals").locator("td:nth-child(2)")).to_have_text([USER])
+
+
+def sessions_are_listed(world: World) -> None:
+    tab, user = world.admin, f"seated{VALUE}"
+    world.cluster.sql(f"CREATE USER {name(user)} PASSWORD {literal(PASSWORD)} ROLE read")
+    for login in [("admin", world.cluster.admin_password), (user, PASSWORD)]:
+        other = world.open(world.cluster.urls[1])
+        other.log_in(*login)
+        # The page's own queries must not be the session's last.
+        expect(other.region("Tables")).to_contain_text("lineitem")
+        # Over HTTP, a session outlasts its request only after a change.
+        other.run("SET search_path = reports; SELECT 1 AS last_of_session")
+        expect(other.result.locator("td")).to_have_text(["1"])
+    tab.go("Sessions")
+    row = tab.row("Open sessions", user)
+    expect(tab.cell(row, "State")).to_have_text("idle")
+    expect(tab.cell(row, "Transaction since")).to_have_text("–")
+    expect(tab.row("Open sessions", "admin").first).to_be_visible()
+    tab.screenshot("sessions")
+    tab.check()
+    row.get_by_role("link").click()
+    expect(tab.region("Summary")).to_contain_text("AS last_of_session")
+    other.go("Sessions")
+    expect(other.region("Open sessions")).to_be_visible()
+    expect(other.row("Open sessions", "admin")).to_have_count(0)
+
+
+def an_open_transaction_is_shown(world: World) -> None:
+    """HTTP leaves no transaction open, so the scheduler's answer is replaced."""
+    tab = world.open(world.url_without_auth)
+    session = {"state": "idle in transaction", "application": VALUE, "transaction_started_at": "2024-06-15T12:00:07Z"}
+
+    def answer(route: Route) -> None:
+        if "system.sessions" in (route.request.post_data or ""):
+            route.fulfill(json={"columns": [{"name": column} for column in session], "rows": [list(session.values())]})
+        else:
+            route.fallback()
+
+    tab.page.route("**/v1/sql", answer)
+    tab.go("Sessions")
+    row = tab.row("Open sessions", VALUE)
+    expect(row.locator(".badge.warn")).to_have_text("idle in transaction")
+    expect(tab.cell(row, "Transaction since")).to_have_text(re.compile(r"^2024-06-1[56] \d\d:\d\d:07$"))
+
+
 def a_query_and_a_table_show_their_skew(world: World) -> None:
     tab = world.admin
     tab.run("""CREATE TABLE visits PARTITION BY (bucket(4, site)) AS
@@ -601,6 +685,10 @@ ALL: list[Callable[[World], None]] = [
     a_plan_is_shown_whole,
     an_empty_table_with_one_copy_is_not_called_safe,
     queries_are_searched_and_sorted,
+    a_query_shows_what_it_cost,
+    statements_add_up_by_shape,
+    sessions_are_listed,
+    an_open_transaction_is_shown,
     a_query_and_a_table_show_their_skew,
     a_statement_is_cancelled,
     an_admin_kills_a_query_of_another_scheduler,

@@ -21,7 +21,7 @@ const ORDERS = {
 
 const listing = (condition, order) =>
   `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress,
-workload_class, cpu_ms, peak_memory_bytes FROM system.queries
+workload_class, cpu_ms, queued_ms, waited_ms, peak_memory_bytes, spilled_bytes FROM system.queries
 WHERE strpos(lower(concat_ws(' ', sql, user_name, state, query_id, application, error, workload_class)), CAST($1 AS VARCHAR)) > 0
 ${condition} ORDER BY state IN ('queued', 'running') DESC, ${order} LIMIT ${MAX_QUERIES}`;
 
@@ -45,7 +45,9 @@ export function queriesPage({ user, signal }) {
       ["Started", (query) => time(query.started_at), "time"],
       ["Time", (query) => duration(query.elapsed_ms), "number"],
       ["CPU", (query) => duration(query.cpu_ms), "number"],
+      ["Waited", (query) => duration(Number(query.queued_ms) + (query.waited_ms ?? 0)), "number"],
       ["Memory", (query) => bytes(query.peak_memory_bytes), "number"],
+      ["Spilled", (query) => bytes(query.spilled_bytes), "number"],
       ["Rows", (query) => count(query.rows), "number"],
     ];
     const active = [
