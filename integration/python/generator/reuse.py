@@ -98,6 +98,7 @@ class _Run:
         self._admin = Engine(admin, Dialect.ANCHO)
         self._reader = reader
         self._serial = count()
+        self.runs = 0
         self.answered = 0
         self.differences = 0
 
@@ -111,6 +112,7 @@ class _Run:
         if difference:
             self.differences += 1
             print(f"-- DIFFERENCE: {difference}\n{sql};", flush=True)
+        self.runs += 1
         self.answered += not actual.outcome.startswith("error")
 
     def _change(self, rng: Random, database: Database, sql: str) -> None:
@@ -148,6 +150,8 @@ class _Run:
                 self._compare(sql)
                 if rng.random() < _CHANGE_SHARE:
                     self._change(rng, database, sql)
+                    # Only the same text finds a plan that is not generic.
+                    self._compare(sql)
                 sql = varied(rng, sql)
 
 
@@ -183,8 +187,8 @@ def main() -> int:
             run = _Run(admin, reader)
             for seed, left in enumerate(range(arguments.statements, 0, -_STATEMENTS_PER_SEED), arguments.seed):
                 run.seed(seed, min(left, _STATEMENTS_PER_SEED))
-    print(f"{run.answered} of {arguments.statements * _RUNS} runs gave rows; {run.differences} differences")
-    return int(run.differences > 0 or 2 * run.answered < arguments.statements * _RUNS)
+    print(f"{run.answered} of {run.runs} runs gave rows; {run.differences} differences")
+    return int(run.differences > 0 or 2 * run.answered < run.runs)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ use datafusion::{
 };
 use datafusion_distributed::DistributedLeafExec;
 
-use super::{scan::CayenneScanExec, stable_scan::small_table::SmallTableExec};
+use super::scan::CayenneScanExec;
 
 type Plan = Arc<dyn ExecutionPlan>;
 type Predicate = Arc<dyn PhysicalExpr>;
@@ -97,29 +97,13 @@ fn has_parameter(expr: &Predicate) -> bool {
     matches!(expr.exists(|part| Ok(is_parameter(part))), Ok(true))
 }
 
-/// A leaf of a distributed plan with literals for the parameters of its scans.
-pub(super) fn bind(leaf: &Plan, values: &[ScalarValue]) -> Result<Plan> {
-    if values.is_empty() || !is_open(leaf)? {
-        return Ok(Arc::clone(leaf));
+/// The scan with literals for its parameters; `None` if it has none.
+pub(super) fn bind(scan: &CayenneScanExec, values: &[ScalarValue]) -> Result<Option<CayenneScanExec>> {
+    if values.is_empty() || !scan.predicates().iter().any(has_parameter) {
+        return Ok(None);
     }
-    if let Some(scan) = leaf.downcast_ref::<CayenneScanExec>() {
-        return Ok(Arc::new(bound_scan(scan, values)?));
-    }
-    if let Some(tasks) = leaf.downcast_ref::<DistributedLeafExec>() {
-        let variants = tasks.variants().iter().map(|variant| bind(variant, values)).collect::<Result<Vec<_>>>()?;
-        return Ok(Arc::new(DistributedLeafExec::try_new(bind(tasks.original(), values)?, variants)?));
-    }
-    if let Some(scan) = leaf.downcast_ref::<SmallTableExec>().and_then(SmallTableExec::original)
-        && let Some(table) = SmallTableExec::replacing(&bound_scan(scan, values)?)?
-    {
-        return Ok(Arc::new(table));
-    }
-    Ok(Arc::clone(leaf))
-}
-
-fn bound_scan(scan: &CayenneScanExec, values: &[ScalarValue]) -> Result<CayenneScanExec> {
     let predicates = scan.predicates().iter().map(|predicate| bound_predicate(predicate, values));
-    Ok(scan.with_predicates(predicates.collect::<Result<Vec<_>>>()?))
+    Ok(Some(scan.with_predicates(predicates.collect::<Result<Vec<_>>>()?)))
 }
 
 fn bound_predicate(predicate: &Predicate, values: &[ScalarValue]) -> Result<Predicate> {

@@ -415,6 +415,20 @@ impl CayenneScanExec {
         Self { predicates, ..self.clone() }
     }
 
+    /// The same scan of other versions of its partitions. A variant reads only its own list, so its source is left as it is.
+    pub(super) fn at_versions(mut self, version: &dyn Fn(ScanPartition) -> ScanPartition) -> Self {
+        if let Some(variant) = &mut self.variant {
+            for read in &mut variant.partitions {
+                *read = version(*read);
+            }
+        } else {
+            for placed in &mut Arc::make_mut(&mut self.source).partitions {
+                placed.scan = version(placed.scan);
+            }
+        }
+        self
+    }
+
     /// The part of slot `index`. Padding slots (a repeated executor, or an index past the list) read nothing.
     ///
     /// # Errors

@@ -1,12 +1,13 @@
 //! A distributed plan that serves many runs.
 //!
 //! The template itself never runs. Stages on executors are only encoded here, so all runs share their nodes. The nodes
-//! that run in the scheduler hold state, and each run gets its own.
-use std::sync::Arc;
+//! that run in the scheduler hold state, and each run gets its own. Its scans get the run's values and versions.
+use std::{collections::BTreeMap, sync::Arc};
 
+use ancho_core::ids::PartitionId;
 use ancho_semantics::workarounds::barrier::BarrierExec;
 use datafusion::{
-    common::ScalarValue,
+    common::{ScalarValue, internal_datafusion_err},
     error::Result,
     physical_plan::{
         ExecutionPlan,
@@ -30,13 +31,18 @@ use uuid::Uuid;
 use super::{
     exchange::{ReceiveExec, SendExec},
     group_top_n::GroupTopNExec,
+    host::ScanPartition,
     join_filters::JoinKeysExec,
     pace::PacedExec,
     parameters,
     scan::CayenneScanExec,
+    stable_scan::small_table::SmallTableExec,
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
+
+/// What a run reads of the partitions that have another version than in the template.
+pub type Versions = BTreeMap<PartitionId, ScanPartition>;
 
 /// Most levels of a template, which is copied by recursion.
 const MAX_DEPTH: usize = 200;
@@ -75,41 +81,73 @@ impl Template {
         self.bytes
     }
 
-    /// The plan for one run, under a new query ID.
+    /// The plan for one run, under a new query ID, with these values for the [`parameters`] of its scans.
     ///
     /// # Errors
-    /// Only what rebuilding a node can raise.
-    pub fn instantiate(&self) -> Result<Plan> {
-        self.instantiate_with(&[])
-    }
-
-    /// The same, with these values for the [`parameters`] of its scans.
-    ///
-    /// # Errors
-    /// Only what rebuilding a node can raise.
-    pub fn instantiate_with(&self, values: &[ScalarValue]) -> Result<Plan> {
-        let head = copy(&self.head, Uuid::new_v4(), true, values)?;
+    /// A node cannot be rebuilt, such as a small table at a version without a write ID.
+    pub fn instantiate(&self, values: &[ScalarValue], versions: &Versions) -> Result<Plan> {
+        let head = Run { query: Uuid::new_v4(), values, versions }.copy(&self.head, true)?;
         Ok(Arc::new(DistributedExec::new(head).with_metrics_collection(true)))
     }
 }
 
-fn copy(node: &Plan, query: Uuid, is_local: bool, values: &[ScalarValue]) -> Result<Plan> {
-    if let Some(boundary) = node.as_network_boundary()
-        && let Stage::Local(stage) = boundary.input_stage()
-    {
-        let mut stage = stage.clone();
-        stage.plan = copy(&stage.plan, query, may_run_here(boundary.input_stage()), values)?;
-        stage.query_id = query;
-        let boundary: Plan = boundary.with_input_stage(Stage::Local(stage))?;
-        return Ok(boundary);
+struct Run<'a> {
+    query: Uuid,
+    values: &'a [ScalarValue],
+    versions: &'a Versions,
+}
+
+impl Run<'_> {
+    fn copy(&self, node: &Plan, is_local: bool) -> Result<Plan> {
+        if let Some(boundary) = node.as_network_boundary()
+            && let Stage::Local(stage) = boundary.input_stage()
+        {
+            let mut stage = stage.clone();
+            stage.plan = self.copy(&stage.plan, may_run_here(boundary.input_stage()))?;
+            stage.query_id = self.query;
+            let boundary: Plan = boundary.with_input_stage(Stage::Local(stage))?;
+            return Ok(boundary);
+        }
+        let children =
+            node.children().into_iter().map(|child| self.copy(child, is_local)).collect::<Result<Vec<_>>>()?;
+        if children.is_empty() {
+            return self.leaf(node);
+        }
+        let node = replace_children_if_necessary(Arc::clone(node), children)?;
+        if is_local { node.reset_state() } else { Ok(node) }
     }
-    let children =
-        node.children().into_iter().map(|child| copy(child, query, is_local, values)).collect::<Result<Vec<_>>>()?;
-    if children.is_empty() {
-        return parameters::bind(node, values);
+
+    /// The same leaf if nothing in it changes.
+    fn leaf(&self, leaf: &Plan) -> Result<Plan> {
+        if let Some(tasks) = leaf.downcast_ref::<DistributedLeafExec>() {
+            let original = self.leaf(tasks.original())?;
+            if !Arc::ptr_eq(&original, tasks.original()) {
+                let variants = tasks.variants().iter().map(|variant| self.leaf(variant)).collect::<Result<Vec<_>>>()?;
+                return Ok(Arc::new(DistributedLeafExec::try_new(original, variants)?));
+            }
+        } else if let Some(scan) = leaf.downcast_ref::<CayenneScanExec>() {
+            if let Some(scan) = self.scan(scan)? {
+                return Ok(Arc::new(scan));
+            }
+        } else if let Some(scan) = leaf.downcast_ref::<SmallTableExec>().and_then(SmallTableExec::original)
+            && let Some(scan) = self.scan(scan)?
+        {
+            let table = SmallTableExec::replacing(&scan)?
+                .ok_or_else(|| internal_datafusion_err!("table {} cannot be cached", scan.source().table))?;
+            return Ok(Arc::new(table));
+        }
+        Ok(Arc::clone(leaf))
     }
-    let node = replace_children_if_necessary(Arc::clone(node), children)?;
-    if is_local { node.reset_state() } else { Ok(node) }
+
+    /// `None` if it stays as it is.
+    fn scan(&self, scan: &CayenneScanExec) -> Result<Option<CayenneScanExec>> {
+        let bound = parameters::bind(scan, self.values)?;
+        if !scan.source().partitions.iter().any(|placed| self.versions.contains_key(&placed.scan.partition)) {
+            return Ok(bound);
+        }
+        let version = |read: ScanPartition| self.versions.get(&read.partition).copied().unwrap_or(read);
+        Ok(Some(bound.unwrap_or_else(|| scan.clone()).at_versions(&version)))
+    }
 }
 
 /// A stage goes to executors if it has several tasks or scans a table.

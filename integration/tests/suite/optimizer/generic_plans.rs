@@ -40,7 +40,7 @@ async fn a_plan_outlives_commits_but_not_ddl(cluster: &Processes, client: &Clien
         ("", "02-01", "k1", (170, AS_WRITTEN)),
         ("", "03-01", "k1", (100, COSTED)),
         ("", "04-01", "k1", (20, BOUND)),
-        ("INSERT INTO sales VALUES (1000, DATE '2024-05-01', 'k1', 1000)", "04-02", "k1", (21, DISTRIBUTED)),
+        ("INSERT INTO sales VALUES (1000, DATE '2024-05-01', 'k1', 1000)", "04-02", "k1", (21, BOUND)),
         ("", "05-01", "k1", (1, BOUND)),
         // A second literal begins to vary.
         ("", "01-01", "k2", (250, AS_WRITTEN)),
@@ -129,7 +129,7 @@ async fn the_clock_is_read_on_each_run(cluster: &Processes, client: &Client) -> 
     assert_eq!(counted(cluster, client, past).await?, (1, [1, 1, 0, 0]));
     assert_eq!(counted(cluster, client, past).await?, (1, BOUND));
     client.update(insert).await?;
-    assert_eq!(counted(cluster, client, past).await?, (2, DISTRIBUTED));
+    assert_eq!(counted(cluster, client, past).await?, (2, BOUND));
 
     for (kind, rows, misses) in [("a", 2, 1), ("b", 0, 1), ("c", 0, 0)] {
         let sql = format!("SELECT count(*) FROM events WHERE now() - INTERVAL '7 days' < day AND kind = '{kind}'");

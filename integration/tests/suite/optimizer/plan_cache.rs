@@ -16,6 +16,7 @@ use tonic::transport::Endpoint;
 
 const MISSES: &str = "ancho_scheduler_plan_cache_misses_total";
 const REUSED: &str = "ancho_scheduler_reused_plans_total";
+const PHYSICAL: &str = "ancho_scheduler_reused_physical_plans_total";
 /// Two plans: the subquery's and its own.
 const JOINED: &str = "SELECT sum(v) FROM t JOIN u ON t.k = u.k WHERE v < (SELECT max(v) FROM t)";
 
@@ -205,7 +206,6 @@ async fn time_and_chance_are_not_cached(client: &Client) -> anyhow::Result<()> {
 }
 
 async fn runs_of_a_physical_plan_share_no_state(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
-    const PHYSICAL: &str = "ancho_scheduler_reused_physical_plans_total";
     client.update("CREATE TABLE kept (k BIGINT, v BIGINT) PARTITION BY (bucket(2, k))").await?;
     // Each with its answer after each insert, and whether its plan is kept. The scheduler runs their sorts and joins.
     let cases = [
@@ -218,11 +218,56 @@ async fn runs_of_a_physical_plan_share_no_state(cluster: &Processes, client: &Cl
     for (step, rows) in ["(1, 1), (2, 2), (3, 2)", "(9, 1)"].into_iter().enumerate() {
         client.update(&format!("INSERT INTO kept VALUES {rows}")).await?;
         for (sql, answers, is_kept) in cases {
-            let (before, answer) = (cluster.metric(PHYSICAL).await?, answers[step]);
+            let answer = answers[step];
             assert_eq!(integer(client, sql).await?, answer, "{sql}");
+            let before = cluster.metric(PHYSICAL).await?;
             assert_eq!(tokio::try_join!(integer(client, sql), integer(client, sql))?, (answer, answer), "{sql}");
             assert_eq!((cluster.metric(PHYSICAL).await? - before) as i64, 2 * i64::from(is_kept), "{sql}");
         }
+    }
+    Ok(())
+}
+
+/// The answer, and whether it came from a kept distributed plan.
+async fn from_kept_plan(cluster: &Processes, client: &Client, sql: &str) -> anyhow::Result<(i64, bool)> {
+    let before = cluster.metric(PHYSICAL).await?;
+    let answer = integer(client, sql).await?;
+    Ok((answer, cluster.metric(PHYSICAL).await? > before))
+}
+
+async fn a_physical_plan_outlives_commits_of_rows(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for statement in [
+        "CREATE TABLE facts (k BIGINT, v BIGINT) PARTITION BY (bucket(2, k))",
+        "INSERT INTO facts SELECT value, value % 10 FROM range(1000)",
+        "CREATE TABLE weights (v BIGINT, w BIGINT) PARTITION BY (bucket(1, v))",
+        "INSERT INTO weights SELECT value, 1 FROM range(10)",
+        "CREATE TABLE parts (k BIGINT, v BIGINT) PARTITION BY (k)",
+        "INSERT INTO parts VALUES (1, 5)",
+    ] {
+        client.update(statement).await?;
+    }
+    let (joined, all) = ("SELECT sum(w) FROM facts JOIN weights USING (v)", "SELECT sum(v) FROM parts");
+    let above_limit = "SELECT sum(v) FROM (SELECT v FROM parts ORDER BY k LIMIT 100) p WHERE v >= 7";
+    for (sql, write, expected) in [
+        (joined, "INSERT INTO facts VALUES (1000, 0)", (1001, true)),
+        // Executors have cached the former version of this table.
+        (joined, "UPDATE weights SET w = 2 WHERE v = 0", (1102, true)),
+        (joined, "DELETE FROM facts WHERE k < 10", (1091, true)),
+        // The bounds of the former version excluded the partition.
+        ("SELECT count(*) FROM facts WHERE k > 5000", "INSERT INTO facts VALUES (5001, 0)", (1, true)),
+        ("SELECT count(*) FROM facts", "INSERT INTO facts SELECT value, 0 FROM range(1500)", (2492, false)),
+        (all, "INSERT INTO parts VALUES (1, 7)", (12, true)),
+        (all, "INSERT INTO parts VALUES (2, 6)", (18, false)),
+        (above_limit, "INSERT INTO parts VALUES (2, 7)", (14, true)),
+        (above_limit, "INSERT INTO parts VALUES (2, 8)", (22, false)),
+    ] {
+        // Statistics may arrive late, and then the plan is made again.
+        wait_until("the query to keep its plan", Duration::from_secs(120), || async {
+            Ok(from_kept_plan(cluster, client, sql).await?.1.then_some(()))
+        })
+        .await?;
+        client.update(write).await?;
+        assert_eq!(from_kept_plan(cluster, client, sql).await?, expected, "{sql} after {write}");
     }
     Ok(())
 }
@@ -277,6 +322,7 @@ fn repeated_queries_reuse_their_plans_and_are_never_stale() {
         parameters_are_bound_by_each_run(&cluster, &client).await?;
         a_generic_plan_replaces_those_for_single_values(&cluster, &client).await?;
         runs_of_a_physical_plan_share_no_state(&cluster, &client).await?;
+        a_physical_plan_outlives_commits_of_rows(&cluster, &client).await?;
         large_results_keep_their_strings(&client).await?;
         definitions_are_seen(&client).await?;
         time_and_chance_are_not_cached(&client).await?;

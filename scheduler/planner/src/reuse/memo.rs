@@ -176,7 +176,7 @@ impl Memo {
         if checkpoint().is_err() || self.bytes() + plan.bytes() > MAX_BYTES {
             return Ok(physical);
         }
-        let own = plan.template.instantiate()?;
+        let own = plan.for_first_run(&[])?;
         *entry.physical.lock() = Some(Arc::new(plan));
         Ok(own)
     }
@@ -261,9 +261,7 @@ impl CostMemo {
     /// A copy of the latest distributed plan, if that is valid in this session.
     pub(crate) fn physical(&self, session: &SessionState) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let known = self.0.as_ref().and_then(|entry| entry.physical.lock().clone());
-        let Some(plan) = known.filter(|plan| plan.holds_in(session)) else { return Ok(None) };
-        counter!("ancho_scheduler_reused_physical_plans_total").increment(1);
-        plan.template.instantiate().map(Some)
+        known.map_or(Ok(None), |plan| plan.for_run(session, &[]))
     }
 
     /// What `rewrite` gives, which is called unless the latest run had the statistics of `estimator`. In that case

@@ -1,10 +1,11 @@
 //! Plans that serve many runs of one query.
 //!
 //! Each run binds its own versions of the tables, and runs scalar subqueries and shared subplans again. A physical plan
-//! holds the pruned partitions and their owners, so it lasts only until one of its tables changes.
+//! holds the pruned partitions and their owners, so it lasts while commits only change the rows of those.
 //!
 //! * `basis` – on which states a plan is valid
 //! * `bind` – the tables and parameter values of a run
+//! * `commits` – which commits a distributed plan outlives
 //! * `constants` – the parameters that a run computes, such as `current_date - 7`
 //! * `generic` – whether one optimized plan serves all values of the parameters
 //! * `inspect` – whether a plan can be reused, and its size
@@ -14,6 +15,7 @@
 #[doc(hidden)]
 pub mod basis;
 pub(crate) mod bind;
+mod commits;
 mod constants;
 mod generic;
 mod inspect;

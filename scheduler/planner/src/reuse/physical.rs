@@ -3,21 +3,27 @@ use std::sync::Arc;
 
 use ancho_common::{
     ids::PartitionId,
-    plan::{parameters, scan::ScanSource, template::Template},
+    plan::{
+        parameters,
+        scan::ScanSource,
+        template::{Template, Versions},
+    },
     tree::PlanTree,
 };
 use ancho_control::state::Table;
 use datafusion::{
     common::{ScalarValue, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,
+    error::Result,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, TableScan},
     physical_plan::ExecutionPlan,
 };
 use datafusion_distributed::{DistributedGetterExt, WorkerResolver};
+use metrics::counter;
 use url::Url;
 
-use super::bind;
+use super::{bind, commits};
 use crate::{
     catalog::table::AnchoTable,
     distribute::{guard, topology::Topology},
@@ -31,10 +37,12 @@ const SCAN_ITEM_BYTES: usize = 320;
 
 #[derive(Debug)]
 pub(super) struct PhysicalPlan {
-    pub(super) template: Template,
+    template: Template,
     /// Also those whose scans were optimized away. Any change of a table, such as a commit, makes a new `Arc`.
     tables: Vec<Arc<Table>>,
     scans: Vec<Arc<ScanSource>>,
+    /// Whether it may rely on the bounds of columns.
+    uses_bounds: bool,
     /// The logical scans with parameters, and the partitions that their values left.
     pruned: Vec<(TableScan, Vec<PartitionId>)>,
     workers: Vec<Url>,
@@ -52,30 +60,64 @@ impl PhysicalPlan {
         let (_, workers) = cluster(session)?;
         let (tables, template) = (tables(logical)?, Template::of(physical)?);
         let pruned = pruned(logical, session)?;
-        Some(Self { template, tables, scans: guard::scans(physical), pruned, workers, statistics })
+        let (scans, uses_bounds) = (guard::scans(physical), commits::uses_bounds(physical));
+        Some(Self { template, tables, scans, uses_bounds, pruned, workers, statistics })
+    }
+
+    /// A copy for the run that made it.
+    pub(super) fn for_first_run(&self, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
+        self.template.instantiate(values, &Versions::new())
+    }
+
+    /// A copy with these values and the session's versions of the tables, if it is valid for both.
+    pub(super) fn for_run(
+        &self,
+        session: &SessionState,
+        values: &[ScalarValue],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+        let versions = self.versions_in(session).filter(|_| self.prunes_alike(session, values));
+        let Some(versions) = versions else { return Ok(None) };
+        counter!("ancho_scheduler_reused_physical_plans_total").increment(1);
+        self.template.instantiate(values, &versions).map(Some)
     }
 
     pub(super) fn may_be_kept_in(session: &SessionState) -> bool {
         cluster(session).is_some()
     }
 
-    /// Whether these values leave the partitions that it reads. It must hold in the session.
-    pub(super) fn prunes_alike(&self, session: &SessionState, values: &[ScalarValue]) -> bool {
+    /// Whether these values leave the partitions that it reads. Its tables must still have the same partitions.
+    fn prunes_alike(&self, session: &SessionState, values: &[ScalarValue]) -> bool {
         self.pruned.iter().all(|(scan, then)| {
             let filters: Option<Vec<Expr>> = scan.filters.iter().map(|own| bind::filter(own, values).ok()).collect();
             filters.and_then(|filters| partitions(scan, &filters, session)).is_some_and(|now| now == *then)
         })
     }
 
-    /// Whether the session would read the same versions on the same executors.
-    pub(super) fn holds_in(&self, session: &SessionState) -> bool {
-        let Some((topology, workers)) = cluster(session) else { return false };
-        let is_current =
-            |then: &Arc<Table>| topology.state.tables.get(&then.id).is_some_and(|now| Arc::ptr_eq(then, now));
-        workers == self.workers
-            && self.tables.iter().all(is_current)
-            && self.scans.iter().all(|scan| is_placed_alike(scan, &topology, &self.tables))
-            && self.statistics.are_current(session)
+    /// The versions that are new in the session. `None` unless it would read the same partitions on the same executors.
+    fn versions_in(&self, session: &SessionState) -> Option<Versions> {
+        let (topology, workers) = cluster(session)?;
+        let tables = &topology.state.tables;
+        let is_alike = |then: &Arc<Table>| {
+            tables.get(&then.id).is_some_and(|now| Arc::ptr_eq(then, now) || commits::have_same_layout(then, now))
+        };
+        if workers != self.workers || !self.tables.iter().all(is_alike) || !self.statistics.are_current(session) {
+            return None;
+        }
+        let mut versions = Versions::new();
+        for scan in &self.scans {
+            let (then, now) =
+                (self.tables.iter().find(|table| table.id == scan.table_id)?, tables.get(&scan.table_id)?);
+            let fits = Arc::ptr_eq(then, now)
+                || (commits::have_similar_size(scan, then, now)
+                    && (!self.uses_bounds || commits::have_same_bounds(scan, then, now)));
+            if !fits {
+                return None;
+            }
+            let read: Vec<_> = scan.partitions.iter().filter_map(|p| now.partitions.get(&p.scan.partition)).collect();
+            let placed = topology.place_among(now, &read, false, &self.tables).ok()?;
+            versions.extend(commits::new_versions(&scan.partitions, &placed)?);
+        }
+        Some(versions)
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -94,12 +136,6 @@ fn cluster(session: &SessionState) -> Option<(Arc<Topology>, Vec<Url>)> {
         && topology.of_other_releases().is_empty();
     let workers = WorkerResolver::get_urls(config.get_distributed_worker_resolver().ok()?.as_ref()).ok()?;
     is_ordinary.then_some((topology, workers))
-}
-
-fn is_placed_alike(scan: &ScanSource, topology: &Topology, others: &[Arc<Table>]) -> bool {
-    let Some(table) = topology.state.tables.get(&scan.table_id) else { return false };
-    let partitions: Vec<_> = scan.partitions.iter().filter_map(|p| table.partitions.get(&p.scan.partition)).collect();
-    topology.place_among(table, &partitions, false, others).is_ok_and(|placed| placed == scan.partitions)
 }
 
 fn partitions(scan: &TableScan, filters: &[Expr], session: &SessionState) -> Option<Vec<PartitionId>> {

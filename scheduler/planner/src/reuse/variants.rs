@@ -123,11 +123,7 @@ impl Variant {
         values: &[ScalarValue],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let known = self.physical.lock().clone();
-        let Some(plan) = known.filter(|plan| plan.holds_in(session) && plan.prunes_alike(session, values)) else {
-            return Ok(None);
-        };
-        counter!("ancho_scheduler_reused_physical_plans_total").increment(1);
-        plan.template.instantiate_with(values).map(Some)
+        known.map_or(Ok(None), |plan| plan.for_run(session, values))
     }
 
     /// Whether this run should try to make a distributed plan for all values.
@@ -152,7 +148,7 @@ impl Variant {
         values: &[ScalarValue],
     ) -> Option<Arc<dyn ExecutionPlan>> {
         let plan = PhysicalPlan::of(session, logical, physical, statistics)?;
-        let own = plan.template.instantiate_with(values).ok()?;
+        let own = plan.for_first_run(values).ok()?;
         if plan.bytes() > MAX_BYTES || checkpoint().is_err() || !parameters::are_bound(&own).ok()? {
             return None;
         }

@@ -5,6 +5,7 @@ use ancho_control::state::Table;
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 
 use super::{cache::Cache, needs};
+use crate::distribute::topology::Topology;
 
 /// Tables, and when their statistics were first collected.
 #[derive(Debug, Default)]
@@ -24,10 +25,12 @@ impl Generations {
         Some(Self(tables))
     }
 
-    /// Whether none has been replaced, or is due for that.
+    /// Whether none has been replaced, or is due for that at the session's version of its table.
     pub(crate) fn are_current(&self, session: &SessionState) -> bool {
         let (cache, now) = (session.config().get_extension::<Cache>(), Instant::now());
+        let topology = session.config().get_extension::<Topology>();
         self.0.iter().all(|(table, collected)| {
+            let table = topology.as_ref().and_then(|topology| topology.state.tables.get(&table.id)).unwrap_or(table);
             let known = cache.as_ref().and_then(|cache| cache.get(table));
             known.is_some_and(|known| known.collected == *collected && !known.is_stale(table, now))
         })

@@ -242,7 +242,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_pack_rows", Part,
             "Narrows numbers and encodes repeated strings, between hosts and for many rows"),
         optional("ancho_reuse_physical_plans", Part,
-            "A repeated query keeps its distributed plan while its tables and their placement are unchanged"),
+            "A repeated query keeps its distributed plan while it reads the same partitions on the same executors"),
         optional("ancho_generic_plans", Part,
             "Queries that differ only in the values that their filters compare with share one plan"),
     ]),
