@@ -50,7 +50,10 @@ use crate::{
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
     optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
     refusal::{PlanError, PlanResult, Replan},
-    reuse::{ReusablePlan, memo::Memo},
+    reuse::{
+        ReusablePlan,
+        memo::{Memo, Prepared},
+    },
     session,
     statistics::{self, Estimator, Generations},
     subqueries,
@@ -235,9 +238,10 @@ impl Attempt {
         *self.subqueries.lock() += started.elapsed();
         // Later runs skip both closures, so these must not read rows.
         let (mut plan, costs) = memo.optimized(&self.session, &values, || {
-            let known = memo.take_analyzed(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
+            let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
             let analyzed = match known {
-                Some(analyzed) => analyzed,
+                Some(Prepared::Optimized(optimized)) => return Ok(optimized),
+                Some(Prepared::Analyzed(analyzed)) => analyzed,
                 None => {
                     let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
                     rules::logical::analyze(results.detach(plan)?, &self.session)?

@@ -39,9 +39,15 @@ pub(super) struct Generic {
 }
 
 impl Generic {
-    /// `None` if the plan must be optimized for its values. The optimizer orders comparisons with literals otherwise than
-    /// those with placeholders, so unless the filters that have one `may_fail`, no row may make them raise an error.
-    pub(super) fn of(plan: &LogicalPlan, given: &SchemaRef, session: &SessionState, may_fail: bool) -> Option<Self> {
+    /// With its optimized plan. `None` if the plan must be optimized for its values. The optimizer orders comparisons with
+    /// literals otherwise than those with placeholders, so unless the filters that have one `may_fail`, no row may make
+    /// them raise an error.
+    pub(super) fn of(
+        plan: &LogicalPlan,
+        given: &SchemaRef,
+        session: &SessionState,
+        may_fail: bool,
+    ) -> Option<(Self, LogicalPlan)> {
         let (lifted, types, constants) = constants::lift(plan.clone(), given)?;
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
             && are_compared_in(&lifted, &types, is_supported)
@@ -63,7 +69,7 @@ impl Generic {
             other => other.expressions().iter().any(has_placeholder),
         };
         let is_generic = !any_node(&optimized, needs_values) && !compares_outer_key(&optimized);
-        is_generic.then(|| Self { plan, types: given.clone(), constants })
+        is_generic.then(|| (Self { plan, types: given.clone(), constants }, optimized))
     }
 
     /// The values of all its parameters in a run with the `given` ones. `None` if it does not serve that run.

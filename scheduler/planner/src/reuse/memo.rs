@@ -48,10 +48,17 @@ pub(crate) enum Sharing {
     Next(Arc<Choice>),
 }
 
+/// How far a statement's plan has come before its first run.
+#[derive(Debug)]
+pub(crate) enum Prepared {
+    Analyzed(LogicalPlan),
+    Optimized(LogicalPlan),
+}
+
 #[derive(Debug, Default)]
 struct Shared {
-    /// The statement's plan after analysis, with its size, until the first run.
-    analyzed: Mutex<Option<(LogicalPlan, usize)>>,
+    /// With its size, until the first run.
+    prepared: Mutex<Option<(Prepared, usize)>>,
     entries: Mutex<HashMap<Vec<Step>, Arc<Entry>>>,
     /// With the size of each.
     sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
@@ -145,21 +152,27 @@ impl Memo {
     pub(super) fn bytes(&self) -> usize {
         let Some(shared) = &self.shared else { return 0 };
         let sharings = shared.sharing_bytes();
-        let analyzed = shared.analyzed.lock().as_ref().map_or(0, |(_, bytes)| *bytes);
-        sharings + analyzed + shared.entries.lock().values().map(|entry| entry.bytes()).sum::<usize>()
+        let prepared = shared.prepared.lock().as_ref().map_or(0, |(_, bytes)| *bytes);
+        sharings + prepared + shared.entries.lock().values().map(|entry| entry.bytes()).sum::<usize>()
     }
 
-    pub(super) fn keep_analyzed(&self, plan: &LogicalPlan) {
+    pub(super) fn keep_prepared(&self, prepared: Prepared) {
         if let Some(shared) = &self.shared {
-            *shared.analyzed.lock() = size(plan).map(|bytes| (plan.clone(), bytes));
+            let (Prepared::Analyzed(plan) | Prepared::Optimized(plan)) = &prepared;
+            let bytes = size(plan);
+            *shared.prepared.lock() = bytes.map(|bytes| (prepared, bytes));
         }
     }
 
-    /// This plan after analysis, once. A subquery or shared subplan runs first and discards it: the rest is another plan.
-    pub(crate) fn take_analyzed(&self, session: &SessionState) -> Result<Option<LogicalPlan>> {
-        let analyzed = self.shared.as_ref().and_then(|shared| shared.analyzed.lock().take());
+    /// What was kept of this plan, once. A subquery or shared subplan runs first and discards it: the rest is another plan.
+    pub(crate) fn take_prepared(&self, session: &SessionState) -> Result<Option<Prepared>> {
+        let prepared = self.shared.as_ref().and_then(|shared| shared.prepared.lock().take());
         let fits = self.path.is_empty() && session.config().get_extension::<DisabledRules>().is_none();
-        analyzed.filter(|_| fits).map(|(plan, _)| bind::tables(plan, session)).transpose()
+        Ok(match prepared.filter(|_| fits) {
+            Some((Prepared::Analyzed(plan), _)) => Some(Prepared::Analyzed(bind::tables(plan, session)?)),
+            Some((Prepared::Optimized(plan), _)) => Some(Prepared::Optimized(bind::tables(plan, session)?)),
+            None => None,
+        })
     }
 
     /// Keeps the distributed plan of `logical`, if it can be reused and there is room. Returns the plan for this run.

@@ -42,7 +42,11 @@ use datafusion::{
     sql::parser::Statement,
 };
 
-use self::{basis::Basis, generic::Generic, memo::Memo};
+use self::{
+    basis::Basis,
+    generic::Generic,
+    memo::{Memo, Prepared},
+};
 use crate::{
     catalog::{scope::Scope, session_functions, table_name, views},
     lookup::parameters::are_only_compared,
@@ -99,7 +103,7 @@ impl ReusablePlan {
     #[doc(hidden)]
     pub fn announced(&self, session: &SessionState) -> Result<SchemaRef> {
         let analyzed = analyze(self.plan.clone(), session)?;
-        self.memo.keep_analyzed(&analyzed);
+        self.memo.keep_prepared(Prepared::Analyzed(analyzed.clone()));
         let columns = duplicate_columns::shown(result_types::fold(analyzed, session)?.schema().as_arrow());
         Ok(client_types::of_result(columns, &self.plan, session))
     }
@@ -107,23 +111,23 @@ impl ReusablePlan {
     /// The same plan, which has unbound parameters of these types.
     #[doc(hidden)]
     pub fn with_parameters(self, types: &SchemaRef, session: &SessionState) -> Self {
-        let may_fail = are_only_compared(&self.plan, types);
-        match Generic::of(&self.plan, types, session, may_fail) {
-            Some(generic) => self.with_generic(generic),
-            None => self,
-        }
+        self.generalized(types, session, are_only_compared(&self.plan, types)).unwrap_or(self)
     }
 
     /// The same for parameters that stand for literals. `None` unless one optimized plan serves all their values.
     #[doc(hidden)]
-    pub fn for_literals(self, types: &SchemaRef, session: &SessionState) -> Option<Self> {
-        let generic = Generic::of(&self.plan, types, session, false)?;
-        Some(self.with_generic(generic))
+    pub fn for_literals(&self, types: &SchemaRef, session: &SessionState) -> Option<Self> {
+        self.generalized(types, session, false)
     }
 
-    fn with_generic(self, generic: Generic) -> Self {
+    fn generalized(&self, types: &SchemaRef, session: &SessionState, may_fail: bool) -> Option<Self> {
+        let (generic, optimized) = Generic::of(&self.plan, types, session, may_fail)?;
         // A generic plan has parameters in place of the clock.
-        Self { generic: Some(Arc::new(generic)), memo: Memo::unless(false), ..self }
+        let memo = Memo::unless(false);
+        memo.keep_prepared(Prepared::Optimized(optimized));
+        // Its runs must not repeat the aliases of that plan.
+        let aliases = Arc::clone(&session.execution_props().alias_generator);
+        Some(Self { generic: Some(Arc::new(generic)), memo, aliases, ..self.clone() })
     }
 
     /// The types of its parameters, if one optimized plan serves all their values.
