@@ -48,6 +48,13 @@ _CONDITIONS = (
     "{0}.s >= 'a'",
     "{0}.d < 2.5",
 )
+_SUBQUERIES = (
+    "a.k IN (SELECT id FROM gen2 WHERE x IN (1, 2, 3))",
+    "a.k NOT IN (SELECT k FROM gen2 WHERE x = 2)",
+    "NOT EXISTS (SELECT 1 FROM gen2 i WHERE i.id = a.k AND i.x > 2)",
+    "a.j <= (SELECT count(*) FROM gen2 i WHERE i.k = a.k AND i.x <> 2)",
+)
+_SUBQUERY_SHARE = 0.3
 _FORMS = (
     "SELECT count(*), count(DISTINCT a.k), sum(a.e) FROM {} WHERE {}",
     "SELECT a.s, count(*), max(a.d) FROM {} WHERE {} GROUP BY 1",
@@ -59,7 +66,10 @@ def _dashboard(rng: Random, joins: int) -> str:
     """A query over the tables of `--joins` of the kind that gets a generic plan, which few others of the generator do."""
     sources = ("gen0 a", "JOIN gen1 b ON a.k = b.id", f"{rng.choice(('', 'LEFT '))}JOIN gen3 c ON a.j = c.id")
     conditions = [rng.choice(_CONDITIONS).format(alias) for alias in "abc"[: joins + 1]]
-    return rng.choice(_FORMS).format(" ".join(sources[: joins + 1]), " AND ".join(conditions))
+    form = rng.choice(_FORMS)
+    if rng.random() < _SUBQUERY_SHARE:
+        conditions.append(rng.choice(_SUBQUERIES))
+    return form.format(" ".join(sources[: joins + 1]), " AND ".join(conditions))
 
 
 def varied(rng: Random, sql: str) -> str:

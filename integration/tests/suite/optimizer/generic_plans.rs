@@ -121,6 +121,22 @@ async fn a_join_is_planned_again_for_other_estimates(cluster: &Processes, client
     Ok(())
 }
 
+async fn subqueries_get_their_values(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    // Each with its answers. Of the first 100 values, 25 have each kind.
+    for (test, answers) in [
+        ("kind IN (SELECT kind FROM kinds WHERE label IN (LABEL, 'none'))", [50, 100, 0, 200]),
+        ("NOT EXISTS (SELECT 1 FROM kinds d WHERE d.kind = s.kind AND label = LABEL)", [50, 100, 300, 200]),
+    ] {
+        let calls = [(100, "'a'", 1), (200, "'b'", 1), (300, "'c'", 0), (400, "'a'", 0)];
+        for ((below, label, misses), rows) in calls.into_iter().zip(answers) {
+            let sql = format!("SELECT count(*) FROM sales s WHERE v < {below} AND {}", test.replace("LABEL", label));
+            let (answer, counts) = counted(cluster, client, &sql).await?;
+            assert_eq!((answer, counts[0]), (rows, misses), "{sql}");
+        }
+    }
+    Ok(())
+}
+
 async fn the_clock_is_read_on_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE events (at TIMESTAMP, day DATE, kind VARCHAR) PARTITION BY (bucket(1, kind))").await?;
     let insert = "INSERT INTO events VALUES (now(), current_date, 'a'), (now(), current_date - 100, 'b')";
@@ -163,6 +179,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_string_parameter_adds_no_stage(&cluster, &client).await?;
         partitions_are_pruned_by_each_value(&cluster, &client).await?;
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
+        subqueries_get_their_values(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
         cluster.stop().await
     });

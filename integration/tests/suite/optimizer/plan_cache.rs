@@ -172,7 +172,7 @@ async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) 
 
 async fn a_generic_plan_replaces_those_for_single_values(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     let sql = "SELECT count(*) FROM simplified WHERE k > $1";
-    // With a subquery, the query is optimized for each value.
+    // With the key of a subquery, the query is optimized for each value.
     for (view, rows) in [("SELECT k FROM t WHERE k IN (SELECT k FROM u)", 2), ("SELECT k FROM t", 3)] {
         client.update(&format!("CREATE OR REPLACE VIEW simplified AS {view}")).await?;
         assert_eq!(bound(client, sql, Some(2)).await?, rows, "{view}");

@@ -136,7 +136,7 @@ pub(crate) fn without_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
             other => Transformed::no(other),
         })
     };
-    plan.transform_up(|node| node.map_exprs(|root| root.transform_up(expand))).data()
+    plan.transform_plans_up(|node| node.map_exprs(|root| root.transform_up(expand))).data()
 }
 
 /// A balanced tree, so that a long list is not a deep one. `items` is not empty.

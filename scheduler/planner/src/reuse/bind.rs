@@ -64,7 +64,7 @@ fn replace_all(plan: LogicalPlan, values: &[ScalarValue], make: fn(usize, Scalar
     if values.is_empty() {
         return Ok(plan);
     }
-    plan.transform_up(|node| node.map_exprs(|root| replace(root, values, make))).data()
+    plan.transform_plans_up(|node| node.map_exprs(|root| replace(root, values, make))).data()
 }
 
 fn replace(root: Expr, values: &[ScalarValue], make: fn(usize, ScalarValue) -> Expr) -> Result<Transformed<Expr>> {

@@ -23,6 +23,7 @@ use crate::{
     catalog::table::AnchoTable,
     lookup::parameters::{are_compared_in, is_comparison, is_simple, position, without_lists},
     optimizer::{cost::infallible::is_infallible, shared::repeats},
+    subqueries,
 };
 
 /// A list of parameters becomes a chain of `OR`, which is slower than a long list.
@@ -52,7 +53,9 @@ impl Generic {
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
             && are_compared_in(&lifted, &types, is_supported)
             && !any_node(plan, has_long_list)
-            && repeats::next(plan, &[]).is_none();
+            && repeats::next(plan, &[]).is_none()
+            // These run first, and the rest is optimized for their values.
+            && subqueries::find(plan).is_ok_and(|scalars| scalars.is_empty());
         if !qualifies {
             return None;
         }
@@ -61,6 +64,8 @@ impl Generic {
         let needs_values = |node: &LogicalPlan| match node {
             // Its filters are copies of those above it.
             LogicalPlan::TableScan(_) => false,
+            // It has not become a join.
+            LogicalPlan::Subquery(_) => true,
             LogicalPlan::Filter(filter) if has_placeholder(&filter.predicate) => {
                 let columns = filter.input.schema();
                 !(is_final(&filter.predicate, columns, &types)
@@ -91,8 +96,8 @@ fn is_plain(data_type: &DataType) -> bool {
 }
 
 fn is_supported(node: &LogicalPlan) -> bool {
-    use LogicalPlan::{Distinct, Join, Union, Window};
-    is_simple(node) || matches!(node, Join(_) | Distinct(_) | Union(_) | Window(_))
+    use LogicalPlan::{Distinct, Join, Subquery, Union, Window};
+    is_simple(node) || matches!(node, Join(_) | Distinct(_) | Subquery(_) | Union(_) | Window(_))
 }
 
 fn has_placeholder(expr: &Expr) -> bool {
