@@ -23,6 +23,9 @@ use super::scan::CayenneScanExec;
 type Plan = Arc<dyn ExecutionPlan>;
 type Predicate = Arc<dyn PhysicalExpr>;
 
+/// The function around the operands of a comparison of floats. Pruning needs a literal without it.
+const FLOAT_KEY: &str = "ancho_float_key";
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Parameter {
     name: String,
@@ -75,6 +78,29 @@ pub fn occur_in(expr: &Expr) -> bool {
     matches!(expr.exists(|part| Ok(of_logical(part).is_some())), Ok(true))
 }
 
+/// An operand of a comparison, without the function that floats get.
+pub fn operand(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::ScalarFunction(call) if call.name() == FLOAT_KEY => call.args.first().unwrap_or(expr),
+        other => other,
+    }
+}
+
+/// Folds that function of a literal, as the optimizer would have.
+pub fn folded(expr: Expr) -> Transformed<Expr> {
+    match operand(&expr) {
+        Expr::Literal(value, _) if matches!(expr, Expr::ScalarFunction(_)) && is_own_key(value) => {
+            Transformed::yes(Expr::Literal(value.clone(), None))
+        }
+        _ => Transformed::no(expr),
+    }
+}
+
+/// The function changes only NaN and the negative zero.
+fn is_own_key(value: &ScalarValue) -> bool {
+    matches!(value, ScalarValue::Float64(Some(value)) if !value.is_nan() && value.to_bits() != (-0.0_f64).to_bits())
+}
+
 /// The expression with the values of its parameters. Whatever is concluded from it holds for this run only.
 pub fn revealed(expr: &Expr) -> Cow<'_, Expr> {
     if !occur_in(expr) {
@@ -83,7 +109,7 @@ pub fn revealed(expr: &Expr) -> Cow<'_, Expr> {
     let reveal = |part: Expr| -> Result<Transformed<Expr>> {
         Ok(match of_logical(&part).map(|parameter| parameter.value.clone()) {
             Some(value) => Transformed::yes(Expr::Literal(value, None)),
-            None => Transformed::no(part),
+            None => folded(part),
         })
     };
     expr.clone().transform_up(reveal).data().map_or(Cow::Borrowed(expr), Cow::Owned)
@@ -108,6 +134,12 @@ pub(super) fn bind(scan: &CayenneScanExec, values: &[ScalarValue]) -> Result<Opt
 
 fn bound_predicate(predicate: &Predicate, values: &[ScalarValue]) -> Result<Predicate> {
     let literal = |part: Predicate| -> Result<Transformed<Predicate>> {
+        if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == FLOAT_KEY)
+            && let [value] = call.args()
+            && value.downcast_ref::<Literal>().is_some_and(|value| is_own_key(value.value()))
+        {
+            return Ok(Transformed::yes(Arc::clone(value)));
+        }
         let Some(position) = of_physical(&part).map(|parameter| parameter.position) else {
             return Ok(Transformed::no(part));
         };

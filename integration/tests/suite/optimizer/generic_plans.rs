@@ -137,6 +137,19 @@ async fn subqueries_get_their_values(cluster: &Processes, client: &Client) -> an
     Ok(())
 }
 
+async fn doubles_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE readings (k BIGINT, f DOUBLE) PARTITION BY (bucket(1, k))").await?;
+    let values = "(1, '0.1'), (2, '2.5'), (3, 'NaN'), (4, '-0.0'), (5, NULL)";
+    client.update(&format!("INSERT INTO readings SELECT k, CAST(f AS DOUBLE) FROM (VALUES {values}) v(k, f)")).await?;
+    for (least, expected) in
+        [("1.5", (2, AS_WRITTEN)), ("3", (1, AS_WRITTEN)), ("2.5", (2, COSTED)), ("0.1", (3, BOUND)), ("0", (4, BOUND))]
+    {
+        let sql = format!("SELECT count(*) FROM readings WHERE f >= {least}");
+        assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
+    }
+    Ok(())
+}
+
 async fn the_clock_is_read_on_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE events (at TIMESTAMP, day DATE, kind VARCHAR) PARTITION BY (bucket(1, kind))").await?;
     let insert = "INSERT INTO events VALUES (now(), current_date, 'a'), (now(), current_date - 100, 'b')";
@@ -180,6 +193,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         partitions_are_pruned_by_each_value(&cluster, &client).await?;
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
+        doubles_are_bound_too(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
         cluster.stop().await
     });

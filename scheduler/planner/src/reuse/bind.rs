@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    plan::parameters::{parameter, position},
+    plan::parameters::{folded, parameter, position},
     tree::{PlanTree, Tree},
 };
 use datafusion::{
@@ -77,7 +77,7 @@ fn replace(root: Expr, values: &[ScalarValue], make: fn(usize, ScalarValue) -> E
         };
         Some(make(at, values.get(at)?.clone()))
     };
-    root.transform_up(|expr| Ok(bound(&expr).map_or(Transformed::no(expr), Transformed::yes)))
+    root.transform_up(|expr| Ok(bound(&expr).map_or_else(|| folded(expr), Transformed::yes)))
 }
 
 pub(super) fn any_node(plan: &LogicalPlan, test: impl Fn(&LogicalPlan) -> bool) -> bool {

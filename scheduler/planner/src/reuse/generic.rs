@@ -3,6 +3,7 @@
 //! The logical optimizer sees placeholders, so its plan is right for any value. It is used if the values could not have made
 //! it better: each ends up in a comparison such as `column < $1`.
 use ancho_common::{
+    plan::parameters::operand,
     table_options::aggregates::MAINTAINED_AGGREGATES,
     text_types::TextType,
     tree::{PlanTree, Tree},
@@ -91,8 +92,10 @@ impl Generic {
 }
 
 fn is_plain(data_type: &DataType) -> bool {
-    use DataType::{Date32, Decimal128, Timestamp};
-    data_type.is_integer() || data_type.is_string() || matches!(data_type, Date32 | Decimal128(..) | Timestamp(..))
+    use DataType::{Date32, Decimal128, Float64, Timestamp};
+    data_type.is_integer()
+        || data_type.is_string()
+        || matches!(data_type, Date32 | Decimal128(..) | Float64 | Timestamp(..))
 }
 
 fn is_supported(node: &LogicalPlan) -> bool {
@@ -127,7 +130,7 @@ fn is_final(predicate: &Expr, columns: &DFSchema, types: &Schema) -> bool {
 
 fn is_compared(expr: &Expr, columns: &DFSchema, types: &Schema) -> bool {
     let Expr::BinaryExpr(both) = expr else { return false };
-    let (Expr::Column(column), Expr::Placeholder(parameter)) = (both.left.as_ref(), both.right.as_ref()) else {
+    let (Expr::Column(column), Expr::Placeholder(parameter)) = (operand(&both.left), operand(&both.right)) else {
         return false;
     };
     let (Some(column), Some(parameter)) = (columns.maybe_index_of_column(column), position(parameter, types)) else {
