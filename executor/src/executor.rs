@@ -10,7 +10,7 @@ use ancho_common::{
     duty::Supervisor,
     ids::ExecutorId,
     node_calls::NodeCalls,
-    plan::{host::ScanHost, running::RunningQueries, session::plan_key},
+    plan::{host::ScanHost, one_call::TaskService, running::RunningQueries, session::plan_key},
     trace::Traced,
 };
 use ancho_proto::v1 as proto;
@@ -252,10 +252,12 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let accounts = queries.accounts().clone();
     let worker = cluster_worker(host, assigner, runtime, queries);
     let (scans, statistics) = (scans.charging(accounts.clone()), statistics.charging(accounts.clone()));
+    let whole_tasks = OnCompute::new(TaskService(Worker::clone(&worker)), compute.clone()).charging(accounts.clone());
+    let whole_tasks = whole_tasks.tracked_by(running.task_calls.clone());
     let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute).charging(accounts);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
-    let routes = routes.add_service(Traced(reads)).add_service(forwarded);
+    let routes = routes.add_service(Traced(reads)).add_service(forwarded).add_service(whole_tasks);
     Ok((routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans), worker))
 }
 

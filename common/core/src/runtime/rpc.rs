@@ -2,6 +2,8 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use http::Uri;
+#[doc(hidden)]
+pub use http_body::Frame;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Server};

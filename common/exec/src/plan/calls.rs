@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
-use super::{channels::Channels, exchange::Prepartitioned, keep_alive, task_span};
+use super::{channels::Channels, exchange::Prepartitioned, keep_alive, one_call::OneCallTasks, task_span};
 use crate::operators::SeparateStreams;
 
 /// Header that tells a task the name of the node it runs on.
@@ -112,6 +112,9 @@ impl WorkerChannel for Callee {
         let named = self.naming(context);
         let tasks = keep_alive::tasks(&request)?;
         let query = request.task_key.query_id;
+        if let Some(half) = OneCallTasks::plan(context.session_config(), &request.task_key) {
+            self.inner = self.channels.worker(&self.url, Some(half))?;
+        }
         let delivered = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
         let messages = match delivered.map_err(named.clone()) {
             Ok(messages) => messages.map_err(named),
@@ -141,7 +144,13 @@ impl WorkerChannel for Callee {
         let (query, undelivered) = (request.task_key.query_id, &self.channels.undelivered);
         let mut streams: Vec<BoxStream<'static, Result<RecordBatch>>> = Vec::new();
         let own = self.channels.own_worker().filter(|_| NodeName::of(context.session_config()) == self.url);
-        for request in calls_for(request, context.session_config()) {
+        let half = OneCallTasks::rows(context.session_config(), &request.task_key);
+        let requests = calls_for(request, context.session_config());
+        // A joined call ends the task, so it must fetch all of its streams.
+        if let Some(half) = half.filter(|_| requests.len() == 1) {
+            self.inner = self.channels.worker(&self.url, Some(half))?;
+        }
+        for request in requests {
             if let Some(worker) = &own {
                 streams.extend(worker.execute_task(request).await?.0.into_iter().map(|rows| rows.boxed()));
                 continue;

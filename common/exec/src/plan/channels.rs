@@ -14,15 +14,16 @@ use std::{
 use ancho_core::{compute::network, error::Result, rpc};
 use ancho_macros::async_trait;
 use datafusion::error::DataFusionError;
-use datafusion_distributed::{
-    ChannelResolver, Worker, WorkerChannel,
-    grpc::{BoxCloneSyncChannel, create_worker_client},
-};
+use datafusion_distributed::{ChannelResolver, Worker, WorkerChannel};
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 use url::Url;
 
-use super::{reports::Reporting, undelivered::UndeliveredPlans};
+use super::{
+    one_call::{self, Half},
+    reports::Reporting,
+    undelivered::UndeliveredPlans,
+};
 
 pub use ancho_core::rpc::CONNECTION_WINDOW;
 pub use ancho_core::rpc::KEEP_ALIVE_INTERVAL;
@@ -77,6 +78,11 @@ impl Channels {
     pub(super) fn for_results(&self, url: &str) -> Result<Channel> {
         self.tasks.get(url, *TASK_CONNECTIONS)
     }
+
+    /// A client of the worker at an address, whose first call may be one `half` of a joined call.
+    pub(super) fn worker(&self, url: &str, half: Option<Half>) -> Result<Box<dyn WorkerChannel>> {
+        Ok(Box::new(Reporting(one_call::connect(self.for_results(url)?, half))))
+    }
 }
 
 impl Pool {
@@ -101,8 +107,7 @@ impl Pool {
 impl ChannelResolver for Channels {
     async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>, DataFusionError> {
         // `Url` adds a slash to a bare authority; the same address must be the same channel.
-        let channel = self.for_results(url.as_str().trim_end_matches('/'))?;
-        Ok(Box::new(Reporting(create_worker_client(BoxCloneSyncChannel::new(channel)))))
+        Ok(self.worker(url.as_str().trim_end_matches('/'), None)?)
     }
 }
 

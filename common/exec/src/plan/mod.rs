@@ -22,6 +22,7 @@
 //! * [`router`] – the sending side of a write
 //! * [`channels`] – connections between processes
 //! * [`calls`] – calls to workers: errors that name both ends, and tasks that are kept alive
+//! * [`one_call`] – a task that the scheduler reads is sent, started and read in one call
 //! * [`reports`] – every task reports what it took
 //! * [`profile`] – what the stages of a statement did, and how far they are
 //! * [`running`] – queries whose stages run in this process
@@ -55,6 +56,8 @@ pub mod join_filters;
 mod keep_alive;
 mod local_plan;
 pub mod memory_settings;
+#[doc(hidden)]
+pub mod one_call;
 pub mod pace;
 pub mod pacing;
 mod packed_row_ids;

@@ -151,7 +151,7 @@ impl Run<'_> {
 }
 
 /// A stage goes to executors if it has several tasks or scans a table.
-fn may_run_here(stage: &Stage) -> bool {
+pub(super) fn may_run_here(stage: &Stage) -> bool {
     if stage.task_count() > 1 {
         return false;
     }

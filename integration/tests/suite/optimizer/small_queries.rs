@@ -1,5 +1,9 @@
 //! The stages, tasks, streams and messages of a query with few groups do not grow with the executors' cores.
-use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
+use ancho_integration::{
+    Client,
+    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    run, turns,
+};
 use anyhow::ensure;
 
 use super::{analyzed_without, metric_in};
@@ -53,6 +57,32 @@ async fn check(executors: usize) -> anyhow::Result<()> {
     holds(&client, "SELECT count(*), max(n) FROM (SELECT count(*) AS n FROM events GROUP BY flag)", "5000 27501")
         .await?;
     cluster.stop().await
+}
+
+#[test]
+fn a_short_query_makes_one_call_to_each_executor() {
+    const CALLS: &str = "ancho_task_calls_total";
+    const OTHERS: [(&str, &str); 2] = [
+        ("SELECT count(*) FROM events WHERE status = 's1'", "20000"),
+        ("SELECT id FROM events WHERE status = 's1' ORDER BY ts DESC LIMIT 2", "59998, 59995"),
+    ];
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().schedulers(1).executors(2).start().await?;
+        let client = cluster.client(0)?;
+        for statement in TABLE {
+            client.update(statement).await?;
+        }
+        client.update("ANALYZE events").await?;
+        // The second run uses the cached plan.
+        for (sql, expected) in [FEW_GROUPS[0], OTHERS[0], OTHERS[1]].repeat(2) {
+            let before = cluster.metric(CALLS).await?;
+            holds(&client, sql, expected).await?;
+            let calls = cluster.metric(CALLS).await? - before;
+            ensure!(calls == 2.0, "{sql}: {calls} calls");
+        }
+        cluster.stop().await
+    });
 }
 
 #[test]

@@ -20,7 +20,10 @@ use ancho_common::{
     compute::{task, workload::Workload},
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    plan::{budget, running::RunningQuery, scan::PlacedPartition, task_functions, teardown::BackgroundTeardown},
+    plan::{
+        budget, one_call::OneCallTasks, running::RunningQuery, scan::PlacedPartition, task_functions,
+        teardown::BackgroundTeardown,
+    },
     spec::source::S3Options,
     trace::Span,
 };
@@ -367,6 +370,7 @@ impl Attempt {
         parameters: Option<&RecordBatch>,
     ) -> PlanResult<SendableRecordBatchStream> {
         self.session.config_mut().set_extension(Arc::new(BackgroundTeardown));
+        self.session.config_mut().set_extension(Arc::<OneCallTasks>::default());
         let (plan, memo) = cached.begin(&mut self.session, parameters).await?;
         self.stream_with(plan, &memo).await
     }
@@ -398,6 +402,7 @@ impl Attempt {
             context = Arc::new(TaskContext::from(&self.session).with_session_config(config));
         }
         let context = self.on_account(context)?;
+        OneCallTasks::choose(context.session_config(), &physical);
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let rows = self.unless_suspected(self.start(physical, context)?);
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));

@@ -16,10 +16,11 @@ mod full {
     use crate::security::server::LIMIT;
 
     /// Those that no `.proto` file of the workspace has. The calls of `ancho.v1.Node` share one service.
-    const OTHER_RPCS: [&str; 6] = [
+    const OTHER_RPCS: [&str; 7] = [
         "/ancho.v1.Node/Queries",
         "/ancho.v1.Node/Jobs",
         "/ancho.v1.Node/TaskSummaries",
+        "/ancho.v1.Tasks/Run",
         "/worker.WorkerService/CoordinatorChannel",
         "/worker.WorkerService/ExecuteTask",
         "/worker.WorkerService/GetWorkerInfo",
