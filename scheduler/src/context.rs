@@ -46,6 +46,7 @@ use crate::{
     permit::Permit,
     plan_cache::PlanCache,
     queries::Queries,
+    rerun::RerunQueue,
     results_cache::ResultsCache,
     snapshot::Publisher,
     spool::{self, Budget},
@@ -84,6 +85,7 @@ pub struct Engine {
     pub(crate) spools: Arc<Budget>,
     pub(crate) pushes: Pushes,
     patience: Patience,
+    reruns: RerunQueue,
     pub(crate) transactions: Transactions,
     /// Folders with local files that statements may read and write.
     pub(crate) local_files: LocalFiles,
@@ -175,6 +177,7 @@ impl Engine {
             pushes: Pushes::default(),
             spools: Budget::new(spool::DEFAULT_BYTES),
             patience,
+            reruns: RerunQueue::default(),
             transactions,
             local_files: LocalFiles { directories: local_files, ..LocalFiles::default() },
             announced_files: Arc::default(),
@@ -542,7 +545,8 @@ impl StatementContext {
     {
         self.keep_layouts().await?;
         let files = self.file_tables();
-        until_served(&self.node, self.patience.partition_wait, |state, retry| {
+        let reruns = self.reruns.for_statement(self.caller.clone());
+        until_served(&self.node, self.patience.partition_wait, Some(reruns), |state, retry| {
             let state = self.seen(state);
             let attempt = self.attempt_with(&state, retry.options, Arc::clone(&files));
             if retry.prefers_store()

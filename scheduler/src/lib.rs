@@ -58,6 +58,7 @@ mod plan_cache;
 mod planning;
 mod queries;
 mod relayout;
+mod rerun;
 mod results_cache;
 mod retry;
 mod scrub;

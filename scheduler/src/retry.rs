@@ -1,11 +1,14 @@
 //! Trying again: a statement whose partition has no serving owner waits for one, as long as nothing was sent or changed.
 use std::{future::Future, sync::Arc, time::Duration};
 
-use ancho_common::error::{Condition, Error, ErrorKind, Result};
+use ancho_common::error::{Condition, Error, ErrorKind, Refinement, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
 use ancho_planner::{options::PlanOptions, refusal::PlanResult};
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use futures::FutureExt;
 use tokio::time::Instant;
+
+use crate::rerun::Reruns;
 
 /// Pause before the next try, unless the state changes first.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -33,11 +36,16 @@ impl Retry {
 
 /// Runs `attempt` on the newest state, again and again while it fails for a reason that passes: an owner that is down,
 /// a partition that is being loaded, a route that is out of date. A plan that is refused is made again as the refusal
-/// says.
+/// says. With `reruns`, it also runs again if other queries held the memory.
 ///
 /// # Errors
 /// What the last attempt raised; `Unavailable` at once where no majority of schedulers is reached.
-pub(crate) async fn until_served<T, F, Fut>(node: &RaftNode, wait: Duration, mut attempt: F) -> Result<T>
+pub(crate) async fn until_served<T, F, Fut>(
+    node: &RaftNode,
+    wait: Duration,
+    mut reruns: Option<Reruns>,
+    mut attempt: F,
+) -> Result<T>
 where
     F: FnMut(Arc<ClusterState>, Retry) -> Fut,
     Fut: Future<Output = PlanResult<T>>,
@@ -57,6 +65,12 @@ where
             continue;
         }
         let error = failure.error;
+        if let Some(reruns) = &mut reruns
+            && reruns.wait_after(&error).boxed().await?
+        {
+            deadline = Instant::now() + wait;
+            continue;
+        }
         // However long a statement has run, a move or a relayout does not fail it.
         let is_rerouted = error.kind == ErrorKind::StaleRoute && retry.stale_routes == 0;
         if !passes(&error) || (Instant::now() >= deadline && !is_rerouted) {
@@ -143,11 +157,12 @@ pub(crate) fn not_resumed(loss: &Error, cause: &Error) -> Error {
     error
 }
 
-/// What a client sees: an outdated route is nothing it knows of.
+/// What a client sees: an outdated route is nothing it knows of, and a lack of memory has one SQLSTATE.
 #[must_use]
 pub fn surface(error: Error) -> Error {
     match error.kind {
         ErrorKind::StaleRoute => Error::unavailable(error.message),
+        _ if error.has_condition(Refinement::MemoryContention) => Error { condition: None, ..error },
         _ => error,
     }
 }

@@ -14,5 +14,5 @@ where
     F: FnMut(Arc<ClusterState>, PlanOptions) -> Fut,
     Fut: Future<Output = PlanResult<T>>,
 {
-    crate::retry::until_served(node, wait, move |state, retry| attempt(state, retry.options)).await
+    crate::retry::until_served(node, wait, None, move |state, retry| attempt(state, retry.options)).await
 }

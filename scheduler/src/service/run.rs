@@ -38,6 +38,7 @@ pub(crate) fn describe_metrics() {
     describe_counter!(ENDED, "Statements by the state that they ended in");
     describe_histogram!(WAIT, "Time that queued statements waited for a slot");
     crate::admission::describe_metrics();
+    crate::rerun::describe_metrics();
     crate::results_cache::describe_metrics();
 }
 

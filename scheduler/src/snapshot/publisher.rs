@@ -241,7 +241,7 @@ impl Publisher {
         policy: &SnapshotPolicy,
     ) -> Result<PublishedSnapshot> {
         let snapshot_id = Uuid::now_v7();
-        let uploaded = until_served(&self.node, self.partition_wait, |state, _| async move {
+        let uploaded = until_served(&self.node, self.partition_wait, None, |state, _| async move {
             if state.tables.contains_key(&id) {
                 state.check_lease(id, lease.epoch())?;
             }

@@ -59,6 +59,7 @@ refinements! {
     DuplicateSchema = "42P06": "the name of a schema is taken",
     BadDefinition = "42P16": "invalid definition of a table, such as a second primary key",
     Windowing = "42P20": "a window function is misplaced",
+    MemoryContention = "53200": "internal: other queries hold the memory; the scheduler runs the statement again, or reports 53000",
     NotPopulated = "55000": "a materialized view has not been refreshed since `WITH NO DATA`",
 }
 

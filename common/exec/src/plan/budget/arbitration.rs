@@ -102,6 +102,13 @@ impl View {
         if is_granted { Ok(()) } else { Err(Refusal::Share) }
     }
 
+    /// Whether a refused request may succeed once other queries have ended. If they hold little, the query is too large.
+    pub(super) fn is_contended(&self, bytes: usize) -> bool {
+        // The buffers of a scan are in the background, whichever query it belongs to.
+        let is_busy = self.rival_bytes > self.size / 16 || (self.small > 0 && self.background >= self.size / 4);
+        is_busy && self.own.saturating_add(bytes) <= self.cap
+    }
+
     /// What all holders have together.
     pub(super) fn total(&self) -> usize {
         self.own + self.rival_bytes + self.background
@@ -208,6 +215,15 @@ mod tests {
     #[test]
     fn an_overdrawn_pool_grants_a_request_for_nothing() {
         assert_eq!(View { own: 5000, ..alone() }.for_query(Request { bytes: 0, spillable: None }), Ok(()));
+    }
+
+    #[test]
+    fn other_queries_are_blamed_only_if_they_hold_much_and_the_request_could_fit() {
+        let asks = |bytes, view: View| View { own: 1000, ..view }.is_contended(bytes);
+        assert_eq!([600, 601].map(|bytes| asks(bytes, beside(1, 800))), [true, false]);
+        assert_eq!([100, 101].map(|rival_bytes| asks(600, beside(1, rival_bytes))), [false, true]);
+        assert_eq!([0, 50].map(|small| asks(600, View { background: 800, small, ..alone() })), [false, true]);
+        assert!(!asks(600, View { background: 50, small: 50, ..alone() }));
     }
 
     #[test]

@@ -7,7 +7,10 @@ use std::{
     },
 };
 
-use ancho_core::compute::account::Account;
+use ancho_core::{
+    compute::account::Account,
+    error::{Error, Refinement},
+};
 use datafusion::{
     error::{DataFusionError, Result},
     execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation, human_readable_size},
@@ -153,7 +156,13 @@ impl SharedPool {
 }
 
 /// Names the operator, by which a scheduler knows a join that it can plan again.
-fn refused(refusal: Refusal, view: &View, reservation: &MemoryReservation, bytes: usize) -> DataFusionError {
+fn refused(
+    refusal: Refusal,
+    view: &View,
+    reservation: &MemoryReservation,
+    bytes: usize,
+    is_query: bool,
+) -> DataFusionError {
     let size = human_readable_size;
     let limit = match refusal {
         Refusal::Cap => format!(
@@ -170,7 +179,13 @@ fn refused(refusal: Refusal, view: &View, reservation: &MemoryReservation, bytes
         ),
     };
     let name = reservation.consumer().name();
-    DataFusionError::ResourcesExhausted(format!("{name} needs {} more memory: {limit}", size(bytes)))
+    let message = format!("{name} needs {} more memory: {limit}", size(bytes));
+    if is_query && view.is_contended(bytes) {
+        return Error::exhausted(format!("resources exhausted: {message}"))
+            .refined(Refinement::MemoryContention)
+            .into();
+    }
+    DataFusionError::ResourcesExhausted(message)
 }
 
 impl fmt::Display for SharedPool {
@@ -216,7 +231,8 @@ impl MemoryPool for SharedPool {
                 Holder::Writes => view.for_write(request),
                 Holder::Scan | Holder::Query { .. } => view.for_query(request),
             };
-            decision.map_err(|refusal| refused(refusal, &view, reservation, bytes))?;
+            let is_query = matches!(self.holder, Holder::Query { .. });
+            decision.map_err(|refusal| refused(refusal, &view, reservation, bytes, is_query))?;
             if self.used.compare_exchange(view.own, view.own + bytes, Relaxed, Relaxed).is_ok() {
                 self.grown(reservation, view.own, bytes);
                 return Ok(());
@@ -303,6 +319,22 @@ mod tests {
         assert!(runs.iter().all(|run| (32..=128).contains(run)), "{runs:?}");
         drop(sorts);
         assert_eq!(root.reserved(), 0);
+    }
+
+    #[test]
+    fn a_refusal_says_whether_the_query_may_fit_later() {
+        let root = root();
+        let [first, second] = [(); 2].map(|()| operator(&query(&root, Workload::default()), false));
+        let is_contended = |bytes| {
+            let error = first.try_grow(bytes).unwrap_err();
+            assert!(matches!(error, DataFusionError::ResourcesExhausted(_)), "{error}");
+            Error::from(error).has_condition(Refinement::MemoryContention)
+        };
+        first.try_grow(150 * MIB).unwrap();
+        second.try_grow(100 * MIB).unwrap();
+        assert!(is_contended(100 * MIB) && !is_contended(200 * MIB));
+        drop(second);
+        first.try_grow(100 * MIB).unwrap();
     }
 
     #[test]
