@@ -7,6 +7,7 @@ mod aggregate;
 pub mod implementation;
 mod join;
 mod node;
+pub(crate) mod optional_memory;
 mod per_value;
 mod sort;
 mod spill;

@@ -10,7 +10,7 @@
 //!   library keeps a task's plan a while longer, and with it the feeders of shuffles, build sides that were never
 //!   finished, and streams of other tasks. It turns a panic below it into an error, too: to the library a task that ends
 //!   by one looks like the end of its rows. So one stands at the head of every stage, or just below what deals its rows
-//!   out to other tasks;
+//!   out to other tasks. It ends likewise when another query needs the memory of its own;
 //! * [`Pace::Slices`] stands below such an operator (at the probe side of a join) and hands rows on in slices, as many at
 //!   a time as it works off in about [`SLICE`]. How long it took is measured: the node above the operator counts the time that
 //!   it spends inside, so that waiting for a slow consumer does not look like work. It returns to the runtime, too, since
@@ -28,7 +28,8 @@ use std::{
 };
 
 use ancho_core::{
-    error::{Error, ErrorKind, panic_text},
+    compute::account::Account,
+    error::{Error, ErrorKind, Refinement, panic_text},
     limits::{
         joins::{self, JoinInput},
         outflow::Outflow,
@@ -180,7 +181,10 @@ impl ExecutionPlan for PacedExec {
         let rows = counted(rows, Figures::of_passage(&self.metrics, stream));
         let end = || context.session_config().get_extension::<EndOfTask>().map(|end| end.0.clone());
         Ok(match self.pace {
-            Pace::Turns => in_turns(rows, end()),
+            Pace::Turns => {
+                let account = context.session_config().get_extension::<Account>();
+                in_turns(rows, end(), account.map(|account| account.eviction().clone()))
+            }
             Pace::Polled => unread_probe::polled_anyway(rows, end()),
             Pace::Slices => {
                 let size = self.first_rows.get().copied().unwrap_or(FIRST_ROWS);
@@ -214,10 +218,14 @@ impl ExecutionPlan for PacedExec {
 #[derive(Debug)]
 pub struct EndOfTask(pub CancellationToken);
 
-fn in_turns(rows: SendableRecordBatchStream, end: Option<CancellationToken>) -> SendableRecordBatchStream {
+fn in_turns(
+    rows: SendableRecordBatchStream,
+    end: Option<CancellationToken>,
+    eviction: Option<CancellationToken>,
+) -> SendableRecordBatchStream {
     let schema = rows.schema();
     let input = Arc::new(Input(Mutex::new(Some(Held { rows, open: None }))));
-    let end = end.map(|end| End::new(end, &input));
+    let end = end.map(|end| End::new(end, eviction.unwrap_or_default(), &input));
     Box::pin(InTurns {
         schema,
         input,
@@ -250,24 +258,28 @@ impl Input {
 /// The end of a stream's task.
 struct End {
     token: CancellationToken,
-    /// Wakes the one who polls.
+    /// See [`Account::eviction`].
+    eviction: CancellationToken,
+    /// Wakes the one who polls, after either of these.
     reached: Pin<Box<WaitForCancellationFutureOwned>>,
     /// Releases the input of a stream that nobody polls.
     _release: AbortOnDropHandle<()>,
 }
 
 impl End {
-    fn new(token: CancellationToken, input: &Arc<Input>) -> Self {
-        let reached = || Box::pin(token.clone().cancelled_owned());
+    fn new(token: CancellationToken, eviction: CancellationToken, input: &Arc<Input>) -> Self {
+        let (either, evicted) = (token.child_token(), eviction.clone());
+        let reached = Box::pin(either.clone().cancelled_owned());
         // It must not keep the input of a stream that is dropped.
-        let (end, input) = (reached(), Arc::downgrade(input));
+        let input = Arc::downgrade(input);
         let release = tokio::spawn(async move {
-            end.await;
+            either.run_until_cancelled(evicted.cancelled()).await;
+            either.cancel();
             if let Some(input) = input.upgrade() {
                 input.release();
             }
         });
-        Self { reached: reached(), _release: AbortOnDropHandle::new(release), token }
+        Self { reached, _release: AbortOnDropHandle::new(release), token, eviction }
     }
 }
 
@@ -350,10 +362,16 @@ impl Stream for InTurns {
         if let Some(end) = &mut self.end
             && end.reached.as_mut().poll(context).is_ready()
         {
+            let error = if end.eviction.is_cancelled() { evicted() } else { abandoned() };
             self.input.release();
-            return Poll::Ready(Some(Err(abandoned())));
+            return Poll::Ready(Some(Err(error)));
         }
         let polled = self.poll_input(now, context);
+        // The query is still waited for, and what it computed while its streams were being dropped may be incomplete.
+        if self.end.as_ref().is_some_and(|end| end.eviction.is_cancelled()) {
+            self.input.release();
+            return Poll::Ready(Some(Err(evicted())));
+        }
         if polled.is_pending() {
             self.turn = None;
         }
@@ -394,6 +412,12 @@ fn shortened(error: DataFusionError) -> DataFusionError {
 
 fn abandoned() -> DataFusionError {
     Error::new(ErrorKind::Cancelled, "the statement has ended").into()
+}
+
+fn evicted() -> DataFusionError {
+    let text = "the query was furthest over its share of a node's memory when another needed it; raise --memory, or run \
+                fewer large queries at once";
+    Error::exhausted(text).refined(Refinement::MemoryContention).into()
 }
 
 struct InSlices {
@@ -505,6 +529,10 @@ mod tests {
             })
             .collect();
         Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(batches)))
+    }
+
+    fn in_turns(rows: SendableRecordBatchStream, end: Option<CancellationToken>) -> SendableRecordBatchStream {
+        super::in_turns(rows, end, None)
     }
 
     fn values(batches: &[RecordBatch]) -> Vec<i64> {
@@ -646,6 +674,23 @@ mod tests {
         rows.next().await.unwrap().unwrap();
         assert!(dropped.is_cancelled());
         assert!(rows.next().await.unwrap().is_err());
+    }
+
+    #[tokio::test]
+    async fn an_eviction_takes_the_input_of_an_idle_stream_and_wakes_one_that_waits() {
+        let (end, eviction) = (CancellationToken::new(), CancellationToken::new());
+        let paced = |rows| super::in_turns(rows, Some(end.clone()), Some(eviction.clone()));
+        let (rows, dropped) = held();
+        let mut idle = paced(rows);
+        let mut waiting = paced(Box::pin(RecordBatchStreamAdapter::new(numbers(&[]).schema(), stream::pending())));
+        let woken = tokio::spawn(async move { waiting.next().await });
+        tokio::task::yield_now().await;
+        eviction.cancel();
+        dropped.cancelled().await;
+        for last in [woken.await.unwrap(), idle.next().await] {
+            assert!(Error::from(last.unwrap().unwrap_err()).has_condition(Refinement::MemoryContention));
+        }
+        assert!(!end.is_cancelled());
     }
 
     #[test]

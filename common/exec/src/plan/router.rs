@@ -43,6 +43,7 @@ use super::{
     round_robin::RoundRobin,
     write::WriteTarget,
 };
+use crate::operators::optional_memory;
 
 pub use ancho_core::partition::route::Route;
 
@@ -382,7 +383,7 @@ impl RowRouter {
     /// Charges the pool with what is held back, and says whether that is too much.
     fn is_full(&self) -> bool {
         let bytes = self.held_bytes + self.deferred.bytes;
-        bytes > HELD_BYTES || self.memory.as_ref().is_some_and(|memory| memory.try_resize(bytes).is_err())
+        bytes > HELD_BYTES || self.memory.as_ref().is_some_and(|memory| !optional_memory::try_resize(memory, bytes))
     }
 
     async fn flush_all(&mut self) -> Result<()> {

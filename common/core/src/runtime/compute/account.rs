@@ -12,6 +12,7 @@ use std::{
 use datafusion::execution::memory_pool::MemoryPool;
 use http::{HeaderMap, HeaderName};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use super::workload::Workload;
 
@@ -59,6 +60,7 @@ impl Accounts {
             spilled: AtomicU64::new(0),
             spill_held: AtomicU64::new(0),
             memory: OnceLock::new(),
+            eviction: CancellationToken::new(),
         });
         known.open.insert(id.to_owned(), Arc::downgrade(&account));
         account
@@ -86,6 +88,7 @@ pub struct Account {
     spilled: AtomicU64,
     spill_held: AtomicU64,
     memory: OnceLock<Arc<dyn MemoryPool>>,
+    eviction: CancellationToken,
 }
 
 /// What a query has used so far.
@@ -123,6 +126,27 @@ impl Account {
     /// Its part of the process's memory, made by the first caller.
     pub fn memory(&self, make: impl FnOnce() -> Arc<dyn MemoryPool>) -> Arc<dyn MemoryPool> {
         Arc::clone(self.memory.get_or_init(make))
+    }
+
+    /// That part, if it was made.
+    #[must_use]
+    pub fn pool(&self) -> Option<&Arc<dyn MemoryPool>> {
+        self.memory.get()
+    }
+
+    /// Cancelled when the query is to end here, because another needs its memory.
+    #[must_use]
+    pub fn eviction(&self) -> &CancellationToken {
+        &self.eviction
+    }
+
+    /// The other open accounts of the process.
+    #[must_use]
+    pub fn others(&self) -> Vec<Arc<Self>> {
+        // None may be dropped under the lock, which closing an account takes.
+        let mut open: Vec<Arc<Self>> = self.all.0.lock().open.values().filter_map(Weak::upgrade).collect();
+        open.retain(|account| account.serial != self.serial);
+        open
     }
 
     /// What it has used so far.

@@ -30,6 +30,7 @@ use super::{
     table::{MAX_ROWS, Table},
     unequal::Unequal,
 };
+use crate::operators::optional_memory;
 
 /// Rows of a build side that are not indexed yet.
 ///
@@ -132,7 +133,7 @@ impl Collected {
         }
         let others = self.pool.reserved().saturating_sub(self.reservation.size());
         let modest = bytes <= self.limit() / 32 || others + bytes <= self.limit() / 2;
-        (modest || self.spec.ordered) && self.reservation.try_resize(bytes).is_ok()
+        (modest || self.spec.ordered) && optional_memory::try_resize(&self.reservation, bytes)
     }
 
     /// The rows, and the reservation that covers them.
@@ -200,7 +201,8 @@ fn worth_indexing<'a>(
 ) -> Option<&'a Arc<Conditions>> {
     let conditions = spec.conditions.as_ref().filter(|_| !table.is_empty())?;
     let pays = conditions.is_asof || spec.build_keys.is_empty() || table.has_long_chains();
-    (pays && (!conditions.is_optional || reservation.try_grow(conditions.estimate(rows)).is_ok())).then_some(conditions)
+    let has_room = || optional_memory::try_resize(reservation, reservation.size() + conditions.estimate(rows));
+    (pays && (!conditions.is_optional || has_room())).then_some(conditions)
 }
 
 /// The bytes of a column's own rows, if it has no children.

@@ -26,6 +26,8 @@ use datafusion::{
 };
 use parking_lot::Mutex;
 
+use crate::operators::optional_memory;
+
 /// Smaller batches are evaluated as they are, and larger ones are looked up in steps.
 const MIN_ROWS: usize = 16;
 const STEP_ROWS: usize = 16_384;
@@ -136,7 +138,7 @@ impl Memo {
             |start: usize| self.step(function, &values.slice(start, STEP_ROWS.min(values.len() - start)), reused);
         let steps: Option<Vec<ArrayRef>> = (0..values.len()).step_by(STEP_ROWS).map(step).collect();
         let bytes = self.table.as_ref().map_or(0, Table::bytes);
-        if steps.is_none() || !self.gain.pays() || self.memory.try_resize(bytes).is_err() {
+        if steps.is_none() || !self.gain.pays() || !optional_memory::try_resize(&self.memory, bytes) {
             (self.table, self.gain, self.paused_rows) = (None, Gain::default(), self.next_pause);
             self.next_pause = self.next_pause.saturating_mul(4);
             self.memory.free();

@@ -19,7 +19,10 @@ use futures::{StreamExt, stream};
 use super::{
     Batches, Execution, boundaries::Boundaries, cumulative::Cumulative, functions::Function, ranking::Counter,
 };
-use crate::operators::spill::{Timer, Writer, used_bytes};
+use crate::operators::{
+    optional_memory,
+    spill::{Timer, Writer, used_bytes},
+};
 
 /// The state of all functions of a node.
 pub(super) struct Functions {
@@ -169,7 +172,7 @@ impl Running {
     }
 
     fn can_hold(&self, bytes: usize) -> bool {
-        self.memory.try_resize(self.held_bytes + bytes).is_ok()
+        optional_memory::try_resize(&self.memory, self.held_bytes + bytes)
             || self.held.iter().map(|held| held.batch.num_rows()).sum::<usize>() <= self.execution.batch_size()
     }
 

@@ -1,7 +1,9 @@
 //! Who gets memory when it is short, as functions of what each one holds.
 //!
 //! A reservation cannot wait until another query has spilled. So a request that should not be the one to fail overdraws the
-//! pool by a bounded amount, and the queries that are over their share are refused until the pool has room again.
+//! pool by a bounded amount, and the queries that are over their share are refused until the pool has room again. If
+//! the overdraft is used up before that, the queries that are furthest over their share are ended.
+use std::cmp::Reverse;
 
 /// A query that holds at most this much, and at most a sixteenth of the pool, is *small*. The others are *large*.
 const SMALL_BYTES: usize = 16 << 20;
@@ -52,6 +54,15 @@ pub(super) struct Request {
     pub(super) spillable: Option<usize>,
 }
 
+/// Another large query.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rival<'a> {
+    pub(super) id: &'a str,
+    pub(super) bytes: usize,
+    /// It was told to end, so its memory is as good as free.
+    pub(super) is_evicted: bool,
+}
+
 /// The limit that a request would exceed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refusal {
@@ -91,6 +102,25 @@ impl View {
                 None => has_room(self.own.saturating_sub(self.spillable)),
             };
         if is_granted { Ok(()) } else { Err(Refusal::Share) }
+    }
+
+    /// The places of the `rivals` that must end for a request that would fail its query. `None` if that query is over its
+    /// own share, or if ending all who are over theirs is not enough. Ties go by ID, so that all nodes choose alike.
+    pub(super) fn victims(&self, bytes: usize, rivals: &[Rival<'_>]) -> Option<Vec<usize>> {
+        let (request, wanted) = (Request { bytes, spillable: None }, self.own.saturating_add(bytes));
+        if wanted.saturating_sub(self.spillable) > self.equal_part() {
+            return None;
+        }
+        let least = wanted.max(self.equal_part());
+        let mut over: Vec<_> = rivals.iter().enumerate().filter(|(_, r)| r.is_evicted || r.bytes > least).collect();
+        over.sort_by_key(|&(_, rival)| Reverse((rival.is_evicted, rival.bytes, rival.id)));
+        let (mut over, mut left, mut victims) = (over.into_iter(), *self, Vec::new());
+        while left.for_query(request).is_err() {
+            let (place, rival) = over.next()?;
+            left.rival_bytes = left.rival_bytes.saturating_sub(rival.bytes);
+            victims.push(place);
+        }
+        Some(victims)
     }
 
     /// Decides a request of a write. Writes get the overdraft, whatever queries hold.
@@ -224,6 +254,32 @@ mod tests {
         assert_eq!([100, 101].map(|rival_bytes| asks(600, beside(1, rival_bytes))), [false, true]);
         assert_eq!([0, 50].map(|small| asks(600, View { background: 800, small, ..alone() })), [false, true]);
         assert!(!asks(600, View { background: 50, small: 50, ..alone() }));
+    }
+
+    fn victims(own: usize, bytes: usize, rivals: &[(&str, usize, bool)]) -> Option<Vec<usize>> {
+        let rivals: Vec<_> = rivals.iter().map(|&(id, bytes, is_evicted)| Rival { id, bytes, is_evicted }).collect();
+        View { own, ..beside(rivals.len(), rivals.iter().map(|rival| rival.bytes).sum()) }.victims(bytes, &rivals)
+    }
+
+    #[test]
+    fn the_query_furthest_over_its_share_is_ended_only_for_one_within_its_own() {
+        let rivals = [("a", 500, false), ("b", 1400, false), ("c", 300, false)];
+        assert_eq!(victims(150, 50, &rivals), Some(vec![]));
+        assert_eq!(victims(150, 250, &rivals), Some(vec![1]));
+        assert_eq!(victims(150, 251, &rivals), None);
+    }
+
+    #[test]
+    fn ties_go_by_id_and_nobody_else_is_ended_while_a_victim_leaves() {
+        assert_eq!(victims(0, 200, &[("a", 1200, false), ("b", 1200, false)]), Some(vec![1]));
+        assert_eq!(victims(0, 200, &[("b", 1200, false), ("a", 1200, false)]), Some(vec![0]));
+        assert_eq!(victims(0, 200, &[("a", 2000, false), ("b", 300, true)]), Some(vec![1]));
+    }
+
+    #[test]
+    fn nobody_is_ended_in_vain() {
+        let view = View { background: 2400, ..beside(1, 900) };
+        assert_eq!(view.victims(200, &[Rival { id: "a", bytes: 900, is_evicted: false }]), None);
     }
 
     #[test]

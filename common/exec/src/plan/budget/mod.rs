@@ -49,7 +49,9 @@ pub fn context_of(account: &Arc<Account>, context: Arc<TaskContext>) -> Result<A
             shared.runtime_env(),
         )
     });
-    Ok(Arc::new(context.with_runtime(runtime)))
+    // Its paced streams learn from the account when they are to give their memory back.
+    let config = context.session_config().clone().with_extension(Arc::clone(account));
+    Ok(Arc::new(context.with_session_config(config).with_runtime(runtime)))
 }
 
 #[cfg(test)]

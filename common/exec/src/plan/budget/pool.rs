@@ -16,7 +16,8 @@ use datafusion::{
     execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation, human_readable_size},
 };
 
-use super::arbitration::{Refusal, Request, View, small_bytes};
+use super::arbitration::{Refusal, Request, Rival, View, small_bytes};
+use crate::operators::optional_memory;
 
 /// A chunk is this part of the pool, up to [`MAX_CHUNK_BYTES`].
 const CHUNKS: usize = 256;
@@ -139,6 +140,30 @@ impl SharedPool {
         change(&self.node.large_queries, before.large_queries, after.large_queries);
     }
 
+    /// Ends the queries that are furthest over their share, if that lets this one have `bytes` more. It may take them at
+    /// once, since the victims drop what they hold without being polled.
+    fn make_room(&self, bytes: usize) -> bool {
+        let Holder::Query { account, .. } = &self.holder else { return false };
+        let Some(account) = account.upgrade().filter(|account| !account.eviction().is_cancelled()) else {
+            return false;
+        };
+        let (others, mut rivals, mut evictions) = (account.others(), Vec::new(), Vec::new());
+        for other in &others {
+            let Some(pool) = other.pool().and_then(|pool| pool.downcast_ref::<Self>()) else { continue };
+            let held = pool.charge(pool.used.load(Relaxed)).large_bytes;
+            if held > 0 && Arc::ptr_eq(&pool.node, &self.node) {
+                rivals.push(Rival { id: other.id(), bytes: held, is_evicted: other.eviction().is_cancelled() });
+                evictions.push(other.eviction());
+            }
+        }
+        // The view is taken last, so that what a victim has freed meanwhile ends no further query.
+        let Some(victims) = self.view(self.used.load(Relaxed)).victims(bytes, &rivals) else { return false };
+        for place in victims {
+            evictions[place].cancel();
+        }
+        true
+    }
+
     fn grown(&self, reservation: &MemoryReservation, before: usize, bytes: usize) {
         let after = before + bytes;
         self.publish(before, after);
@@ -231,8 +256,13 @@ impl MemoryPool for SharedPool {
                 Holder::Writes => view.for_write(request),
                 Holder::Scan | Holder::Query { .. } => view.for_query(request),
             };
-            let is_query = matches!(self.holder, Holder::Query { .. });
-            decision.map_err(|refusal| refused(refusal, &view, reservation, bytes, is_query))?;
+            if let Err(refusal) = decision {
+                let would_fail = request.spillable.is_none() && !optional_memory::is_asking();
+                if !(would_fail && view.rivals > 0 && self.make_room(bytes)) {
+                    let is_query = matches!(self.holder, Holder::Query { .. });
+                    return Err(refused(refusal, &view, reservation, bytes, is_query));
+                }
+            }
             if self.used.compare_exchange(view.own, view.own + bytes, Relaxed, Relaxed).is_ok() {
                 self.grown(reservation, view.own, bytes);
                 return Ok(());
@@ -335,6 +365,26 @@ mod tests {
         assert!(is_contended(100 * MIB) && !is_contended(200 * MIB));
         drop(second);
         first.try_grow(100 * MIB).unwrap();
+    }
+
+    #[test]
+    fn a_first_comer_is_ended_once_those_within_their_share_have_used_up_the_overdraft() {
+        let (root, all) = (SharedPool::new(256 * MIB), Accounts::default());
+        let accounts = ["a", "b", "c"].map(|id| all.open(id, Workload::default()));
+        let pools = accounts.each_ref().map(|account| account.memory(|| root.of_query(account)));
+        let [first, second, third] = pools.each_ref().map(|pool| operator(pool, false));
+        let evicted = || accounts.each_ref().map(|account| account.eviction().is_cancelled());
+        first.try_grow(256 * MIB).unwrap();
+        second.try_grow(80 * MIB).unwrap();
+        third.try_grow(48 * MIB).unwrap();
+        // Nobody is ended for a query that is over its share, can spill, or can do without.
+        assert!(third.try_grow(40 * MIB).is_err() && first.try_grow(MIB).is_err());
+        assert!(operator(&pools[2], true).try_grow(MIB).is_err() && !optional_memory::try_resize(&third, 49 * MIB));
+        assert_eq!(evicted(), [false; 3]);
+
+        third.try_grow(32 * MIB).unwrap();
+        second.try_grow(MIB).unwrap();
+        assert_eq!(evicted(), [true, false, false]);
     }
 
     #[test]
