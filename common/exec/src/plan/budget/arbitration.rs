@@ -124,10 +124,14 @@ impl View {
     }
 
     /// Decides a request of a write. Writes get the overdraft, whatever queries hold.
-    pub(super) fn for_write(&self, request: Request) -> Result<(), Refusal> {
+    ///
+    /// A write flushes early if it cannot grow, but fails if it cannot open a file or take a chunk. So a reservation's first
+    /// request has a second overdraft, which the growth of others leaves alone.
+    pub(super) fn for_write(&self, request: Request, is_first: bool) -> Result<(), Refusal> {
+        let certain = overdraft(self.size) * if is_first { 2 } else { 1 };
         let is_granted = match request.spillable {
             Some(held) => held.saturating_add(request.bytes) <= self.per_spiller(self.size, self.total()),
-            None => self.fits(request.bytes, 0) || self.own.saturating_add(request.bytes) <= overdraft(self.size),
+            None => self.fits(request.bytes, 0) || self.own.saturating_add(request.bytes) <= certain,
         };
         if is_granted { Ok(()) } else { Err(Refusal::Share) }
     }
@@ -224,8 +228,14 @@ mod tests {
         let view = beside(8, 10_000);
         assert_eq!(most_for_query(view, None), 100);
         assert_eq!(most_for_query(view, Some(0)), 100);
-        assert_eq!(most(|request| view.for_write(request), None), 800);
-        assert_eq!(most(|request| alone().for_write(request), None), 1600);
+        assert_eq!(most(|request| view.for_write(request, false), None), 800);
+        assert_eq!(most(|request| alone().for_write(request, false), None), 1600);
+    }
+
+    #[test]
+    fn a_write_can_begin_when_others_have_grown_into_the_whole_overdraft() {
+        let view = View { own: 800, ..beside(8, 1600) };
+        assert_eq!([false, true].map(|is_first| most(|request| view.for_write(request, is_first), None)), [0, 800]);
     }
 
     #[test]

@@ -253,7 +253,7 @@ impl MemoryPool for SharedPool {
         loop {
             let view = self.view(self.used.load(Relaxed));
             let decision = match self.holder {
-                Holder::Writes => view.for_write(request),
+                Holder::Writes => view.for_write(request, reservation.size() == 0),
                 Holder::Scan | Holder::Query { .. } => view.for_query(request),
             };
             if let Err(refusal) = decision {
