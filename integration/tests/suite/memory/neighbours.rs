@@ -1,26 +1,20 @@
-//! Small queries and writes beside queries that each want all memory.
+//! Queries that each want all memory, and small queries and writes beside them: none fails.
 mod full {
     use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-    use ancho_common::error::ErrorKind;
-    use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
-    use anyhow::{Context, ensure};
+    use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
+    use anyhow::Context;
     use futures::future::try_join_all;
 
     use super::super::{ROWS, WIDE, answers};
 
-    /// Whether the query gave its answer. It may fail only for lack of memory.
-    async fn large(client: &Client, sql: &str) -> anyhow::Result<bool> {
-        match client.query(sql).await {
-            Ok(answer) => {
-                ensure!(single_integer(&answer)? == ROWS, "a wrong answer: {sql}");
-                Ok(true)
-            }
-            Err(failure) => {
-                ensure!(failure.kind() == ErrorKind::Exhausted, "{sql}: {failure}");
-                Ok(false)
-            }
-        }
+    /// One window partition, which cannot spill and takes about half of the pool.
+    const PINNED: &str = "SELECT count(*) FROM (SELECT s, nth_value(k, 2) OVER (PARTITION BY k / 1000000) AS w FROM \
+                          (SELECT k, repeat('x', 54) || CAST(100000 + k AS VARCHAR) AS s FROM t) AS narrow) \
+                          WHERE length(s) + w > 0";
+
+    async fn eight(client: &Client, kinds: [&str; 3]) -> anyhow::Result<()> {
+        try_join_all((0..8).map(|i| answers(client, kinds[i % 3], ROWS))).await.map(drop)
     }
 
     /// Writes and reads until `ended` is set, and once more.
@@ -53,15 +47,19 @@ mod full {
                 format!("SELECT count(*) FROM (SELECT k, rank() OVER (ORDER BY s) r FROM {WIDE}) WHERE r = k + 1"),
                 format!("SELECT count(*) FROM (SELECT s, count(*) AS n FROM {WIDE} GROUP BY s) WHERE n = 1"),
             ];
+            let mixed = [queries[0].as_str(), queries[1].as_str(), PINNED];
             let ended = AtomicBool::new(false);
-            let eight = async {
-                let answered = try_join_all((0..8).map(|i| large(&client, &queries[i % 2]))).await;
+            let large = async {
+                let mut answered = eight(&client, mixed).await;
+                if answered.is_ok() {
+                    answered = eight(&client, [PINNED; 3]).await;
+                }
                 ended.store(true, Relaxed);
                 answered
             };
-            let (answered, neighbours) = futures::future::join(eight, small(&client, &ended)).await;
+            let (answered, neighbours) = futures::future::join(large, small(&client, &ended)).await;
             neighbours?;
-            ensure!(answered?.contains(&true), "no large query found enough memory");
+            answered?;
             cluster.stop().await
         });
     }
