@@ -137,7 +137,7 @@ impl DashboardBench<'_> {
         let round = self.duration / ROUNDS;
         for _ in 0..ROUNDS {
             let before = cpu()?;
-            let count = load.short_queries(round).await?.count();
+            let count = load.short_queries(round).await?.latencies.len();
             short.add(count, cpu()? - before);
 
             let before = cpu()?;
