@@ -1,6 +1,6 @@
 //! Decides whether a write whose sort has run out of memory or disk may go on without it.
 use ancho_common::{
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Refinement, Result},
     plan::{changes::KeyRule, write::WriteTarget},
     spec::settings::{TIME_COLUMN, keeps_repeats},
 };
@@ -43,8 +43,11 @@ pub(super) async fn check(
             Some(key) if key.columns().iter().any(|column| column.is_null(0)) => {}
             Some(_) => return Err(failure.clone().context("the rows repeat a primary key, so they must be sorted")),
         },
-        Err(counting) if counting.error.kind == ErrorKind::Exhausted => {}
+        Err(counting) if is_too_large(&counting.error) => {}
         Err(counting) => return Err(counting),
+    }
+    if !is_too_large(&failure.error) {
+        return Err(failure.clone());
     }
     caller.context().notices.warn(format!(
         "the rows for table {} could not be sorted for lack of memory or disk, nor their keys be compared; of rows \
@@ -52,6 +55,11 @@ pub(super) async fn check(
         target.table
     ));
     Ok(())
+}
+
+/// Only then may the order of the rows be given up. If other queries held the memory, the statement runs again.
+fn is_too_large(error: &Error) -> bool {
+    error.kind == ErrorKind::Exhausted && !error.has_condition(Refinement::MemoryContention)
 }
 
 /// One of the keys that several rows have.
@@ -62,4 +70,16 @@ fn repeated_key(table: &Table, target: &WriteTarget, rows: &LogicalPlan) -> Resu
     let key: Vec<Expr> = key.map(|(column, _)| Expr::Column(column)).collect();
     let counted = LogicalPlanBuilder::from(rows).aggregate(key, [count(lit(1_i64)).alias(COPIES)])?;
     Ok(counted.filter(ident(COPIES).gt(lit(1_i64)))?.limit(0, Some(1))?.build()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_order_of_rows_is_not_given_up_because_of_other_queries() {
+        let lack = Error::exhausted("no memory");
+        assert!(is_too_large(&lack));
+        assert!(!is_too_large(&lack.refined(Refinement::MemoryContention)));
+    }
 }
