@@ -27,6 +27,8 @@ mod stream;
 
 use ancho_common::error::{Error, ErrorKind};
 
+use crate::retry::surface;
+
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};
 pub(crate) use stream::{ChangeWrite, StreamTransaction};
@@ -38,6 +40,20 @@ pub(super) fn given_up(error: Error) -> Error {
             "{}; the transaction was given up and changed nothing, run it again",
             error.message
         )),
-        _ => error,
+        // Nor may the statement run again when other queries have given memory back.
+        _ => surface(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::error::Refinement;
+
+    use super::*;
+
+    #[test]
+    fn a_lack_of_memory_that_ends_a_transaction_causes_no_rerun() {
+        let lack = Error::exhausted("no memory");
+        assert_eq!(given_up(lack.clone().refined(Refinement::MemoryContention)), lack);
     }
 }
