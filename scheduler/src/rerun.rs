@@ -40,7 +40,7 @@ impl RerunQueue {
     }
 }
 
-/// The reruns of one statement. Once it has the turn, it keeps it until this is dropped.
+/// The reruns of one statement. It has the turn until its run fails, or this is dropped.
 pub(crate) struct Reruns {
     queue: Arc<Mutex<()>>,
     turn: Option<OwnedMutexGuard<()>>,
@@ -52,12 +52,15 @@ impl Reruns {
     /// Whether the statement is to run again after `error`. If so, returns when it may.
     ///
     /// # Errors
-    /// `Cancelled` or `Deadline` if it was stopped meanwhile.
+    /// `Cancelled` or `Deadline` if it was stopped meanwhile; `Exhausted` after the last rerun.
     pub(crate) async fn wait_after(&mut self, error: &Error) -> Result<bool> {
         if !error.has_condition(Refinement::MemoryContention) {
             return Ok(false);
         }
-        let Some(pause) = self.pauses.next() else { return Ok(false) };
+        let Some(pause) = self.pauses.next() else {
+            let text = format!("{}; it ran again {MAX_RERUNS} times, and may not fit alone either", error.message);
+            return Err(Error::exhausted(text));
+        };
         tracing::debug!(%error, "running a statement again when memory is free");
         match self.caller.clone() {
             Some(caller) => caller.unless_gone(self.wait(pause)).await,
@@ -66,10 +69,11 @@ impl Reruns {
     }
 
     async fn wait(&mut self, pause: Duration) -> Result<bool> {
-        if self.turn.is_none() {
-            self.turn = timeout(LONGEST_QUEUE, Arc::clone(&self.queue).lock_owned()).await.ok();
-        }
-        sleep(pause).await;
+        // A statement that never fits must not hold up the others.
+        self.turn = None;
+        sleep(pause.saturating_sub(FIRST_PAUSE)).await;
+        self.turn = timeout(LONGEST_QUEUE, Arc::clone(&self.queue).lock_owned()).await.ok();
+        sleep(FIRST_PAUSE).await;
         counter!(RERUNS).increment(1);
         Ok(true)
     }
@@ -108,11 +112,29 @@ mod tests {
         let (mut stuck, mut next) = (queue.for_statement(None), queue.for_statement(None));
         assert!(!stuck.wait_after(&Error::exhausted("too large")).await.unwrap());
         assert!(stuck.wait_after(&contention()).await.unwrap());
-        let mut count = 0;
-        while next.wait_after(&contention()).await.unwrap() {
-            count += 1;
+        for _ in 0..MAX_RERUNS {
+            assert!(next.wait_after(&contention()).await.unwrap());
         }
-        assert_eq!((count, stuck.turn.is_some(), next.turn.is_some()), (MAX_RERUNS, true, false));
+        assert!(stuck.turn.is_some() && next.turn.is_none());
+        let last = next.wait_after(&contention()).await.unwrap_err();
+        assert_eq!(last, Error::exhausted("no memory; it ran again 10 times, and may not fit alone either"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_statement_that_fails_again_lets_the_next_one_run() {
+        let (queue, runs) = (&RerunQueue::default(), &AtomicUsize::new(0));
+        let mut hopeless = queue.for_statement(None);
+        assert!(hopeless.wait_after(&contention()).await.unwrap());
+        let failing = async move {
+            while hopeless.wait_after(&contention()).await.is_ok() {
+                runs.fetch_add(1, Relaxed);
+            }
+        };
+        let next = async {
+            assert!(queue.for_statement(None).wait_after(&contention()).await.unwrap());
+            runs.load(Relaxed)
+        };
+        assert_eq!(futures::future::join(failing, next).await.1, 0);
     }
 
     #[test]
