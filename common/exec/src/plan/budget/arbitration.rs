@@ -138,8 +138,8 @@ impl View {
 
     /// Whether a refused request may succeed once other queries have ended. If they hold little, the query is too large.
     pub(super) fn is_contended(&self, bytes: usize) -> bool {
-        // The buffers of a scan are in the background, whichever query it belongs to.
-        let is_busy = self.rival_bytes > self.size / 16 || (self.small > 0 && self.background >= self.size / 4);
+        // The buffers of a scan are in the background, whichever query it belongs to. Its own may take a quarter.
+        let is_busy = self.rival_bytes > self.size / 16 || (self.small > 0 && self.background >= self.size / 2);
         is_busy && self.own.saturating_add(bytes) <= self.cap
     }
 
@@ -264,6 +264,7 @@ mod tests {
         assert_eq!([100, 101].map(|rival_bytes| asks(600, beside(1, rival_bytes))), [false, true]);
         assert_eq!([0, 50].map(|small| asks(600, View { background: 800, small, ..alone() })), [false, true]);
         assert!(!asks(600, View { background: 50, small: 50, ..alone() }));
+        assert!(!asks(600, View { background: 450, small: 50, ..alone() }));
     }
 
     fn victims(own: usize, bytes: usize, rivals: &[(&str, usize, bool)]) -> Option<Vec<usize>> {
