@@ -86,7 +86,6 @@ mod tests {
     use futures::future::join_all;
 
     use super::*;
-    use crate::retry::surface;
 
     fn contention() -> Error {
         Error::exhausted("no memory").refined(Refinement::MemoryContention)
@@ -135,10 +134,5 @@ mod tests {
             runs.load(Relaxed)
         };
         assert_eq!(futures::future::join(failing, next).await.1, 0);
-    }
-
-    #[test]
-    fn clients_see_the_sqlstate_of_any_lack_of_memory() {
-        assert_eq!(surface(contention()), Error::exhausted("no memory"));
     }
 }

@@ -43,6 +43,7 @@ const SCHEDULER: &[&str] = &[
     "snapshot",
     "write",
     "retry",
+    "rerun",
     "results_cache",
     "plan_cache",
     "spool",
