@@ -150,6 +150,28 @@ async fn doubles_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::
     Ok(())
 }
 
+async fn patterns_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE words (k BIGINT, s VARCHAR) PARTITION BY (bucket(1, k))").await?;
+    client.update("INSERT INTO words VALUES (1, 'abc'), (2, 'Abd'), (3, 'cab'), (4, 'a%'), (5, NULL)").await?;
+    for (test, expected) in [
+        ("LIKE 'a%'", (2, AS_WRITTEN)),
+        ("LIKE '%b'", (1, AS_WRITTEN)),
+        ("LIKE '%b%'", (3, COSTED)),
+        ("LIKE '_b%'", (2, BOUND)),
+        ("LIKE 'c%b'", (1, BOUND)),
+        ("LIKE 'abc'", (1, AS_WRITTEN)),
+        (r"LIKE '%\%'", (1, AS_WRITTEN)),
+        ("NOT ILIKE 'x%'", (4, AS_WRITTEN)),
+        ("NOT ILIKE '%C'", (3, AS_WRITTEN)),
+        ("NOT ILIKE 'AB%'", (2, COSTED)),
+        ("NOT ILIKE '%B%'", (1, BOUND)),
+    ] {
+        let sql = format!("SELECT count(*) FROM words WHERE s {test}");
+        assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
+    }
+    Ok(())
+}
+
 async fn the_clock_is_read_on_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE events (at TIMESTAMP, day DATE, kind VARCHAR) PARTITION BY (bucket(1, kind))").await?;
     let insert = "INSERT INTO events VALUES (now(), current_date, 'a'), (now(), current_date - 100, 'b')";
@@ -194,6 +216,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;
+        patterns_are_bound_too(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
         cluster.stop().await
     });

@@ -61,7 +61,7 @@ pub(crate) fn is_comparison(op: Operator) -> bool {
 /// Whether the plan is a chain of simple nodes with immutable functions, in which each parameter is compared with a
 /// column of its own type by a filter.
 pub(crate) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool {
-    are_compared_in(plan, parameters, is_simple)
+    are_compared_in(plan, parameters, is_simple, compared_by)
 }
 
 pub(crate) fn is_simple(node: &LogicalPlan) -> bool {
@@ -78,8 +78,13 @@ pub(crate) fn is_simple(node: &LogicalPlan) -> bool {
     )
 }
 
-/// As [`are_only_compared`], for a plan of the nodes that are `allowed`.
-pub(crate) fn are_compared_in(plan: &LogicalPlan, parameters: &Schema, allowed: fn(&LogicalPlan) -> bool) -> bool {
+/// As [`are_only_compared`], for a plan of the nodes that are `allowed`, and the comparisons that `count` finds.
+pub(crate) fn are_compared_in(
+    plan: &LogicalPlan,
+    parameters: &Schema,
+    allowed: fn(&LogicalPlan) -> bool,
+    count: fn(&Expr, &DFSchema, &Schema) -> usize,
+) -> bool {
     let (mut all, mut compared, mut fits) = (0, 0, true);
     let walk = plan.apply_plans(|node| {
         fits &= allowed(node);
@@ -87,7 +92,7 @@ pub(crate) fn are_compared_in(plan: &LogicalPlan, parameters: &Schema, allowed: 
         node.apply_expressions(|root| {
             root.apply(|expr| {
                 all += usize::from(matches!(expr, Expr::Placeholder(_)));
-                compared += columns.as_ref().map_or(0, |columns| compared_by(expr, columns, parameters));
+                compared += columns.as_ref().map_or(0, |columns| count(expr, columns, parameters));
                 if let Expr::ScalarFunction(call) = expr {
                     fits &= call.func.signature().volatility == Volatility::Immutable;
                 }
@@ -99,7 +104,7 @@ pub(crate) fn are_compared_in(plan: &LogicalPlan, parameters: &Schema, allowed: 
 }
 
 /// How many parameters the topmost operator compares with a column of their type.
-fn compared_by(expr: &Expr, columns: &DFSchema, parameters: &Schema) -> usize {
+pub(crate) fn compared_by(expr: &Expr, columns: &DFSchema, parameters: &Schema) -> usize {
     let count = |column: &Expr, other: &Expr| {
         let (Expr::Column(_), Some((placeholder, _))) = (column, operand(other)) else { return 0 };
         let wanted = position(placeholder, parameters).map(|position| parameters.field(position).data_type());

@@ -1,14 +1,18 @@
 //! Finds out whether one optimized plan serves all values of a query's parameters.
 //!
 //! The logical optimizer sees placeholders, so its plan is right for any value. It is used if the values could not have made
-//! it better: each ends up in a comparison such as `column < $1`.
+//! it better: each ends up in a comparison such as `column < $1`, or is the pattern of a `LIKE`.
 use ancho_common::{
     plan::parameters::operand,
+    sql_text::is_search_pattern,
     table_options::aggregates::MAINTAINED_AGGREGATES,
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Schema, SchemaRef},
+};
 use datafusion::{
     common::{DFSchema, JoinType, ScalarValue, tree_node::TreeNodeRecursion},
     datasource::source_as_provider,
@@ -22,7 +26,7 @@ use super::{
 };
 use crate::{
     catalog::table::AnchoTable,
-    lookup::parameters::{are_compared_in, is_comparison, is_simple, position, without_lists},
+    lookup::parameters::{are_compared_in, compared_by, is_comparison, is_simple, position, without_lists},
     optimizer::{cost::infallible::is_infallible, shared::repeats},
     subqueries,
 };
@@ -38,6 +42,8 @@ pub(super) struct Generic {
     pub(super) types: SchemaRef,
     /// What its further parameters stand for.
     constants: Vec<Constant>,
+    /// The positions of the parameters that are `LIKE` patterns.
+    patterns: Vec<usize>,
 }
 
 impl Generic {
@@ -52,7 +58,7 @@ impl Generic {
     ) -> Option<(Self, LogicalPlan)> {
         let (lifted, types, constants) = constants::lift(plan.clone(), given)?;
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
-            && are_compared_in(&lifted, &types, is_supported)
+            && are_compared_in(&lifted, &types, is_supported, compared_or_matched)
             && !any_node(plan, has_long_list)
             && repeats::next(plan, &[]).is_none()
             // These run first, and the rest is optimized for their values.
@@ -60,6 +66,7 @@ impl Generic {
         if !qualifies {
             return None;
         }
+        let patterns = patterns(plan, given)?;
         let plan = without_lists(lifted).ok()?;
         let optimized = session.optimize(&plan).ok()?;
         let needs_values = |node: &LogicalPlan| match node {
@@ -75,7 +82,15 @@ impl Generic {
             other => other.expressions().iter().any(has_placeholder),
         };
         let is_generic = !any_node(&optimized, needs_values) && !compares_outer_key(&optimized);
-        is_generic.then(|| (Self { plan, types: given.clone(), constants }, optimized))
+        is_generic.then(|| (Self { plan, types: given.clone(), constants, patterns }, optimized))
+    }
+
+    /// Whether all patterns among these values search. One such as `'abc'` is an equality, which may prune or use an index.
+    pub(super) fn takes_patterns(&self, row: &RecordBatch) -> bool {
+        self.patterns.iter().all(|at| {
+            let value = row.columns().get(*at).and_then(|column| ScalarValue::try_from_array(column, 0).ok());
+            value.is_some_and(|value| value.try_as_str().flatten().is_some_and(is_search_pattern))
+        })
     }
 
     /// The values of all its parameters in a run with the `given` ones. `None` if it does not serve that run.
@@ -101,6 +116,30 @@ fn is_plain(data_type: &DataType) -> bool {
 fn is_supported(node: &LogicalPlan) -> bool {
     use LogicalPlan::{Distinct, Join, Subquery, Union, Window};
     is_simple(node) || matches!(node, Join(_) | Distinct(_) | Subquery(_) | Union(_) | Window(_))
+}
+
+fn compared_or_matched(expr: &Expr, columns: &DFSchema, types: &Schema) -> usize {
+    match expr {
+        Expr::Like(_) => usize::from(is_compared(expr, columns, types)),
+        other => compared_by(other, columns, types),
+    }
+}
+
+fn patterns(plan: &LogicalPlan, types: &Schema) -> Option<Vec<usize>> {
+    let mut positions = Vec::new();
+    let walk = plan.apply_plans(|node| {
+        node.apply_expressions(|root| {
+            root.apply(|expr| {
+                if let Expr::Like(like) = expr
+                    && let Expr::Placeholder(parameter) = like.pattern.as_ref()
+                {
+                    positions.extend(position(parameter, types));
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    });
+    walk.is_ok().then_some(positions)
 }
 
 fn has_placeholder(expr: &Expr) -> bool {
@@ -129,15 +168,17 @@ fn is_final(predicate: &Expr, columns: &DFSchema, types: &Schema) -> bool {
 }
 
 fn is_compared(expr: &Expr, columns: &DFSchema, types: &Schema) -> bool {
-    let Expr::BinaryExpr(both) = expr else { return false };
-    let (Expr::Column(column), Expr::Placeholder(parameter)) = (operand(&both.left), operand(&both.right)) else {
-        return false;
+    let operands = match expr {
+        Expr::BinaryExpr(both) if is_comparison(both.op) => (operand(&both.left), operand(&both.right)),
+        Expr::Like(like) if like.escape_char.is_none() => (like.expr.as_ref(), like.pattern.as_ref()),
+        _ => return false,
     };
+    let (Expr::Column(column), Expr::Placeholder(parameter)) = operands else { return false };
     let (Some(column), Some(parameter)) = (columns.maybe_index_of_column(column), position(parameter, types)) else {
         return false;
     };
     let column = columns.field(column);
-    is_comparison(both.op) && column.data_type() == types.field(parameter).data_type() && TextType::of(column).is_none()
+    column.data_type() == types.field(parameter).data_type() && TextType::of(column).is_none()
 }
 
 /// Whether a parameter may restrict the key of an outer, semi or anti join. Only a literal also reaches the other input.

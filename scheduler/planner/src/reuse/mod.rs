@@ -148,6 +148,7 @@ impl ReusablePlan {
         let given = row.columns().iter().map(|value| (value.len(), value.null_count(), value.data_type()));
         let wanted = self.parameter_types().map(|types| types.fields().iter().map(|field| (1, 0, field.data_type())));
         wanted.is_some_and(|wanted| given.eq(wanted))
+            && self.generic.as_ref().is_some_and(|generic| generic.takes_patterns(row))
     }
 
     /// The plan for just these parameters.

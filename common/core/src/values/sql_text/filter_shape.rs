@@ -22,7 +22,7 @@ pub struct FilterShape<'a> {
     sql: &'a str,
     /// Equal for queries that differ only in `conditions`, comments and the length of white space.
     pub key: String,
-    /// The literals of each comparison, `BETWEEN` and `IN` list.
+    /// The literals of each comparison, `BETWEEN`, `IN` list and search pattern.
     pub conditions: Vec<Vec<Literal>>,
     /// Where each of them is.
     places: Vec<Vec<Range<usize>>>,
@@ -87,6 +87,11 @@ impl<'a> FilterShape<'a> {
     }
 }
 
+/// Whether a `LIKE` pattern has a `%`, another character and no escape. The optimizer may turn others into simpler conditions.
+pub fn is_search_pattern(pattern: &str) -> bool {
+    pattern.contains('%') && pattern.chars().any(|letter| letter != '%') && !pattern.contains('\\')
+}
+
 fn is_any(token: &Token<'_>, words: &[&str]) -> bool {
     words.iter().any(|word| token.is(word))
 }
@@ -137,6 +142,11 @@ fn operands<'a>(sql: &'a str, tokens: &[Token<'a>], at: usize) -> Option<Vec<Fou
             return None;
         }
         (items, end + 1)
+    } else if is(at, "like") || is(at, "ilike") {
+        let pattern =
+            read(at + 1).filter(|found| matches!(&found.0, Literal::Text(text) if is_search_pattern(text)))?;
+        let end = pattern.1.end;
+        (vec![pattern], end)
     } else {
         let signs = tokens.get(at..)?.iter().take_while(|token| is_any(token, &["<", ">", "=", "!"])).count();
         let (last, first) = (&tokens[at + signs.checked_sub(1)?], tokens.get(at + signs)?);
@@ -223,6 +233,17 @@ mod tests {
             "SELECT 1 FROM t WHERE k =",
         ] {
             assert_eq!(parameterized(sql), None, "{sql}");
+        }
+    }
+
+    #[test]
+    fn only_patterns_that_search_are_left_out() {
+        assert_eq!(
+            parameterized("SELECT a LIKE 'x%' FROM t WHERE a ILIKE '%x_y%' AND b NOT LIKE 'it''s%' LIMIT 5").as_deref(),
+            Some("SELECT a LIKE 'x%' FROM t WHERE a ILIKE $1 AND b NOT LIKE $2 LIMIT 5")
+        );
+        for pattern in ["''", "'%%'", "'x_'", r"'x\%'", "'x%' ESCAPE '!'", "'x%' || b", "ANY ('x%')", "DATE 'x%'"] {
+            assert_eq!(parameterized(&format!("SELECT 1 FROM t WHERE a LIKE {pattern}")), None, "{pattern}");
         }
     }
 

@@ -13,7 +13,7 @@ mod verb;
 
 #[doc(hidden)]
 pub use self::{
-    filter_shape::FilterShape,
+    filter_shape::{FilterShape, is_search_pattern},
     literal::Literal,
     position::position_of,
     script::{TransactionWord, statements, transaction_word},

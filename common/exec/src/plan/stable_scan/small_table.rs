@@ -190,7 +190,9 @@ fn is_infallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
         || expr.is::<IsNullExpr>()
         || expr.is::<IsNotNullExpr>()
         || expr.is::<NotExpr>()
-        || expr.downcast_ref::<LikeExpr>().is_some_and(|like| like.pattern().is::<Literal>())
+        || expr
+            .downcast_ref::<LikeExpr>()
+            .is_some_and(|like| like.pattern().is::<Literal>() || is_parameter(like.pattern()))
 }
 
 /// Reads the partitions of one owner.

@@ -30,7 +30,10 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
         Expr::BinaryExpr(binary) => {
             matches!(binary.op, And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
         }
-        Expr::Like(like) => matches!(*like.pattern, Expr::Literal(..)),
+        Expr::Like(like) => {
+            matches!(*like.pattern, Expr::Literal(..) | Expr::Placeholder(_))
+                || parameters::position(&like.pattern).is_some()
+        }
         Expr::Cast(cast) => cast.expr.get_type(schema).is_ok_and(|from| always_fits(&from, cast.field.data_type())),
         Expr::ScalarFunction(call) => match call.name() {
             // It surrounds the operands of float comparisons.
