@@ -3,7 +3,6 @@
 //! Unlike the [workarounds](crate::workarounds), most of this outlasts an upgrade of the library.
 pub(crate) mod decimal_to_double;
 pub mod floats;
-pub(crate) mod nested_order;
 pub(crate) mod number_template;
 pub(crate) mod similar_to;
 pub(crate) mod sliding;

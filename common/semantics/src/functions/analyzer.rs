@@ -55,7 +55,7 @@ pub fn typed_for(
         Arc::new(EachNode("ancho_day_numbers", dialect::time::days::analyze)),
         Arc::new(dialect::time::infinite_operands::InfiniteOperands(may_be_infinite)),
         Arc::new(EachNode("choose_intervals_by_length", dialect::time::interval_choices::analyze)),
-        Arc::new(EachNode("ancho_nested_order", dialect::nested_order::analyze)),
+        Arc::new(EachNode("ancho_nested_order", super::nested_order::analyze)),
         Arc::new(EachNode("ancho_fence_arguments", workarounds::functions::fence_arguments)),
         Arc::new(EachNode("float_comparisons", dialect::floats::comparisons::analyze)),
         Arc::new(EachNode("decimal_to_double", dialect::decimal_to_double::analyze)),

@@ -26,6 +26,7 @@ pub mod like;
 mod lists;
 mod make_time;
 pub mod marker;
+mod nested_order;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;

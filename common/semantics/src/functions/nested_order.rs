@@ -10,7 +10,7 @@ use datafusion::{
     logical_expr::{Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, binary_expr, lit},
 };
 
-use crate::functions::postgresql::call;
+use super::postgresql::call;
 
 const COMPARE: &str = "ancho_pg_compare";
 /// Most such comparisons in the operand of a `BETWEEN`. It is copied, so each level of nesting doubles them.
