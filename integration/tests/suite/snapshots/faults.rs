@@ -143,15 +143,6 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
             ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
         }
 
-        // A scheduler reads the stored catalog before its first change.
-        cluster.kill_scheduler(0)?;
-        cluster.start_scheduler(0)?;
-        cluster.wait_scheduler_ready(0).await?;
-        let (client, impatient) = (cluster.client(0)?, cluster.client(0)?);
-        impatient.update("SET statement_timeout = '1s'").await?;
-        let late = impatient.update("CREATE TABLE restored (k BIGINT)").await;
-        ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
-
         // What failed is neither in the table nor in its journal.
         proxy.set(Fault::None);
         client.update("INSERT INTO t VALUES (2)").await?;
@@ -161,6 +152,31 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
         wipe(&mut cluster, 0).await?;
         ensure!(number(&client, "SELECT CAST(sum(k) AS BIGINT) FROM t").await? == 3);
         ensure!(client.update("CREATE SNAPSHOT OF t").await? == 2);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn the_first_read_of_the_stored_catalog_ends_at_the_timeout() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let proxy = StoreProxy::start(&server.address()).await?;
+        let mut cluster = ProcessBuilder::default().executors(1).s3(&server, &proxy.endpoint()).start().await?;
+        let client = cluster.client(0)?;
+        client.apply(&format!("runtime:\n  state:\n    location: s3://{}/a\ndatasets: []\n", S3Server::BUCKET)).await?;
+        client.update("CREATE TABLE t (k BIGINT)").await?;
+
+        proxy.set(Fault::Slow(Duration::from_secs(3600)));
+        cluster.kill_scheduler(0)?;
+        cluster.start_scheduler(0)?;
+        cluster.wait_scheduler_ready(0).await?;
+        let impatient = cluster.client(0)?;
+        impatient.update("SET statement_timeout = '2s'").await?;
+        let late = impatient.update("CREATE TABLE late (k BIGINT)").await;
+        ensure!(late.as_ref().is_err_and(|f| f.kind() == ErrorKind::Deadline), "{late:?}");
+        proxy.set(Fault::None);
+        cluster.client(0)?.update("CREATE TABLE late (k BIGINT)").await?;
         cluster.stop().await
     });
 }
