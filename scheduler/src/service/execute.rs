@@ -5,7 +5,7 @@ use std::{pin::pin, sync::Arc};
 
 use ancho_common::{
     compute::{Compute, task},
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Result},
 };
 use ancho_frontend::{
     caller::Caller,
@@ -127,9 +127,14 @@ impl SchedulerSql {
             Operation::Update(caller) | Operation::Ingest(_, caller) => Some(caller),
             _ => None,
         };
-        let _turn = match caller {
-            Some(caller) => caller.unless_gone(run.admit(&mut ticket, request)).await?,
-            None => request.context.before_deadline(run.admit(&mut ticket, request)).await?,
+        // Called while the statement has its place in the transaction's queue, so that no commit behind it succeeds.
+        let fail = |error: &Error| run.statement.fail_transaction(request.sql, error);
+        let _turn = {
+            let mut admission = pin!(run.admit(&mut ticket, request));
+            match caller {
+                Some(caller) => caller.unless_gone(&mut admission).await.inspect_err(fail)?,
+                None => request.context.before_deadline(&mut admission).await.inspect_err(fail)?,
+            }
         };
         let start = |operation| run.trace.context().scope(self.look_up(&run.statement, request, operation));
         loop {
@@ -140,14 +145,14 @@ impl SchedulerSql {
                 Operation::QueryMany => Operation::QueryMany,
                 Operation::Update(_) => {
                     ticket.pin();
-                    let rows = start(operation).await?.changed()?;
+                    let rows = start(operation).await.inspect_err(fail)?.changed()?;
                     run.entry.add_rows(rows.unsigned_abs());
                     return Ok((Outcome::Changed(rows), None));
                 }
                 Operation::Ingest(mut ingest, caller) => {
                     ticket.pin();
                     ingest.rows = received(ingest.rows, ticket, Arc::clone(&run.entry));
-                    return Ok((start(Operation::Ingest(ingest, caller)).await?, None));
+                    return Ok((start(Operation::Ingest(ingest, caller)).await.inspect_err(fail)?, None));
                 }
             };
             // A read has no effects, so it starts again if it is preempted.

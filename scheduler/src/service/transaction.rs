@@ -102,6 +102,16 @@ impl StatementContext {
         Ok(())
     }
 
+    /// Fails the transaction, if any, for a statement that may have ended before its turn.
+    pub(super) fn fail_transaction(&self, sql: &Text, error: &Error) {
+        if let Some(transaction) = self.transaction()
+            && sql.verb() != Verb::Rollback
+            && transaction.check_owner(self.request.principal.owner()).is_ok()
+        {
+            transaction.fail_unless_committing(&repeatable_error(error.clone(), sql));
+        }
+    }
+
     /// Rolls back for a statement that was refused or stopped, without waiting for another one. Returns whether it did.
     pub(super) async fn abort_transaction(&self, transaction: &Transaction, error: &Error) -> bool {
         if transaction.queue.try_lock().is_ok() {

@@ -1,5 +1,5 @@
 //! `system.queries`, `KILL QUERY`, statement timeouts, profiles and admission control.
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
@@ -9,6 +9,8 @@ use ancho_integration::{
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use futures::channel::mpsc;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -113,25 +115,51 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
     });
 }
 
+async fn wait_until_listed(client: &Client, id: &str) -> anyhow::Result<()> {
+    wait_for_number(client, &format!("SELECT count(*) FROM system.queries WHERE query_id = '{id}'"), 1).await
+}
+
 #[test]
-fn a_statement_that_waits_for_another_of_its_transaction_can_be_killed() {
+fn a_transaction_commits_with_its_queued_statement_or_not_at_all() {
     run(async {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let admin = cluster.client()?;
-        create_table(&admin).await?;
-        let open = admin.begin().await?;
-        let has_its_turn = "SELECT count(*) FROM system.queries WHERE query_id = 'first' AND planning_ms > 0";
-        let mut statements = Vec::new();
-        for id in ["first", "second"] {
-            statements.push((id, start(&open, id, &format!("INSERT INTO t {ENDLESS}"))));
-            wait_for_number(&admin, &format!("SELECT count(*) FROM system.queries WHERE query_id = '{id}'"), 1).await?;
-            wait_for_number(&admin, has_its_turn, 1).await?;
+        admin.update("CREATE TABLE t (k BIGINT)").await?;
+        let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as ArrayRef)])?;
+        let insert = "INSERT INTO t VALUES (2)";
+        for (case, rows) in [("killed", 0), ("late", 0), ("patient", 2)] {
+            let open = admin.begin().await?;
+            // The ingestion has the turn until its channel is closed.
+            let (mut sender, batches) = mpsc::channel(1);
+            sender.try_send(row.clone())?;
+            let first = named(&open, &format!("{case}-first"))?;
+            let ingestion = tokio::spawn(async move { first.append_stream("t", batches).await });
+            wait_until_listed(&admin, &format!("{case}-first")).await?;
+            let mut queued = None;
+            if case == "late" {
+                ensure!(open.with_server_deadline(Duration::from_secs(2)).update(insert).await.is_err());
+                let ended = "SELECT count(*) FROM system.queries WHERE state IN ('failed', 'cancelled')";
+                wait_for_number(&admin, ended, 2).await?;
+            } else {
+                let statement = start(&open, case, insert);
+                wait_until_listed(&admin, case).await?;
+                match case {
+                    "killed" => kill(&admin, case, statement).await?,
+                    _ => queued = Some(statement),
+                }
+            }
+            let commit = tokio::spawn(async move { open.commit().await });
+            let waiting = "SELECT count(*) FROM system.queries WHERE sql = 'COMMIT' AND state = 'running'";
+            wait_for_number(&admin, waiting, 1).await?;
+            sender.close_channel();
+            ingestion.await??;
+            ensure!(commit.await?.is_ok() == queued.is_some(), "{case}");
+            if let Some(statement) = queued {
+                statement.await??;
+            }
+            ensure!(single_integer(&admin.query("SELECT count(*) FROM t").await?)? == rows, "{case}");
         }
-        for (id, statement) in statements.into_iter().rev() {
-            kill(&admin, id, statement).await?;
-        }
-        ensure!(open.commit().await.is_err());
         cluster.stop().await
     });
 }

@@ -57,7 +57,7 @@ pub struct Transaction {
     owner: String,
     /// Held by the statement that runs: they come one after the other.
     turn: tokio::sync::Mutex<()>,
-    /// Its statements wait here for each other before admission, so that they hold no slots meanwhile.
+    /// Its statements and its commit wait here for each other before admission, so that they hold no slots meanwhile.
     pub(crate) queue: tokio::sync::Mutex<()>,
     reads: Arc<ReadSet>,
     inner: Mutex<Inner>,
@@ -327,7 +327,7 @@ impl Transaction {
     }
 
     /// As [`fail`](Self::fail), unless a commit has begun. Returns whether it has failed.
-    fn fail_unless_committing(&self, error: &Error) -> bool {
+    pub(crate) fn fail_unless_committing(&self, error: &Error) -> bool {
         let mut inner = self.inner.lock();
         if !inner.is_committing {
             inner.failed.get_or_insert_with(|| error.clone());
@@ -528,13 +528,13 @@ impl Transactions {
             Err(Some(Ended::Committed)) => return Ok(()),
             Err(ended) => return Err(ended.as_ref().map_or_else(unknown_here, Ended::error)),
         };
-        // A statement that still runs comes before its end; so does another call that ends it.
-        let turn = async { Ok::<_, Error>(transaction.turn.lock().await) };
-        let _turn = match caller.unless_gone(turn).await {
+        // Statements that run or are queued come before its end; so does another call that ends it.
+        let turn = || async { (transaction.queue.lock().await, transaction.turn.lock().await) };
+        let _turn = match caller.unless_gone(async { Ok::<_, Error>(turn().await) }).await {
             Ok(turn) => turn,
             Err(error) if self.end_later(&transaction, &error, "could not be committed") => return Err(error),
             // The other commit may succeed, so its outcome is awaited.
-            Err(_) => transaction.turn.lock().await,
+            Err(_) => turn().await,
         };
         if let Err(ended) = self.known.lock().find(id) {
             return match ended {
