@@ -42,6 +42,10 @@ fn is_placeholder(value: &str) -> bool {
         || (value.starts_with(['<', '>']) && is_numeric(value.trim_start_matches(['<', '>', '='])))
 }
 
+fn is_boolean(value: &str) -> bool {
+    ["true", "false", "yes", "no"].iter().any(|word| word.eq_ignore_ascii_case(value))
+}
+
 /// What the first record looks like.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum First {
@@ -57,10 +61,12 @@ pub(super) fn first_record(sample: &Sample) -> First {
     let Some(first) = sample.records.first() else { return First::Header };
     let (mut typed, mut recurring, mut apart) = (0, 0, 0);
     let (mut has_index, mut has_name, mut has_placeholder) = (false, false, false);
+    let mut has_boolean = false;
     for (index, name) in first.fields.iter().map(|name| name.trim()).enumerate() {
         let rows = sample.rest().iter().filter(|row| row.fields != first.fields);
         let values: Vec<&str> = rows.filter_map(|row| row.fields.get(index)).map(|value| value.trim()).collect();
         let kinds: Vec<Kind> = values.iter().filter_map(|value| kind(value)).collect();
+        has_boolean |= is_boolean(name) && values.iter().filter(|value| is_boolean(value)).count() * 2 > kinds.len();
         let is_most = |of: &Kind| kinds.iter().filter(|kind| *kind == of).count() * 2 > kinds.len();
         match (kind(name), [Kind::Number, Kind::Digits].into_iter().find(is_most)) {
             // The unnamed index of pandas and R.
@@ -86,7 +92,8 @@ pub(super) fn first_record(sample: &Sample) -> First {
         let is_numbered = (has_index || numbers.len() > 1)
             && !numbers.is_empty()
             && numbers.iter().zip(0_u32..).all(|(number, position)| *number == f64::from(position));
-        if typed == 0 || is_pivot || is_numbered || has_series(first) { First::Header } else { First::Doubtful }
+        let is_header = typed == 0 || is_pivot || is_numbered || has_series(first);
+        if is_header && !has_boolean { First::Header } else { First::Doubtful }
     } else if has_placeholder && numbers.len() > 1 && numbers.is_sorted_by(|a, b| a < b) {
         // Classes, as in `1,2,3,>3`.
         First::Doubtful

@@ -67,6 +67,7 @@ pub(super) struct Trial {
     support: Support,
     /// A value is a number only if it is [`amounts::ungrouped`].
     has_marks: bool,
+    scales: Scales,
     pub guess: Guess,
     marker: Option<String>,
     stray: Option<Stray>,
@@ -131,6 +132,7 @@ impl Observed {
                 spelling,
                 support: Support::None,
                 has_marks: false,
+                scales: Scales::default(),
                 guess: Guess::default(),
                 marker: None,
                 stray: None,
@@ -146,11 +148,12 @@ impl Observed {
         }
     }
 
-    /// A search in the columns of numbers that may write one in two ways.
-    pub fn collisions(&self) -> Collisions {
+    /// A search in the columns of numbers that may write one in two ways. The trials are those that fit.
+    pub fn collisions(&self, trials: &[Trial]) -> Collisions {
         let may_collide = |index: &usize| {
             let column = &self.columns[*index];
-            column.scales.may_collide() && column.guess.data_type().is_ok_and(|found| found.is_numeric())
+            (column.scales.may_collide() && column.guess.data_type().is_ok_and(|found| found.is_numeric()))
+                || trials.iter().any(|trial| trial.column == *index && trial.scales.may_collide())
         };
         Collisions::new((0..self.columns.len()).filter(may_collide))
     }
@@ -199,6 +202,7 @@ impl Trial {
         self.guess.merge(&later.guess);
         self.support = self.support.max(later.support);
         self.has_marks |= later.has_marks;
+        self.scales.merge(later.scales);
         self.marker = self.marker.take().or(later.marker);
         self.stray = self.stray.take().or(later.stray);
     }
@@ -218,6 +222,9 @@ impl Trial {
                 // A 60th second would become the next minute.
                 Spelling::Time if !value.contains(":60") => self.guess.observe_time(value),
                 _ => self.guess.observe(plain.as_deref().unwrap_or(value), &rules),
+            }
+            if matches!(self.spelling, Spelling::Number { .. }) {
+                self.scales.observe(value);
             }
             if let Some(plain) = &plain {
                 self.has_marks = true;

@@ -94,7 +94,7 @@ async fn inspect_chunks(
     observed.conclude(&mut trials, options);
     observed.excuse_strays(subheader_end);
     notes.extend(observed.odd_rows.notes(options));
-    let search = observed.collisions();
+    let search = observed.collisions(&trials);
     let evidence = Evidence::new(&observed.columns, &trials, format.syntax.delimiter, options);
     let (mut columns, mut readings) = (Vec::new(), Readings::new());
     for (index, (name, column)) in names.into_iter().zip(observed.columns).enumerate() {

@@ -12,12 +12,12 @@ use crate::{
 /// Of all columns together. Codes have fewer different values.
 const MAX_VALUES: usize = 200_000;
 
-/// The digits after the point of a plain fraction.
+/// The digits after the last point or comma. Thousands pass too: having three digits each, they never collide.
 #[inline]
 fn fraction(value: &str) -> Option<&[u8]> {
     let bytes = value.as_bytes();
     let point = bytes.iter().rposition(|byte| !byte.is_ascii_digit())?;
-    (bytes[point] == b'.' && point + 1 < bytes.len()).then(|| &bytes[point + 1..])
+    (matches!(bytes[point], b'.' | b',') && point + 1 < bytes.len()).then(|| &bytes[point + 1..])
 }
 
 /// What the first pass keeps of a column's fractions, so that few columns need a search.

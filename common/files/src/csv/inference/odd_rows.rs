@@ -1,7 +1,7 @@
 //! Rows that are valid CSV, but may not be what their author meant: a footer, and rows within stray quotes.
 use ancho_core::{convert::quoted, source::ReadOptions};
 
-use super::totals::{Totals, is_total};
+use super::totals::{Totals, is_average, is_summary, is_total};
 use crate::{
     csv::{
         rows::{RowFormat, Table},
@@ -11,13 +11,25 @@ use crate::{
     text::Chunk,
 };
 
+/// A footer of totals, averages and the like has fewer rows.
+const TAIL_ROWS: usize = 8;
+
+/// One of the last rows.
+struct TailRow {
+    /// Its first value.
+    label: String,
+    /// Its first field is empty.
+    is_unnamed: bool,
+    /// Where it starts in its chunk, from which `finish` finds its `line`.
+    start: usize,
+    line: u64,
+}
+
 #[derive(Default)]
 pub(in crate::csv) struct OddRows {
     /// The fields of the last row; none without rows.
     last: Vec<Option<String>>,
-    /// Where that row starts in its chunk, from which `finish` finds its `line`.
-    start: usize,
-    line: u64,
+    tail: Vec<TailRow>,
     totals: Totals,
     /// Rows whose second field is empty, in a table of three or more columns.
     gaps: usize,
@@ -32,7 +44,11 @@ impl OddRows {
     pub fn visit(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), table: Table<'_>, starts: &[usize]) {
         let field = |column: usize| table.last_row().column(column, false).next().flatten().map(str::to_owned);
         self.last = (0..format.columns).map(field).collect();
-        self.start = starts.last().copied().unwrap_or(0);
+        for (row, start) in table.rows().zip(starts).skip(starts.len().saturating_sub(TAIL_ROWS)) {
+            let label = (0..format.columns).find_map(|column| row.column(column, false).next().flatten());
+            let is_unnamed = row.column(0, false).next().flatten().is_none();
+            self.push(TailRow { label: label.unwrap_or_default().to_owned(), is_unnamed, start: *start, line: 0 });
+        }
         self.totals.visit(table, format.columns, chunk.line());
         if format.columns > 2 {
             self.gaps += table.column(1, false).filter(Option::is_none).count();
@@ -49,10 +65,19 @@ impl OddRows {
         }
     }
 
+    fn push(&mut self, row: TailRow) {
+        if self.tail.len() == TAIL_ROWS {
+            self.tail.remove(0);
+        }
+        self.tail.push(row);
+    }
+
     /// After the last rows of the chunk.
     pub fn finish(&mut self, chunk: &Chunk, text: &str) {
         let end = text.trim_end_matches(['\r', '\n']).len();
-        self.line = chunk.line_near_end(self.start);
+        for row in &mut self.tail {
+            row.line = chunk.line_near_end(row.start);
+        }
         self.last_line = (end > 0).then(|| chunk.line_near_end(end));
     }
 
@@ -61,21 +86,49 @@ impl OddRows {
         self.totals.merge(&later.totals);
         self.gaps += later.gaps;
         if !later.last.is_empty() {
-            (self.last, self.line) = (later.last, later.line);
+            self.last = later.last;
+        }
+        for row in later.tail {
+            self.push(row);
         }
         self.last_line = later.last_line.or(self.last_line);
         self.joined = self.joined.or(later.joined);
     }
 
+    /// The rows of totals, averages and the like that end the table, below other rows.
+    fn summaries(&self) -> &[TailRow] {
+        let Some(above) = self.tail.iter().rposition(|row| !is_summary(&row.label)) else { return &[] };
+        let rows = &self.tail[above + 1..];
+        // `Average` may also be a rating.
+        let stand_out = rows.len() == self.totals.unnamed && rows.iter().all(|row| row.is_unnamed);
+        let is_footer = rows.iter().any(|row| is_total(&row.label) || (stand_out && is_average(&row.label)));
+        if is_footer { rows } else { &[] }
+    }
+
     pub fn notes(&self, options: &ReadOptions) -> impl Iterator<Item = Note> {
         let labelled = footer_label(&self.last, self.gaps == 1).map(|label| format!("begins with {}", quoted(label)));
         let summed = || self.totals.end_with(&self.last).then(|| "looks like the totals of the others".to_owned());
-        let footer = labelled.or_else(summed).map(|sign| {
-            let line = self.line;
+        let found = match self.summaries() {
+            [] => labelled
+                .or_else(summed)
+                .zip(self.tail.last())
+                .map(|(sign, row)| (row.line, format!("the last row, in line {}, {sign}; if it ends", row.line))),
+            [row] => Some((
+                row.line,
+                format!("the last row, in line {}, begins with {}; if it ends", row.line, quoted(&row.label)),
+            )),
+            [row, ..] => Some((
+                row.line,
+                format!(
+                    "the last rows, from {} in line {} on, look like totals; if they are",
+                    quoted(&row.label),
+                    row.line
+                ),
+            )),
+        };
+        let footer = found.map(|(line, sign)| {
             let lines = self.last_line.unwrap_or(line).saturating_sub(line) + 1 + options.footer_lines() as u64;
-            format!(
-                "the last row, in line {line}, {sign}; if it ends a footer, set csv_skip_footer to at least {lines}"
-            )
+            format!("{sign} a footer, set csv_skip_footer to at least {lines}")
         });
         let joined = self.joined.map(|(line, lines)| {
             format!("quotes make one row of {lines} lines from line {line} on; if each is a row, set csv_quote to ''")

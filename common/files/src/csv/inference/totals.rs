@@ -1,7 +1,7 @@
 //! Whether the last row holds the totals of the others: by its label, or by its numbers.
 use ancho_core::convert::spelling;
 
-use crate::csv::rows::Table;
+use crate::csv::{amounts, rows::Table};
 
 /// Larger files are not added up, since that parses each number once more.
 const MAX_SUMMED_FIELDS: u64 = 200_000;
@@ -25,17 +25,41 @@ const TOTALS: [&str; 16] = [
     "합계",
 ];
 
+const AVERAGES: [&str; 9] =
+    ["average", "avg", "mean", "median", "durchschnitt", "mittelwert", "moyenne", "среднее", "平均"];
+
+/// These are also names and ordinary words, so they are no sign of a footer by themselves.
+const STATISTICS: [&str; 6] = ["count", "min", "minimum", "max", "maximum", "subtotal"];
+
+fn is_among(words: &[&str], value: &str) -> bool {
+    words.contains(&value.trim().trim_end_matches([':', '：', ' ']).to_lowercase().as_str())
+}
+
+pub(super) fn is_average(value: &str) -> bool {
+    is_among(&AVERAGES, value)
+}
+
+/// Whether a value is a word for a total, an average or the like.
+pub(super) fn is_summary(value: &str) -> bool {
+    is_total(value) || is_average(value) || is_among(&STATISTICS, value)
+}
+
 /// Whether a value is a word for a total, and nothing else.
 pub(super) fn is_total(value: &str) -> bool {
-    TOTALS.contains(&value.trim().trim_end_matches([':', '：', ' ']).to_lowercase().as_str())
+    is_among(&TOTALS, value)
 }
 
 fn has_total(value: &str) -> bool {
     value.split(|c: char| !c.is_alphabetic()).any(is_total)
 }
 
+/// Also an amount such as `$1.50` or `(300.00)`.
 fn number(value: &str) -> Option<f64> {
     let value = value.trim_ascii();
+    plain_number(value).or_else(|| plain_number(&amounts::bare(value)?))
+}
+
+fn plain_number(value: &str) -> Option<f64> {
     if !value.ends_with(|c: char| c.is_ascii_digit()) {
         return None;
     }
@@ -59,7 +83,7 @@ pub(super) struct Totals {
     is_partial: bool,
     rows: u64,
     /// Rows whose first field is empty.
-    unnamed: usize,
+    pub unnamed: usize,
 }
 
 impl Totals {
