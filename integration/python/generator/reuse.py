@@ -53,12 +53,16 @@ _SUBQUERIES = (
     "a.k NOT IN (SELECT k FROM gen2 WHERE x = 2)",
     "NOT EXISTS (SELECT 1 FROM gen2 i WHERE i.id = a.k AND i.x > 2)",
     "a.j <= (SELECT count(*) FROM gen2 i WHERE i.k = a.k AND i.x <> 2)",
+    "a.x <= (SELECT max(x) FROM gen2 WHERE id < 7)",
+    "a.e > (SELECT avg(e) FROM gen2 WHERE k <= (SELECT min(k) FROM gen3 WHERE x > 2))",
+    "a.k <> (SELECT k FROM gen2 WHERE id = 3)",
 )
-_SUBQUERY_SHARE = 0.3
+_SUBQUERY_SHARE = 0.4
 _FORMS = (
     "SELECT count(*), count(DISTINCT a.k), sum(a.e) FROM {} WHERE {}",
     "SELECT a.s, count(*), max(a.d) FROM {} WHERE {} GROUP BY 1",
     "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 LIMIT 5",
+    "SELECT a.s, 100.0 * count(*) / (SELECT count(*) + 1 FROM gen0 WHERE x > 2) AS share FROM {} WHERE {} GROUP BY 1",
 )
 
 

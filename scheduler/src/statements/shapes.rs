@@ -107,7 +107,9 @@ impl StatementContext {
     ) -> Option<ReusablePlan> {
         let varying: Vec<usize> = (0..shape.conditions.len()).filter(|at| fixed.get(*at) == Some(&None)).collect();
         let count: usize = varying.iter().map(|at| shape.conditions[*at].len()).sum();
-        if count == 0 {
+        // A column may have the text of its subquery as its name only because another one differs in a literal.
+        let is_named_by_subquery = written.fields().iter().any(|field| field.name().to_lowercase().contains("select "));
+        if count == 0 || is_named_by_subquery {
             return None;
         }
         let text = Text::new(&shape.parameterized(&varying));

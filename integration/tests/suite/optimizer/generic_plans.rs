@@ -1,13 +1,16 @@
 //! Queries that differ only in the literals of their filters share a plan, and still get their own rows.
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
 use ancho_integration::{
     Client,
-    client::single_integer,
+    client::{single_integer, sorted_rows},
     cluster::processes::{ProcessBuilder, Processes},
     run, turns, wait_until,
 };
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
 const METRICS: [&str; 4] = [
@@ -22,16 +25,23 @@ const COSTED: [i64; 4] = [0, 1, 0, 0];
 const DISTRIBUTED: [i64; 4] = [0, 0, 1, 0];
 const BOUND: [i64; 4] = [0, 0, 1, 1];
 
-async fn counted(cluster: &Processes, client: &Client, sql: &str) -> anyhow::Result<(i64, [i64; 4])> {
+async fn metrics(cluster: &Processes) -> anyhow::Result<[i64; 4]> {
     let mut counts = [0; 4];
     for (count, name) in counts.iter_mut().zip(METRICS) {
-        *count -= cluster.metric(name).await? as i64;
+        *count = cluster.metric(name).await? as i64;
     }
+    Ok(counts)
+}
+
+async fn added(cluster: &Processes, before: [i64; 4]) -> anyhow::Result<[i64; 4]> {
+    let now = metrics(cluster).await?;
+    Ok(std::array::from_fn(|at| now[at] - before[at]))
+}
+
+async fn counted(cluster: &Processes, client: &Client, sql: &str) -> anyhow::Result<(i64, [i64; 4])> {
+    let before = metrics(cluster).await?;
     let answer = single_integer(&client.query(sql).await.with_context(|| sql.to_owned())?)?;
-    for (count, name) in counts.iter_mut().zip(METRICS) {
-        *count += cluster.metric(name).await? as i64;
-    }
-    Ok((answer, counts))
+    Ok((answer, added(cluster, before).await?))
 }
 
 async fn a_plan_outlives_commits_but_not_ddl(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
@@ -137,6 +147,61 @@ async fn subqueries_get_their_values(cluster: &Processes, client: &Client) -> an
     Ok(())
 }
 
+/// What a query adds to the metrics. It must give the columns and rows that it has without the plan cache, or fail alike.
+async fn compared(cluster: &Processes, client: &Client, sql: &str) -> anyhow::Result<[i64; 4]> {
+    static SERIAL: AtomicUsize = AtomicUsize::new(0);
+    let serial = SERIAL.fetch_add(1, Ordering::Relaxed);
+    let uncached = format!("/*+ disable_rules(ancho_generic_plans) */ /* {serial} */ {sql}");
+    let (expected, before) = (client.query(&uncached).await, metrics(cluster).await?);
+    match (client.query(sql).await, expected) {
+        (Ok(actual), Ok(expected)) => {
+            assert_eq!((&actual.schema, sorted_rows(&actual)?), (&expected.schema, sorted_rows(&expected)?), "{sql}");
+        }
+        (Err(actual), Err(expected)) => assert_eq!(actual.kind(), expected.kind(), "{sql}"),
+        (Err(error), _) | (_, Err(error)) => bail!("only one form of {sql} fails: {error}"),
+    }
+    added(cluster, before).await
+}
+
+/// Runs a query with each of these in place of its `?`. Only the first two are planned as written.
+async fn shares_a_plan(cluster: &Processes, client: &Client, sql: &str, literals: &[&str]) -> anyhow::Result<()> {
+    for (call, literal) in literals.iter().enumerate() {
+        let sql = sql.replace('?', literal);
+        let [misses, ..] = compared(cluster, client, &sql).await?;
+        assert_eq!(misses, i64::from(call < 2), "{sql}");
+    }
+    Ok(())
+}
+
+async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE orders (k BIGINT, g BIGINT, v BIGINT) PARTITION BY (bucket(1, k))").await?;
+    client.update("INSERT INTO orders SELECT value, value % 4, value % 10 FROM range(100)").await?;
+    let latest = "SELECT sum(k) FROM orders WHERE v = (SELECT max(v) FROM orders WHERE k > ?) AND k > ?";
+    for sql in [
+        latest,
+        "SELECT g, 100.0 * sum(k) / (SELECT sum(k) FROM orders WHERE k > ?) AS s FROM orders WHERE k > ? GROUP BY g",
+        "SELECT sum(k) FROM orders WHERE k > ? AND v > (SELECT avg(v) FROM orders)",
+        "SELECT k FROM orders WHERE k = (SELECT min(k) FROM orders WHERE v >= (SELECT max(v) FROM orders WHERE k < ?))",
+        // Too many rows, one, or none.
+        "SELECT count(*) FROM orders WHERE k < (SELECT k FROM orders WHERE k > ?)",
+        // The division could fail, so the outer query is optimized for each value.
+        "SELECT sum(k) FROM orders WHERE k > ? AND 500 / (k + 1) > (SELECT min(v) FROM orders WHERE k > ?)",
+    ] {
+        shares_a_plan(cluster, client, sql, &["98", "500", "3", "50", "99", "7", "3", "0"]).await?;
+    }
+    // Equal columns share a name, and others do not.
+    for least in [2, 3, 1] {
+        let sql =
+            format!("SELECT (SELECT min(k) FROM orders WHERE k > {least}), (SELECT min(k) FROM orders WHERE k > 1)");
+        assert_eq!(compared(cluster, client, &sql).await?, AS_WRITTEN, "{sql}");
+    }
+    // Both the subquery and the rest are bound, until the subquery has a new value.
+    assert_eq!(compared(cluster, client, &latest.replace('?', "20")).await?, [0, 0, 2, 2]);
+    client.update("INSERT INTO orders VALUES (100, 0, 10)").await?;
+    assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?, (100, [0, 1, 1, 1]));
+    Ok(())
+}
+
 async fn doubles_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE readings (k BIGINT, f DOUBLE) PARTITION BY (bucket(1, k))").await?;
     let values = "(1, '0.1'), (2, '2.5'), (3, 'NaN'), (4, '-0.0'), (5, NULL)";
@@ -215,6 +280,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         partitions_are_pruned_by_each_value(&cluster, &client).await?;
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
+        scalar_subqueries_run_with_each_value(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;
         patterns_are_bound_too(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;

@@ -54,7 +54,7 @@ use crate::{
     optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
     refusal::{PlanError, PlanResult, Replan},
     reuse::{
-        ReusablePlan,
+        self, ReusablePlan,
         memo::{Memo, Prepared},
     },
     session,
@@ -239,19 +239,28 @@ impl Attempt {
         let found = subqueries::find(&plan)?;
         let values = self.run_subqueries(&found, &memo).await?;
         *self.subqueries.lock() += started.elapsed();
-        // Later runs skip both closures, so these must not read rows.
-        let (mut plan, costs) = memo.optimized(&self.session, &values, || {
-            let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
-            let analyzed = match known {
-                Some(Prepared::Optimized(optimized)) => return Ok(optimized),
-                Some(Prepared::Analyzed(analyzed)) => analyzed,
-                None => {
-                    let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
-                    rules::logical::analyze(results.detach(plan)?, &self.session)?
-                }
-            };
-            rules::logical::optimize(analyzed, &self.session)
-        })?;
+        // Later runs skip these closures and that of the costs, so none may read rows.
+        let (mut plan, costs) = if memo.is_part(&values) {
+            memo.optimized_part(&self.session, &values, |literals| {
+                let plan =
+                    subqueries::replace(plan.clone(), &found.iter().cloned().zip(values.iter().cloned()).collect())?;
+                let analyzed = rules::logical::analyze(reuse::bind::values(plan, literals)?, &self.session)?;
+                rules::logical::optimize(analyzed, &self.session)
+            })?
+        } else {
+            memo.optimized(&self.session, &values, || {
+                let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
+                let analyzed = match known {
+                    Some(Prepared::Optimized(optimized)) => return Ok(optimized),
+                    Some(Prepared::Analyzed(analyzed)) => analyzed,
+                    None => {
+                        let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
+                        rules::logical::analyze(results.detach(plan)?, &self.session)?
+                    }
+                };
+                rules::logical::optimize(analyzed, &self.session)
+            })?
+        };
         if let Some((variants, parameters)) = memo.variants(&costs) {
             return self.planned_generic(plan, variants, parameters).await;
         }

@@ -62,7 +62,9 @@ pub(crate) fn share_with(
     Box::pin(async move {
         let mut shared = Shared { plan, descriptions: Vec::new() };
         let config = attempt.session().config();
-        if !is_enabled(attempt.session(), NAME)
+        // The later phases of a generic plan cannot read shared results.
+        if memo.has_parameters()
+            || !is_enabled(attempt.session(), NAME)
             || config.get_extension::<Topology>().is_none_or(|topology| topology.gather)
         {
             return (shared, memo);

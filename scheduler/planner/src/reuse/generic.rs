@@ -2,6 +2,9 @@
 //!
 //! The logical optimizer sees placeholders, so its plan is right for any value. It is used if the values could not have made
 //! it better: each ends up in a comparison such as `column < $1`, or is the pattern of a `LIKE`.
+//!
+//! Uncorrelated scalar subqueries run first, and the rest is optimized for their values. So each part of such a query is
+//! judged on its own, whenever it is optimized.
 use ancho_common::{
     plan::parameters::operand,
     sql_text::is_search_pattern,
@@ -11,7 +14,7 @@ use ancho_common::{
 };
 use arrow::{
     array::RecordBatch,
-    datatypes::{DataType, Schema, SchemaRef},
+    datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
     common::{DFSchema, JoinType, ScalarValue, tree_node::TreeNodeRecursion},
@@ -27,7 +30,7 @@ use super::{
 use crate::{
     catalog::table::AnchoTable,
     lookup::parameters::{are_compared_in, compared_by, is_comparison, is_simple, position, without_lists},
-    optimizer::{cost::infallible::is_infallible, shared::repeats},
+    optimizer::{cost::infallible::is_infallible, rules::logical::analyze, shared::repeats},
     subqueries,
 };
 
@@ -47,41 +50,30 @@ pub(super) struct Generic {
 }
 
 impl Generic {
-    /// With its optimized plan. `None` if the plan must be optimized for its values. The optimizer orders comparisons with
-    /// literals otherwise than those with placeholders, so unless the filters that have one `may_fail`, no row may make
-    /// them raise an error.
+    /// With its optimized plan, unless scalar subqueries run first. `None` if the plan must be optimized for its values.
     pub(super) fn of(
         plan: &LogicalPlan,
         given: &SchemaRef,
         session: &SessionState,
         may_fail: bool,
-    ) -> Option<(Self, LogicalPlan)> {
+    ) -> Option<(Self, Option<LogicalPlan>)> {
         let (lifted, types, constants) = constants::lift(plan.clone(), given)?;
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
             && are_compared_in(&lifted, &types, is_supported, compared_or_matched)
             && !any_node(plan, has_long_list)
-            && repeats::next(plan, &[]).is_none()
-            // These run first, and the rest is optimized for their values.
-            && subqueries::find(plan).is_ok_and(|scalars| scalars.is_empty());
+            && repeats::next(plan, &[]).is_none();
         if !qualifies {
             return None;
         }
         let patterns = patterns(plan, given)?;
         let plan = without_lists(lifted).ok()?;
-        let optimized = session.optimize(&plan).ok()?;
-        let needs_values = |node: &LogicalPlan| match node {
-            // Its filters are copies of those above it.
-            LogicalPlan::TableScan(_) => false,
-            // It has not become a join.
-            LogicalPlan::Subquery(_) => true,
-            LogicalPlan::Filter(filter) if has_placeholder(&filter.predicate) => {
-                let columns = filter.input.schema();
-                !(is_final(&filter.predicate, columns, &types)
-                    && (may_fail || is_infallible(&filter.predicate, columns)))
-            }
-            other => other.expressions().iter().any(has_placeholder),
+        let is_whole = subqueries::find(&plan).ok()?.is_empty();
+        let optimized = if is_whole { Some(session.optimize(&plan).ok()?) } else { None };
+        let is_generic = match &optimized {
+            Some(optimized) => serves_all_values(optimized, &types, may_fail),
+            // Values are made to fit their columns' types, which coercion can still change, as in a union.
+            None => are_compared_in(&analyze(plan.clone(), session).ok()?, &types, |_| true, compared_after_coercion),
         };
-        let is_generic = !any_node(&optimized, needs_values) && !compares_outer_key(&optimized);
         is_generic.then(|| (Self { plan, types: given.clone(), constants, patterns }, optimized))
     }
 
@@ -106,6 +98,34 @@ impl Generic {
     }
 }
 
+/// The optimizer orders comparisons with literals otherwise than those with placeholders. So unless the filters that have
+/// one `may_fail`, no row may make them raise an error.
+fn serves_all_values(optimized: &LogicalPlan, types: &Schema, may_fail: bool) -> bool {
+    let needs_values = |node: &LogicalPlan| match node {
+        // Its filters are copies of those above it.
+        LogicalPlan::TableScan(_) => false,
+        // It has not become a join.
+        LogicalPlan::Subquery(_) => true,
+        LogicalPlan::Filter(filter) if has_placeholder(&filter.predicate) => {
+            let columns = filter.input.schema();
+            !(is_final(&filter.predicate, columns, types) && (may_fail || is_infallible(&filter.predicate, columns)))
+        }
+        other => is_open(other),
+    };
+    !any_node(optimized, needs_values) && !compares_outer_key(optimized)
+}
+
+/// Whether the optimized plan of a scalar subquery, or of the query around one, serves all parameters of these types.
+pub(super) fn is_generic_part(optimized: &LogicalPlan, parameters: &[ScalarValue]) -> bool {
+    let fields: Vec<Field> = parameters.iter().map(|value| Field::new("", value.data_type(), true)).collect();
+    serves_all_values(optimized, &Schema::new(fields), false)
+}
+
+/// Whether the node's own expressions have a placeholder.
+pub(super) fn is_open(node: &LogicalPlan) -> bool {
+    node.expressions().iter().any(has_placeholder)
+}
+
 fn is_plain(data_type: &DataType) -> bool {
     use DataType::{Date32, Decimal128, Float64, Timestamp};
     data_type.is_integer()
@@ -122,6 +142,18 @@ fn compared_or_matched(expr: &Expr, columns: &DFSchema, types: &Schema) -> usize
     match expr {
         Expr::Like(_) => usize::from(is_compared(expr, columns, types)),
         other => compared_by(other, columns, types),
+    }
+}
+
+fn compared_after_coercion(expr: &Expr, columns: &DFSchema, types: &Schema) -> usize {
+    let count =
+        |column: &Expr, value: &Expr| usize::from(is_compared(&column.clone().eq(value.clone()), columns, types));
+    match expr {
+        Expr::BinaryExpr(both) if is_comparison(both.op) => {
+            count(&both.left, &both.right) + count(&both.right, &both.left)
+        }
+        Expr::Between(range) => count(&range.expr, &range.low) + count(&range.expr, &range.high),
+        other => usize::from(is_compared(other, columns, types)),
     }
 }
 
@@ -203,7 +235,6 @@ fn compares_outer_key(optimized: &LogicalPlan) -> bool {
 /// Whether an optimized plan has placeholders, and all of them filter stored tables. Then the later phases need no values
 /// either, unless a maintained aggregate may have that filter.
 pub(super) fn only_filters_scans(optimized: &LogicalPlan) -> bool {
-    let is_open = |node: &LogicalPlan| node.expressions().iter().any(has_placeholder);
     let is_plain_table = |table: &AnchoTable| !table.table().params.contains_key(MAINTAINED_AGGREGATES);
     let is_plain_scan = |node: &LogicalPlan| {
         let LogicalPlan::TableScan(scan) = node else { return false };

@@ -1,16 +1,28 @@
 //! Remembers what the optimizer made of one query and of each of its scalar subqueries and shared subplans, and from which inputs.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    sync::Arc,
+};
 
 use ancho_common::limits::watch::checkpoint;
 use datafusion::{
-    common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan,
+    common::{ScalarValue, internal_datafusion_err},
+    error::Result,
+    execution::SessionState,
+    logical_expr::LogicalPlan,
     physical_plan::ExecutionPlan,
 };
 use datafusion_distributed::DistributedConfig;
 use metrics::counter;
 use parking_lot::Mutex;
 
-use super::{bind, generic::only_filters_scans, inspect::size, physical::PhysicalPlan, variants::Variants};
+use super::{
+    bind,
+    generic::{is_generic_part, is_open, only_filters_scans},
+    inspect::size,
+    physical::PhysicalPlan,
+    variants::Variants,
+};
 use crate::{
     distribute::topology::Topology,
     optimizer::{hints::DisabledRules, shared::Choice},
@@ -19,6 +31,8 @@ use crate::{
 
 /// Most memory for the optimized plans of one statement.
 const MAX_BYTES: usize = 8 << 20;
+/// Most plans in one place of a generic plan. The values of its scalar subqueries recur with its parameters.
+const MAX_ENTRIES: usize = 16;
 
 /// The place of one plan among those of its statement. The default remembers nothing.
 #[derive(Debug, Clone, Default)]
@@ -59,7 +73,10 @@ pub(crate) enum Prepared {
 struct Shared {
     /// With its size, until the first run.
     prepared: Mutex<Option<(Prepared, usize)>>,
-    entries: Mutex<HashMap<Vec<Step>, Arc<Entry>>>,
+    /// The newest of a place is last.
+    entries: Mutex<HashMap<Vec<Step>, VecDeque<Arc<Entry>>>>,
+    /// The parts of a generic plan that are optimized for the values of its parameters.
+    specific: Mutex<HashSet<Vec<Step>>>,
     /// With the size of each.
     sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
 }
@@ -68,6 +85,7 @@ struct Shared {
 struct Entry {
     inputs: Inputs,
     optimized: LogicalPlan,
+    has_placeholders: bool,
     /// That plan after the cost-based phase, and the estimator that it was made with.
     costed: Mutex<Option<(LogicalPlan, WeakEstimator)>>,
     physical: Mutex<Option<Arc<PhysicalPlan>>>,
@@ -124,6 +142,15 @@ impl Memo {
         &self.parameters
     }
 
+    pub(crate) fn has_parameters(&self) -> bool {
+        !self.parameters.is_empty()
+    }
+
+    /// Whether this is a scalar subquery of a generic plan, or has subqueries with these values in one.
+    pub(crate) fn is_part(&self, values: &[ScalarValue]) -> bool {
+        self.has_parameters() && !(self.path.is_empty() && values.is_empty())
+    }
+
     /// A plan that may be from an earlier run, with the session's versions of its tables.
     pub(crate) fn rebound(&self, plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
         if self.shared.is_some() { bind::tables(plan, session) } else { Ok(plan) }
@@ -153,7 +180,7 @@ impl Memo {
         let Some(shared) = &self.shared else { return 0 };
         let sharings = shared.sharing_bytes();
         let prepared = shared.prepared.lock().as_ref().map_or(0, |(_, bytes)| *bytes);
-        sharings + prepared + shared.entries.lock().values().map(|entry| entry.bytes()).sum::<usize>()
+        sharings + prepared + shared.entries.lock().values().flatten().map(|entry| entry.bytes()).sum::<usize>()
     }
 
     pub(super) fn keep_prepared(&self, prepared: Prepared) {
@@ -219,7 +246,7 @@ impl Memo {
         (!self.parameters.is_empty()).then_some((variants, self.parameters.as_slice()))
     }
 
-    /// What `optimize` gives, which is called unless the latest run had the same inputs. Its parameters are bound, unless
+    /// What `optimize` gives, which is called unless a remembered run had the same inputs. Its parameters are bound, unless
     /// it has [variants](Self::variants).
     pub(crate) fn optimized(
         &self,
@@ -229,19 +256,50 @@ impl Memo {
     ) -> Result<(LogicalPlan, CostMemo)> {
         let Some(shared) = &self.shared else { return Ok((optimize()?, CostMemo(None))) };
         let inputs = Inputs::of(session, values)?;
-        let known = shared.entries.lock().get(&self.path).cloned();
-        let (plan, entry) = if let Some(entry) = known.filter(|entry| entry.inputs == inputs) {
+        let known = shared.find(&self.path, &inputs);
+        let (plan, entry) = if let Some(entry) = known {
             counter!("ancho_scheduler_reused_plans_total").increment(1);
             (bind::tables(entry.optimized.clone(), session)?, Some(entry))
         } else {
             let plan = optimize()?;
-            let entry = shared.keep(&self.path, inputs, &plan);
+            let most = if self.has_parameters() && !values.is_empty() { MAX_ENTRIES } else { 1 };
+            let entry = shared.keep(&self.path, inputs, &plan, most);
             (plan, entry)
         };
-        if self.parameters.is_empty() || entry.as_ref().is_some_and(|entry| entry.variants.is_some()) {
+        if self.parameters.is_empty()
+            || entry.as_ref().is_some_and(|entry| entry.variants.is_some() || !entry.has_placeholders)
+        {
             return Ok((plan, CostMemo(entry)));
         }
         Ok((bind::values(plan, &self.parameters)?, CostMemo(None)))
+    }
+
+    /// The same for a [part](Self::is_part). `optimize` first binds the parameters that it is given: none, unless the part
+    /// has once needed their values.
+    pub(crate) fn optimized_part(
+        &self,
+        session: &SessionState,
+        values: &[ScalarValue],
+        optimize: impl Fn(&[ScalarValue]) -> Result<LogicalPlan>,
+    ) -> Result<(LogicalPlan, CostMemo)> {
+        let is_specific = self.shared.as_ref().is_some_and(|shared| shared.specific.lock().contains(&self.path));
+        let generic = || -> Result<LogicalPlan> {
+            let plan = optimize(&[])?;
+            if is_generic_part(&plan, &self.parameters) {
+                return Ok(plan);
+            }
+            Err(internal_datafusion_err!("the plan needs the values of its parameters"))
+        };
+        // Planning with literals words any error.
+        if !is_specific && let Ok(found) = self.optimized(session, values, generic) {
+            return Ok(found);
+        }
+        let inputs = [values, self.parameters.as_slice()].concat();
+        let found = self.optimized(session, &inputs, || optimize(&self.parameters))?;
+        if let Some(shared) = &self.shared {
+            shared.specific.lock().insert(self.path.clone());
+        }
+        Ok(found)
     }
 }
 
@@ -250,19 +308,29 @@ impl Shared {
         self.sharings.lock().values().map(|(_, bytes)| bytes).sum()
     }
 
-    fn keep(&self, path: &[Step], inputs: Inputs, plan: &LogicalPlan) -> Option<Arc<Entry>> {
+    fn find(&self, path: &[Step], inputs: &Inputs) -> Option<Arc<Entry>> {
+        self.entries.lock().get(path)?.iter().find(|entry| entry.inputs == *inputs).cloned()
+    }
+
+    /// Drops the oldest plans of that place, so that it has at `most` so many.
+    fn keep(&self, path: &[Step], inputs: Inputs, plan: &LogicalPlan, most: usize) -> Option<Arc<Entry>> {
         // Twice, for the costed plan.
         let bytes = 2 * size(plan)? + ScalarValue::size_of_vec(&inputs.values);
         let sharings = self.sharing_bytes();
         let mut entries = self.entries.lock();
-        entries.remove(path);
-        if entries.values().map(|entry| entry.bytes()).sum::<usize>() + sharings + bytes > MAX_BYTES {
-            return None;
+        let mut own = entries.remove(path).unwrap_or_default();
+        let others: usize = entries.values().flatten().map(|entry| entry.bytes()).sum();
+        let room = MAX_BYTES.checked_sub(others + sharings + bytes)?;
+        while own.len() >= most || own.iter().map(|entry| entry.bytes()).sum::<usize>() > room {
+            own.pop_front();
         }
+        let has_placeholders = bind::any_node(plan, is_open);
         let (costed, physical) = (Mutex::default(), Mutex::default());
         let (optimized, variants) = (plan.clone(), only_filters_scans(plan).then(Variants::default));
-        let entry = Arc::new(Entry { inputs, optimized, costed, physical, variants, logical_bytes: bytes });
-        entries.insert(path.to_vec(), Arc::clone(&entry));
+        let entry =
+            Arc::new(Entry { inputs, optimized, has_placeholders, costed, physical, variants, logical_bytes: bytes });
+        own.push_back(Arc::clone(&entry));
+        entries.insert(path.to_vec(), own);
         Some(entry)
     }
 }
@@ -344,6 +412,34 @@ mod tests {
         hinted.config_mut().set_extension(Arc::new(DisabledRules::of("/*+ disable_rules(all) */").unwrap()));
         assert!(optimizes(&memo, &hinted, 2, "e"));
         assert!(!optimizes(&memo, &hinted, 2, "e"));
+    }
+
+    #[test]
+    fn only_a_generic_plan_is_kept_for_several_values_of_its_subqueries() {
+        let session = session(2);
+        for (parameters, kept) in [(vec![], 1), (vec![ScalarValue::from(7_i64)], MAX_ENTRIES as i64)] {
+            let memo = Memo::unless(false).with_parameters(parameters);
+            assert!((0..=kept).all(|value| optimizes(&memo, &session, value, &value.to_string())));
+            assert!((1..=kept).all(|value| !optimizes(&memo, &session, value, &value.to_string())));
+            assert!(optimizes(&memo, &session, 0, "0"));
+        }
+    }
+
+    #[test]
+    fn a_part_that_needs_its_parameters_is_optimized_for_each_value() {
+        let (memo, session, calls) = (Memo::unless(false), session(2), Mutex::new(Vec::new()));
+        for value in ["a", "b", "a"] {
+            let optimize = |literals: &[ScalarValue]| -> Result<LogicalPlan> {
+                calls.lock().push(literals.len());
+                match literals.first() {
+                    Some(literal) => Ok(select(&literal.to_string())),
+                    None => Err(internal_datafusion_err!("no plan")),
+                }
+            };
+            let part = memo.with_parameters(vec![ScalarValue::from(value)]).subquery(0);
+            assert_eq!(part.optimized_part(&session, &[], optimize).unwrap().0, select(value));
+        }
+        assert_eq!(calls.into_inner(), [0, 1, 1]);
     }
 
     #[test]

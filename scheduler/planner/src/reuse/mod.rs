@@ -124,7 +124,9 @@ impl ReusablePlan {
         let (generic, optimized) = Generic::of(&self.plan, types, session, may_fail)?;
         // A generic plan has parameters in place of the clock.
         let memo = Memo::unless(false);
-        memo.keep_prepared(Prepared::Optimized(optimized));
+        if let Some(optimized) = optimized {
+            memo.keep_prepared(Prepared::Optimized(optimized));
+        }
         // Its runs must not repeat the aliases of that plan.
         let aliases = Arc::clone(&session.execution_props().alias_generator);
         Some(Self { generic: Some(Arc::new(generic)), memo, aliases, ..self.clone() })

@@ -34,7 +34,7 @@ enum Clause {
     Tables,
     Where,
     Other,
-    /// Anything in parentheses of another clause.
+    /// Anything in parentheses of another clause, except a subquery.
     Nested,
 }
 
@@ -105,6 +105,9 @@ fn conditions<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<Vec<Vec<Found>>>
         }
         clause = match clause {
             _ if token.is(")") => outer.pop()?,
+            _ if token.is("(") && tokens.get(at + 1).is_some_and(|next| is_any(next, &["select", "with"])) => {
+                Clause::Tables
+            }
             Clause::Other if token.is("(") => Clause::Nested,
             Clause::Nested => Clause::Nested,
             _ if is_any(token, &CLAUSES) => Clause::Other,
@@ -215,7 +218,11 @@ mod tests {
             ),
             (
                 "WITH w AS (SELECT k FROM t WHERE k<>1) SELECT (SELECT 1 FROM u WHERE j = 2) FROM w WHERE k = 3;",
-                "WITH w AS (SELECT k FROM t WHERE k<>$1) SELECT (SELECT 1 FROM u WHERE j = 2) FROM w WHERE k = $2;",
+                "WITH w AS (SELECT k FROM t WHERE k<>$1) SELECT (SELECT 1 FROM u WHERE j = $2) FROM w WHERE k = $3;",
+            ),
+            (
+                "SELECT round(a / (SELECT sum(b = 1) FROM t WHERE c > 2), d = 3) FROM t HAVING e = 4",
+                "SELECT round(a / (SELECT sum(b = 1) FROM t WHERE c > $1), d = 3) FROM t HAVING e = 4",
             ),
         ] {
             assert_eq!(parameterized(sql).as_deref(), Some(expected));
