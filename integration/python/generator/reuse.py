@@ -35,6 +35,8 @@ _LITERAL = r"(?:(?:DATE |TIMESTAMP )?'[^']*'|-?\d+(?:\.\d+)?(?![\w.]))"
 _COMPARED = re.compile(
     rf" (?:=|<>|<=?|>=?) {_LITERAL}| BETWEEN {_LITERAL} AND {_LITERAL}| IN \({_LITERAL}(?:, {_LITERAL})*\)"
 )
+_PAGE = re.compile(r"(?<= LIMIT 5 OFFSET )\d+$")
+_PAGE_SHARE = 0.3
 _KINDS = {"'": Kind.STRING, "D": Kind.DATE, "T": Kind.TIMESTAMP}
 _CONDITIONS = (
     "{0}.x >= 2",
@@ -62,6 +64,7 @@ _FORMS = (
     "SELECT count(*), count(DISTINCT a.k), sum(a.e) FROM {} WHERE {}",
     "SELECT a.s, count(*), max(a.d) FROM {} WHERE {} GROUP BY 1",
     "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 LIMIT 5",
+    "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 LIMIT 5 OFFSET 5",
     "SELECT a.s, 100.0 * count(*) / (SELECT count(*) + 1 FROM gen0 WHERE x > 2) AS share FROM {} WHERE {} GROUP BY 1",
 )
 
@@ -77,7 +80,12 @@ def _dashboard(rng: Random, joins: int) -> str:
 
 
 def varied(rng: Random, sql: str) -> str:
-    """The statement with other literals in its comparisons. Equal comparisons stay equal, as `GROUP BY` needs."""
+    """The statement with other literals in its comparisons, and at times another page.
+
+    Equal comparisons stay equal, as `GROUP BY` needs.
+    """
+    if _PAGE.search(sql) and rng.random() < _PAGE_SHARE:
+        sql = _PAGE.sub(rng.choice(("0", "5", "10")), sql)
     replaced: dict[str, str] = {}
 
     def other(literal: re.Match[str]) -> str:

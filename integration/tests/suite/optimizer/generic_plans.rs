@@ -202,6 +202,14 @@ async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Cli
     Ok(())
 }
 
+async fn each_page_has_its_own_plan(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for page in ["LIMIT 3", "LIMIT 5", "LIMIT 5 OFFSET 5", "LIMIT 5 OFFSET 10"] {
+        let sql = format!("SELECT k FROM sales WHERE v > ? ORDER BY k {page}");
+        shares_a_plan(cluster, client, &sql, &["100", "200", "300", "992"]).await?;
+    }
+    Ok(())
+}
+
 async fn doubles_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE readings (k BIGINT, f DOUBLE) PARTITION BY (bucket(1, k))").await?;
     let values = "(1, '0.1'), (2, '2.5'), (3, 'NaN'), (4, '-0.0'), (5, NULL)";
@@ -281,6 +289,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
         scalar_subqueries_run_with_each_value(&cluster, &client).await?;
+        each_page_has_its_own_plan(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;
         patterns_are_bound_too(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
