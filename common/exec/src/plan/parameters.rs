@@ -5,6 +5,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::tree::Tree;
+use ancho_semantics::dialect::floats::{is_key_function, key_of};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -22,9 +23,6 @@ use super::scan::CayenneScanExec;
 
 type Plan = Arc<dyn ExecutionPlan>;
 type Predicate = Arc<dyn PhysicalExpr>;
-
-/// The function around the operands of a comparison of floats. Pruning needs a literal without it.
-const FLOAT_KEY: &str = "ancho_float_key";
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Parameter {
@@ -81,24 +79,18 @@ pub fn occur_in(expr: &Expr) -> bool {
 /// An operand of a comparison, without the function that floats get.
 pub fn operand(expr: &Expr) -> &Expr {
     match expr {
-        Expr::ScalarFunction(call) if call.name() == FLOAT_KEY => call.args.first().unwrap_or(expr),
+        Expr::ScalarFunction(call) if is_key_function(call.name()) => call.args.first().unwrap_or(expr),
         other => other,
     }
 }
 
-/// Folds that function of a literal, as the optimizer would have.
+/// Folds that function of a literal, as the optimizer would have. Pruning needs the bare literal.
 pub fn folded(expr: Expr) -> Transformed<Expr> {
-    match operand(&expr) {
-        Expr::Literal(value, _) if matches!(expr, Expr::ScalarFunction(_)) && is_own_key(value) => {
-            Transformed::yes(Expr::Literal(value.clone(), None))
-        }
-        _ => Transformed::no(expr),
-    }
-}
-
-/// The function changes only NaN and the negative zero.
-fn is_own_key(value: &ScalarValue) -> bool {
-    matches!(value, ScalarValue::Float64(Some(value)) if !value.is_nan() && value.to_bits() != (-0.0_f64).to_bits())
+    let key = match operand(&expr) {
+        Expr::Literal(value, _) if matches!(expr, Expr::ScalarFunction(_)) => key_of(value),
+        _ => None,
+    };
+    key.map_or(Transformed::no(expr), |key| Transformed::yes(Expr::Literal(key, None)))
 }
 
 /// The expression with the values of its parameters. Whatever is concluded from it holds for this run only.
@@ -134,11 +126,11 @@ pub(super) fn bind(scan: &CayenneScanExec, values: &[ScalarValue]) -> Result<Opt
 
 fn bound_predicate(predicate: &Predicate, values: &[ScalarValue]) -> Result<Predicate> {
     let literal = |part: Predicate| -> Result<Transformed<Predicate>> {
-        if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == FLOAT_KEY)
+        if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>().filter(|call| is_key_function(call.name()))
             && let [value] = call.args()
-            && value.downcast_ref::<Literal>().is_some_and(|value| is_own_key(value.value()))
+            && let Some(key) = value.downcast_ref::<Literal>().and_then(|value| key_of(value.value()))
         {
-            return Ok(Transformed::yes(Arc::clone(value)));
+            return Ok(Transformed::yes(Arc::new(Literal::new(key)) as Predicate));
         }
         let Some(position) = of_physical(&part).map(|parameter| parameter.position) else {
             return Ok(Transformed::no(part));

@@ -190,9 +190,7 @@ fn is_infallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
         || expr.is::<IsNullExpr>()
         || expr.is::<IsNotNullExpr>()
         || expr.is::<NotExpr>()
-        || expr
-            .downcast_ref::<LikeExpr>()
-            .is_some_and(|like| like.pattern().is::<Literal>() || is_parameter(like.pattern()))
+        || expr.downcast_ref::<LikeExpr>().is_some_and(|like| collect_columns(like.pattern()).is_empty())
 }
 
 /// Reads the partitions of one owner.

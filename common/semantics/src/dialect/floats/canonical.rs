@@ -77,7 +77,7 @@ impl Form {
         })
     }
 
-    fn of_scalar(self, scalar: &ScalarValue) -> Result<Option<ScalarValue>> {
+    pub(super) fn of_scalar(self, scalar: &ScalarValue) -> Result<Option<ScalarValue>> {
         if !has_floats(&scalar.data_type()) {
             return Ok(None);
         }

@@ -26,7 +26,10 @@ mod tests;
 
 use std::sync::Arc;
 
-use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
+use datafusion::{
+    common::ScalarValue,
+    logical_expr::{AggregateUDF, ScalarUDF},
+};
 
 use self::canonical::Form;
 pub use self::keys::canonicalize_keys;
@@ -45,6 +48,13 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
 #[must_use]
 pub fn is_key_function(name: &str) -> bool {
     name == Form::Key.name()
+}
+
+/// What that function gives for a value; `None` if it fails.
+#[doc(hidden)]
+#[must_use]
+pub fn key_of(value: &ScalarValue) -> Option<ScalarValue> {
+    Some(Form::Key.of_scalar(value).ok()?.unwrap_or_else(|| value.clone()))
 }
 
 /// Aggregate functions that every session registers.

@@ -1,5 +1,6 @@
 //! Tells which expressions may be evaluated on rows that the query as written would not show them.
 use ancho_common::{digits::digits, plan::parameters, tree::Tree};
+use ancho_semantics::dialect::floats::is_key_function;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue},
@@ -30,14 +31,11 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
         Expr::BinaryExpr(binary) => {
             matches!(binary.op, And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
         }
-        Expr::Like(like) => {
-            matches!(*like.pattern, Expr::Literal(..) | Expr::Placeholder(_))
-                || parameters::position(&like.pattern).is_some()
-        }
+        Expr::Like(like) => !like.pattern.any_column_refs(),
         Expr::Cast(cast) => cast.expr.get_type(schema).is_ok_and(|from| always_fits(&from, cast.field.data_type())),
         Expr::ScalarFunction(call) => match call.name() {
             // It surrounds the operands of float comparisons.
-            "ancho_float_key" => true,
+            name if is_key_function(name) => true,
             "substr" | "left" | "lower" | "upper" => {
                 call.args.iter().skip(1).all(|bound| matches!(bound, Expr::Literal(ScalarValue::Int64(Some(1..)), _)))
             }
@@ -77,6 +75,8 @@ mod tests {
         let schema = DFSchema::try_from(Schema::new(fields)).unwrap();
         for (expr, infallible) in [
             (col("i").lt(lit(3)).or(col("s").like(lit("a%"))), true),
+            (col("s").like(parameters::parameter(0, ScalarValue::from("a%"))), true),
+            (col("s").like(col("s")), false),
             (cast(col("i"), DataType::Int64), true),
             (cast(col("i"), DataType::Decimal128(12, 2)), true),
             (cast(col("i"), DataType::Decimal128(11, 2)), false),
