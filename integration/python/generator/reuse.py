@@ -1,6 +1,6 @@
 """Runs each statement under other literals, between writes, DDL and revocations, with and without the plan cache.
 
-It needs a secure cluster, in which it replaces the user gen_reader and the tables gen0 to gen4.
+It needs a secure cluster, in which it replaces the user gen_reader and the tables gen0 to gen4 and gen_reals.
 """
 
 import argparse
@@ -35,11 +35,13 @@ _LITERAL = r"(?:(?:DATE |TIMESTAMP )?'[^']*'|-?\d+(?:\.\d+)?(?![\w.]))"
 _COMPARED = re.compile(
     rf" (?:=|<>|<=?|>=?) {_LITERAL}| BETWEEN {_LITERAL} AND {_LITERAL}| IN \({_LITERAL}(?:, {_LITERAL})*\)"
 )
+_PATTERN = re.compile(r"(?<=LIKE )'[^']*%[^']*'(?! ESCAPE)")
+_PATTERNS = ("'a%'", "'%b'", "'%B%'", "'_b%'", "'a%n'", "'%c%'", "'%'")
 _PAGE = re.compile(r"(?<= LIMIT 5 OFFSET )\d+$")
 _PAGE_SHARE = 0.3
 _KINDS = {"'": Kind.STRING, "D": Kind.DATE, "T": Kind.TIMESTAMP}
 _CONDITIONS = (
-    "{0}.x >= 2",
+    "{0}.d < 2.5",
     "{0}.x <> 2",
     "{0}.k = 2",
     "{0}.id BETWEEN 1 AND 60",
@@ -48,7 +50,10 @@ _CONDITIONS = (
     "{0}.x > 1 AND {0}.x > 2 AND {0}.x < 7",
     "({0}.x = 1 OR {0}.s = 'a')",
     "{0}.s >= 'a'",
-    "{0}.d < 2.5",
+    "{0}.x >= 2",
+    "{0}.s NOT LIKE 'a%'",
+    "lower({0}.s) LIKE 'a%'",
+    "upper({0}.s) ILIKE 'a%'",
 )
 _SUBQUERIES = (
     "a.k IN (SELECT id FROM gen2 WHERE x IN (1, 2, 3))",
@@ -58,6 +63,8 @@ _SUBQUERIES = (
     "a.x <= (SELECT max(x) FROM gen2 WHERE id < 7)",
     "a.e > (SELECT avg(e) FROM gen2 WHERE k <= (SELECT min(k) FROM gen3 WHERE x > 2))",
     "a.k <> (SELECT k FROM gen2 WHERE id = 3)",
+    "a.k IN (SELECT id FROM gen_reals WHERE r > 1.2)",
+    "a.x <= (SELECT count(*) FROM gen_reals WHERE r BETWEEN 1.2 AND 2.5)",
 )
 _SUBQUERY_SHARE = 0.4
 _FORMS = (
@@ -80,7 +87,7 @@ def _dashboard(rng: Random, joins: int) -> str:
 
 
 def varied(rng: Random, sql: str) -> str:
-    """The statement with other literals in its comparisons, and at times another page.
+    """The statement with other literals in its comparisons and searches, and at times another page.
 
     Equal comparisons stay equal, as `GROUP BY` needs.
     """
@@ -92,6 +99,7 @@ def varied(rng: Random, sql: str) -> str:
         kind = _KINDS.get(literal[0][0], Kind.DECIMAL if "." in literal[0] else Kind.INT)
         return rng.choice([text for text in values.pool(kind, special_doubles=False) if text != literal[0]])
 
+    sql = _PATTERN.sub(lambda found: replaced.setdefault(found[0], rng.choice(_PATTERNS)), sql)
     return _COMPARED.sub(lambda found: replaced.setdefault(found[0], re.sub(_LITERAL, other, found[0])), sql)
 
 
@@ -158,12 +166,23 @@ class _Run:
             self._compare(varied(rng, sql))
             self._admin.execute(f"GRANT SELECT ON {name} TO {_READER}")
 
+    def _create_reals(self) -> None:
+        """The REALs nearest to the decimal literals, which lie on either side of them."""
+        numbers = enumerate(values.pool(Kind.DECIMAL, special_doubles=False), 1)
+        rows = ", ".join(f"({identifier}, {number})" for identifier, number in numbers)
+        self._admin.execute("DROP TABLE IF EXISTS gen_reals")
+        self._admin.execute("CREATE TABLE gen_reals (id BIGINT, r REAL)")
+        self._admin.execute(f"INSERT INTO gen_reals VALUES {rows}")
+        self._admin.execute(f"GRANT SELECT ON gen_reals TO {_READER}")
+
     def seed(self, seed: int, statements: int) -> None:
         """Checks so many statements over the tables of a seed."""
         database = (JOINS if seed % 2 else GENERAL).database(seed)
         for stored in database.stored:
             self._admin.create(stored)
             self._admin.execute(f"GRANT SELECT ON {stored.table.name} TO {_READER}")
+        if seed % 2:
+            self._create_reals()
         rng = Random(f"{seed}/reuse")
         for number, written in zip(range(statements), _queries(seed, database), strict=False):
             print(f"-- seed {seed}, statement {number + 1}", flush=True)

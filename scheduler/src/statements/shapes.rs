@@ -2,9 +2,12 @@
 //!
 //! The literals that have changed between calls become parameters, and the others stay in the plan. So a query that is
 //! only repeated, or never, is planned as it is written.
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    cmp,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use ancho_common::{
@@ -26,6 +29,9 @@ use crate::{
     context::StatementContext,
     plan_cache::{Entry, Key, MAX_IDLE},
 };
+
+/// A larger integer is rounded to the nearest `REAL` before it is compared with one, while a decimal is not.
+const MAX_REAL: f64 = 16_777_216.0;
 
 /// For each condition of a shape, the literals that all calls had; `None` if they vary.
 type Fixed = Vec<Option<Vec<Literal>>>;
@@ -62,7 +68,7 @@ impl StatementContext {
             self.plans.put(key, Arc::clone(&known), bytes, None);
         }
         let is_in_utc = self.request.settings.time_zone.is_none();
-        let values = varying_values(&known.plan.fixed, &shape.conditions, generic.parameter_types()?, is_in_utc)?;
+        let values = varying_values(&known.plan.fixed, &shape, generic.parameter_types()?, is_in_utc)?;
         let plan = QueryPlan::for_one_call(generic.with_values(values), Arc::clone(&known.plan.schema));
         Some(Arc::new(Entry { basis: Arc::clone(&known.basis), notices: known.notices.clone(), plan }))
     }
@@ -139,22 +145,40 @@ fn still_fixed(before: Option<&[Option<Vec<Literal>>]>, conditions: &[Vec<Litera
 /// The values of a call's varying literals. `None` if a fixed one has changed, or a type does not hold one exactly.
 fn varying_values(
     fixed: &[Option<Vec<Literal>>],
-    conditions: &[Vec<Literal>],
+    shape: &FilterShape<'_>,
     types: &Schema,
     is_in_utc: bool,
 ) -> Option<Vec<ScalarValue>> {
-    let mut varying: Vec<&Literal> = Vec::new();
-    for (fixed, given) in fixed.iter().zip(conditions) {
+    let mut varying: Vec<(&Literal, &cmp::Ordering)> = Vec::new();
+    for ((fixed, given), roundings) in fixed.iter().zip(&shape.conditions).zip(&shape.roundings) {
         match fixed {
             Some(fixed) if fixed != given => return None,
             Some(_) => {}
-            None => varying.extend(given),
+            None => varying.extend(given.iter().zip(roundings)),
         }
     }
-    if fixed.len() != conditions.len() || varying.len() != types.fields().len() {
+    if fixed.len() != shape.conditions.len() || varying.len() != types.fields().len() {
         return None;
     }
-    varying.into_iter().zip(types.fields()).map(|(given, field)| value(given, field.data_type(), is_in_utc)).collect()
+    let values = varying.into_iter().zip(types.fields()).map(|((given, rounding), field)| match field.data_type() {
+        DataType::Float32 => real(given, *rounding),
+        other => value(given, other, is_in_utc),
+    });
+    values.collect()
+}
+
+/// The `REAL` that passes the same rows as the literal, with which such a column is compared as a `DOUBLE`.
+fn real(literal: &Literal, rounding: cmp::Ordering) -> Option<ScalarValue> {
+    let ScalarValue::Float64(Some(exact)) = literal.exactly(&DataType::Float64)? else { return None };
+    let nearest = exact as f32;
+    let side = f64::from(nearest).total_cmp(&exact);
+    let rounded = match rounding {
+        _ if side.is_eq() || side == rounding => nearest,
+        cmp::Ordering::Greater => nearest.next_up(),
+        cmp::Ordering::Less => nearest.next_down(),
+        cmp::Ordering::Equal => return None,
+    };
+    (exact.abs() <= MAX_REAL).then_some(ScalarValue::Float32(Some(rounded)))
 }
 
 /// As [`Literal::exactly`], which also reads a day as its midnight, and a time without an offset in a session in UTC.
@@ -194,9 +218,27 @@ mod tests {
         assert_eq!(still_fixed(Some(second.as_slice()), &numbers(&["1", "2"])), second);
 
         let types = Schema::new(vec![Field::new("$1", DataType::Int8, true)]);
-        let bound = |conditions: &[&str]| varying_values(&second, &numbers(conditions), &types, true);
-        assert_eq!(bound(&["1", "7"]), Some(vec![ScalarValue::Int8(Some(7))]));
-        assert_eq!([bound(&["2", "7"]), bound(&["1", "7.5"]), bound(&["1", "300"])], [None, None, None]);
+        let bound = |a: &str, b: &str| {
+            let text = Text::new(&format!("SELECT 1 FROM t WHERE a = {a} AND b = {b}"));
+            let shape = FilterShape::of(&text).unwrap();
+            varying_values(&second, &shape, &types, true)
+        };
+        assert_eq!(bound("1", "7"), Some(vec![ScalarValue::Int8(Some(7))]));
+        assert_eq!([bound("2", "7"), bound("1", "7.5"), bound("1", "300")], [None, None, None]);
+    }
+
+    #[test]
+    fn a_real_is_rounded_as_its_comparison_needs() {
+        use cmp::Ordering::{Equal, Greater, Less};
+        for (number, expected) in [
+            ("2.5", [Some(2.5_f32); 3]),
+            ("0.1", [Some(0.1_f32.next_down()), None, Some(0.1)]),
+            ("0.7", [Some(0.7), None, Some(0.7_f32.next_up())]),
+            ("16777217", [None; 3]),
+        ] {
+            let rounded = [Less, Equal, Greater].map(|rounding| real(&Literal::Number(number.into()), rounding));
+            assert_eq!(rounded, expected.map(|value| value.map(ScalarValue::from)), "{number}");
+        }
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! Queries that differ only in the literals of their filters share a plan, and still get their own rows.
 use std::{
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -11,7 +14,10 @@ use ancho_integration::{
     run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
+use arrow::array::{Float32Array, StringViewArray};
 use serde_json::{Value, json};
+
+use super::plan_cache::with_parameter;
 
 const METRICS: [&str; 4] = [
     "ancho_scheduler_plan_cache_misses_total",
@@ -223,6 +229,27 @@ async fn doubles_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::
     Ok(())
 }
 
+async fn reals_are_compared_as_doubles(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE reals (k BIGINT, r REAL) PARTITION BY (bucket(1, k))").await?;
+    let values = "(1, '0.1'), (2, '0.7'), (4, '2.5'), (8, 'NaN'), (16, '-0.0'), (32, NULL), (64, '16777216')";
+    client.update(&format!("INSERT INTO reals SELECT k, CAST(r AS REAL) FROM (VALUES {values}) v(k, r)")).await?;
+    // The nearest REAL is above 0.1, and below 0.7.
+    for test in ["> ?", ">= ?", "< ?", "<= ?", "BETWEEN ? AND ?"] {
+        let sql = format!("SELECT sum(k) FROM reals WHERE r {test}");
+        shares_a_plan(cluster, client, &sql, &["1", "1.5", "0.1", "0.7", "2.5", "0"]).await?;
+    }
+    let equal = "SELECT sum(k) FROM reals WHERE r = ?";
+    shares_a_plan(cluster, client, equal, &["1", "1.5", "2.5", "0"]).await?;
+    for inexact in ["0.1", "16777217"] {
+        assert_eq!(compared(cluster, client, &equal.replace('?', inexact)).await?, AS_WRITTEN, "{inexact}");
+    }
+    for (value, sum) in [(0.1, 1), (f32::NAN, 8), (-f32::NAN, 8), (0.0, 16), (-0.0, 16)] {
+        let given = Arc::new(Float32Array::from(vec![value]));
+        assert_eq!(with_parameter(client, &equal.replace('?', "$1"), given).await?, sum, "{value}");
+    }
+    Ok(())
+}
+
 async fn patterns_are_bound_too(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     client.update("CREATE TABLE words (k BIGINT, s VARCHAR) PARTITION BY (bucket(1, k))").await?;
     client.update("INSERT INTO words VALUES (1, 'abc'), (2, 'Abd'), (3, 'cab'), (4, 'a%'), (5, NULL)").await?;
@@ -241,6 +268,33 @@ async fn patterns_are_bound_too(cluster: &Processes, client: &Client) -> anyhow:
     ] {
         let sql = format!("SELECT count(*) FROM words WHERE s {test}");
         assert_eq!(counted(cluster, client, &sql).await?, expected, "{sql}");
+    }
+    for test in ["lower(s) LIKE", "upper(s) NOT LIKE", "lower(s) ILIKE"] {
+        let sql = format!("SELECT k FROM words WHERE {test} '?'");
+        shares_a_plan(cluster, client, &sql, &["x%", "%c", "ab%", "%B%", "_b%"]).await?;
+    }
+    Ok(())
+}
+
+async fn prepared_patterns_are_bound_if_they_search(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    // Each with the rows for `s` and for `lower(s)`, and whether the generic plan runs.
+    let calls = [
+        (Some("a%"), [2, 3], 1),
+        (Some("%b"), [1, 1], 1),
+        (Some("abd"), [0, 1], 0),
+        (Some("%"), [4, 4], 0),
+        (Some(r"%\%"), [1, 1], 0),
+        (None, [0, 0], 0),
+        (Some("ab%"), [1, 2], 1),
+    ];
+    for (at, operand) in ["s", "lower(s)"].into_iter().enumerate() {
+        let sql = format!("SELECT count(*) FROM words WHERE {operand} LIKE $1");
+        for (pattern, rows, generic_plans) in calls {
+            let before = metrics(cluster).await?;
+            let answer = with_parameter(client, &sql, Arc::new(StringViewArray::from(vec![pattern]))).await?;
+            let [_, made, found, _] = added(cluster, before).await?;
+            assert_eq!((answer, made + found), (rows[at], generic_plans), "{sql} with {pattern:?}");
+        }
     }
     Ok(())
 }
@@ -291,7 +345,9 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         scalar_subqueries_run_with_each_value(&cluster, &client).await?;
         each_page_has_its_own_plan(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;
+        reals_are_compared_as_doubles(&cluster, &client).await?;
         patterns_are_bound_too(&cluster, &client).await?;
+        prepared_patterns_are_bound_if_they_search(&cluster, &client).await?;
         the_clock_is_read_on_each_run(&cluster, &client).await?;
         cluster.stop().await
     });

@@ -9,7 +9,7 @@ use ancho_integration::{
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
-use arrow::array::{Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::TryStreamExt;
 use tonic::transport::Endpoint;
@@ -142,10 +142,14 @@ async fn transactions_use_plans_on_their_own_rows(cluster: &Processes, client: &
 }
 
 pub(super) async fn bound(client: &Client, sql: &str, value: Option<i64>) -> anyhow::Result<i64> {
+    with_parameter(client, sql, Arc::new(Int64Array::from(vec![value]))).await
+}
+
+pub(super) async fn with_parameter(client: &Client, sql: &str, value: ArrayRef) -> anyhow::Result<i64> {
     let channel = Endpoint::from_shared(client.url().replace("grpc:", "http:"))?.connect().await?;
     let mut client = FlightSqlServiceClient::new(channel);
     let mut statement = client.prepare(sql.to_owned(), None).await?;
-    statement.set_parameters(RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![value])) as _)])?)?;
+    statement.set_parameters(RecordBatch::try_from_iter([("$1", value)])?)?;
     let ticket = statement.execute().await?.endpoint.pop().and_then(|endpoint| endpoint.ticket).context("no ticket")?;
     let batches: Vec<RecordBatch> = client.do_get(ticket).await?.try_collect().await?;
     single_integer(&Answer { schema: batches[0].schema(), batches })

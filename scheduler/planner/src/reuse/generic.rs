@@ -127,10 +127,10 @@ pub(super) fn is_open(node: &LogicalPlan) -> bool {
 }
 
 fn is_plain(data_type: &DataType) -> bool {
-    use DataType::{Date32, Decimal128, Float64, Timestamp};
+    use DataType::{Date32, Decimal128, Float32, Float64, Timestamp};
     data_type.is_integer()
         || data_type.is_string()
-        || matches!(data_type, Date32 | Decimal128(..) | Float64 | Timestamp(..))
+        || matches!(data_type, Date32 | Decimal128(..) | Float32 | Float64 | Timestamp(..))
 }
 
 fn is_supported(node: &LogicalPlan) -> bool {
@@ -202,7 +202,7 @@ fn is_final(predicate: &Expr, columns: &DFSchema, types: &Schema) -> bool {
 fn is_compared(expr: &Expr, columns: &DFSchema, types: &Schema) -> bool {
     let operands = match expr {
         Expr::BinaryExpr(both) if is_comparison(both.op) => (operand(&both.left), operand(&both.right)),
-        Expr::Like(like) if like.escape_char.is_none() => (like.expr.as_ref(), like.pattern.as_ref()),
+        Expr::Like(like) if like.escape_char.is_none() => (without_case(&like.expr), like.pattern.as_ref()),
         _ => return false,
     };
     let (Expr::Column(column), Expr::Placeholder(parameter)) = operands else { return false };
@@ -211,6 +211,14 @@ fn is_compared(expr: &Expr, columns: &DFSchema, types: &Schema) -> bool {
     };
     let column = columns.field(column);
     column.data_type() == types.field(parameter).data_type() && TextType::of(column).is_none()
+}
+
+/// The argument of `lower` or `upper`, or else the expression itself.
+fn without_case(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::ScalarFunction(call) if matches!(call.name(), "lower" | "upper") => call.args.first().unwrap_or(expr),
+        other => other,
+    }
 }
 
 /// Whether a parameter may restrict the key of an outer, semi or anti join. Only a literal also reaches the other input.

@@ -2,7 +2,7 @@
 //!
 //! Like a [`Shape`](super::Shape), it only says which queries may share a plan. Whether they do is decided by planning
 //! the [parameterized](FilterShape::parameterized) text.
-use std::ops::Range;
+use std::{cmp::Ordering, ops::Range};
 
 use super::{
     Kind, Literal, Scanner, Text, Token, Verb,
@@ -24,6 +24,8 @@ pub struct FilterShape<'a> {
     pub key: String,
     /// The literals of each comparison, `BETWEEN`, `IN` list and search pattern.
     pub conditions: Vec<Vec<Literal>>,
+    /// For each of them, the direction in which it may be rounded to the next value of its column's type.
+    pub roundings: Vec<Vec<Ordering>>,
     /// Where each of them is.
     places: Vec<Vec<Range<usize>>>,
 }
@@ -71,7 +73,9 @@ impl<'a> FilterShape<'a> {
         let place = |(_, indices): &Found| tokens[indices.start].start..tokens[indices.end - 1].end();
         let places = found.iter().map(|all| all.iter().map(place).collect()).collect();
         let conditions = found.iter().map(|all| all.iter().map(|(value, _)| value.clone()).collect()).collect();
-        (!found.is_empty()).then_some(Self { sql, key, conditions, places })
+        let direction = |(_, indices): &Found| rounding(&tokens[..indices.start]);
+        let roundings = found.iter().map(|all| all.iter().map(direction).collect()).collect();
+        (!found.is_empty()).then_some(Self { sql, key, conditions, roundings, places })
     }
 
     /// The text with `$1`, `$2`, … for the literals of the conditions with these indices, which ascend.
@@ -96,6 +100,29 @@ fn is_any(token: &Token<'_>, words: &[&str]) -> bool {
     words.iter().any(|word| token.is(word))
 }
 
+/// How the literal after these tokens may be rounded: `r >= 0.1` holds from the next value above 0.1 on.
+fn rounding(before: &[Token<'_>]) -> Ordering {
+    let [.., first, last] = before else { return Ordering::Equal };
+    match (first.text, last.text) {
+        ("<", ">") => Ordering::Equal,
+        (">", "=") | (_, "<") => Ordering::Greater,
+        ("<", "=") | (_, ">") => Ordering::Less,
+        _ if last.is("between") => Ordering::Greater,
+        _ if last.is("and") => Ordering::Less,
+        _ => Ordering::Equal,
+    }
+}
+
+/// Whether this token closes the `lower(…)` or `upper(…)` before a `LIKE`.
+fn ends_case_change(tokens: &[Token<'_>], at: usize) -> bool {
+    tokens[at].is(")")
+        && tokens.get(at + 1).is_some_and(|next| is_any(next, &["like", "ilike"]))
+        && tokens[..at]
+            .windows(2)
+            .rfind(|pair| pair[1].is("("))
+            .is_some_and(|pair| is_any(&pair[0], &["lower", "upper"]))
+}
+
 /// `None` if a parenthesis closes that is not open.
 fn conditions<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<Vec<Vec<Found>>> {
     let (mut clause, mut outer, mut found) = (Clause::Tables, Vec::new(), Vec::new());
@@ -118,7 +145,7 @@ fn conditions<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<Vec<Vec<Found>>>
         };
         let is_name = token.text.starts_with('"')
             || (token.kind == Kind::Word && !token.text.starts_with(|first: char| first.is_ascii_digit()));
-        if clause == Clause::Where && is_name {
+        if clause == Clause::Where && (is_name || ends_case_change(tokens, at)) {
             found.extend(operands(sql, tokens, at + 1));
         }
     }
@@ -249,6 +276,10 @@ mod tests {
             parameterized("SELECT a LIKE 'x%' FROM t WHERE a ILIKE '%x_y%' AND b NOT LIKE 'it''s%' LIMIT 5").as_deref(),
             Some("SELECT a LIKE 'x%' FROM t WHERE a ILIKE $1 AND b NOT LIKE $2 LIMIT 5")
         );
+        assert_eq!(
+            parameterized("SELECT 1 FROM t WHERE LOWER(t.a) LIKE 'x%' AND trim(b) LIKE 'x%'").as_deref(),
+            Some("SELECT 1 FROM t WHERE LOWER(t.a) LIKE $1 AND trim(b) LIKE 'x%'")
+        );
         for pattern in ["''", "'%%'", "'x_'", r"'x\%'", "'x%' ESCAPE '!'", "'x%' || b", "ANY ('x%')", "DATE 'x%'"] {
             assert_eq!(parameterized(&format!("SELECT 1 FROM t WHERE a LIKE {pattern}")), None, "{pattern}");
         }
@@ -276,6 +307,25 @@ mod tests {
             let text = Text::new(&format!("SELECT 1 FROM t WHERE a = {operand} AND b"));
             let found = FilterShape::of(&text).map(|shape| shape.conditions);
             assert_eq!(found, expected.map(|value| vec![vec![value]]), "{operand}");
+        }
+    }
+
+    #[test]
+    fn a_bound_may_be_rounded_so_that_it_passes_the_same_values() {
+        use Ordering::{Equal, Greater, Less};
+        for (test, expected) in [
+            (">= 1", vec![Greater]),
+            ("< 1", vec![Greater]),
+            ("<= 1", vec![Less]),
+            ("> /* < */ 1", vec![Less]),
+            ("NOT BETWEEN 1 AND 2", vec![Greater, Less]),
+            ("= 1", vec![Equal]),
+            ("<> 1", vec![Equal]),
+            ("!= 1", vec![Equal]),
+            ("IN (1, 2)", vec![Equal, Equal]),
+        ] {
+            let text = Text::new(&format!("SELECT 1 FROM t WHERE a {test}"));
+            assert_eq!(FilterShape::of(&text).unwrap().roundings, [expected], "{test}");
         }
     }
 
