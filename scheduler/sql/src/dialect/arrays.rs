@@ -7,7 +7,7 @@ use datafusion::{
     common::DFSchema,
     error::Result,
     functions_nested::expr_fn::array_compact,
-    logical_expr::{BinaryExpr, Expr, Operator, cast, lit, type_coercion::binary::type_union_coercion},
+    logical_expr::{BinaryExpr, Expr, Operator, cast, type_coercion::binary::type_union_coercion},
 };
 
 use super::numbers::type_of;
@@ -36,9 +36,9 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
                 && let other @ DataType::List(_) = type_of(right, schema)
                 && let Some(common) = type_union_coercion(&own, &other)
             {
-                let both = vec![cast(take(left.as_mut()), common.clone()), cast(take(right.as_mut()), common)];
-                **left = call("ancho_pg_compare", both)?;
-                **right = lit(0_i32);
+                // Only the type is the dialect's own. The analyzer orders NULL elements.
+                **left = cast(take(left.as_mut()), common.clone());
+                **right = cast(take(right.as_mut()), common);
             }
         }
         Expr::ScalarFunction(function) => {
