@@ -243,6 +243,12 @@ async fn reals_are_compared_as_doubles(cluster: &Processes, client: &Client) -> 
     for inexact in ["0.1", "16777217"] {
         assert_eq!(compared(cluster, client, &equal.replace('?', inexact)).await?, AS_WRITTEN, "{inexact}");
     }
+    // The union's column is a DOUBLE, so no bound may be rounded.
+    let both = "(SELECT r FROM reals UNION ALL SELECT CAST(k AS DOUBLE) / 10 FROM reals) u";
+    for least in ["1", "2", "0.1"] {
+        let sql = format!("SELECT count(*) FROM {both} WHERE r >= {least} AND r < (SELECT max(k) FROM reals)");
+        compared(cluster, client, &sql).await?;
+    }
     for (value, sum) in [(0.1, 1), (f32::NAN, 8), (-f32::NAN, 8), (0.0, 16), (-0.0, 16)] {
         let given = Arc::new(Float32Array::from(vec![value]));
         assert_eq!(with_parameter(client, &equal.replace('?', "$1"), given).await?, sum, "{value}");
