@@ -137,6 +137,29 @@ async fn a_last_row_of_totals_has_a_note() {
 }
 
 #[tokio::test]
+async fn sums_without_a_label_above_a_row_of_averages_have_a_note() {
+    let text = "shop,n\na,1\nb,2\n,3\nAverage,1.5\n";
+    let two = "in line 4 on, look like totals; if they are a footer, set csv_skip_footer to at least 2";
+    check_notes(&[
+        (text, two),
+        ("id,shop,n\n1,a,1\n2,b,2\n,,3\n,Average,1.5\n", two),
+        ("shop,n\na,5\nb,7\nTotal of 2024,12\nAverage,6\n", two),
+        ("x,y\n1,10\n2,20\n4,30\n7,60\nAverage,20\n", "from `7` in line 5 on, look like totals"),
+        ("shop,n\na,0\nb,1\nc,2\n,3\nMean,1\nMin,0\n", "set csv_skip_footer to at least 3"),
+        ("rating,n\nGood,5\nBad,7\n,9\nAverage,7\n", ""),
+        ("rating,n\nGood,5\nBad,7\nPoor,12\nAverage,7\n", ""),
+        ("shop,n\na,1\nb,2\n,3\nTotal,6\n", "the last row, in line 5, begins with `Total`"),
+        // The rows below are no addends.
+        ("rating,n\nGood,5\nBad,7\n,19\nAverage,7\n", ""),
+        ("rating,n\nGood,5\n,5\nAverage,7\n", ""),
+        ("shop,n\na,1\nb,2\n,3\nc,4\n", ""),
+    ])
+    .await;
+    let advised = import(text.as_bytes(), &options(&[("skip_footer", "2")])).await;
+    assert_eq!(advised.0, "shop|n / a|1 / b|2");
+}
+
+#[tokio::test]
 async fn marks_between_thousands_and_plus_signs_are_read_beside_a_fraction() {
     let comma = [("decimal_separator", ",")];
     for (text, params, expected) in [

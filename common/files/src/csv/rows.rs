@@ -272,10 +272,6 @@ impl<'a> Table<'a> {
         self.spans.chunks_exact(self.columns).map(move |spans| Self { spans, ..self })
     }
 
-    pub fn last_row(self) -> Self {
-        Self { spans: &self.spans[self.spans.len() - self.columns..], ..self }
-    }
-
     /// Only these can have a line break.
     pub fn quoted_values(self) -> impl Iterator<Item = &'a str> {
         self.spans.iter().filter_map(move |span| match span.kind {

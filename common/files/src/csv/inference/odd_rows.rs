@@ -16,19 +16,25 @@ const TAIL_ROWS: usize = 8;
 
 /// One of the last rows.
 struct TailRow {
-    /// Its first value.
-    label: String,
-    /// Its first field is empty.
-    is_unnamed: bool,
+    fields: Vec<Option<String>>,
     /// Where it starts in its chunk, from which `finish` finds its `line`.
     start: usize,
     line: u64,
 }
 
+impl TailRow {
+    /// Its first value.
+    fn label(&self) -> &str {
+        self.fields.iter().flatten().next().map_or("", String::as_str)
+    }
+
+    fn is_unnamed(&self) -> bool {
+        matches!(self.fields.first(), Some(None))
+    }
+}
+
 #[derive(Default)]
 pub(in crate::csv) struct OddRows {
-    /// The fields of the last row; none without rows.
-    last: Vec<Option<String>>,
     tail: Vec<TailRow>,
     totals: Totals,
     /// Rows whose second field is empty, in a table of three or more columns.
@@ -42,12 +48,9 @@ pub(in crate::csv) struct OddRows {
 impl OddRows {
     /// Takes the next rows of a chunk, which start at these offsets of its text.
     pub fn visit(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), table: Table<'_>, starts: &[usize]) {
-        let field = |column: usize| table.last_row().column(column, false).next().flatten().map(str::to_owned);
-        self.last = (0..format.columns).map(field).collect();
         for (row, start) in table.rows().zip(starts).skip(starts.len().saturating_sub(TAIL_ROWS)) {
-            let label = (0..format.columns).find_map(|column| row.column(column, false).next().flatten());
-            let is_unnamed = row.column(0, false).next().flatten().is_none();
-            self.push(TailRow { label: label.unwrap_or_default().to_owned(), is_unnamed, start: *start, line: 0 });
+            let field = |column: usize| row.column(column, false).next().flatten().map(str::to_owned);
+            self.push(TailRow { fields: (0..format.columns).map(field).collect(), start: *start, line: 0 });
         }
         self.totals.visit(table, format.columns, chunk.line());
         if format.columns > 2 {
@@ -85,9 +88,6 @@ impl OddRows {
     pub fn merge(&mut self, later: Self) {
         self.totals.merge(&later.totals);
         self.gaps += later.gaps;
-        if !later.last.is_empty() {
-            self.last = later.last;
-        }
         for row in later.tail {
             self.push(row);
         }
@@ -97,17 +97,25 @@ impl OddRows {
 
     /// The rows of totals, averages and the like that end the table, below other rows.
     fn summaries(&self) -> &[TailRow] {
-        let Some(above) = self.tail.iter().rposition(|row| !is_summary(&row.label)) else { return &[] };
+        let Some(above) = self.tail.iter().rposition(|row| !is_summary(row.label())) else { return &[] };
         let rows = &self.tail[above + 1..];
+        if rows.is_empty() || rows.iter().any(|row| is_total(row.label())) {
+            return rows;
+        }
+        // Their total may be above them, without a label.
+        let below: Vec<&[Option<String>]> = rows.iter().map(|row| row.fields.as_slice()).collect();
+        if self.totals.are_in(&self.tail[above].fields, &below) {
+            return &self.tail[above..];
+        }
         // `Average` may also be a rating.
-        let stand_out = rows.len() == self.totals.unnamed && rows.iter().all(|row| row.is_unnamed);
-        let is_footer = rows.iter().any(|row| is_total(&row.label) || (stand_out && is_average(&row.label)));
-        if is_footer { rows } else { &[] }
+        let stand_out = rows.len() == self.totals.unnamed && rows.iter().all(TailRow::is_unnamed);
+        if stand_out && rows.iter().any(|row| is_average(row.label())) { rows } else { &[] }
     }
 
     pub fn notes(&self, options: &ReadOptions) -> impl Iterator<Item = Note> {
-        let labelled = footer_label(&self.last, self.gaps == 1).map(|label| format!("begins with {}", quoted(label)));
-        let summed = || self.totals.end_with(&self.last).then(|| "looks like the totals of the others".to_owned());
+        let last = self.tail.last().map(|row| row.fields.as_slice()).unwrap_or_default();
+        let labelled = footer_label(last, self.gaps == 1).map(|label| format!("begins with {}", quoted(label)));
+        let summed = || self.totals.are_in(last, &[]).then(|| "looks like the totals of the others".to_owned());
         let found = match self.summaries() {
             [] => labelled
                 .or_else(summed)
@@ -115,13 +123,13 @@ impl OddRows {
                 .map(|(sign, row)| (row.line, format!("the last row, in line {}, {sign}; if it ends", row.line))),
             [row] => Some((
                 row.line,
-                format!("the last row, in line {}, begins with {}; if it ends", row.line, quoted(&row.label)),
+                format!("the last row, in line {}, begins with {}; if it ends", row.line, quoted(row.label())),
             )),
             [row, ..] => Some((
                 row.line,
                 format!(
                     "the last rows, from {} in line {} on, look like totals; if they are",
-                    quoted(&row.label),
+                    quoted(row.label()),
                     row.line
                 ),
             )),

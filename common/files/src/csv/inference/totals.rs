@@ -1,4 +1,4 @@
-//! Whether the last row holds the totals of the others: by its label, or by its numbers.
+//! Whether one of the last rows holds the totals of those above it: by its label, or by its numbers.
 use ancho_core::convert::spelling;
 
 use crate::csv::{amounts, rows::Table};
@@ -116,20 +116,21 @@ impl Totals {
         }
     }
 
-    /// Whether the last row, which has these fields, seems to add up the others.
-    pub fn end_with(&self, last: &[Option<String>]) -> bool {
+    /// Whether a row seems to add up those above it. `below` are all rows that follow it.
+    pub fn are_in(&self, row: &[Option<String>], below: &[&[Option<String>]]) -> bool {
         let (mut numbers, mut labels) = (Vec::new(), Vec::new());
-        for (column, value) in last.iter().enumerate() {
+        for (column, value) in row.iter().enumerate() {
             let Some(value) = value.as_deref() else { continue };
             match number(value) {
                 // The next ID, as in 1, 2, 3.
-                Some(found) if column == 0 && found == self.rows as f64 => {}
+                Some(found) if column == 0 && found + below.len() as f64 == self.rows as f64 => {}
                 Some(found) => numbers.push((column, found)),
                 None => labels.push(value),
             }
         }
         let is_labelled = labels.iter().copied().any(has_total);
-        let is_unnamed = matches!(last, [None, ..]) && self.unnamed == 1;
+        let unnamed_below = below.iter().filter(|fields| matches!(fields.first(), Some(None))).count();
+        let is_unnamed = matches!(row, [None, ..]) && self.unnamed == 1 + unnamed_below;
         if numbers.is_empty() || !(is_labelled || labels.is_empty()) {
             return false;
         }
@@ -139,8 +140,11 @@ impl Totals {
         // Without another sign, 1, 2 and 3 are no sum.
         let fewest = if is_labelled || is_unnamed { 2 } else { 3 };
         let is_sum = |&(column, own): &(usize, f64)| {
+            let later = below.iter().filter_map(|fields| number(fields.get(column)?.as_deref()?));
+            let later: Vec<f64> = later.filter(|value| *value != 0.0).collect();
             self.sums.get(column).is_some_and(|sum| {
-                own != 0.0 && sum.addends > fewest && (sum.value - 2.0 * own).abs() <= own.abs() * 1e-5
+                let error = sum.value - later.iter().sum::<f64>() - 2.0 * own;
+                own != 0.0 && sum.addends > fewest + later.len() as u64 && error.abs() <= own.abs() * 1e-5
             })
         };
         // Beside its sums, such a row may have averages.
