@@ -101,11 +101,30 @@ async fn a_number_that_is_written_in_two_ways_has_a_note() {
         ("pkg;python\na;3,9\nb;3,10\nc;3,1\n", "`3,1` in line 4 and `3,10` above it"),
         ("k;x\na;1.200,10\nb;1.200,1\n", "`1.200,1` in line 3 and `1.200,10` above it"),
         ("k,x\na,\"1,200.10\"\nb,\"1,200.1\"\n", "`1,200.1` in line 3 and `1,200.10` above it"),
+        ("k,x\na,1200.10\nb,\"1,200.1\"\n", "`1,200.1` in line 3 and `1200.10` above it"),
+        ("k;x\na;1200,10\nb;1.200,1\n", "`1.200,1` in line 3 and `1200,10` above it"),
+        ("k;x\na;1 200,10\nb;1200,1\n", "`1200,1` in line 3 and `1 200,10` above it"),
+        ("k;x\na;+3,10\nb;3,1\n", "`3,1` in line 3 and `+3,10` above it"),
+        ("k,x\na,-3.10\nb,3.1\n", ""),
         ("k,price\na,3.10\nb,3.10\nc,3.25\n", ""),
         ("k,price\na,3.10\nb,3.5\nc,3.10\n", ""),
         ("k,x\na,3\nb,3.0\nc,30.0\nd,3.25\n", ""),
     ])
     .await;
+}
+
+#[tokio::test]
+async fn values_that_stay_apart_or_differ_only_in_marks_are_not_called_one_number() {
+    for (text, expected) in [
+        ("k,x\na,\"1,200\"\nb,1.20\nc,1.5\n", "k|x / a|1200.0 / b|1.2 / c|1.5"),
+        ("k;x\na;1.200\nb;1,20\nc;1,5\n", "k|x / a|1200.0 / b|1.2 / c|1.5"),
+        ("k,x\na,1200.10\nb,\"1,200.10\"\nc,1.5\n", "k|x / a|1200.1 / b|1200.1 / c|1.5"),
+        ("k,x\na,$3.10\nb,$3.1\n", "k|x / a|$3.10 / b|$3.1"),
+    ] {
+        let (rows, said) = import(text.as_bytes(), &options(&[])).await;
+        assert_eq!(rows, expected, "{said}");
+        assert!(!said.contains("one number"), "{text:?}: {said}");
+    }
 }
 
 #[tokio::test]

@@ -20,6 +20,13 @@ fn fraction(value: &str) -> Option<&[u8]> {
     (matches!(bytes[point], b'.' | b',') && point + 1 < bytes.len()).then(|| &bytes[point + 1..])
 }
 
+/// A number with a fraction of this many digits, without its last zeros, plus sign and marks between thousands.
+fn shortest(value: &str, digits: usize) -> String {
+    let (whole, rest) = value.split_at(value.len() - digits - 1);
+    let whole = whole.chars().filter(|c| c.is_ascii_digit() || *c == '-');
+    whole.chain(rest.trim_end_matches('0').chars()).collect()
+}
+
 /// What the first pass keeps of a column's fractions, so that few columns need a search.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Scales {
@@ -52,8 +59,8 @@ impl Scales {
 /// The search for such numbers.
 #[derive(Default)]
 pub(in crate::csv) struct Collisions {
-    /// The columns without a note yet. Each has its values without their last zeros, and how many these had.
-    open: Vec<(usize, HashMap<String, usize>)>,
+    /// The columns without a note yet. Each has its values as first written, by their [`shortest`] form.
+    open: Vec<(usize, HashMap<String, String>)>,
     pub notes: Vec<Note>,
 }
 
@@ -92,18 +99,14 @@ impl Collisions {
 /// The first value that was seen with other zeros: its row, itself and that form.
 fn collision<'t>(
     values: impl Iterator<Item = Option<&'t str>>,
-    seen: &mut HashMap<String, usize>,
+    seen: &mut HashMap<String, String>,
 ) -> Option<(usize, &'t str, String)> {
     for (row, value) in values.enumerate() {
         let value = value.unwrap_or_default().trim_ascii();
-        if fraction(value).is_none() {
-            continue;
-        }
-        let shortest = value.trim_end_matches('0');
-        let zeros = value.len() - shortest.len();
-        let first = *seen.entry(shortest.to_owned()).or_insert(zeros);
-        if first != zeros {
-            return Some((row, value, format!("{shortest}{}", "0".repeat(first))));
+        let Some(digits) = fraction(value) else { continue };
+        let first: &str = seen.entry(shortest(value, digits.len())).or_insert_with(|| value.to_owned());
+        if fraction(first) != Some(digits) {
+            return Some((row, value, first.to_owned()));
         }
     }
     None
