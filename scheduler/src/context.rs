@@ -53,6 +53,7 @@ use crate::{
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
+        draws::Draws,
         held::Held,
         load::{Begun, TableLoad},
         pushes::Pushes,
@@ -117,6 +118,8 @@ pub struct StatementContext {
     pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
+    /// The identity values that the short path drew for the statement before it declined.
+    pub(crate) declined_draws: Arc<Draws>,
     /// Set for an update. Other work ends by being dropped.
     caller: Option<Arc<Caller>>,
     /// The statement at hand has reserved its tables.
@@ -203,6 +206,7 @@ impl Engine {
             kept_files: None,
             assignments: None,
             held: None,
+            declined_draws: Arc::default(),
             caller: None,
             is_reserved: false,
         }
@@ -289,7 +293,13 @@ impl Engine {
 impl StatementContext {
     /// The context of another statement in the same transaction.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
-        Self { within: self.within.clone(), caller: self.caller.clone(), ..self.engine.for_request(request) }
+        let declined_draws = Arc::clone(&self.declined_draws);
+        Self {
+            within: self.within.clone(),
+            caller: self.caller.clone(),
+            declined_draws,
+            ..self.engine.for_request(request)
+        }
     }
 
     /// The same, for an update.
@@ -523,12 +533,13 @@ impl StatementContext {
             let write = self
                 .writer
                 .with_log(transaction.log())
+                .with_draws(Draws::of(attempt))
                 .write_within(attempt, (state, table), input, kind, caller, &staged)
                 .await;
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
             let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());
-            writer.write(attempt, state, table, input, kind, caller).await
+            writer.with_draws(Draws::of(attempt)).write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
             failure.error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;

@@ -185,7 +185,7 @@ impl SchedulerSql {
                 }
             }),
             Operation::Update(caller) => Box::pin(async move {
-                match self.short.update(sql, parameters, &caller).await {
+                match self.short.update(sql, parameters, &statement.declined_draws, &caller).await {
                     Some(changed) => changed.map(Outcome::Changed),
                     None => ordinary(Operation::Update(caller)).await,
                 }

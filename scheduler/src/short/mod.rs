@@ -31,6 +31,7 @@ use crate::{
     context::{Engine, StatementContext},
     plan_cache::{Entry, Key, MAX_IDLE},
     planning,
+    write::draws::Draws,
 };
 
 const STATEMENTS: &str = "ancho_short_path_statements_total";
@@ -185,10 +186,11 @@ impl ShortPaths {
         &self,
         sql: &Text,
         parameters: Option<&RecordBatch>,
+        draws: &Arc<Draws>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let shape = self.shape(caller.context(), sql).filter(|shape| shape.verb == Verb::Insert)?;
-        let outcome = self.inserts.update(&self.runner, shape, parameters, caller).await?;
+        let outcome = self.inserts.update(&self.runner, shape, parameters, draws, caller).await?;
         count("insert");
         Some(outcome)
     }

@@ -1,5 +1,5 @@
 //! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
@@ -21,7 +21,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use super::constraints::defaults;
 use crate::{
     context::StatementContext,
-    write::{WriteKind, claims::Purpose, load::Begun},
+    write::{WriteKind, claims::Purpose, draws::Draws, load::Begun},
 };
 
 /// The table that an ingestion creates for rows with this schema.
@@ -90,14 +90,16 @@ impl StatementContext {
         &self,
         (state, table): (&ClusterState, &Table),
         rows: SendableRecordBatchStream,
+        draws: Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Result<u64> {
+        let log = self.transaction().and_then(|transaction| transaction.log());
+        let writer = self.writer().with_log(log).with_draws(draws);
         let Some(transaction) = self.transaction() else {
-            return self.writer().ingest(state, table, rows, WriteKind::Append, caller).await;
+            return writer.ingest(state, table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write =
-            self.writer().with_log(transaction.log()).ingest_within((state, table), rows, caller, &staged).await?;
+        let write = writer.ingest_within((state, table), rows, caller, &staged).await?;
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 

@@ -16,7 +16,7 @@ use crate::{
     context::StatementContext,
     retry::{MAX_RESUMPTIONS, not_resumed, passes},
     spool::{RESUMED, Spool},
-    write::WriteKind,
+    write::{WriteKind, draws::Draws},
 };
 
 /// The rows of a client: those that it has sent, and those to come.
@@ -58,13 +58,14 @@ impl StatementContext {
         kind: WriteKind<'static>,
         caller: &Caller,
     ) -> Result<u64> {
+        let draws = &Arc::<Draws>::default();
         if table.replicas() < 2 || self.spools.is_zero() {
-            return self.ingest_once((state, table), rows, kind, caller).await;
+            return self.ingest_once((state, table), rows, kind, draws, caller).await;
         }
         let (schema, spool) = (rows.schema(), Spool::new(&self.spools));
         let input = &Arc::new(Mutex::new(Input { schema, spool, client: rows.fuse(), batches: 0, has_failed: false }));
         let rows = from_start(input).await?;
-        let mut loss = match self.ingest_once((state, table), rows, kind, caller).await {
+        let mut loss = match self.ingest_once((state, table), rows, kind, draws, caller).await {
             Err(error) if self.may_replay(input, &error).await => error,
             outcome => return outcome,
         };
@@ -72,7 +73,7 @@ impl StatementContext {
         for _ in 0..MAX_RESUMPTIONS {
             tracing::info!(table = %table.name, error = %loss, "replaying an ingestion");
             let received = input.lock().await.batches;
-            loss = match self.replay(table, input, kind, caller, &loss).boxed().await {
+            loss = match self.replay(table, input, kind, draws, caller, &loss).boxed().await {
                 Ok(outcome) => return outcome.inspect(|_| counter!(RESUMED, "kind" => "ingestion").increment(1)),
                 Err(error) => error,
             };
@@ -90,6 +91,7 @@ impl StatementContext {
         table: &Table,
         input: &Arc<Mutex<Input>>,
         kind: WriteKind<'static>,
+        draws: &Arc<Draws>,
         caller: &Caller,
         loss: &Error,
     ) -> Result<Result<u64>> {
@@ -105,7 +107,7 @@ impl StatementContext {
                 Err(cause) => return Ok(Err(not_resumed(loss, &cause))),
             };
             self.writer().check_owners(&state, now)?;
-            match self.ingest_once((&state, now), rows, kind, caller).await {
+            match self.ingest_once((&state, now), rows, kind, draws, caller).await {
                 Err(error) if self.may_replay(input, &error).await => Err(error.into()),
                 outcome => Ok(outcome),
             }
@@ -125,11 +127,17 @@ impl StatementContext {
         (state, table): (&'a ClusterState, &'a Table),
         rows: SendableRecordBatchStream,
         kind: WriteKind<'static>,
+        draws: &Arc<Draws>,
         caller: &'a Caller,
     ) -> BoxFuture<'a, Result<u64>> {
+        draws.rewind(0);
+        let draws = Some(Arc::clone(draws));
         match kind {
-            WriteKind::Append => self.append_stream((state, table), rows, caller).boxed(),
-            _ => self.writer().ingest(state, table, rows, kind, caller).boxed(),
+            WriteKind::Append => self.append_stream((state, table), rows, draws, caller).boxed(),
+            _ => {
+                let writer = self.writer().clone().with_draws(draws);
+                async move { writer.ingest(state, table, rows, kind, caller).await }.boxed()
+            }
         }
     }
 }

@@ -70,9 +70,10 @@ impl StatementContext {
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
+        let draws = Arc::new(self.declined_draws.take());
         // A transaction validates its reads when it commits.
         if self.transaction().is_some() {
-            return Box::pin(self.attempts(&work)).await;
+            return Box::pin(self.attempts(|state, attempt| work(state, draws.lend(attempt)))).await;
         }
         let is_serializable = self.default_isolation() == Isolation::Serializable;
         if is_serializable {
@@ -88,7 +89,7 @@ impl StatementContext {
                 let reads = Arc::new(Reads::new(Arc::default(), is_reserved));
                 *last.lock() = Arc::clone(&reads);
                 let attempt = if is_serializable { attempt.with_extension(Arc::clone(&reads.set)) } else { attempt };
-                work(state, attempt.with_extension(reads))
+                work(state, draws.lend(attempt).with_extension(reads))
             });
             let error = match Box::pin(run).await {
                 Ok(value) => {

@@ -35,6 +35,7 @@ use crate::{
     retry::surface,
     write::{
         WriteKind,
+        draws::Draws,
         load::{Begun, given_up},
         optimize,
         serializable::Reads,
@@ -357,7 +358,9 @@ impl StatementContext {
         let replaced = load.table(&state)?.load.and_then(|load| load.replaces);
         // Nobody can have read a new table, so its load is serialized at its snapshot.
         let Some(replaced) = replaced else {
+            let draws = &Arc::<Draws>::default();
             let filled = self.attempts(|state, attempt| async move {
+                let attempt = draws.lend(attempt);
                 Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await
             });
             let rows = load.run(Box::pin(filled)).await?;
@@ -396,7 +399,7 @@ impl StatementContext {
         let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
         let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
         let writer = self.writer().with_reads(attempt.session().config().get_extension::<Reads>());
-        writer.write(attempt, state, table, query, WriteKind::Fill, caller).await
+        writer.with_draws(Draws::of(attempt)).write(attempt, state, table, query, WriteKind::Fill, caller).await
     }
 }
 

@@ -31,6 +31,7 @@ use futures::future::BoxFuture;
 
 use super::{
     WriteKind, Writer,
+    draws::Origin,
     expressions::{Evaluator, nullable, of_one_row},
 };
 
@@ -130,11 +131,34 @@ impl Generator {
 
     /// `given` with the next values of the sequence in the place of its NULLs.
     async fn numbered(&self, column: &IdentityColumn, given: &ArrayRef) -> Result<ArrayRef> {
-        let (node, table, sequence) = (&self.writer.node, &self.table, &column.sequence);
+        let (table, sequence, draws) = (&self.table, &column.sequence, self.writer.draws.as_deref());
         let count = u32::try_from(given.null_count()).map_err(|_| Error::internal("a batch has too many rows"))?;
-        let mut past = if column.skips_given { farthest(sequence, given)? } else { None };
-        if count == 0 && past.is_none_or(|value| node.state().has_sequence_passed(table, &column.name, value)) {
+        let past = if column.skips_given { farthest(sequence, given)? } else { None };
+        let version = column.skips_given.then_some(table.version);
+        let origin = Origin { table: table.id, schema_version: table.schema_version, column: column.index, version };
+        let mut values = draws.map(|draws| draws.reuse(origin, sequence, past, count)).unwrap_or_default();
+        let missing = count - u32::try_from(values.len()).unwrap_or(count);
+        if let Some(first) = self.draw(column, missing, past).await? {
+            values.extend((0..missing).filter_map(|steps| sequence.after(first, steps)));
+            if let Some(draws) = draws {
+                draws.record(origin, first, missing);
+            }
+        }
+        if values.is_empty() {
             return Ok(Arc::clone(given));
+        }
+        let mut drawn = values.into_iter();
+        let values: Int64Array =
+            (0..given.len()).map(|row| if given.is_null(row) { drawn.next() } else { None }).collect();
+        let values = cast(&values, given.data_type()).map_err(failed)?;
+        zip(&is_null(given).map_err(failed)?, &values, given).map_err(failed)
+    }
+
+    /// Moves the sequence beyond `past`, and takes `count` values from it. Returns the first, if any.
+    async fn draw(&self, column: &IdentityColumn, count: u32, mut past: Option<i64>) -> Result<Option<i64>> {
+        let (node, table, sequence) = (&self.writer.node, &self.table, &column.sequence);
+        if count == 0 && past.is_none_or(|value| node.state().has_sequence_passed(table, &column.name, value)) {
+            return Ok(None);
         }
         let verifies = !node.state().is_sequence_verified(table.id, &column.name);
         if verifies {
@@ -143,20 +167,15 @@ impl Generator {
         }
         let (column, schema_version) = (column.name.clone(), table.schema_version);
         let draw = Draw { table: table.id, schema_version, column, count, past, verifies };
-        let first = match Box::pin(propose(node, Command::Draw(draw))).await {
-            Ok(Outcome::Drawn { first }) => first,
-            Ok(_) => return Ok(Arc::clone(given)),
+        match Box::pin(propose(node, Command::Draw(draw))).await {
+            Ok(Outcome::Drawn { first }) => Ok(Some(first)),
+            Ok(_) => Ok(None),
             // At worst values are skipped. No row is written yet, so the statement can run again.
             Err(error) if error.kind == ErrorKind::Unknown => {
-                return Err(Error::unavailable(format!("no identity values could be drawn: {}", error.message)));
+                Err(Error::unavailable(format!("no identity values could be drawn: {}", error.message)))
             }
-            Err(error) => return Err(error),
-        };
-        let mut drawn = (0..count).filter_map(|steps| sequence.after(first, steps));
-        let values: Int64Array =
-            (0..given.len()).map(|row| if given.is_null(row) { drawn.next() } else { None }).collect();
-        let values = cast(&values, given.data_type()).map_err(failed)?;
-        zip(&is_null(given).map_err(failed)?, &values, given).map_err(failed)
+            Err(error) => Err(error),
+        }
     }
 
     async fn farthest_stored(&self, column: &IdentityColumn) -> Result<Option<i64>> {

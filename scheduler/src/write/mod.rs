@@ -10,6 +10,7 @@ mod calls;
 pub(crate) mod claims;
 mod commit;
 mod constraints;
+pub(crate) mod draws;
 pub(crate) mod expressions;
 mod first_load;
 mod forward;
@@ -71,6 +72,7 @@ use futures::future::join;
 use tokio::sync::Semaphore;
 
 use self::{
+    draws::Draws,
     progress::StreamProgress,
     protect::check_followers,
     send::{Delivery, Sent},
@@ -173,6 +175,8 @@ pub struct Writer {
     copies: Copies,
     /// What the rows were made from, if the write is serializable.
     reads: Option<Arc<Reads>>,
+    /// The identity values of a statement that may run again.
+    draws: Option<Arc<Draws>>,
     /// Of a transaction with savepoints.
     log: Option<Arc<rewind::WriteLog>>,
     /// The DDL that commits with a transaction.
@@ -206,6 +210,7 @@ impl Writer {
             positions: Vec::new(),
             copies: Copies::default(),
             reads: None,
+            draws: None,
             log: None,
             definitions: None,
             renews_checkpoints: false,
@@ -246,6 +251,11 @@ impl Writer {
     /// The same, for which a repeated primary key is an error in every dialect if `has_unique_keys`.
     pub(crate) fn with_unique_keys(&self, has_unique_keys: bool) -> Self {
         Self { has_unique_keys, ..self.clone() }
+    }
+
+    /// The same, which takes identity values from `draws` first, and notes new ones there.
+    pub(crate) fn with_draws(self, draws: Option<Arc<Draws>>) -> Self {
+        Self { draws, ..self }
     }
 
     pub(crate) fn with_copies(self, copies: Copies) -> Self {

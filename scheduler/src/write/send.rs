@@ -98,7 +98,11 @@ impl Writer {
     ) -> PlanResult<Sent> {
         let newest = self.newest_partition(table.id);
         let (mut are_keys_counted, mut from_here) = (false, false);
+        let drawn = self.draws.as_deref().map(|draws| (draws, draws.mark()));
         let failure = loop {
+            if let Some((draws, mark)) = drawn {
+                draws.rewind(mark);
+            }
             let target = self.with_key_rule(new_target()?, caller);
             let mut guard = Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?;
             let staged = Staged::new(self, &target);

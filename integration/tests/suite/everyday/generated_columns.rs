@@ -1,7 +1,10 @@
 //! Identity and generated columns on every write path.
-use std::{fs, sync::Arc};
+use std::{fs, sync::Arc, time::Duration};
 
-use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
+use ancho_integration::{
+    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    run, turns, wait_until,
+};
 use anyhow::{Result, ensure};
 use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use futures::future::try_join_all;
@@ -120,6 +123,46 @@ fn statements_compute_and_protect_the_columns() {
             let refused = client.update_bound(sql, null).await;
             ensure!(refused.as_ref().is_err_and(|failure| failure.error.sqlstate() == "23502"), "{sql}: {refused:?}");
         }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_statement_that_runs_again_leaves_no_gap() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let limit = Duration::from_secs(120);
+        let mut cluster = ProcessBuilder::default().executors(1).partition_wait(limit).start().await?;
+        let client = &cluster.client(0)?;
+        for table in ["plain", "returned", "inside"] {
+            client.update(&format!("CREATE TABLE {table} (id SERIAL PRIMARY KEY, v INT CHECK (v > 0))")).await?;
+            client.update(&format!("INSERT INTO {table} (v) VALUES (1)")).await?;
+        }
+        // The short path declines it, and the ordinary one refuses it. As in PostgreSQL, that takes one value.
+        check(client, &[("INSERT INTO plain (v) VALUES (0)", "!23514 CHECK")]).await?;
+
+        // Each attempt draws values before it finds the executor gone.
+        cluster.kill_executor(0)?;
+        let plain = check(client, &[("INSERT INTO plain (v) VALUES (2)", "1")]);
+        let returned = check(client, &[("INSERT INTO returned (v) VALUES (2) RETURNING id", "2")]);
+        let inside = async {
+            let transaction = client.begin().await?;
+            transaction.update("INSERT INTO inside (v) VALUES (2), (3)").await?;
+            anyhow::Ok(transaction.commit().await?)
+        };
+        let restart = async {
+            let running = "SELECT count(*) FROM system.queries WHERE state = 'running' AND sql LIKE 'INSERT%'";
+            let all_run = || async move { anyhow::Ok((outcome(client, running).await? == "3").then_some(())) };
+            wait_until("the inserts run", limit, all_run).await?;
+            cluster.start_executor(0)
+        };
+        tokio::try_join!(plain, returned, inside, restart)?;
+        let steps = [
+            ("SELECT * FROM plain", "1 1, 3 2"),
+            ("SELECT * FROM inside", "1 1, 2 2, 3 3"),
+            ("INSERT INTO returned (v) VALUES (3) RETURNING id", "3"),
+        ];
+        check(client, &steps).await?;
         cluster.stop().await
     });
 }

@@ -42,7 +42,7 @@ use self::{
     queue::{Member, Queue},
 };
 use super::Runner;
-use crate::write::{GroupError, asked_by, unknown_outcome};
+use crate::write::{GroupError, asked_by, draws::Draws, unknown_outcome};
 
 /// What became of an insert.
 #[derive(Debug)]
@@ -59,6 +59,8 @@ struct Insert {
     has_constraints: bool,
     dialect: SqlDialect,
     request: WriteRequest,
+    /// Gets the identity values of a write that has no other member.
+    draws: Arc<Draws>,
     trace: TraceContext,
     /// Its caller has gone or was stopped.
     left: CancellationToken,
@@ -86,6 +88,7 @@ impl Groups {
         runner: &Runner,
         (table, has_constraints): (&Table, bool),
         rows: RecordBatch,
+        draws: &Arc<Draws>,
         caller: &Caller,
     ) -> Option<Result<u64>> {
         let (count, bytes) = (rows.num_rows() as u64, encoded_bytes(&rows));
@@ -96,6 +99,7 @@ impl Groups {
             has_constraints,
             dialect: caller.context().settings.dialect(),
             request: asked_by(caller, count),
+            draws: Arc::clone(draws),
             trace: TraceContext::current(),
             left: left.clone(),
             outcome: sender,
@@ -205,13 +209,18 @@ async fn write_unless_left(
     let batches: Vec<RecordBatch> = group.iter().map(|member| member.item.rows.clone()).collect();
     let requests: Vec<WriteRequest> = group.iter().map(|member| member.item.request.clone()).collect();
     let trace = group.iter().map(|member| &member.item.trace).find(|trace| trace.is_sampled());
-    let (engine, (caller, wanted)) = (Arc::clone(&runner.engine), Caller::while_held(RequestId::default()));
+    let (caller, wanted) = Caller::while_held(RequestId::default());
     // If any member refuses a duplicate key, the group does. Halving then separates those that replace the row.
     let strictest = group.iter().map(|member| member.item.dialect).find(|dialect| dialect.is_postgresql());
     let mut context = caller.context().clone();
     context.settings = Settings::in_dialect(strictest.unwrap_or_default());
     let caller = caller.with_context(context);
-    let write = async move { engine.writer().write_group(&state, &table, &batches, requests, &caller).await };
+    let draws = match group {
+        [only] => Some(Arc::clone(&only.item.draws)),
+        _ => None,
+    };
+    let writer = runner.engine.writer().clone().with_draws(draws);
+    let write = async move { writer.write_group(&state, &table, &batches, requests, &caller).await };
     let mut write: BoxFuture<'static, Result<(), GroupError>> =
         Box::pin(trace.cloned().unwrap_or_default().scope(write));
     if group.iter().any(|member| member.item.has_constraints) {

@@ -37,7 +37,7 @@ use crate::{
         },
         statement::Statement,
     },
-    write::expressions::MAX_LISTED_ROWS,
+    write::{draws::Draws, expressions::MAX_LISTED_ROWS},
 };
 
 /// The bound rows of one write.
@@ -214,10 +214,12 @@ impl StatementContext {
             let slices: Vec<DfResult<RecordBatch>> =
                 split_batch(rows, TARGET_MESSAGE_BYTES).into_iter().map(Ok).collect();
             let rows: SendableRecordBatchStream = Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(slices)));
-            Box::pin(self.append_stream((state, &table), rows, caller)).await.map_err(|mut error| {
-                self.hide_values(&mut error, &table.name, false);
-                error
-            })?
+            Box::pin(self.append_stream((state, &table), rows, Draws::of(attempt), caller)).await.map_err(
+                |mut error| {
+                    self.hide_values(&mut error, &table.name, false);
+                    error
+                },
+            )?
         };
         Ok(Tried::Written { bound, changed: i64::try_from(changed).unwrap_or(i64::MAX) })
     }

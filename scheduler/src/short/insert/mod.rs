@@ -35,6 +35,7 @@ use crate::{
         },
         statement::Statement,
     },
+    write::draws::Draws,
 };
 
 /// Larger parameters are not converted on a network thread.
@@ -98,6 +99,7 @@ impl Inserts {
         runner: &Runner,
         shape: &Shape,
         parameters: Option<&RecordBatch>,
+        draws: &Arc<Draws>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let (node, context) = (runner.engine.node(), caller.context());
@@ -136,7 +138,7 @@ impl Inserts {
                 Box::pin(runner.plan(context, &shape.sql, in_session)).await.ok()??
             }
         };
-        let written = self.groups.insert(runner, (&table, template.has_constraints), rows, caller).await?;
+        let written = self.groups.insert(runner, (&table, template.has_constraints), rows, draws, caller).await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
 }

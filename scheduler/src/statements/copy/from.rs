@@ -32,7 +32,7 @@ use super::{Copy, What};
 use crate::{
     context::StatementContext,
     statements::constraints::defaults,
-    write::{WriteKind, generated::input_schema},
+    write::{WriteKind, draws::Draws, generated::input_schema},
 };
 
 /// The plan of the rows, and the table and version of its columns that it is for.
@@ -67,7 +67,9 @@ impl StatementContext {
         let name = object_name(name)?;
         let columns: Vec<String> = columns.iter().map(folded).collect();
         let (name, columns) = (&name, &columns);
+        let draws = &Arc::<Draws>::default();
         self.write_attempts(|state, attempt| async move {
+            let attempt = draws.lend(attempt);
             let table = writable(&state, name)?;
             let definition = (table.id, table.schema_version);
             // A retry inspects the files again only if the table was altered by then.

@@ -33,6 +33,7 @@ use crate::{
     statements::prepare::parameter_schema,
     write::{
         WriteKind,
+        draws::Draws,
         expressions::{nullable, table_of},
         held::HeldWrite,
         in_columns, in_key_order,
@@ -115,7 +116,8 @@ impl StatementContext {
         let fields = form.input(&table.schema.0);
         let rows = in_columns(in_key_order(&table, rows)?, &table.name.to_string(), &fields)?;
         let (mut held, memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
-        if let Some(generator) = Box::pin(self.writer().generator(&table, kind)).await? {
+        let writer = Box::new(self.writer().clone().with_draws(Draws::of(attempt)));
+        if let Some(generator) = Box::pin(writer.generator(&table, kind)).await? {
             let completed = caller.unless_gone(generator.complete(&held)).await;
             held = completed.map_err(|mut error| {
                 self.hide_values(&mut error, &table.name, matches!(kind, WriteKind::Change(_)));
