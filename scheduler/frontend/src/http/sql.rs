@@ -59,8 +59,8 @@ impl SqlRequest {
         })
     }
 
-    /// Plans and binds the statement. Nothing runs yet.
-    pub(super) async fn plan(self, statements: &Statements, headers: &HeaderMap) -> Result<Planned> {
+    /// Plans and binds the statement. Nothing runs yet, and only its text is left.
+    pub(super) async fn plan(&mut self, statements: &Statements, headers: &HeaderMap) -> Result<Planned> {
         let id = RequestId::chosen(headers.get(REQUEST_ID_HEADER).map(HeaderValue::as_bytes))?;
         if let Some(script) = statements.checked(&self.sql, Script::of(&self.sql))? {
             if !self.parameters.is_empty() {
@@ -71,8 +71,8 @@ impl SqlRequest {
         }
         let mut prepared = statements.prepare(&self.parameters.with_dollars(&self.sql), None).await?;
         if !self.parameters.is_empty() {
-            let parameters =
-                parameters::to_row(&self.parameters.in_order(&prepared.parameters)?, &prepared.parameters)?;
+            let values = std::mem::take(&mut self.parameters).in_order(&prepared.parameters)?;
+            let parameters = parameters::to_row(&values, &prepared.parameters)?;
             prepared.handle = statements.bind_in_session(prepared.handle, &parameters)?;
         }
         let work = match prepared.handle.kind {
@@ -145,8 +145,16 @@ pub(super) async fn sql(
         meter.fail(ErrorKind::Invalid);
         return Ok(not_acceptable());
     };
+    let mut request = match SqlRequest::of(&headers, &body) {
+        Ok(request) => request,
+        Err(error) => {
+            meter.fail(error.kind);
+            return Err(error.into());
+        }
+    };
+    drop(body);
     let result = async {
-        let planned = SqlRequest::of(&headers, &body)?.plan(&statements, &headers).await?;
+        let planned = request.plan(&statements, &headers).await?;
         planned.run(&statements, &mut meter).await
     }
     .await;
@@ -159,11 +167,7 @@ pub(super) async fn sql(
         }),
         Err(error) => {
             meter.fail(error.kind);
-            // Read again, so that a request that succeeds keeps no copy of its text.
-            match SqlRequest::of(&headers, &body) {
-                Ok(request) => Ok(located(error, &request.sql)),
-                Err(_) => Err(error.into()),
-            }
+            Ok(located(error, &request.sql))
         }
     }
 }

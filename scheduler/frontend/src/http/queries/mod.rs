@@ -86,7 +86,7 @@ pub(super) async fn submit(
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
     let wait = Duration::from_millis(wait_ms(&uri)?);
-    let request = SqlRequest::of(&headers, &body)?;
+    let mut request = SqlRequest::of(&headers, &body)?;
     if returns_secret(&request.sql) {
         return Err(Error::invalid("a new API key is shown once and not kept; send CREATE API KEY to /v1/sql").into());
     }
