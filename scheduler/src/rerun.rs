@@ -73,6 +73,7 @@ impl Reruns {
         self.turn = None;
         sleep(pause.saturating_sub(FIRST_PAUSE)).await;
         self.turn = timeout(LONGEST_QUEUE, Arc::clone(&self.queue).lock_owned()).await.ok();
+        // The statement that had the turn has only just ended, and its tasks may still hold memory.
         sleep(FIRST_PAUSE).await;
         counter!(RERUNS).increment(1);
         Ok(true)

@@ -57,7 +57,7 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// Only then may the order of the rows be given up. If other queries held the memory, the statement runs again.
+/// Only then may the rows be written unsorted. If other queries held the memory, the statement runs again.
 fn is_too_large(error: &Error) -> bool {
     error.kind == ErrorKind::Exhausted && !error.has_condition(Refinement::MemoryContention)
 }
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_of_rows_is_not_given_up_because_of_other_queries() {
+    fn rows_are_not_written_unsorted_because_of_other_queries() {
         let lack = Error::exhausted("no memory");
         assert!(is_too_large(&lack));
         assert!(!is_too_large(&lack.refined(Refinement::MemoryContention)));
