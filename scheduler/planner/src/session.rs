@@ -49,7 +49,13 @@ use crate::{
         suspects::Suspects,
         topology::{StagedWrites, Topology},
     },
-    optimizer::{rules, stages::streams::FixedStreams},
+    optimizer::{
+        rules,
+        stages::{
+            load::{ReducedStreams, StreamLoad},
+            streams::FixedStreams,
+        },
+    },
     options::PlanOptions,
     reads::ReadSet,
     statistics::{AccountHeaders, Cache},
@@ -72,6 +78,7 @@ pub struct Sessions {
     suspects: Arc<Suspects>,
     partitioners: Partitioners,
     streams: Option<usize>,
+    stream_load: Arc<StreamLoad>,
     running: RunningQueries,
     loads: RunningLoads,
     channels: Channels,
@@ -115,6 +122,7 @@ impl Sessions {
             suspects,
             partitioners: Partitioners::default(),
             streams,
+            stream_load: Arc::default(),
             running: parts.running.clone(),
             loads: RunningLoads::default(),
             channels: parts.channels.clone(),
@@ -250,11 +258,11 @@ impl Sessions {
         let healthy = Some(workers(state, &preference.avoid)).filter(|healthy| !healthy.is_empty());
         // With stages of one task the library does not distribute a plan, so that it runs here.
         let runs_here = urls.is_empty() && state.live_executors().next().is_some();
-        let streams =
-            self.streams.unwrap_or_else(|| state.live_executors().map(|e| e.streams as usize).min().unwrap_or(2));
+        let offered = state.live_executors().map(|e| e.streams as usize).min().unwrap_or(2);
+        let allowed = self.streams.unwrap_or_else(|| self.stream_load.allows(offered));
         // The engine plans no exchange at all for a single stream, which would gather every aggregate and build every
         // join whole in each task, however many tasks there are.
-        let streams = if options.gather { 1 } else { streams.max(2) };
+        let streams = if options.gather { 1 } else { allowed.max(2) };
         let base = if options.colocate { &self.base } else { &self.shuffled };
         let catalogs = MemoryCatalogProviderList::new();
         let catalog = AnchoCatalog::new(Arc::clone(state)).with_loads(self.loads.clone());
@@ -276,6 +284,11 @@ impl Sessions {
         }));
         if self.streams.is_some() {
             config.set_extension(Arc::new(FixedStreams));
+        } else {
+            config.set_extension(Arc::clone(&self.stream_load));
+            if allowed < offered {
+                config.set_extension(Arc::new(ReducedStreams(allowed)));
+            }
         }
         if let Some(statistics) = &self.statistics {
             config.set_extension(Arc::clone(statistics));

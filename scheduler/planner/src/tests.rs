@@ -152,6 +152,10 @@ async fn physical(
     options: PlanOptions,
     streams: Option<usize>,
 ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+    physical_in(&sessions(streams), state, sql, options).await
+}
+
+fn sessions(streams: Option<usize>) -> Sessions {
     let parts = WorkerParts {
         host: None,
         assigner: Arc::new(NoWrites),
@@ -161,7 +165,15 @@ async fn physical(
     };
     let here = worker(parts.clone());
     let url = Url::parse("http://127.0.0.9:1").unwrap();
-    let sessions = Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), streams)?;
+    Sessions::try_new(&parts, || here.to_local_worker_context(url.clone()), streams).unwrap()
+}
+
+async fn physical_in(
+    sessions: &Sessions,
+    state: &Arc<ClusterState>,
+    sql: &str,
+    options: PlanOptions,
+) -> PlanResult<Arc<dyn ExecutionPlan>> {
     let (session, running) = sessions.open(state, options)?;
     let attempt = Attempt::new(DisabledRules::of(sql)?.apply(session)?, running);
     let statement = of_query(parse_query(sql)?)?;
@@ -354,6 +366,31 @@ async fn a_union_of_few_groups_is_gathered_too() {
         let text = plan(&state, &sql, PlanOptions::default()).await.unwrap();
         assert_eq!(text.matches(" tasks=").count(), stages, "{sql}\n{text}");
     }
+}
+
+#[tokio::test]
+async fn a_query_gets_fewer_streams_only_while_others_keep_many_busy() {
+    use futures::{FutureExt, StreamExt};
+
+    use crate::optimizer::stages::load::{StreamLoad, streams_of};
+
+    let (state, sessions, options) = (cluster(), sessions(None), PlanOptions::default());
+    // Without executors, so that it runs in this process.
+    let (session, running) = sessions.open(&Arc::default(), options).unwrap();
+    let load = session.config().get_extension::<StreamLoad>().unwrap();
+    let attempt = Attempt::new(session, running);
+    let endless = of_query(parse_query("select max(value % 7) from range(1000000000000)").unwrap()).unwrap();
+    let mut rows = attempt.stream(attempt.logical(endless, None).await.unwrap()).await.unwrap();
+    assert!(rows.next().now_or_never().is_none());
+    assert_eq!(load.busy(), 1);
+
+    // It stands for queries of 300 more streams.
+    let mut rows = Arc::clone(&load).count(300, rows);
+    assert!(rows.next().now_or_never().is_none());
+    let sql = "select v, count(*) from a group by v";
+    assert_eq!(streams_of(&physical_in(&sessions, &state, sql, options).await.unwrap()), 8);
+    drop(rows);
+    assert_eq!(streams_of(&physical_in(&sessions, &state, sql, options).await.unwrap()), 32);
 }
 
 /// Executors with one stream each are several streams together.

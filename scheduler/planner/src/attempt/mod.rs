@@ -413,7 +413,11 @@ impl Attempt {
         let context = self.on_account(context)?;
         OneCallTasks::choose(context.session_config(), &physical);
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
-        let rows = self.unless_suspected(self.start(physical, context)?);
+        let streams = stages::load::streams_of(&physical).min(self.session.config().target_partitions());
+        let mut rows = self.unless_suspected(self.start(physical, context)?);
+        if let Some(load) = self.session.config().get_extension::<stages::load::StreamLoad>() {
+            rows = load.count(streams, rows);
+        }
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
             let _ = (&running, &sources, &span);

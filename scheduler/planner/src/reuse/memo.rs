@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     distribute::topology::Topology,
-    optimizer::{hints::DisabledRules, shared::Choice},
+    optimizer::{hints::DisabledRules, shared::Choice, stages::load::ReducedStreams},
     statistics::{Estimator, Generations, WeakEstimator},
 };
 
@@ -54,6 +54,9 @@ enum Step {
     Reading(String),
 }
 
+/// A path, and the streams if load has reduced them, so that a change of load replaces no plan.
+type Key = (Vec<Step>, Option<usize>);
+
 /// What a run shared of a plan.
 #[derive(Debug, Clone)]
 pub(crate) enum Sharing {
@@ -74,7 +77,7 @@ struct Shared {
     /// With its size, until the first run.
     prepared: Mutex<Option<(Prepared, usize)>>,
     /// The newest of a place is last.
-    entries: Mutex<HashMap<Vec<Step>, VecDeque<Arc<Entry>>>>,
+    entries: Mutex<HashMap<Key, VecDeque<Arc<Entry>>>>,
     /// The parts of a generic plan that are optimized for the values of its parameters.
     specific: Mutex<HashSet<Vec<Step>>>,
     /// With the size of each.
@@ -256,14 +259,15 @@ impl Memo {
     ) -> Result<(LogicalPlan, CostMemo)> {
         let Some(shared) = &self.shared else { return Ok((optimize()?, CostMemo(None))) };
         let inputs = Inputs::of(session, values)?;
-        let known = shared.find(&self.path, &inputs);
+        let key = (self.path.clone(), session.config().get_extension::<ReducedStreams>().map(|reduced| reduced.0));
+        let known = shared.find(&key, &inputs);
         let (plan, entry) = if let Some(entry) = known {
             counter!("ancho_scheduler_reused_plans_total").increment(1);
             (bind::tables(entry.optimized.clone(), session)?, Some(entry))
         } else {
             let plan = optimize()?;
             let most = if self.has_parameters() && !values.is_empty() { MAX_ENTRIES } else { 1 };
-            let entry = shared.keep(&self.path, inputs, &plan, most);
+            let entry = shared.keep(key, inputs, &plan, most);
             (plan, entry)
         };
         if self.parameters.is_empty()
@@ -308,17 +312,21 @@ impl Shared {
         self.sharings.lock().values().map(|(_, bytes)| bytes).sum()
     }
 
-    fn find(&self, path: &[Step], inputs: &Inputs) -> Option<Arc<Entry>> {
-        self.entries.lock().get(path)?.iter().find(|entry| entry.inputs == *inputs).cloned()
+    fn find(&self, key: &Key, inputs: &Inputs) -> Option<Arc<Entry>> {
+        self.entries.lock().get(key)?.iter().find(|entry| entry.inputs == *inputs).cloned()
     }
 
     /// Drops the oldest plans of that place, so that it has at `most` so many.
-    fn keep(&self, path: &[Step], inputs: Inputs, plan: &LogicalPlan, most: usize) -> Option<Arc<Entry>> {
+    fn keep(&self, key: Key, inputs: Inputs, plan: &LogicalPlan, most: usize) -> Option<Arc<Entry>> {
         // Twice, for the costed plan.
         let bytes = 2 * size(plan)? + ScalarValue::size_of_vec(&inputs.values);
         let sharings = self.sharing_bytes();
         let mut entries = self.entries.lock();
-        let mut own = entries.remove(path).unwrap_or_default();
+        let mut own = entries.remove(&key).unwrap_or_default();
+        // Plans for another load must leave room for this one's.
+        if entries.values().flatten().map(|entry| entry.bytes()).sum::<usize>() + bytes > MAX_BYTES / 2 {
+            entries.retain(|other, _| other.1 == key.1);
+        }
         let others: usize = entries.values().flatten().map(|entry| entry.bytes()).sum();
         let room = MAX_BYTES.checked_sub(others + sharings + bytes)?;
         while own.len() >= most || own.iter().map(|entry| entry.bytes()).sum::<usize>() > room {
@@ -330,7 +338,7 @@ impl Shared {
         let entry =
             Arc::new(Entry { inputs, optimized, has_placeholders, costed, physical, variants, logical_bytes: bytes });
         own.push_back(Arc::clone(&entry));
-        entries.insert(path.to_vec(), own);
+        entries.insert(key, own);
         Some(entry)
     }
 }
@@ -412,6 +420,17 @@ mod tests {
         hinted.config_mut().set_extension(Arc::new(DisabledRules::of("/*+ disable_rules(all) */").unwrap()));
         assert!(optimizes(&memo, &hinted, 2, "e"));
         assert!(!optimizes(&memo, &hinted, 2, "e"));
+    }
+
+    #[test]
+    fn each_load_has_its_own_plan_while_there_is_room() {
+        let (idle, mut loaded) = (session(64), session(16));
+        loaded.config_mut().set_extension(Arc::new(ReducedStreams(16)));
+        for (constant, is_replaced) in [("a".to_owned(), false), ("x".repeat(MAX_BYTES / 3), true)] {
+            let memo = Memo::unless(false);
+            let runs = [&idle, &loaded, &loaded, &idle].map(|session| optimizes(&memo, session, 1, &constant));
+            assert_eq!(runs, [true, true, false, is_replaced]);
+        }
     }
 
     #[test]

@@ -4,13 +4,14 @@
 //! * `broadcasts` – build sides that each task can make itself; `routed_builds` – those that it needs a part of
 //! * `relays` – small inputs of joins that pass through the scheduler
 //! * `shuffles` – inputs that stay on the executors of their buckets
-//! * `streams` – how many streams a task gets, decided before the plan is made
+//! * `streams` – how many streams a task gets, decided before the plan is made; `load` – the most that it may get now
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
 //!
 //! Network nodes have their number of streams fixed, so only a rule that makes a new node can change it.
 mod bounds;
 mod broadcasts;
 mod estimates;
+pub(crate) mod load;
 mod relays;
 mod routed_builds;
 mod shuffles;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Fewer save too little to risk a wrong estimate.
-const MIN_STREAMS: usize = 4;
+pub(super) const MIN_STREAMS: usize = 4;
 /// One batch.
 const ROWS_PER_STREAM: usize = 8192;
 /// A table may be on one executor, whose scan gives a stream at least this many batches.
