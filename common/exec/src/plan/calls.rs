@@ -53,13 +53,12 @@ pub(super) struct WorkerCalls(pub(super) Channels);
 #[async_trait]
 impl ChannelResolver for WorkerCalls {
     async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
-        let inner = self.0.get_worker_client_for_url(url).await?;
-        Ok(Box::new(Callee { inner, url: url.as_str().trim_end_matches('/').to_owned(), channels: self.0.clone() }))
+        Ok(Box::new(Callee { url: url.as_str().trim_end_matches('/').to_owned(), channels: self.0.clone() }))
     }
 }
 
+/// Each call makes its own client, since only the call knows whether it is joined with another.
 struct Callee {
-    inner: Box<dyn WorkerChannel>,
     url: String,
     channels: Channels,
 }
@@ -112,10 +111,9 @@ impl WorkerChannel for Callee {
         let named = self.naming(context);
         let tasks = keep_alive::tasks(&request)?;
         let query = request.task_key.query_id;
-        if let Some(half) = OneCallTasks::plan(context.session_config(), &request.task_key) {
-            self.inner = self.channels.worker(&self.url, Some(half))?;
-        }
-        let delivered = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
+        let half = OneCallTasks::plan(context.session_config(), &request.task_key);
+        let mut client = self.channels.worker(&self.url, half)?;
+        let delivered = client.coordinator_channel(headers, request, to_worker, metrics, context).await;
         let messages = match delivered.map_err(named.clone()) {
             Ok(messages) => messages.map_err(named),
             Err(error) => {
@@ -147,9 +145,7 @@ impl WorkerChannel for Callee {
         let half = OneCallTasks::rows(context.session_config(), &request.task_key);
         let requests = calls_for(request, context.session_config());
         // A joined call ends the task, so it must fetch all of its streams.
-        if let Some(half) = half.filter(|_| requests.len() == 1) {
-            self.inner = self.channels.worker(&self.url, Some(half))?;
-        }
+        let mut client = self.channels.worker(&self.url, half.filter(|_| requests.len() == 1))?;
         for request in requests {
             if let Some(worker) = &own {
                 streams.extend(worker.execute_task(request).await?.0.into_iter().map(|rows| rows.boxed()));
@@ -157,7 +153,7 @@ impl WorkerChannel for Callee {
             }
             let called = tokio::select! {
                 biased;
-                called = self.inner.execute_task(headers.clone(), request, metrics.clone(), context) => called,
+                called = client.execute_task(headers.clone(), request, metrics.clone(), context) => called,
                 error = undelivered.failure(query) => Err(error.into()),
             };
             streams.extend(called.map_err(named.clone())?);
@@ -166,6 +162,7 @@ impl WorkerChannel for Callee {
     }
 
     async fn get_worker_info(&mut self, request: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {
-        self.inner.get_worker_info(request).await
+        let mut client = self.channels.worker(&self.url, None)?;
+        client.get_worker_info(request).await
     }
 }
