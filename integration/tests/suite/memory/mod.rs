@@ -1,5 +1,6 @@
 //! Sorts, windows and distinct aggregates over more rows than fit in memory.
 mod classes;
+mod eviction;
 mod neighbours;
 mod tpch;
 
