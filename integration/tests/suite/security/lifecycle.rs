@@ -1,10 +1,10 @@
-//! Users, grants, views and constraints before an upgrade is finalized, and after a restore.
+//! Users, grants, views and constraints before an upgrade is finalized; these and workload classes after a restore.
 mod full {
     use std::{fs, process::Command, time::Duration};
 
     use ancho_common::error::ErrorKind;
     use ancho_integration::{
-        client::{first_column, single_integer},
+        client::{first_column, single_integer, sorted_rows},
         cluster::processes::{ADMIN_PASSWORD, ProcessBuilder, Processes, binary},
         run, turns, wait_until,
     };
@@ -75,9 +75,14 @@ mod full {
                 "CREATE VIEW total AS SELECT sum(v) AS v FROM t",
                 "CREATE USER ann PASSWORD 'first' ROLE none",
                 "GRANT SELECT ON total TO ann",
+                "CREATE WORKLOAD CLASS reports WITH (weight = 50, slots = 4)",
+                "ALTER WORKLOAD CLASS background SET (memory_percent = 20)",
+                "ALTER USER ann SET workload_class = reports",
+                "GRANT WORKLOAD CLASS interactive TO ann",
             ] {
                 admin.update(sql).await.context(sql)?;
             }
+            let classes = sorted_rows(&admin.query("SHOW WORKLOAD CLASSES").await?)?;
             let key = first_column(&admin.query("CREATE API KEY etl FOR ann").await?)?.remove(0);
             let by_value = admin.update(&format!("DROP API KEY IF EXISTS '{key}'")).await;
             let refusal = by_value.err().context("a key is accepted in place of its name")?.to_string();
@@ -109,6 +114,8 @@ mod full {
 
             cluster.log_in().await?;
             let admin = cluster.client(0)?;
+            let restored = sorted_rows(&admin.query("SHOW WORKLOAD CLASSES").await?)?;
+            ensure!(restored.len() == 4 && restored == classes, "{restored:?} instead of {classes:?}");
             admin.update("INSERT INTO t (k) VALUES (2)").await?;
             for (row, sqlstate) in [("(1, 1)", "23505"), ("(3, 0)", "23514")] {
                 let outcome = admin.update(&format!("INSERT INTO t VALUES {row}")).await;
