@@ -139,4 +139,25 @@ mod tests {
         drop(transaction);
         assert_eq!(states("1"), [(false, false)]);
     }
+
+    #[test]
+    fn each_open_session_is_listed_once_and_ended_ones_are_swept_from_all_shards() {
+        let (sessions, mut request) = (Sessions::default(), RequestContext::default());
+        let mut note = |session: &Session| {
+            request.session = Some(session.clone());
+            sessions.note(&request, &Entry::new("q".into(), &request, "SELECT 1"), None);
+        };
+        let open: Vec<Session> = std::iter::repeat_with(Session::default).take(100).collect();
+        for session in open.iter().cycle().take(2000) {
+            let brief = Session::default();
+            note(session);
+            note(&brief);
+            brief.watch_end().cancel();
+        }
+        let listed = sessions.list(&Viewer::of(&request.principal), 1);
+        assert_eq!(listed.len(), open.len());
+        assert!(open.iter().all(|session| listed.iter().any(|info| info.id == session.id())));
+        let kept: usize = sessions.shards.iter().map(|shard| shard.lock().0.len()).sum();
+        assert!(kept <= SHARDS * MIN_SWEPT + 2 * open.len(), "{kept}");
+    }
 }
