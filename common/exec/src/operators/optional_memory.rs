@@ -1,6 +1,7 @@
 //! Requests for memory that an operator can do without, although its reservation is not a spillable one.
 //!
 //! No other query is ended for them. The library's interface to a pool has no place to say so, hence the thread's flag.
+//! A mark on the consumer would not do: a join that cannot spill makes both kinds of request on one reservation.
 use std::cell::Cell;
 
 use datafusion::execution::memory_pool::MemoryReservation;
