@@ -3,14 +3,10 @@
 //! The process that runs a node chooses, so Ancho's operators report it among their metrics.
 use std::sync::Arc;
 
-use datafusion::{
-    common::JoinType,
-    physical_plan::{
-        ExecutionPlan, ExecutionPlanProperties, InputOrderMode,
-        aggregates::{AggregateExec, AggregateMode},
-        joins::NestedLoopJoinExec,
-        metrics::{Count, Metric, MetricValue, MetricsSet},
-    },
+use datafusion::physical_plan::{
+    ExecutionPlan, InputOrderMode,
+    aggregates::{AggregateExec, AggregateMode},
+    metrics::{Count, Metric, MetricValue, MetricsSet},
 };
 
 const PREFIX: &str = "implementation=";
@@ -46,9 +42,6 @@ fn datafusion_can_spill(node: &Arc<dyn ExecutionPlan>) -> Option<bool> {
         let is_top_k = aggregate.limit_options().is_some() && !aggregate.is_unordered_unfiltered_group_by_distinct();
         let is_sorted = *aggregate.input_order_mode() == InputOrderMode::Sorted;
         return Some(!(is_partial || is_top_k || is_sorted || aggregate.group_expr().is_true_no_grouping()));
-    }
-    if let Some(join) = node.downcast_ref::<NestedLoopJoinExec>() {
-        return Some(*join.join_type() != JoinType::Full || join.right().output_partitioning().partition_count() == 1);
     }
     match node.name() {
         "SortExec" | "SortMergeJoinExec" => Some(true),

@@ -10,7 +10,9 @@ use super::answers;
 
 const WAIT: Duration = Duration::from_secs(180);
 
-/// A join that holds 1 KB for each of `rows`, all reserved before its first pair.
+const NO_SPILLING: &str = "/*+ disable_rules(ancho_spilling_join) */";
+
+/// A join that, unless it spills, holds 1 KB for each of `rows`, all reserved before its first pair.
 fn pairs(rows: i64, probe: &str) -> String {
     let wide = format!("SELECT repeat('x', 1000) || CAST(100000 + k AS VARCHAR) AS s FROM t WHERE k < {rows}");
     format!("FROM ({wide}) AS wide, {probe} AS p WHERE NOT ends_with(s, CAST(p.k AS VARCHAR))")
@@ -23,7 +25,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 /// Starts a query of billions of pairs, and returns once it has its memory. Its task checks the answer for a probe row of 7.
 async fn hold(client: &Client, id: &str, rows: i64) -> anyhow::Result<JoinHandle<anyhow::Result<()>>> {
     let named = client.clone().with_header("x-ancho-query-id", id)?;
-    let sql = format!("SELECT count(*) {}", pairs(rows, "probe"));
+    let sql = format!("{NO_SPILLING} SELECT count(*) {}", pairs(rows, "probe"));
     let query = tokio::spawn(async move { answers(&named, &sql, rows / 10 * 9).await });
     wait_until(&format!("{id} has found pairs"), WAIT, || async {
         let profile = client.action("ancho.query_profile", json!({ "id": id }).to_string()).await?;
@@ -60,7 +62,7 @@ fn the_largest_query_is_stopped_for_a_modest_one_and_runs_again() {
         client.update("CREATE OR REPLACE VIEW probe AS SELECT k FROM g WHERE k = 7").await?;
         ensure!(!largest.is_finished(), "the largest query ended before its memory was needed");
 
-        let modest = format!("SELECT count(*) FROM (SELECT 1 {} LIMIT 10) AS pairs", pairs(9_500, "g"));
+        let modest = format!("{NO_SPILLING} SELECT count(*) FROM (SELECT 1 {} LIMIT 10) AS pairs", pairs(9_500, "g"));
         answers(&client, &modest, 10).await?;
         timeout(WAIT, largest).await.context("the largest query did not run again")???;
         ensure!(client.update("KILL QUERY 'second'").await? == 1, "the second query was stopped too");

@@ -67,6 +67,16 @@ fn sorts_and_windows_spill_and_distinct_aggregates_are_grouped() {
         answers(&client, distinct, 2 * ROWS + 8).await?;
         let aggregates = analyzed(&client, distinct, "AggregateExec").await?;
         ensure!(!aggregates.is_empty() && !aggregates.concat().contains("DISTINCT"), "{aggregates:#?}");
+
+        // The planner cannot tell that one probe row is left, so it broadcasts the wide rows, which can be read only once.
+        client.update("CREATE TABLE g AS SELECT value AS k FROM range(200000)").await?;
+        let build = "SELECT repeat('x', 1000) || CAST(100000 + k AS VARCHAR) AS s FROM g WHERE k < 24000";
+        let probe = "SELECT k FROM g WHERE k + random() / 2 < 1";
+        let loops = format!(
+            "SELECT count(*) FROM ({build}) AS wide, ({probe}) AS p WHERE NOT ends_with(s, CAST(p.k AS VARCHAR))"
+        );
+        answers(&client, &loops, 21_600).await?;
+        spills(&client, &loops, "NestedLoopJoinExec").await?;
         cluster.stop().await
     });
 }

@@ -5,16 +5,19 @@ use anyhow::ensure;
 use super::plan;
 
 const JOIN: &str = "SELECT a.k FROM t a JOIN t b ON a.v = b.k";
+const LOOPS: &str = "SELECT a.k FROM t a JOIN t b ON a.v <> b.k";
 const GROUPS: &str = "SELECT v, count(*) FROM t GROUP BY v";
 const SORT: &str = "SELECT k FROM t ORDER BY v";
 const WINDOW: &str = "SELECT count(*) OVER (PARTITION BY v) FROM t";
 
 /// The disabled rule, the query, its node, the implementation, and whether that can spill.
-const CASES: [(&str, &str, &str, &str, bool); 16] = [
+const CASES: [(&str, &str, &str, &str, bool); 18] = [
     ("", JOIN, "HashJoinExec", "ancho_hash_join", true),
     ("ancho_spilling_join", JOIN, "HashJoinExec", "ancho_hash_join", false),
     ("ancho_hash_join", JOIN, "HashJoinExec", "datafusion", false),
-    ("", "SELECT a.k FROM t a JOIN t b ON a.v <> b.k", "NestedLoopJoinExec", "datafusion", true),
+    ("", LOOPS, "NestedLoopJoinExec", "ancho_loop_join", true),
+    ("ancho_spilling_join", LOOPS, "NestedLoopJoinExec", "ancho_loop_join", false),
+    ("ancho_hash_join", LOOPS, "NestedLoopJoinExec", "ancho_loop_join", true),
     ("", GROUPS, "AggregateExec: mode=Final", "ancho_hash_aggregate", true),
     ("", GROUPS, "AggregateExec: mode=Partial", "ancho_hash_aggregate", false),
     ("ancho_hash_aggregate", GROUPS, "AggregateExec: mode=Final", "datafusion", true),

@@ -116,7 +116,7 @@ impl Conditions {
             }
             reader.unequal_as_ranges = true;
             branches = Some(read(reader)).filter(|split| split.len() <= 2).unwrap_or(branches);
-            // DataFusion's nested loops are faster at testing all pairs.
+            // Plain loops are faster at testing all pairs.
             if !has_keys && branches.iter().any(|branch| branch.is_partial) {
                 return None;
             }

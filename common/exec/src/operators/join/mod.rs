@@ -1,4 +1,4 @@
-//! A hash join that spills, in place of `HashJoinExec`'s own execution, and of nested loops that an index can replace.
+//! A hash join that spills, in place of `HashJoinExec`'s and `NestedLoopJoinExec`'s own execution.
 //!
 //! The build side is collected ([`build`]) and indexed ([`table`]), and each batch of the probe side is matched against it
 //! ([`probe`]). If the build side does not fit in memory, both sides are partitioned on disk and joined part by part
@@ -17,6 +17,8 @@ mod derived;
 mod dynamic_filter;
 mod gather;
 mod linear;
+#[cfg(test)]
+mod loops_tests;
 mod ordinals;
 mod output;
 mod patterns;
@@ -64,12 +66,13 @@ use self::{
 };
 use super::{Operator, Switches};
 
-/// Without it DataFusion's join runs, which does not spill.
+/// Without it DataFusion's hash join runs, which does not spill, and nested loops use no index.
 const HASH_JOIN: &str = "ancho_hash_join";
 const SPILLING_JOIN: &str = "ancho_spilling_join";
 const RANGE_JOIN: &str = "ancho_range_join";
 const OR_JOIN: &str = "ancho_or_join";
 const ASOF_JOIN: &str = "ancho_asof_join";
+const LOOP_JOIN: &str = "ancho_loop_join";
 
 pub(super) const RULES: &[&str] = &[HASH_JOIN, SPILLING_JOIN, RANGE_JOIN, OR_JOIN];
 
@@ -202,7 +205,8 @@ impl Operator for HashJoin {
             Some(conditions) if conditions.is_asof => ASOF_JOIN,
             _ if !self.spec.build_keys.is_empty() => HASH_JOIN,
             Some(conditions) if conditions.branches.len() > 1 => OR_JOIN,
-            _ => RANGE_JOIN,
+            Some(_) => RANGE_JOIN,
+            None => LOOP_JOIN,
         };
         Some((name, self.spec.spills))
     }

@@ -1,4 +1,4 @@
-//! Matches batches of the probe side against a build side, in steps of bounded work and in the probe side's order.
+//! Matches batches of the probe side against a build side, in steps of bounded work and, given keys, in their order.
 use std::{convert::identity, ops::Range, sync::Arc};
 
 use ancho_kernels::points::{self, Scan};
@@ -30,15 +30,17 @@ pub(super) struct Probe<'a> {
     scratch: Scratch,
     /// Finds the pairs in place of the table's chains.
     scan: Option<Scan<'a>>,
-    /// The rows for which the scan still seeks a first match.
+    /// The rows for which the scan or the loops still seek a first match.
     open: Vec<u32>,
+    /// The loops have paired the batch with the build rows before this one.
+    looped: usize,
     /// Pairs that the filter has tested since the batch began.
     tested: usize,
     /// Whether the index for `<>` has been tried on the batch.
     has_begun: bool,
 }
 
-/// Row numbers of both sides, ordered by those of the probe side.
+/// Row numbers of both sides, ordered by those of the probe side unless they come from loops.
 struct Pairs {
     build: UInt32Array,
     probe: UInt32Array,
@@ -57,6 +59,7 @@ impl<'a> Probe<'a> {
             scratch: Scratch::default(),
             scan: None,
             open: Vec::new(),
+            looped: 0,
             tested: 0,
             has_begun: false,
         }
@@ -71,14 +74,14 @@ impl<'a> Probe<'a> {
             Some(Err(_)) if self.spec.asof().is_none() => None,
             scan => scan.transpose()?,
         };
-        if self.scan.is_some() && self.needs_one_match() {
+        if (self.scan.is_some() || self.spec.build_keys.is_empty()) && self.needs_one_match() {
             self.open = positions(&self.candidates, |_, first| first != NONE);
         }
         if self.spec.tracks_probe() {
             self.matched.clear();
             self.matched.resize(batch.num_rows(), false);
         }
-        (self.batch, self.row, self.tested, self.has_begun) = (batch, 0, 0, false);
+        (self.batch, self.row, self.looped, self.tested, self.has_begun) = (batch, 0, 0, 0, false);
         Ok(())
     }
 
@@ -121,6 +124,9 @@ impl<'a> Probe<'a> {
                 let pairs = self.searched_pairs(&mut scan, limit)?;
                 self.scan = Some(scan);
                 pairs
+            } else if spec.build_keys.is_empty() {
+                let pairs = self.looped_pairs(limit);
+                self.filtered(pairs, spec.filter.as_ref())?
             } else {
                 let pairs = if self.build.table.is_unique() { self.unique_pairs() } else { self.chained_pairs(limit) };
                 self.filtered(pairs, spec.filter.as_ref())?
@@ -200,6 +206,36 @@ impl<'a> Probe<'a> {
             }
         }
         Ok(Pairs::new(Vec::new(), Vec::new()))
+    }
+
+    /// Without keys or an index: the next build rows, each with the whole batch, whose columns then need no copy.
+    /// A semi, anti or mark join skips the rows that are known to match. The last step has no pairs.
+    fn looped_pairs(&mut self, limit: usize) -> Pairs {
+        let (seeks_first, total) = (self.needs_one_match(), self.build.batch.num_rows());
+        let skips_build = !self.spec.returns_pairs() && self.spec.tracks_build();
+        self.open.retain(|row| !self.matched[*row as usize]);
+        let width = if seeks_first { self.open.len() } else { self.candidates.len() };
+        if width == 0 || self.looped == total {
+            self.row = self.candidates.len();
+            return Pairs::new(Vec::new(), Vec::new());
+        }
+        let most = (limit / width).clamp(1, total - self.looped) * width;
+        let (mut build, mut probe) = (Vec::with_capacity(most), Vec::with_capacity(most));
+        let end = total.min(self.looped + limit);
+        while self.looped < end && build.len() < most {
+            let partner = self.looped as u32;
+            self.looped += 1;
+            if skips_build && self.build.is_matched(partner) {
+                continue;
+            }
+            build.resize(build.len() + width, partner);
+            if seeks_first {
+                probe.extend_from_slice(&self.open);
+            } else {
+                probe.extend(0..width as u32);
+            }
+        }
+        Pairs::new(build, probe)
     }
 
     /// All pairs of the batch, when no row has more than one.

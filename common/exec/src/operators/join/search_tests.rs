@@ -159,7 +159,7 @@ impl Inputs {
     }
 
     /// Returns the pairs that the filter tested.
-    async fn check(&self, kind: JoinType, sql: &str, keyed: bool, memory: usize) -> usize {
+    pub(super) async fn check(&self, kind: JoinType, sql: &str, keyed: bool, memory: usize) -> usize {
         let join = self.join(kind, sql, keyed, 2);
         let (mut found, mut expected) = (run(&join, memory).await.unwrap(), self.expected(kind, sql, keyed));
         found.sort();

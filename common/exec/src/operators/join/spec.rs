@@ -108,11 +108,12 @@ impl Spec {
         self
     }
 
-    /// `None` unless an index can replace the loops.
+    /// No switch leaves the loops to DataFusion. To spill, it executes its build input again, which a scan or a shuffle
+    /// does not allow, and each stream decides alone which build rows have a match.
     pub(super) fn of_loops(join: &NestedLoopJoinExec, switches: &Switches) -> Option<Self> {
         let mut spec = Self::without_keys(join, *join.join_type(), join.projection().as_deref(), switches);
         spec.filter = Some(join.filter().cloned().unwrap_or_else(always));
-        spec.with_conditions(switches).filter(|spec| spec.conditions.is_some())
+        spec.with_conditions(switches)
     }
 
     fn without_keys(
@@ -155,7 +156,7 @@ impl Spec {
                 self.filter = Some(conditions.filter.clone());
                 Some(conditions)
             }
-            _ if !switches.is_on(HASH_JOIN) => return None,
+            _ if !switches.is_on(HASH_JOIN) => return self.build_keys.is_empty().then_some(self),
             Some(filter) if !self.null_aware => {
                 let reader = Reader::new(filter, switches.is_on(RANGE_JOIN), switches.is_on(OR_JOIN));
                 Conditions::of(reader, !self.build_keys.is_empty(), !self.returns_pairs())
