@@ -179,6 +179,21 @@ async fn sums_without_a_label_above_a_row_of_averages_have_a_note() {
 }
 
 #[tokio::test]
+async fn sums_without_a_label_below_a_row_of_averages_have_a_note() {
+    let two = "from `Average` in line 4 on, look like totals; if they are a footer, set csv_skip_footer to at least 2";
+    check_notes(&[
+        ("shop,n\na,1\nb,2\nAverage,1.5\n,3\n", two),
+        ("id,shop,n\n1,a,1\n2,b,2\n,Average,1.5\n,,3\n", two),
+        ("shop,n\na,1\nb,2\nAverage,1.5\n,3\nMax,2\n", "set csv_skip_footer to at least 3"),
+        // A rating is an addend.
+        ("rating,n\nGood,5\nBad,2\nAverage,7\n,14\n", "the last row, in line 5, looks like the totals of the others"),
+        ("rating,n\nGood,5\nBad,7\nAverage,7\n,9\n", ""),
+        ("rating,n\nGood,5\nBad,7\nAverage,7\nPoor,12\n", ""),
+    ])
+    .await;
+}
+
+#[tokio::test]
 async fn marks_between_thousands_and_plus_signs_are_read_beside_a_fraction() {
     let comma = [("decimal_separator", ",")];
     for (text, params, expected) in [

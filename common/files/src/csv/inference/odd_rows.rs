@@ -99,13 +99,18 @@ impl OddRows {
     fn summaries(&self) -> &[TailRow] {
         let Some(above) = self.tail.iter().rposition(|row| !is_summary(row.label())) else { return &[] };
         let rows = &self.tail[above + 1..];
-        if rows.is_empty() || rows.iter().any(|row| is_total(row.label())) {
+        if rows.iter().any(|row| is_total(row.label())) {
             return rows;
         }
-        // Their total may be above them, without a label.
-        let below: Vec<&[Option<String>]> = rows.iter().map(|row| row.fields.as_slice()).collect();
-        if self.totals.are_in(&self.tail[above].fields, &below) {
-            return &self.tail[above..];
+        // The row above may be their total, without a label. Further such rows may precede it, unless it adds them up.
+        let first = self.tail[..above].iter().rposition(|row| !is_summary(row.label())).map_or(above, |at| at + 1);
+        for start in [above, first] {
+            let others = self.tail[start..above].iter().chain(rows);
+            let others: Vec<&[Option<String>]> = others.map(|row| row.fields.as_slice()).collect();
+            if self.totals.are_in(&self.tail[above].fields, &others) {
+                // Sums alone have a note of their own.
+                return if others.is_empty() { rows } else { &self.tail[start..] };
+            }
         }
         // `Average` may also be a rating.
         let stand_out = rows.len() == self.totals.unnamed && rows.iter().all(TailRow::is_unnamed);

@@ -116,21 +116,21 @@ impl Totals {
         }
     }
 
-    /// Whether a row seems to add up those above it. `below` are all rows that follow it.
-    pub fn are_in(&self, row: &[Option<String>], below: &[&[Option<String>]]) -> bool {
+    /// Whether a row seems to add up those above it. `others` are the other rows of its footer, which are no addends.
+    pub fn are_in(&self, row: &[Option<String>], others: &[&[Option<String>]]) -> bool {
         let (mut numbers, mut labels) = (Vec::new(), Vec::new());
         for (column, value) in row.iter().enumerate() {
             let Some(value) = value.as_deref() else { continue };
             match number(value) {
                 // The next ID, as in 1, 2, 3.
-                Some(found) if column == 0 && found + below.len() as f64 == self.rows as f64 => {}
+                Some(found) if column == 0 && found + others.len() as f64 == self.rows as f64 => {}
                 Some(found) => numbers.push((column, found)),
                 None => labels.push(value),
             }
         }
         let is_labelled = labels.iter().copied().any(has_total);
-        let unnamed_below = below.iter().filter(|fields| matches!(fields.first(), Some(None))).count();
-        let is_unnamed = matches!(row, [None, ..]) && self.unnamed == 1 + unnamed_below;
+        let unnamed_others = others.iter().filter(|fields| matches!(fields.first(), Some(None))).count();
+        let is_unnamed = matches!(row, [None, ..]) && self.unnamed == 1 + unnamed_others;
         if numbers.is_empty() || !(is_labelled || labels.is_empty()) {
             return false;
         }
@@ -140,11 +140,11 @@ impl Totals {
         // Without another sign, 1, 2 and 3 are no sum.
         let fewest = if is_labelled || is_unnamed { 2 } else { 3 };
         let is_sum = |&(column, own): &(usize, f64)| {
-            let later = below.iter().filter_map(|fields| number(fields.get(column)?.as_deref()?));
-            let later: Vec<f64> = later.filter(|value| *value != 0.0).collect();
+            let extra = others.iter().filter_map(|fields| number(fields.get(column)?.as_deref()?));
+            let extra: Vec<f64> = extra.filter(|value| *value != 0.0).collect();
             self.sums.get(column).is_some_and(|sum| {
-                let error = sum.value - later.iter().sum::<f64>() - 2.0 * own;
-                own != 0.0 && sum.addends > fewest + later.len() as u64 && error.abs() <= own.abs() * 1e-5
+                let error = sum.value - extra.iter().sum::<f64>() - 2.0 * own;
+                own != 0.0 && sum.addends > fewest + extra.len() as u64 && error.abs() <= own.abs() * 1e-5
             })
         };
         // Beside its sums, such a row may have averages.
