@@ -66,6 +66,16 @@ CASES = [
     ("UPDATE p SET b = b + $1 WHERE k = $2 RETURNING b", "int2:1|int2:2"),
     ("DELETE FROM p WHERE k = $1", "numeric:1.4"),
     ("SELECT * FROM p WHERE k > $1 ORDER BY k", "0"),
+    ("INSERT INTO f VALUES (1, $1)", "float8:0.1"),
+    ("INSERT INTO f VALUES (2, $1), (3, $2), (4, $3)", "float8:0|float8:Infinity|float8:0.7"),
+    ("SELECT k FROM f WHERE r = $1", "0.1"),
+    ("SELECT k FROM f WHERE r = $1", "float8:0.1"),
+    ("SELECT k FROM f WHERE r > $1 ORDER BY k", "float8:0.1"),
+    ("SELECT k FROM f WHERE r BETWEEN $1 AND $2 ORDER BY k", "float8:1e-50|float8:1e39"),
+    ("SELECT k, r = $1 FROM f ORDER BY k", "float8:0.1"),
+    ("DELETE FROM f WHERE r = $1", "float8:1e39"),
+    ("UPDATE f SET r = $1 WHERE r <= $2", "float8:0.3|float8:0.1"),
+    ("SELECT * FROM f WHERE k > $1 ORDER BY k", "0"),
 ]
 
 
@@ -95,6 +105,8 @@ def observe(url: str) -> Observations:
         )
         connection.execute(f"INSERT INTO p VALUES (1, 1, 'a', 1.5, '2024-01-01', '2024-01-01', '{UUID}', '1', '{{7}}')")
         connection.execute("INSERT INTO p (k, b, s, n) VALUES (2, 2, 'b', 2.5)")
+        connection.execute("CREATE TABLE f (k int, r real)")
         for sql, values in CASES:
             yield f"{sql} with {values}", outcome(connection.pgconn, sql, values)
         connection.execute("DROP TABLE p")
+        connection.execute("DROP TABLE f")

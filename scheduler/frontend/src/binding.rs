@@ -21,7 +21,7 @@ use ancho_core::{
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray, new_null_array},
     compute::{CastOptions, cast, cast_with_options, concat},
-    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Schema, SchemaRef, TimeUnit},
+    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Float64Type, Schema, SchemaRef, TimeUnit},
     error::ArrowError,
 };
 use uuid::Uuid;
@@ -154,12 +154,13 @@ pub(crate) fn fit_in_zone(
         let is_fraction = !column.data_type().is_integer()
             && operator.is_some_and(|operator| operator == DIVISION || !field.data_type().is_decimal());
         // The plan compares them exactly, and rounds one that is stored, as it does a literal.
-        let are_decimals = column.data_type().is_decimal() && field.data_type().is_decimal();
+        let are_alike = (column.data_type().is_decimal() && field.data_type().is_decimal())
+            || (column.data_type().is_floating() && field.data_type().is_floating());
         // In `date - ?` a number is a number of days, not the date so many days after 1970.
         let is_amount = operator.is_some() && field.data_type().is_temporal();
         let fitted = match (fit(column, target), kind) {
             _ if is_fraction || is_amount || depends_on_zone(column.data_type(), target) => Arc::clone(column),
-            (Err(_), _) if operator.is_some() || are_decimals => Arc::clone(column),
+            (Err(_), _) if operator.is_some() || are_alike => Arc::clone(column),
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
             (Ok(fitted), StatementKind::Update) => fitted,
@@ -267,7 +268,7 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
     // Text is read by the rules of SQL, a float is the nearest one, NULL is NULL: these need not come back as the same.
     if is_text(given.data_type())
         || given.data_type().is_null()
-        || (given.data_type().is_floating() && wanted.is_floating())
+        || (given.data_type().is_floating() && wanted.is_floating() && infinities(&fitted)? == infinities(given)?)
     {
         return Ok(fitted);
     }
@@ -276,6 +277,12 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
         return Ok(fitted);
     }
     Err(ArrowError::CastError(format!("a value of type {} does not fit {wanted} whole", given.data_type())))
+}
+
+/// A float that is too large for its type becomes one more.
+fn infinities(floats: &ArrayRef) -> Result<usize, ArrowError> {
+    let doubles = cast(floats, &DataType::Float64)?;
+    Ok(doubles.as_primitive::<Float64Type>().iter().flatten().filter(|value| value.is_infinite()).count())
 }
 
 #[cfg(test)]
@@ -298,6 +305,17 @@ mod tests {
             let values = Arc::new(Int64Array::from_iter_values(values));
             let error = fitted(values, &DataType::Int32, StatementKind::Update).unwrap_err();
             assert!(error.message.starts_with(&format!("parameter $1: row {} of 5 ", bad + 1)), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_double_is_the_nearest_real_but_does_not_become_infinite() {
+        let real = |value: f64, kind| fitted(Arc::new(Float64Array::from(vec![value])), &DataType::Float32, kind);
+        for value in [0.1, 1e-50, f64::NEG_INFINITY, f64::NAN] {
+            assert_eq!(real(value, StatementKind::Update).unwrap(), DataType::Float32);
+        }
+        for kind in [StatementKind::Query, StatementKind::Update] {
+            assert_eq!(real(1e39, kind).unwrap(), DataType::Float64);
         }
     }
 

@@ -16,7 +16,7 @@ use arrow::{
 use bytes::Bytes;
 
 use crate::{
-    binding::suggested_type,
+    binding::{fit, suggested_type},
     edge::keeping_origins,
     handle::StatementHandle,
     service::StatementKind,
@@ -126,8 +126,12 @@ impl Parameters {
     }
 }
 
-/// Binding refuses an update's value that its column would change. The plan rounds or compares it, as PostgreSQL does.
+/// Binding refuses an update's value that its column would change, and rounds a double to a `real`. The plan rounds or
+/// compares such a value, as PostgreSQL does.
 fn is_left_to_plan(value: &ArrayRef, wanted: &DataType) -> bool {
     let (given, of_column) = (PgType::of_type(value.data_type()).category(), PgType::of_type(wanted).category());
-    value.data_type() != wanted && given == of_column && given != 'S' && crate::binding::fit(value, wanted).is_err()
+    let is_whole = |fitted: ArrayRef| {
+        !value.data_type().is_floating() || fit(&fitted, value.data_type()).is_ok_and(|back| &back == value)
+    };
+    value.data_type() != wanted && given == of_column && given != 'S' && !fit(value, wanted).is_ok_and(is_whole)
 }
