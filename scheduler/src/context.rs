@@ -119,7 +119,7 @@ pub struct StatementContext {
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
     /// The identity values that the short path drew for the statement before it declined.
-    pub(crate) declined_draws: Arc<Draws>,
+    pub(crate) declined_draws: Option<Arc<Draws>>,
     /// Set for an update. Other work ends by being dropped.
     caller: Option<Arc<Caller>>,
     /// The statement at hand has reserved its tables.
@@ -206,7 +206,7 @@ impl Engine {
             kept_files: None,
             assignments: None,
             held: None,
-            declined_draws: Arc::default(),
+            declined_draws: None,
             caller: None,
             is_reserved: false,
         }
@@ -293,11 +293,10 @@ impl Engine {
 impl StatementContext {
     /// The context of another statement in the same transaction.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
-        let declined_draws = Arc::clone(&self.declined_draws);
         Self {
             within: self.within.clone(),
             caller: self.caller.clone(),
-            declined_draws,
+            declined_draws: self.declined_draws.clone(),
             ..self.engine.for_request(request)
         }
     }

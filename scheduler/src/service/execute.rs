@@ -24,6 +24,7 @@ use crate::{
     context::StatementContext,
     planning,
     statements::explain::with_short_path,
+    write::draws::Draws,
 };
 
 /// Batches that a query may be ahead of its client.
@@ -172,7 +173,7 @@ impl SchedulerSql {
         operation: Operation,
     ) -> BoxFuture<'a, Result<Outcome>> {
         let Request { context, transaction, sql, parameters } = request;
-        let ordinary = move |operation| self.plan_and_run(statement, request, operation).boxed();
+        let ordinary = move |operation| self.plan_and_run(statement, request, operation, None).boxed();
         match operation {
             // A transaction has its own view of the tables, and so has a part of a result.
             _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
@@ -185,9 +186,10 @@ impl SchedulerSql {
                 }
             }),
             Operation::Update(caller) => Box::pin(async move {
-                match self.short.update(sql, parameters, &statement.declined_draws, &caller).await {
+                let mut draws = None;
+                match self.short.update(sql, parameters, &mut draws, &caller).await {
                     Some(changed) => changed.map(Outcome::Changed),
-                    None => ordinary(Operation::Update(caller)).await,
+                    None => self.plan_and_run(statement, request, Operation::Update(caller), draws).boxed().await,
                 }
             }),
             Operation::Query | Operation::QueryMany => Box::pin(async move {
@@ -212,8 +214,10 @@ impl SchedulerSql {
         statement: &StatementContext,
         request: Request<'_>,
         operation: Operation,
+        declined_draws: Option<Arc<Draws>>,
     ) -> Result<Outcome> {
         let mut statement = statement.for_request(request.context);
+        statement.declined_draws = declined_draws;
         let limit = planning::time_limit(request.context, self.planning_timeout);
         if matches!(operation, Operation::Query) {
             // SHOW reports the limit that applies.

@@ -186,7 +186,7 @@ impl ShortPaths {
         &self,
         sql: &Text,
         parameters: Option<&RecordBatch>,
-        draws: &Arc<Draws>,
+        draws: &mut Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let shape = self.shape(caller.context(), sql).filter(|shape| shape.verb == Verb::Insert)?;

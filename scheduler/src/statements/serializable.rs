@@ -20,7 +20,10 @@ use parking_lot::Mutex;
 use crate::{
     context::StatementContext,
     retry::Backoff,
-    write::serializable::{MAX_LOST_WORK, Reads, Reserved},
+    write::{
+        draws::Draws,
+        serializable::{MAX_LOST_WORK, Reads, Reserved},
+    },
 };
 
 /// After so many runs whose reads were outdated, a statement reserves its tables if they are free.
@@ -70,7 +73,7 @@ impl StatementContext {
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
-        let draws = Arc::new(self.declined_draws.take());
+        let draws = Arc::new(self.declined_draws.as_deref().map(Draws::take).unwrap_or_default());
         // A transaction validates its reads when it commits.
         if self.transaction().is_some() {
             return Box::pin(self.attempts(|state, attempt| work(state, draws.lend(attempt)))).await;

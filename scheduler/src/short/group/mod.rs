@@ -60,7 +60,7 @@ struct Insert {
     dialect: SqlDialect,
     request: WriteRequest,
     /// Gets the identity values of a write that has no other member.
-    draws: Arc<Draws>,
+    draws: Option<Arc<Draws>>,
     trace: TraceContext,
     /// Its caller has gone or was stopped.
     left: CancellationToken,
@@ -88,7 +88,7 @@ impl Groups {
         runner: &Runner,
         (table, has_constraints): (&Table, bool),
         rows: RecordBatch,
-        draws: &Arc<Draws>,
+        draws: Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<u64>> {
         let (count, bytes) = (rows.num_rows() as u64, encoded_bytes(&rows));
@@ -99,7 +99,7 @@ impl Groups {
             has_constraints,
             dialect: caller.context().settings.dialect(),
             request: asked_by(caller, count),
-            draws: Arc::clone(draws),
+            draws,
             trace: TraceContext::current(),
             left: left.clone(),
             outcome: sender,
@@ -216,11 +216,15 @@ async fn write_unless_left(
     context.settings = Settings::in_dialect(strictest.unwrap_or_default());
     let caller = caller.with_context(context);
     let draws = match group {
-        [only] => Some(Arc::clone(&only.item.draws)),
+        [only] => only.item.draws.clone(),
         _ => None,
     };
-    let writer = runner.engine.writer().clone().with_draws(draws);
-    let write = async move { writer.write_group(&state, &table, &batches, requests, &caller).await };
+    let engine = Arc::clone(&runner.engine);
+    let drawing = draws.is_some().then(|| Box::new(engine.writer().clone().with_draws(draws)));
+    let write = async move {
+        let writer = drawing.as_deref().unwrap_or(engine.writer());
+        writer.write_group(&state, &table, &batches, requests, &caller).await
+    };
     let mut write: BoxFuture<'static, Result<(), GroupError>> =
         Box::pin(trace.cloned().unwrap_or_default().scope(write));
     if group.iter().any(|member| member.item.has_constraints) {

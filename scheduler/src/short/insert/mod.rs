@@ -93,13 +93,14 @@ impl Inserts {
         Some(Ok(PreparedStatement { schema: Arc::new(Schema::empty()), parameters, kind: StatementKind::Update }))
     }
 
-    /// Runs a statement with at most one bound row. `None` for the ordinary path: then nothing was changed.
+    /// Runs a statement with at most one bound row. `None` for the ordinary path: then nothing was changed, and
+    /// `draws` has the identity values that were drawn, if any.
     pub(crate) async fn update(
         &self,
         runner: &Runner,
         shape: &Shape,
         parameters: Option<&RecordBatch>,
-        draws: &Arc<Draws>,
+        draws: &mut Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let (node, context) = (runner.engine.node(), caller.context());
@@ -138,7 +139,9 @@ impl Inserts {
                 Box::pin(runner.plan(context, &shape.sql, in_session)).await.ok()??
             }
         };
-        let written = self.groups.insert(runner, (&table, template.has_constraints), rows, draws, caller).await?;
+        *draws = table.generates().then(Arc::default);
+        let written =
+            self.groups.insert(runner, (&table, template.has_constraints), rows, draws.clone(), caller).await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
 }
