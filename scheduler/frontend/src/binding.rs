@@ -21,7 +21,9 @@ use ancho_core::{
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray, new_null_array},
     compute::{CastOptions, cast, cast_with_options, concat},
-    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Float64Type, Schema, SchemaRef, TimeUnit},
+    datatypes::{
+        DECIMAL128_MAX_PRECISION, DataType, Field, Float16Type, Float32Type, Float64Type, Schema, SchemaRef, TimeUnit,
+    },
     error::ArrowError,
 };
 use uuid::Uuid;
@@ -268,21 +270,31 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
     // Text is read by the rules of SQL, a float is the nearest one, NULL is NULL: these need not come back as the same.
     if is_text(given.data_type())
         || given.data_type().is_null()
-        || (given.data_type().is_floating() && wanted.is_floating() && infinities(&fitted)? == infinities(given)?)
+        || (given.data_type().is_floating() && wanted.is_floating() && infinities(&fitted) == infinities(given))
+        || comes_back(given, &fitted)?
     {
-        return Ok(fitted);
-    }
-    let back = infinity::cast(&fitted, given.data_type())?;
-    if back.to_data() == given.to_data() {
         return Ok(fitted);
     }
     Err(ArrowError::CastError(format!("a value of type {} does not fit {wanted} whole", given.data_type())))
 }
 
+/// Whether the wanted type holds these floats without the rounding that [`fit`] allows.
+pub(crate) fn is_exact(floats: &ArrayRef, wanted: &DataType) -> bool {
+    infinity::cast(floats, wanted).and_then(|fitted| comes_back(floats, &fitted)).unwrap_or(false)
+}
+
+fn comes_back(given: &ArrayRef, fitted: &ArrayRef) -> Result<bool, ArrowError> {
+    Ok(infinity::cast(fitted, given.data_type())?.to_data() == given.to_data())
+}
+
 /// A float that is too large for its type becomes one more.
-fn infinities(floats: &ArrayRef) -> Result<usize, ArrowError> {
-    let doubles = cast(floats, &DataType::Float64)?;
-    Ok(doubles.as_primitive::<Float64Type>().iter().flatten().filter(|value| value.is_infinite()).count())
+fn infinities(floats: &ArrayRef) -> usize {
+    match floats.data_type() {
+        DataType::Float16 => floats.as_primitive::<Float16Type>().iter().flatten().filter(|v| v.is_infinite()).count(),
+        DataType::Float32 => floats.as_primitive::<Float32Type>().iter().flatten().filter(|v| v.is_infinite()).count(),
+        DataType::Float64 => floats.as_primitive::<Float64Type>().iter().flatten().filter(|v| v.is_infinite()).count(),
+        _ => 0,
+    }
 }
 
 #[cfg(test)]
@@ -317,6 +329,23 @@ mod tests {
         for kind in [StatementKind::Query, StatementKind::Update] {
             assert_eq!(real(1e39, kind).unwrap(), DataType::Float64);
         }
+    }
+
+    #[test]
+    fn a_double_is_exact_only_in_a_type_that_holds_all_of_it() {
+        let exact = |value: Option<f64>, wanted: &DataType| {
+            let given: ArrayRef = Arc::new(Float64Array::from(vec![value]));
+            is_exact(&given, wanted)
+        };
+        for value in [Some(0.5), Some(-0.0), Some(f64::INFINITY), None] {
+            assert!(exact(value, &DataType::Float32), "{value:?}");
+        }
+        for value in [0.1, 1e-50, 1e39] {
+            assert!(!exact(Some(value), &DataType::Float32), "{value}");
+        }
+        assert!(exact(Some(2.0), &DataType::Int32));
+        assert!(!exact(Some(1.5), &DataType::Int32));
+        assert!(!exact(Some(1e39), &DataType::Int32));
     }
 
     #[test]

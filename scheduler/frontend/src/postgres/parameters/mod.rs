@@ -16,7 +16,7 @@ use arrow::{
 use bytes::Bytes;
 
 use crate::{
-    binding::{fit, suggested_type},
+    binding::{fit, is_exact, suggested_type},
     edge::keeping_origins,
     handle::StatementHandle,
     service::StatementKind,
@@ -130,8 +130,7 @@ impl Parameters {
 /// compares such a value, as PostgreSQL does.
 fn is_left_to_plan(value: &ArrayRef, wanted: &DataType) -> bool {
     let (given, of_column) = (PgType::of_type(value.data_type()).category(), PgType::of_type(wanted).category());
-    let is_whole = |fitted: ArrayRef| {
-        !value.data_type().is_floating() || fit(&fitted, value.data_type()).is_ok_and(|back| &back == value)
-    };
-    value.data_type() != wanted && given == of_column && given != 'S' && !fit(value, wanted).is_ok_and(is_whole)
+    let is_whole =
+        || if value.data_type().is_floating() { is_exact(value, wanted) } else { fit(value, wanted).is_ok() };
+    value.data_type() != wanted && given == of_column && given != 'S' && !is_whole()
 }
