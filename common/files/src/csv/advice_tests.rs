@@ -97,6 +97,7 @@ async fn a_title_a_footer_and_times_that_are_not_recognized_have_notes() {
 async fn a_number_that_is_written_in_two_ways_has_a_note() {
     check_notes(&[
         ("pkg,python\na,3.9\nb,3.10\nc,3.1\n", "`3.1` in line 4 and `3.10` above it"),
+        ("pkg,python\na,3.1\nb,3.1\nc,3.10\n", "`3.10` in line 4 and `3.1` above it"),
         ("k,icd\na,250.0\nb,401.9\nc,401.1\nd,250.00\n", "`250.00` in line 5 and `250.0` above it"),
         ("pkg;python\na;3,9\nb;3,10\nc;3,1\n", "`3,1` in line 4 and `3,10` above it"),
         ("k;x\na;1.200,10\nb;1.200,1\n", "`1.200,1` in line 3 and `1.200,10` above it"),
@@ -153,6 +154,17 @@ async fn a_last_row_of_totals_has_a_note() {
         ("shop,n\na,5\nb,7\nc,12\n", ""),
     ])
     .await;
+}
+
+#[tokio::test]
+async fn a_footer_is_found_wherever_a_batch_of_rows_ends() {
+    // Chunks are tiny in tests. This row widens its chunk to hold all the others.
+    let long = "a".repeat(5000);
+    for rows in [509, 510, 511, 512, 1023] {
+        let text = format!("shop,n\n{long},1\n{}Sum,{rows}\nMin,1\nMax,1\n", "a,1\n".repeat(rows - 1));
+        let note = format!("from `Sum` in line {} on, look like totals", rows + 2);
+        check_notes(&[(text.as_str(), note.as_str())]).await;
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! Finds a number that a column writes in two ways, as the versions `3.1` and `3.10` are.
-use std::collections::HashMap;
+use std::collections::{HashMap, hash_map::Entry};
 
 use ancho_core::{convert::quoted, error::Result, source::ReadOptions};
 
@@ -56,11 +56,14 @@ impl Scales {
     }
 }
 
+/// Values as first written, by their [`shortest`] form. `None` for one that was written in that form, as most are.
+type Seen = HashMap<String, Option<Box<str>>>;
+
 /// The search for such numbers.
 #[derive(Default)]
 pub(in crate::csv) struct Collisions {
-    /// The columns without a note yet. Each has its values as first written, by their [`shortest`] form.
-    open: Vec<(usize, HashMap<String, String>)>,
+    /// The columns without a note yet.
+    open: Vec<(usize, Seen)>,
     pub notes: Vec<Note>,
 }
 
@@ -97,16 +100,21 @@ impl Collisions {
 }
 
 /// The first value that was seen with other zeros: its row, itself and that form.
-fn collision<'t>(
-    values: impl Iterator<Item = Option<&'t str>>,
-    seen: &mut HashMap<String, String>,
-) -> Option<(usize, &'t str, String)> {
+fn collision<'t>(values: impl Iterator<Item = Option<&'t str>>, seen: &mut Seen) -> Option<(usize, &'t str, String)> {
     for (row, value) in values.enumerate() {
         let value = value.unwrap_or_default().trim_ascii();
         let Some(digits) = fraction(value) else { continue };
-        let first: &str = seen.entry(shortest(value, digits.len())).or_insert_with(|| value.to_owned());
-        if fraction(first) != Some(digits) {
-            return Some((row, value, first.to_owned()));
+        match seen.entry(shortest(value, digits.len())) {
+            Entry::Vacant(place) => {
+                let written = (place.key().as_str() != value).then(|| Box::<str>::from(value));
+                place.insert(written);
+            }
+            Entry::Occupied(known) => {
+                let first = known.get().as_deref().unwrap_or(known.key().as_str());
+                if fraction(first) != Some(digits) {
+                    return Some((row, value, first.to_owned()));
+                }
+            }
         }
     }
     None

@@ -36,6 +36,8 @@ impl TailRow {
 #[derive(Default)]
 pub(in crate::csv) struct OddRows {
     tail: Vec<TailRow>,
+    /// The rows of its chunk that were visited so far.
+    visited: usize,
     totals: Totals,
     /// Rows whose second field is empty, in a table of three or more columns.
     gaps: usize,
@@ -48,7 +50,9 @@ pub(in crate::csv) struct OddRows {
 impl OddRows {
     /// Takes the next rows of a chunk, which start at these offsets of its text.
     pub fn visit(&mut self, format: &RowFormat, (chunk, text): (&Chunk, &str), table: Table<'_>, starts: &[usize]) {
-        for (row, start) in table.rows().zip(starts).skip(starts.len().saturating_sub(TAIL_ROWS)) {
+        let above_tail = chunk.rows.saturating_sub(self.visited + TAIL_ROWS);
+        self.visited += starts.len();
+        for (row, start) in table.rows().zip(starts).skip(above_tail) {
             let field = |column: usize| row.column(column, false).next().flatten().map(str::to_owned);
             self.push(TailRow { fields: (0..format.columns).map(field).collect(), start: *start, line: 0 });
         }
