@@ -204,8 +204,8 @@ fn a_loss_after_the_first_rows_names_the_partition() {
     run(async {
         let _turn = turns::shared().await?;
         let (mut cluster, client) = filled().await?;
-        // Too long for all buffers, so both executors are still sending.
-        let mut batches = client.stream("SELECT id, repeat(text, 500) FROM k_rows").await?;
+        // Too many bytes and batches for all buffers, so both executors are still sending.
+        let mut batches = client.stream("SELECT id, repeat(text, 10) || unnest(range(0, 100)) FROM k_rows").await?;
         batches.try_next().await?.context("a batch")?;
         cluster.kill_executor(0)?;
         let outcome = batches.try_for_each(async |_| Ok(())).await.map_err(Failure::from);

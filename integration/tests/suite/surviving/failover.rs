@@ -60,7 +60,9 @@ fn statements_finish_without_a_frozen_executor_and_its_staged_rows_never_commit(
         let (mut cluster, client) = start(builder()).await?;
         insert(&client, 100, 200_000).await?;
         let ingestion = Ingestion::begin(&cluster, cluster.client(0)?, "loaded", Some(&format!("({COLUMNS})"))).await?;
-        let result = Begun::new(&cluster.client(0)?, "SELECT k, repeat('x', 500 + k % 2) FROM t").await?;
+        // Each executor has 60 MB of distinct strings to send, which is more than all buffers hold.
+        let sql = "SELECT n, repeat('x', 220) || n FROM (SELECT k + 200000 * unnest(range(0, 4)) AS n FROM t) AS u";
+        let result = Begun::new(&cluster.client(0)?, sql).await?;
         let transaction = cluster.client(0)?.begin().await?;
         insert(&transaction, -100, 0).await?;
 
@@ -69,7 +71,7 @@ fn statements_finish_without_a_frozen_executor_and_its_staged_rows_never_commit(
         let reader = cluster.client(0)?;
         let read = holds(&reader, "SELECT sum(k) FROM t WHERE k < 100", "4950");
         tokio::try_join!(insert(&client, 200_000, 200_100), read)?;
-        ensure!(sorted(result.all().await?).into_iter().eq(0..200_000));
+        ensure!(sorted(result.all().await?).into_iter().eq(0..800_000));
         ensure!(ingested.await?? == ROWS);
         ensure!(executors_up(&client.status().await?)? == 3);
 

@@ -1,6 +1,6 @@
-//! Each result is too long for all buffers, so the executors are still sending when one is killed.
-use ancho_common::error::ErrorKind;
-use ancho_integration::{Client, Failure, cluster::processes::Processes, run, turns};
+//! Each executor's part of a result is too long for all buffers, so it is still sending when it is killed.
+use ancho_common::{error::ErrorKind, plan::pace::OPEN_STREAMS};
+use ancho_integration::{Client, Failure, cluster::processes::Processes, run, turns, wait_until};
 use anyhow::{Context, Result, ensure};
 use arrow::{
     array::{AsArray, RecordBatch},
@@ -9,10 +9,14 @@ use arrow::{
 use arrow_flight::decode::FlightRecordBatchStream;
 use futures::TryStreamExt;
 
-use super::{RESUMED, SPOOLED, replicated, wait_for_metric};
+use super::{LIMIT, RESUMED, SPOOLED, replicated, wait_for_metric};
 
-const ROWS: i64 = 400_000;
-const WIDE: &str = "repeat(s, 20) AS wide";
+/// The buffers between one executor and a client hold about 21 MB and 13 batches: 200,000 rows with [`WIDE`].
+const ROWS: i64 = 780_000;
+/// It differs in each row, since a repeated string is sent only once for each batch.
+const WIDE: &str = "repeat(s, 20) || k";
+/// More rows than two executors have, together with the buffered ones of the third.
+const MOST_ROWS: usize = 750_000;
 
 /// A result whose first batch was read, and the values of its first column so far.
 pub(super) struct Begun {
@@ -65,11 +69,18 @@ fn results_go_on_at_their_versions_with_each_row_once() {
     run(async {
         let _turn = turns::shared().await?;
         let mut cluster = start("").await?;
+        // An executor that has stalled is avoided for a while.
+        let random = wait_until("the first executor sends rows", LIMIT, || async {
+            let begun = Begun::new(&cluster.client(0)?, &format!("SELECT k, random(), {WIDE} FROM t")).await?;
+            Ok((cluster.metric_by_node(OPEN_STREAMS).await?[1] > 0.0).then_some(begun))
+        })
+        .await?;
         let sql = format!("SELECT k % 1000, now(), 'NaN'::DOUBLE * (k % 2), [nullif(k % 2, 0)], {WIDE} FROM t");
         let mut duplicates = Begun::new(&cluster.client(0)?, &sql).await?;
         let ties = Begun::new(&cluster.client(0)?, &format!("SELECT k, {WIDE} FROM t ORDER BY k % 7")).await?;
-        let limited = Begun::new(&cluster.client(0)?, &format!("SELECT k, {WIDE} FROM t LIMIT 300000")).await?;
-        let random = Begun::new(&cluster.client(0)?, &format!("SELECT k, random(), {WIDE} FROM t")).await?;
+        // Without `unnest`, the scheduler would compute the strings, after the limit.
+        let sql = format!("SELECT k, unnest([{WIDE}]) FROM t LIMIT {MOST_ROWS}");
+        let limited = Begun::new(&cluster.client(0)?, &sql).await?;
         let transaction = cluster.client(0)?.begin().await?;
         let within = Begun::new(&transaction, &format!("SELECT k, {WIDE} FROM t")).await?;
         cluster.client(0)?.update("UPDATE t SET k = -1 - k WHERE k % 999 = 0").await?;
@@ -81,11 +92,12 @@ fn results_go_on_at_their_versions_with_each_row_once() {
         let ties = ties.all().await.context("ORDER BY")?;
         ensure!(ties.is_sorted_by_key(|k| k % 7) && sorted(ties).into_iter().eq(0..ROWS));
         let limited = sorted(limited.all().await.context("LIMIT")?);
-        ensure!(limited.len() == 300_000 && limited[0] >= 0 && limited.is_sorted_by(|a, b| a < b));
-        duplicates.read(150_000).await.context("duplicates")?;
+        ensure!(limited.len() == MOST_ROWS && limited[0] >= 0 && limited.is_sorted_by(|a, b| a < b));
+        duplicates.read(400_000).await.context("duplicates")?;
         cluster.kill_executor(1)?;
         let duplicates = sorted(duplicates.all().await.context("a second loss")?);
         ensure!(duplicates.into_iter().eq((0..ROWS).map(|row| row / (ROWS / 1000))));
+        // Each was resumed after the first loss. Whether the second one still had rows to send depends on their order.
         let resumed = cluster.metric(RESUMED).await?;
         ensure!(resumed >= 4.0, "only {resumed} results were resumed");
         wait_for_metric(&cluster, SPOOLED, |bytes| bytes == 0.0).await?;
@@ -98,7 +110,9 @@ fn a_result_fails_past_the_budget() {
     run(async {
         let _turn = turns::shared().await?;
         let mut cluster = start("--spool-size 1MiB").await?;
-        let mut long = Begun::new(&cluster.client(0)?, "SELECT k + unnest(range(0, 100)) FROM t").await?;
+        // Numbers that are close together would be sent in a byte or two.
+        let sql = "SELECT (k + unnest(range(0, 100))) * 10000000000 FROM t";
+        let mut long = Begun::new(&cluster.client(0)?, sql).await?;
         long.read(2_500_000).await?;
         cluster.kill_executor(0)?;
         long.fails("--spool-size").await?;
