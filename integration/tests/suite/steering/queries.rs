@@ -135,7 +135,8 @@ fn a_transaction_commits_with_its_queued_statement_or_not_at_all() {
             sender.try_send(row.clone())?;
             let first = named(&open, &format!("{case}-first"))?;
             let ingestion = tokio::spawn(async move { first.append_stream("t", batches).await });
-            wait_until_listed(&admin, &format!("{case}-first")).await?;
+            let reads = format!("SELECT count(*) FROM system.queries WHERE query_id = '{case}-first' AND \"rows\" = 1");
+            wait_for_number(&admin, &reads, 1).await?;
             let mut queued = None;
             if case == "late" {
                 ensure!(open.with_server_deadline(Duration::from_secs(2)).update(insert).await.is_err());
