@@ -221,6 +221,8 @@ async fn runs_of_a_physical_plan_share_no_state(cluster: &Processes, client: &Cl
     ];
     for (step, rows) in ["(1, 1), (2, 2), (3, 2)", "(9, 1)"].into_iter().enumerate() {
         client.update(&format!("INSERT INTO kept VALUES {rows}")).await?;
+        // A query waits only briefly for statistics, and a join that was planned without them is not kept.
+        client.update("ANALYZE kept").await?;
         for (sql, answers, is_kept) in cases {
             let answer = answers[step];
             assert_eq!(integer(client, sql).await?, answer, "{sql}");
