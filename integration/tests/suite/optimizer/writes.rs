@@ -1,10 +1,12 @@
 //! What writes do for later queries: rows stay in order, and files keep statistics.
+use std::time::Duration;
+
 use ancho_integration::{
     Client,
     cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
     gate, run,
     sources::write_file,
-    turns,
+    turns, wait_until,
 };
 use anyhow::ensure;
 use arrow::compute::concat_batches;
@@ -92,9 +94,14 @@ fn statistics_come_from_the_metastore_except_for_small_files() {
             client.update(statement).await?;
         }
         let sql = "SELECT f.v FROM fact f JOIN dim d ON f.k = d.k WHERE f.v % 4 = 0";
-        let text = super::analyzed(&client, "", sql, "join_estimates").await?;
-        let estimated = metric_in(&text, "estimated_rows", "estimated_rows")?;
-        ensure!((5000..12_000).contains(&estimated), "{text}");
+        // Statistics may arrive after the first run.
+        wait_until("an estimate from statistics", Duration::from_secs(120), || async {
+            let text = super::analyzed(&client, "", sql, "join_estimates").await?;
+            let estimated = metric_in(&text, "estimated_rows", "estimated_rows")?;
+            ensure!((5000..12_000).contains(&estimated), "{text}");
+            Ok(Some(()))
+        })
+        .await?;
         let read = cluster.metric("ancho_executor_statistics_rows_total").await?;
         ensure!(read == 100.0, "{read} rows were read for statistics");
         cluster.stop().await
