@@ -150,6 +150,7 @@ async fn start() -> anyhow::Result<(Cluster, Client)> {
         client.update(&format!("CREATE TABLE {name} (k {key}, v BIGINT) PARTITION BY ({layout})")).await?;
         client.update(&format!("INSERT INTO {name} {rows}")).await?;
     }
+    super::collect_statistics(&client).await?;
     Ok((cluster, client))
 }
 

@@ -66,6 +66,7 @@ fn build_sides_follow_buckets_and_large_groups_are_rare() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         build_rows_go_to_one_executor(&client, UNCACHED).await?;
         // With all streams, and so through narrow exchanges.
         build_rows_go_to_one_executor(&client, &format!("{UNCACHED}, ancho_size_stages")).await?;

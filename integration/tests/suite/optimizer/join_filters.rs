@@ -53,6 +53,7 @@ fn join_keys_filter_the_probe_scan() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         for (case, from) in FILTERED {
             check_filtered(&client, case, from).await?;
         }
@@ -61,6 +62,7 @@ fn join_keys_filter_the_probe_scan() {
             ensure!(!plan.contains("JoinKeysExec"), "{from}\n{plan}");
         }
         client.update("ALTER TABLE fact ALTER COLUMN d TYPE BIGINT").await?;
+        super::collect_statistics(&client).await?;
         let sql = "SELECT count(*), sum(v) FROM dim m JOIN fact f ON m.d = f.d";
         let rows = output_rows(&client, "", sql, SCAN).await?;
         ensure!(rows < 2_500, "{rows} rows of a widened column leave the scans");

@@ -22,7 +22,7 @@ async fn load(client: &Client) -> anyhow::Result<()> {
     ] {
         client.update(statement).await?;
     }
-    Ok(())
+    super::collect_statistics(client).await
 }
 
 async fn the_selective_dimension_is_joined_first(client: &Client) -> anyhow::Result<()> {

@@ -31,6 +31,12 @@ const JOIN: &str = "JoinExec";
 /// The rules that remove stages. They are off where another rule is measured by the rows of scans and exchanges.
 const STAGE_RULES: &str = "ancho_cache_small_tables, ancho_colocate_broadcasts, ancho_prune_tasks, ancho_size_stages";
 
+/// A query would wait only briefly for them, and then get another plan.
+async fn collect_statistics(client: &Client) -> anyhow::Result<()> {
+    client.update("ANALYZE").await?;
+    Ok(())
+}
+
 /// As [`analyzed_without`], and without [`STAGE_RULES`].
 async fn analyzed(client: &Client, disabled: &str, sql: &str, plan_type: &str) -> anyhow::Result<String> {
     analyzed_without(client, format!("{STAGE_RULES}, {disabled}").trim_end_matches(", "), sql, plan_type).await

@@ -98,6 +98,7 @@ fn rows_are_reduced_before_joins_and_aggregates() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         semi_joins_move_down(&client).await?;
         keys_restrict_an_aggregate(&client).await?;
         groups_form_below_a_join(&client).await?;

@@ -67,6 +67,7 @@ fn windows_and_repeated_subplans_do_less_work() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         only_the_first_rows_are_sorted(&client).await?;
         a_repeated_subplan_runs_once(&client).await?;
         cluster.stop().await?;

@@ -82,6 +82,7 @@ fn shuffles_carry_few_rows_and_load_tasks_evenly() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         keys_filter_scans_in_other_stages(&client).await?;
         hot_keys_are_spread(&client).await?;
         cluster.stop().await?;

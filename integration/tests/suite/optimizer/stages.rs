@@ -147,6 +147,7 @@ fn queries_get_the_stages_and_tasks_that_their_data_needs() {
         for statement in TABLES {
             client.update(statement).await?;
         }
+        super::collect_statistics(&client).await?;
         small_tables_are_sent_once(&client).await?;
         stages_fit_their_data(&client).await?;
         buckets_need_no_shuffle(&client).await?;
