@@ -373,3 +373,29 @@ fn missing(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
     });
     listed.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use ancho_control::state::testing::{Cluster, new_table};
+
+    use super::*;
+
+    /// The tables get their IDs in this order.
+    fn with_tables(names: &[&str]) -> ClusterState {
+        let mut cluster = Cluster::with_executors(&["a"]);
+        for name in names {
+            cluster.create(new_table(name, 1, &["a"]));
+        }
+        cluster.0
+    }
+
+    #[test]
+    fn a_table_whose_id_another_has_taken_is_reported_as_lost() {
+        let expected = with_tables(&["kept", "orders"]);
+        assert!(displaced(&expected, &expected).is_empty());
+        assert!(displaced(&expected, &with_tables(&["newcomer", "kept", "orders"])).is_empty());
+        let losses = displaced(&expected, &with_tables(&["kept", "newcomer"]));
+        assert_eq!(losses.len(), 1, "{losses:?}");
+        assert!(losses[0].contains("orders is missing"), "{losses:?}");
+    }
+}
