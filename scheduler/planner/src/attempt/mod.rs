@@ -239,28 +239,20 @@ impl Attempt {
         let found = subqueries::find(&plan)?;
         let values = self.run_subqueries(&found, &memo).await?;
         *self.subqueries.lock() += started.elapsed();
-        // Later runs skip these closures and that of the costs, so none may read rows.
-        let (mut plan, costs) = if memo.is_part(&values) {
-            memo.optimized_part(&self.session, &values, |literals| {
-                let plan =
-                    subqueries::replace(plan.clone(), &found.iter().cloned().zip(values.iter().cloned()).collect())?;
-                let analyzed = rules::logical::analyze(reuse::bind::values(plan, literals)?, &self.session)?;
-                rules::logical::optimize(analyzed, &self.session)
-            })?
-        } else {
-            memo.optimized(&self.session, &values, || {
-                let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
-                let analyzed = match known {
-                    Some(Prepared::Optimized(optimized)) => return Ok(optimized),
-                    Some(Prepared::Analyzed(analyzed)) => analyzed,
-                    None => {
-                        let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
-                        rules::logical::analyze(results.detach(plan)?, &self.session)?
-                    }
-                };
-                rules::logical::optimize(analyzed, &self.session)
-            })?
-        };
+        // Later runs skip this closure and that of the costs, so neither may read rows.
+        let (mut plan, costs) = memo.optimized_with(&self.session, &values, |literals| {
+            let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
+            let analyzed = match known {
+                Some(Prepared::Optimized(optimized)) => return Ok(optimized),
+                Some(Prepared::Analyzed(analyzed)) => analyzed,
+                None => {
+                    let replaced = found.iter().cloned().zip(values.iter().cloned()).collect();
+                    let plan = results.detach(subqueries::replace(plan.clone(), &replaced)?)?;
+                    rules::logical::analyze(reuse::bind::values(plan, literals)?, &self.session)?
+                }
+            };
+            rules::logical::optimize(analyzed, &self.session)
+        })?;
         if let Some((variants, parameters)) = memo.variants(&costs) {
             return self.planned_generic(plan, variants, parameters).await;
         }

@@ -150,7 +150,7 @@ impl Memo {
     }
 
     /// Whether this is a scalar subquery of a generic plan, or has subqueries with these values in one.
-    pub(crate) fn is_part(&self, values: &[ScalarValue]) -> bool {
+    fn is_part(&self, values: &[ScalarValue]) -> bool {
         self.has_parameters() && !(self.path.is_empty() && values.is_empty())
     }
 
@@ -251,7 +251,7 @@ impl Memo {
 
     /// What `optimize` gives, which is called unless a remembered run had the same inputs. Its parameters are bound, unless
     /// it has [variants](Self::variants).
-    pub(crate) fn optimized(
+    fn optimized(
         &self,
         session: &SessionState,
         values: &[ScalarValue],
@@ -278,14 +278,17 @@ impl Memo {
         Ok((bind::values(plan, &self.parameters)?, CostMemo(None)))
     }
 
-    /// The same for a [part](Self::is_part). `optimize` first binds the parameters that it is given: none, unless the part
-    /// has once needed their values.
-    pub(crate) fn optimized_part(
+    /// The same for any plan. `optimize` first binds the parameters that it is given: none, unless this is a
+    /// [part](Self::is_part) that has once needed their values.
+    pub(crate) fn optimized_with(
         &self,
         session: &SessionState,
         values: &[ScalarValue],
         optimize: impl Fn(&[ScalarValue]) -> Result<LogicalPlan>,
     ) -> Result<(LogicalPlan, CostMemo)> {
+        if !self.is_part(values) {
+            return self.optimized(session, values, || optimize(&[]));
+        }
         let is_specific = self.shared.as_ref().is_some_and(|shared| shared.specific.lock().contains(&self.path));
         let generic = || -> Result<LogicalPlan> {
             let plan = optimize(&[])?;
@@ -456,7 +459,7 @@ mod tests {
                 }
             };
             let part = memo.with_parameters(vec![ScalarValue::from(value)]).subquery(0);
-            assert_eq!(part.optimized_part(&session, &[], optimize).unwrap().0, select(value));
+            assert_eq!(part.optimized_with(&session, &[], optimize).unwrap().0, select(value));
         }
         assert_eq!(calls.into_inner(), [0, 1, 1]);
     }
