@@ -16,8 +16,9 @@ use ancho_common::{
 };
 use ancho_control::state::ClusterState;
 use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, reuse::ReusablePlan};
+use ancho_sql::ast::duplicate_columns::marks_subquery;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
-use datafusion::common::ScalarValue;
+use datafusion::{common::ScalarValue, sql::parser::Statement as DfStatement};
 use futures::future::BoxFuture;
 
 use super::{
@@ -113,13 +114,14 @@ impl StatementContext {
     ) -> Option<ReusablePlan> {
         let varying: Vec<usize> = (0..shape.conditions.len()).filter(|at| fixed.get(*at) == Some(&None)).collect();
         let count: usize = varying.iter().map(|at| shape.conditions[*at].len()).sum();
-        // A column may have the text of its subquery as its name only because another one differs in a literal.
-        let is_named_by_subquery = written.fields().iter().any(|field| field.name().to_lowercase().contains("select "));
-        if count == 0 || is_named_by_subquery {
+        if count == 0 {
             return None;
         }
         let text = Text::new(&shape.parameterized(&varying));
         let Ok(Statement::Query(statement)) = self.parse(&text, state) else { return None };
+        if matches!(&statement, DfStatement::Statement(sql) if marks_subquery(sql)) {
+            return None;
+        }
         let plan = Box::pin(attempt.logical(statement.clone(), None)).await.ok()?;
         let (session, types) = (attempt.session(), parameter_schema(&plan).ok()?);
         // Proves that the parser saw each literal where the shape did.

@@ -11,7 +11,8 @@ use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 use ancho_core::{dialect::folded, walk::Walk};
 use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use datafusion::logical_expr::sqlparser::ast::{
-    Distinct, Expr, Ident, ObjectNamePart, OrderByKind, Query, Select, SelectItem, SetExpr, Visitor, VisitorMut,
+    Distinct, Expr, Ident, ObjectNamePart, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Visitor,
+    VisitorMut,
 };
 
 /// Starts a mark.
@@ -50,6 +51,32 @@ pub fn shown(schema: &Schema) -> SchemaRef {
     let fields: Fields =
         schema.fields().iter().map(|f: &Arc<Field>| f.as_ref().clone().with_name(shown(f.name()))).collect();
     Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone()))
+}
+
+/// Whether a marked column has a subquery. Its name may then depend on whether another column has the same literals.
+#[doc(hidden)]
+#[must_use]
+pub fn marks_subquery(statement: &Statement) -> bool {
+    struct Queries;
+    impl Visitor for Queries {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            ControlFlow::Break(())
+        }
+    }
+    struct Marked;
+    impl Visitor for Marked {
+        type Break = ();
+
+        fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+            select.projection.iter().try_for_each(|item| match item {
+                SelectItem::ExprWithAlias { expr, alias } if alias.value.contains(MARK) => expr.walk(&mut Queries),
+                _ => ControlFlow::Continue(()),
+            })
+        }
+    }
+    statement.walk(&mut Marked).is_break()
 }
 
 /// What a statement sorts its result by.
@@ -351,7 +378,7 @@ fn note_names(expr: &mut Expr, names: &mut HashSet<String>) {
 #[cfg(test)]
 mod tests {
     use arrow::datatypes::DataType;
-    use datafusion::logical_expr::sqlparser::{ast::Statement, dialect::GenericDialect, parser::Parser};
+    use datafusion::logical_expr::sqlparser::{dialect::GenericDialect, parser::Parser};
 
     use super::*;
 
@@ -360,6 +387,21 @@ mod tests {
         let Some(Statement::Query(query)) = statements.first_mut() else { panic!("{sql}") };
         mark_duplicates(query);
         query.to_string().replace(MARK, "#")
+    }
+
+    #[test]
+    fn a_subquery_counts_only_in_a_marked_column() {
+        for (sql, expected) in [
+            ("SELECT (SELECT min(k) FROM t WHERE k > 1), (SELECT min(k) FROM t WHERE k > 2)", true),
+            ("SELECT k IN (SELECT 1), k IN (SELECT 2) FROM t", true),
+            ("SELECT (SELECT min(k) FROM t), (SELECT max(k) FROM t)", false),
+            ("SELECT *, k, 1 AS \"select one\" FROM t WHERE k IN (SELECT 1)", false),
+        ] {
+            let mut statements = Parser::parse_sql(&GenericDialect {}, sql).unwrap();
+            let Some(Statement::Query(query)) = statements.first_mut() else { panic!("{sql}") };
+            mark_duplicates(query);
+            assert_eq!(marks_subquery(&statements[0]), expected, "{sql}");
+        }
     }
 
     #[test]
