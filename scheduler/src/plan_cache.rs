@@ -16,8 +16,6 @@ use moka::{Expiry, policy::EvictionPolicy, sync::Cache};
 
 /// Beyond this size the least recently used entries are evicted.
 const CAPACITY: u64 = 128 << 20;
-/// The same for statements with an `OFFSET`. Each page has entries of its own, so paging would evict all others.
-const PAGES_CAPACITY: u64 = 64 << 20;
 /// The least that an entry counts, which bounds their number.
 const MIN_BYTES: usize = 128 << 10;
 /// What the plan of an announced query counts: it may hold a system table.
@@ -43,12 +41,6 @@ pub(crate) struct Key {
 impl Key {
     pub(crate) fn bytes(&self) -> usize {
         self.text.len() + self.values.as_ref().map_or(0, RecordBatch::get_array_memory_size)
-    }
-
-    /// It only chooses a cache, so the word may as well be a name or in a string.
-    fn is_page(&self) -> bool {
-        let mut words = self.text.as_bytes().split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
-        words.any(|word| word.eq_ignore_ascii_case(b"offset"))
     }
 
     /// `None` if the statement is too large to be cached.
@@ -102,23 +94,14 @@ impl<K> Expiry<K, Stored> for Lifetimes {
     }
 }
 
-type Entries = Cache<(TypeId, Key), Stored>;
-
-fn entries(capacity: u64) -> Entries {
-    let cache = Cache::builder().max_capacity(capacity).weigher(|_, stored: &Stored| stored.bytes);
-    cache.eviction_policy(EvictionPolicy::lru()).time_to_idle(MAX_IDLE).expire_after(Lifetimes).build()
-}
-
 /// Shared by all connections of a scheduler.
 #[derive(Clone)]
-pub(crate) struct PlanCache {
-    pages: Entries,
-    others: Entries,
-}
+pub(crate) struct PlanCache(Cache<(TypeId, Key), Stored>);
 
 impl Default for PlanCache {
     fn default() -> Self {
-        Self { pages: entries(PAGES_CAPACITY), others: entries(CAPACITY) }
+        let cache = Cache::builder().max_capacity(CAPACITY).weigher(|_, stored: &Stored| stored.bytes);
+        Self(cache.eviction_policy(EvictionPolicy::lru()).time_to_idle(MAX_IDLE).expire_after(Lifetimes).build())
     }
 }
 
@@ -129,21 +112,16 @@ impl fmt::Debug for PlanCache {
 }
 
 impl PlanCache {
-    fn entries_for(&self, key: &Key) -> &Entries {
-        if key.is_page() { &self.pages } else { &self.others }
-    }
-
     /// The caller checks the basis on the state that it reads.
     pub(crate) fn get<T: Any + Send + Sync>(&self, key: Key) -> Option<Arc<Entry<T>>> {
-        self.entries_for(&key).get(&(TypeId::of::<T>(), key))?.entry.downcast().ok()
+        self.0.get(&(TypeId::of::<T>(), key))?.entry.downcast().ok()
     }
 
     /// The same, once.
     pub(crate) fn take<T: Any + Send + Sync>(&self, key: Key) -> Option<Arc<Entry<T>>> {
-        let entries = self.entries_for(&key);
         let key = (TypeId::of::<T>(), key);
         // `remove` alone also returns an expired entry.
-        entries.get(&key).and_then(|_| entries.remove(&key))?.entry.downcast().ok()
+        self.0.get(&key).and_then(|_| self.0.remove(&key))?.entry.downcast().ok()
     }
 
     /// Adds or replaces an entry whose plan has about so many bytes.
@@ -155,9 +133,8 @@ impl PlanCache {
         lifetime: Option<Duration>,
     ) {
         let bytes = (bytes + key.bytes()).max(MIN_BYTES).try_into().unwrap_or(u32::MAX);
-        let entries = self.entries_for(&key);
-        entries.insert((TypeId::of::<T>(), key), Stored { entry, bytes, lifetime });
-        entries.run_pending_tasks();
+        self.0.insert((TypeId::of::<T>(), key), Stored { entry, bytes, lifetime });
+        self.0.run_pending_tasks();
     }
 }
 
@@ -209,18 +186,6 @@ mod tests {
             }
             assert!(!has(1) && has(2) && has(fitting));
         }
-    }
-
-    #[test]
-    fn endless_paging_evicts_only_pages() {
-        let (cache, other) = (PlanCache::default(), key("SELECT utc_offset FROM t"));
-        let page = |number: usize| key(&format!("SELECT k FROM t LIMIT 1 Offset {number}"));
-        cache.put(other.clone(), entry(0), 0, None);
-        for number in 0..1100 {
-            cache.put(page(number), entry(number), 0, None);
-        }
-        assert!(cache.get::<usize>(other).is_some() && cache.get::<usize>(page(0)).is_none());
-        assert_eq!(cache.take::<usize>(page(1099)).unwrap().plan, 1099);
     }
 
     #[test]

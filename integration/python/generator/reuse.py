@@ -37,8 +37,10 @@ _COMPARED = re.compile(
 )
 _PATTERN = re.compile(r"(?<=LIKE )'[^']*%[^']*'(?! ESCAPE)")
 _PATTERNS = ("'a%'", "'%b'", "'%B%'", "'_b%'", "'a%n'", "'%c%'", "'%'")
-_PAGE = re.compile(r"(?<= LIMIT 5 OFFSET )\d+$")
-_PAGE_SHARE = 0.3
+_PAGE = re.compile(r"(?<= OFFSET )\d+$")
+_PAGE_SHARE = 0.8
+_OFFSETS = ("0", "1", "3", "4", "5", "11", "12", "30", "2000", "5000000000")
+_LIMITS = ("LIMIT 5 ", "LIMIT 5 ", "LIMIT 1 ", "LIMIT 40 ", "LIMIT 0 ", "LIMIT NULL ", "")
 _KINDS = {"'": Kind.STRING, "D": Kind.DATE, "T": Kind.TIMESTAMP}
 _CONDITIONS = (
     "{0}.d < 2.5",
@@ -71,7 +73,7 @@ _FORMS = (
     "SELECT count(*), count(DISTINCT a.k), sum(a.e) FROM {} WHERE {}",
     "SELECT a.s, count(*), max(a.d) FROM {} WHERE {} GROUP BY 1",
     "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 LIMIT 5",
-    "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 LIMIT 5 OFFSET 5",
+    "SELECT a.id, a.e FROM {} WHERE {} ORDER BY 2 DESC, 1 {}OFFSET 5",
     "SELECT a.s, 100.0 * count(*) / (SELECT count(*) + 1 FROM gen0 WHERE x > 2) AS share FROM {} WHERE {} GROUP BY 1",
 )
 
@@ -83,16 +85,16 @@ def _dashboard(rng: Random, joins: int) -> str:
     form = rng.choice(_FORMS)
     if rng.random() < _SUBQUERY_SHARE:
         conditions.append(rng.choice(_SUBQUERIES))
-    return form.format(" ".join(sources[: joins + 1]), " AND ".join(conditions))
+    return form.format(" ".join(sources[: joins + 1]), " AND ".join(conditions), rng.choice(_LIMITS))
 
 
 def varied(rng: Random, sql: str) -> str:
-    """The statement with other literals in its comparisons and searches, and at times another page.
+    """The statement with other literals in its comparisons and searches, and mostly another page.
 
     Equal comparisons stay equal, as `GROUP BY` needs.
     """
     if _PAGE.search(sql) and rng.random() < _PAGE_SHARE:
-        sql = _PAGE.sub(rng.choice(("0", "5", "10")), sql)
+        sql = _PAGE.sub(rng.choice(_OFFSETS), sql)
     replaced: dict[str, str] = {}
 
     def other(literal: re.Match[str]) -> str:

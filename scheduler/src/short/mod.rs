@@ -62,8 +62,8 @@ pub(crate) struct Runner {
 }
 
 impl Runner {
-    fn key(&self, context: &RequestContext, shape: &Shape) -> Option<Key> {
-        Key::of(self.engine.scope_of(context), context.settings.dialect(), &shape.key, None)
+    fn key(&self, context: &RequestContext, text: &str) -> Option<Key> {
+        Key::of(self.engine.scope_of(context), context.settings.dialect(), text, None)
     }
 
     fn cached<T: Send + Sync + 'static>(
@@ -71,7 +71,8 @@ impl Runner {
         context: &RequestContext,
         shape: &Shape,
     ) -> Option<Arc<Entry<Option<Arc<T>>>>> {
-        self.engine.templates.get(self.key(context, shape)?)
+        let get = |text: &str| self.engine.templates.get::<Option<Arc<T>>>(self.key(context, text)?);
+        get(&shape.key).or_else(|| get(shape.key_of_all_pages.as_deref()?))
     }
 
     /// The template of a shape, with the newest state, on which it holds. On a miss, `examine` plans the parameterized
@@ -99,7 +100,13 @@ impl Runner {
         let work = |engine| examine(engine, shape.parameterized(), Arc::clone(&state));
         let Ok(Some((basis, template))) = Box::pin(self.plan(context, &shape.sql, work)).await else { return Ok(None) };
         let template = template.map(Arc::new);
-        if let Some(key) = self.key(context, shape) {
+        // A template has its `OFFSET`, but a shape is declined for all pages at once.
+        let of_all_pages = shape.key_of_all_pages.as_deref().filter(|_| template.is_none());
+        // An outdated entry for this page would be found first.
+        if let Some(own) = of_all_pages.and_then(|_| self.key(context, &shape.key)) {
+            self.engine.templates.take::<Option<Arc<T>>>(own);
+        }
+        if let Some(key) = self.key(context, of_all_pages.unwrap_or(shape.key.as_ref())) {
             let entry = Entry { basis: Arc::new(basis), notices: context.notices.all(), plan: template.clone() };
             // A shape may have been declined for a transient reason, such as a timeout.
             let lifetime = template.is_none().then_some(MAX_IDLE);

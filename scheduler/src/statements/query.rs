@@ -102,11 +102,12 @@ impl StatementContext {
                     None => attempt.stream(LogicalPlan::clone(plan)).await,
                 },
             };
-            let plan: &LogicalPlan = match &query.plan.logical {
-                Logical::Reusable(plan) => plan.plan(),
-                Logical::Once(plan) => plan,
+            let resumption = |attempt: &Attempt| match &query.plan.logical {
+                Logical::Reusable(plan) => {
+                    plan.plan_for(call.parameters).ok().and_then(|plan| self.resumption((attempt, &state), call, &plan))
+                }
+                Logical::Once(plan) => self.resumption((attempt, &state), call, plan),
             };
-            let resumption = |attempt: &Attempt| self.resumption((attempt, &state), call, plan);
             let rows = delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await?;
             Ok(match recording {
                 Some(recording) => recording.record(rows),

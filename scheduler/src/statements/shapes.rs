@@ -1,4 +1,4 @@
-//! Runs queries that differ only in the literals of their filters from one generic plan.
+//! Runs queries that differ only in the literals of their filters, or in their `OFFSET`, from one generic plan.
 //!
 //! The literals that have changed between calls become parameters, and the others stay in the plan. So a query that is
 //! only repeated, or never, is planned as it is written.

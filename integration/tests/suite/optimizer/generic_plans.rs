@@ -9,15 +9,15 @@ use std::{
 
 use ancho_integration::{
     Client,
-    client::{single_integer, sorted_rows},
+    client::{first_column, single_integer, sorted_rows},
     cluster::processes::{ProcessBuilder, Processes},
     run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
-use arrow::array::{Float32Array, StringViewArray};
+use arrow::array::{Float32Array, Int16Array, StringViewArray};
 use serde_json::{Value, json};
 
-use super::plan_cache::with_parameter;
+use super::plan_cache::{REUSED, bound, with_parameter};
 
 const METRICS: [&str; 4] = [
     "ancho_scheduler_plan_cache_misses_total",
@@ -208,11 +208,55 @@ async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Cli
     Ok(())
 }
 
-async fn each_page_has_its_own_plan(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
-    for page in ["LIMIT 3", "LIMIT 5", "LIMIT 5 OFFSET 5", "LIMIT 5 OFFSET 10"] {
-        let sql = format!("SELECT k FROM sales WHERE v > ? ORDER BY k {page}");
-        shares_a_plan(cluster, client, &sql, &["100", "200", "300", "992"]).await?;
+async fn pages_share_a_plan(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    // Each with its misses, and whether an optimized plan is reused.
+    for (offset, expected) in [
+        (1, [1, 0]),
+        (2, [1, 0]),
+        (7, [0, 0]),
+        (14, [0, 1]),
+        (15, [0, 0]),
+        (0, [0, 0]),
+        (9, [0, 1]),
+        (999, [0, 0]),
+        (1000, [0, 1]),
+        (i64::MAX, [0, 0]),
+    ] {
+        let sql = format!("SELECT k FROM sales WHERE v < 1000 ORDER BY v LIMIT 2 OFFSET {offset}");
+        let (before, reused) = (metrics(cluster).await?, cluster.metric(REUSED).await?);
+        let rows: Vec<String> = (offset..1000).take(2).map(|k: i64| k.to_string()).collect();
+        assert_eq!(first_column(&client.query(&sql).await?)?, rows, "{sql}");
+        let [misses, ..] = added(cluster, before).await?;
+        assert_eq!([misses, (cluster.metric(REUSED).await? - reused) as i64], expected, "{sql}");
     }
+    for sql in [
+        "SELECT k FROM sales WHERE v > ? ORDER BY k LIMIT 3",
+        "SELECT k FROM sales WHERE v > ? ORDER BY k DESC LIMIT 5 OFFSET ?",
+        "SELECT k FROM sales ORDER BY v OFFSET ?",
+        "SELECT k FROM sales ORDER BY v LIMIT 0 OFFSET ?",
+        "SELECT k FROM sales ORDER BY v LIMIT NULL OFFSET ?",
+        "SELECT k FROM sales ORDER BY v LIMIT 5000000000 OFFSET ?",
+        "SELECT k FROM sales ORDER BY v OFFSET ? ROWS FETCH NEXT 2 ROWS ONLY",
+        "SELECT day, count(*) FROM sales WHERE v < (SELECT max(v) FROM sales) GROUP BY 1 ORDER BY 1 LIMIT 2 OFFSET ?",
+        "SELECT k FROM (SELECT k, v FROM sales ORDER BY v DESC) s LIMIT 2 OFFSET ?",
+        // A row soon after the third page would fail.
+        "SELECT 10 / (k - 7) AS q FROM (SELECT k FROM sales ORDER BY k) s LIMIT 2 OFFSET ?",
+    ] {
+        shares_a_plan(cluster, client, sql, &["1", "2", "3", "0", "997"]).await?;
+    }
+    Ok(())
+}
+
+async fn prepared_pages_share_a_plan(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let sql = "SELECT k FROM sales ORDER BY v LIMIT 1 OFFSET $1";
+    for (offset, reuses) in [(Some(40), 0), (Some(63), 1), (Some(0), 0), (None, 0), (Some(33), 1)] {
+        let reused = cluster.metric(REUSED).await?;
+        assert_eq!(bound(client, sql, offset).await?, offset.unwrap_or(0));
+        assert_eq!((cluster.metric(REUSED).await? - reused) as i64, reuses, "{offset:?}");
+    }
+    assert_eq!(with_parameter(client, sql, Arc::new(Int16Array::from(vec![50_i16]))).await?, 50);
+    ensure!(bound(client, sql, Some(-1)).await.is_err());
+    assert_eq!(bound(client, "SELECT k FROM sales ORDER BY v LIMIT $1 OFFSET 5", Some(1)).await?, 5);
     Ok(())
 }
 
@@ -349,7 +393,8 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
         scalar_subqueries_run_with_each_value(&cluster, &client).await?;
-        each_page_has_its_own_plan(&cluster, &client).await?;
+        pages_share_a_plan(&cluster, &client).await?;
+        prepared_pages_share_a_plan(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;
         reals_are_compared_as_doubles(&cluster, &client).await?;
         patterns_are_bound_too(&cluster, &client).await?;

@@ -15,7 +15,7 @@ use futures::TryStreamExt;
 use tonic::transport::Endpoint;
 
 const MISSES: &str = "ancho_scheduler_plan_cache_misses_total";
-const REUSED: &str = "ancho_scheduler_reused_plans_total";
+pub(super) const REUSED: &str = "ancho_scheduler_reused_plans_total";
 const PHYSICAL: &str = "ancho_scheduler_reused_physical_plans_total";
 /// Two plans: the subquery's and its own.
 const JOINED: &str = "SELECT sum(v) FROM t JOIN u ON t.k = u.k WHERE v < (SELECT max(v) FROM t)";

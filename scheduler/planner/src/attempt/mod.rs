@@ -373,7 +373,8 @@ impl Attempt {
         self.session.config_mut().set_extension(Arc::new(BackgroundTeardown));
         self.session.config_mut().set_extension(Arc::<OneCallTasks>::default());
         let (plan, memo) = cached.begin(&mut self.session, parameters).await?;
-        self.stream_with(plan, &memo).await
+        let rows = self.stream_with(plan, &memo).await?;
+        Ok(memo.page().cut(rows))
     }
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {

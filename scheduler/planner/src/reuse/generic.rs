@@ -13,7 +13,7 @@ use ancho_common::{
     tree::{PlanTree, Tree},
 };
 use arrow::{
-    array::RecordBatch,
+    array::{Array, RecordBatch},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -26,6 +26,7 @@ use datafusion::{
 use super::{
     bind::any_node,
     constants::{self, Constant},
+    pages::{Page, Paging},
 };
 use crate::{
     catalog::table::AnchoTable,
@@ -40,6 +41,7 @@ const MAX_LIST: usize = 8;
 /// A plan before optimization, in the form in which it is optimized without its values.
 #[derive(Debug)]
 pub(super) struct Generic {
+    /// With the rows of all pages.
     pub(super) plan: LogicalPlan,
     /// Of the parameters that a run is given.
     pub(super) types: SchemaRef,
@@ -47,17 +49,22 @@ pub(super) struct Generic {
     constants: Vec<Constant>,
     /// The positions of the parameters that are `LIKE` patterns.
     patterns: Vec<usize>,
+    paging: Option<Paging>,
 }
 
 impl Generic {
-    /// With its optimized plan, unless scalar subqueries run first. `None` if the plan must be optimized for its values.
+    /// With its optimized plan, unless that depends on scalar subqueries or a page. `None` if the plan must be optimized for
+    /// its values.
     pub(super) fn of(
         plan: &LogicalPlan,
         given: &SchemaRef,
         session: &SessionState,
         may_fail: bool,
     ) -> Option<(Self, Option<LogicalPlan>)> {
-        let (lifted, types, constants) = constants::lift(plan.clone(), given)?;
+        let (paging, whole) = Paging::of(plan, given).unzip();
+        let plan = whole.as_ref().unwrap_or(plan);
+        let given = paging.as_ref().map_or_else(|| given.clone(), |paging| paging.typed(given));
+        let (lifted, types, constants) = constants::lift(plan.clone(), &given)?;
         let qualifies = types.fields().iter().all(|field| is_plain(field.data_type()))
             && are_compared_in(&lifted, &types, is_supported, compared_or_matched)
             && !any_node(plan, has_long_list)
@@ -65,7 +72,7 @@ impl Generic {
         if !qualifies {
             return None;
         }
-        let patterns = patterns(plan, given)?;
+        let patterns = patterns(plan, &given)?;
         let plan = without_lists(lifted).ok()?;
         let is_whole = subqueries::find(&plan).ok()?.is_empty();
         let optimized = if is_whole { Some(session.optimize(&plan).ok()?) } else { None };
@@ -74,7 +81,23 @@ impl Generic {
             // Values are made to fit their columns' types, which coercion can still change, as in a union.
             None => are_compared_in(&analyze(plan.clone(), session).ok()?, &types, |_| true, compared_after_coercion),
         };
-        is_generic.then(|| (Self { plan, types: given.clone(), constants, patterns }, optimized))
+        let optimized = optimized.filter(|_| paging.is_none());
+        is_generic.then_some((Self { plan, types: given, constants, patterns, paging }, optimized))
+    }
+
+    /// Whether the row has one value of the right type for each parameter, and no NULL.
+    pub(super) fn takes_types(&self, row: &RecordBatch) -> bool {
+        let is_count = |at: usize| self.paging.as_ref().is_some_and(|paging| paging.has(at));
+        row.num_columns() == self.types.fields().len()
+            && row.columns().iter().zip(self.types.fields()).enumerate().all(|(at, (value, field))| {
+                let fits = value.data_type() == field.data_type() || (is_count(at) && value.data_type().is_integer());
+                fits && value.len() == 1 && value.null_count() == 0
+            })
+    }
+
+    /// The page of a run with the `given` values. `None` if it does not serve that run.
+    pub(super) fn page(&self, given: &[ScalarValue]) -> Option<Page> {
+        self.paging.as_ref().map_or(Some(Page::default()), |paging| paging.page(given))
     }
 
     /// Whether all patterns among these values search. One such as `'abc'` is an equality, which may prune or use an index.

@@ -20,6 +20,7 @@ use super::{
     bind,
     generic::{is_generic_part, is_open, only_filters_scans},
     inspect::size,
+    pages::{Page, Rows},
     physical::PhysicalPlan,
     variants::Variants,
 };
@@ -31,7 +32,7 @@ use crate::{
 
 /// Most memory for the optimized plans of one statement.
 const MAX_BYTES: usize = 8 << 20;
-/// Most plans in one place of a generic plan. The values of its scalar subqueries recur with its parameters.
+/// Most plans in one place of a generic plan. Its pages recur, as do the values of its scalar subqueries.
 const MAX_ENTRIES: usize = 16;
 
 /// The place of one plan among those of its statement. The default remembers nothing.
@@ -42,6 +43,8 @@ pub(crate) struct Memo {
     path: Vec<Step>,
     /// The values of this run, if the plan is optimized without them.
     parameters: Vec<ScalarValue>,
+    /// Of this run. Only the statement's own plan has one.
+    page: Page,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -109,6 +112,7 @@ impl Entry {
 struct Inputs {
     /// Of its scalar subqueries, which run every time.
     values: Vec<ScalarValue>,
+    rows: Rows,
     disabled_rules: Option<Arc<DisabledRules>>,
     /// Fewer without co-located joins.
     physical_rules: usize,
@@ -118,10 +122,11 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn of(session: &SessionState, values: &[ScalarValue]) -> Result<Self> {
+    fn of(session: &SessionState, values: &[ScalarValue], rows: Rows) -> Result<Self> {
         let config = session.config();
         Ok(Self {
             values: values.to_vec(),
+            rows,
             disabled_rules: config.get_extension::<DisabledRules>(),
             physical_rules: session.physical_optimizers().len(),
             gather_and_bounds: config.get_extension::<Topology>().map(|topology| (topology.gather, topology.bounds)),
@@ -139,6 +144,14 @@ impl Memo {
 
     pub(super) fn with_parameters(&self, parameters: Vec<ScalarValue>) -> Self {
         Self { parameters, ..self.clone() }
+    }
+
+    pub(super) fn for_page(self, page: Page) -> Self {
+        Self { page, ..self }
+    }
+
+    pub(crate) fn page(&self) -> Page {
+        self.page
     }
 
     pub(super) fn parameters(&self) -> &[ScalarValue] {
@@ -175,7 +188,7 @@ impl Memo {
     }
 
     fn after(&self, step: Step) -> Self {
-        Self { path: self.path.iter().cloned().chain([step]).collect(), ..self.clone() }
+        Self { path: self.path.iter().cloned().chain([step]).collect(), page: Page::default(), ..self.clone() }
     }
 
     /// The size of all plans of the statement.
@@ -258,7 +271,7 @@ impl Memo {
         optimize: impl FnOnce() -> Result<LogicalPlan>,
     ) -> Result<(LogicalPlan, CostMemo)> {
         let Some(shared) = &self.shared else { return Ok((optimize()?, CostMemo(None))) };
-        let inputs = Inputs::of(session, values)?;
+        let inputs = Inputs::of(session, values, self.page.planned)?;
         let key = (self.path.clone(), session.config().get_extension::<ReducedStreams>().map(|reduced| reduced.0));
         let known = shared.find(&key, &inputs);
         let (plan, entry) = if let Some(entry) = known {
@@ -266,7 +279,8 @@ impl Memo {
             (bind::tables(entry.optimized.clone(), session)?, Some(entry))
         } else {
             let plan = optimize()?;
-            let most = if self.has_parameters() && !values.is_empty() { MAX_ENTRIES } else { 1 };
+            let recurs = !values.is_empty() || self.page != Page::default();
+            let most = if self.has_parameters() && recurs { MAX_ENTRIES } else { 1 };
             let entry = shared.keep(key, inputs, &plan, most);
             (plan, entry)
         };

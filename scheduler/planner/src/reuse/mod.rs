@@ -10,6 +10,7 @@
 //! * `generic` – whether one optimized plan serves all values of the parameters
 //! * `inspect` – whether a plan can be reused, and its size
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
+//! * `pages` – a `LIMIT` and `OFFSET` that are parameters
 //! * `physical` – when their distributed plans are valid
 //! * `variants` – the cost-based and distributed plans of a generic one, by its estimates
 #[doc(hidden)]
@@ -20,6 +21,7 @@ mod constants;
 mod generic;
 mod inspect;
 pub(crate) mod memo;
+mod pages;
 mod physical;
 pub(crate) mod variants;
 
@@ -30,10 +32,7 @@ use ancho_sql::{
     ast::duplicate_columns,
     logical::{client_types, result_types},
 };
-use arrow::{
-    array::{Array, RecordBatch},
-    datatypes::SchemaRef,
-};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{ScalarValue, alias::AliasGenerator},
     error::Result,
@@ -147,10 +146,7 @@ impl ReusablePlan {
     /// Whether it runs with these parameters without being optimized for them.
     #[doc(hidden)]
     pub fn takes(&self, row: &RecordBatch) -> bool {
-        let given = row.columns().iter().map(|value| (value.len(), value.null_count(), value.data_type()));
-        let wanted = self.parameter_types().map(|types| types.fields().iter().map(|field| (1, 0, field.data_type())));
-        wanted.is_some_and(|wanted| given.eq(wanted))
-            && self.generic.as_ref().is_some_and(|generic| generic.takes_patterns(row))
+        self.generic.as_ref().is_some_and(|generic| generic.takes_types(row) && generic.takes_patterns(row))
     }
 
     /// The plan for just these parameters.
@@ -177,17 +173,28 @@ impl ReusablePlan {
         let Some(generic) = &self.generic else {
             return Ok((bind::tables(self.plan.clone(), session)?, self.memo.clone()));
         };
-        let given: Vec<ScalarValue> = match parameters.filter(|_| !generic.types.fields().is_empty()) {
-            Some(row) => {
-                row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0)).collect::<Result<_>>()?
+        let given = self.given(parameters)?;
+        let (plan, memo) = match generic.values(&given, session).zip(generic.page(&given)) {
+            Some((values, page)) => {
+                (page.limit(generic.plan.clone())?, self.memo.with_parameters(values).for_page(page))
             }
-            None => self.memo.parameters().to_vec(),
-        };
-        let (plan, memo) = match generic.values(&given, session) {
-            Some(values) => (generic.plan.clone(), self.memo.with_parameters(values)),
             None => (bind::values(self.plan.clone(), &given)?, Memo::default()),
         };
         Ok((bind::tables(plan, session)?, memo))
+    }
+
+    /// The values that a run with these parameters gives to a generic plan.
+    fn given(&self, parameters: Option<&RecordBatch>) -> Result<Vec<ScalarValue>> {
+        match parameters.filter(|_| self.parameter_types().is_some_and(|types| !types.fields().is_empty())) {
+            Some(row) => row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0)).collect(),
+            None => Ok(self.memo.parameters().to_vec()),
+        }
+    }
+
+    /// The plan before optimization, with the values of a run with these parameters.
+    #[doc(hidden)]
+    pub fn plan_for(&self, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+        bind::values(self.plan.clone(), &self.given(parameters)?)
     }
 
     async fn reserve_stack(&self) {

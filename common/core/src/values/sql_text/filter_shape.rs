@@ -1,4 +1,4 @@
-//! A query's tokens without the literals that its `WHERE` clauses compare columns with.
+//! A query's tokens without the literals that its `WHERE` clauses compare columns with, and without its outermost `OFFSET`.
 //!
 //! Like a [`Shape`](super::Shape), it only says which queries may share a plan. Whether they do is decided by planning
 //! the [parameterized](FilterShape::parameterized) text.
@@ -22,7 +22,7 @@ pub struct FilterShape<'a> {
     sql: &'a str,
     /// Equal for queries that differ only in `conditions`, comments and the length of white space.
     pub key: String,
-    /// The literals of each comparison, `BETWEEN`, `IN` list and search pattern.
+    /// The literals of each comparison, `BETWEEN`, `IN` list and search pattern, and last that of the `OFFSET`.
     pub conditions: Vec<Vec<Literal>>,
     /// For each of them, the direction in which it may be rounded to the next value of its column's type.
     pub roundings: Vec<Vec<Ordering>>,
@@ -147,9 +147,18 @@ fn conditions<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<Vec<Vec<Found>>>
             || (token.kind == Kind::Word && !token.text.starts_with(|first: char| first.is_ascii_digit()));
         if clause == Clause::Where && (is_name || ends_case_change(tokens, at)) {
             found.extend(operands(sql, tokens, at + 1));
+        } else if outer.is_empty() && token.is("offset") {
+            found.extend(offset(tokens, at + 1).map(|rows| vec![rows]));
         }
     }
     Some(found)
+}
+
+/// The integer at this index, if it is the whole operand of an `OFFSET`.
+fn offset(tokens: &[Token<'_>], at: usize) -> Option<Found> {
+    let rows = tokens.get(at).filter(|token| token.text.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let ends = tokens.get(at + 1).is_none_or(|next| is_any(next, &[";", "row", "rows", "limit", "fetch", "for"]));
+    ends.then(|| (Literal::Number(rows.text.to_owned()), at..at + 1))
 }
 
 /// The literals of the operator at this index, if they are all of its other operands.
@@ -267,6 +276,21 @@ mod tests {
             "SELECT 1 FROM t WHERE k =",
         ] {
             assert_eq!(parameterized(sql), None, "{sql}");
+        }
+    }
+
+    #[test]
+    fn only_the_outermost_offset_is_left_out() {
+        for (rest, expected) in [
+            ("t WHERE a = 1 LIMIT 5 OFFSET 10;", Some("t WHERE a = $1 LIMIT 5 OFFSET $2;")),
+            ("(SELECT 1 OFFSET 2) t offset 3 ROWS", Some("(SELECT 1 OFFSET 2) t offset $1 ROWS")),
+            ("t LIMIT 5", None),
+            ("t OFFSET 1 + 2", None),
+            ("t OFFSET 1.5", None),
+            ("t OFFSET -1", None),
+        ] {
+            let expected = expected.map(|rest| format!("SELECT 1 FROM {rest}"));
+            assert_eq!(parameterized(&format!("SELECT 1 FROM {rest}")), expected, "{rest}");
         }
     }
 

@@ -23,6 +23,8 @@ pub struct Shape {
     pub aggregated: Option<String>,
     /// Equal for statements that differ only in `literals`, comments and the length of white space.
     pub key: Arc<str>,
+    /// If it has an `OFFSET`: the key without that number.
+    pub key_of_all_pages: Option<String>,
     /// Where each literal is.
     places: Vec<Range<usize>>,
 }
@@ -31,7 +33,7 @@ impl Shape {
     /// `None` where the significant `tokens` of a `SELECT` or `INSERT` show that no short path runs it.
     pub(super) fn of(sql: &Arc<str>, verb: Verb, tokens: &[Token<'_>], placeholders: usize) -> Option<Self> {
         let (mut key, mut literals, mut places) = (String::with_capacity(sql.len()), Vec::new(), Vec::new());
-        let (mut position, mut at, mut table) = (Position::default(), 0, None);
+        let (mut position, mut at, mut table, mut offset) = (Position::default(), 0, None, None);
         while let Some(token) = tokens.get(at) {
             let before = at.checked_sub(1).map(|before| &tokens[before]);
             if before.is_some_and(|before| before.end() < token.start) {
@@ -53,6 +55,10 @@ impl Shape {
             if position.clause == Clause::From && before.is_some_and(|before| before.is("from") || before.text == ".") {
                 table = Some(token.text.trim_matches('"'));
             }
+            if before.is_some_and(|before| before.is("offset")) && token.text.bytes().all(|byte| byte.is_ascii_digit())
+            {
+                offset = Some((key.len(), key.len() + token.text.len()));
+            }
             position.pass(verb, before, token)?;
             key.push_str(token.text);
             at += 1;
@@ -70,6 +76,7 @@ impl Shape {
             literals,
             placeholders,
             aggregated,
+            key_of_all_pages: offset.map(|(start, end)| format!("{}?{}", &key[..start], &key[end..])),
             key: key.into(),
             places,
         })
@@ -230,6 +237,17 @@ mod tests {
         let key = shape(sql).unwrap().key;
         assert_eq!(shape("/* trace 7 */ SELECT v\n  FROM t WHERE k = 'x' -- y").unwrap().key, key);
         assert_ne!(shape("SELECT v FROM t WHERE k = $1").unwrap().key, key);
+    }
+
+    #[test]
+    fn pages_have_keys_of_their_own_and_a_common_one() {
+        let page = |end: &str| shape(&format!("SELECT v FROM t WHERE k = 1 {end}")).unwrap();
+        let (first, second) = (page("OFFSET 5 LIMIT 5"), page("OFFSET 10 LIMIT 5"));
+        assert_ne!(first.key, second.key);
+        for own in [first, second] {
+            assert_eq!(own.key_of_all_pages.as_deref(), Some("SELECT v FROM t WHERE k = ? OFFSET ? LIMIT 5"));
+        }
+        assert_eq!(page("LIMIT 5").key_of_all_pages, None);
     }
 
     #[test]
