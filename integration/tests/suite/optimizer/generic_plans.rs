@@ -201,10 +201,28 @@ async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Cli
             format!("SELECT (SELECT min(k) FROM orders WHERE k > {least}), (SELECT min(k) FROM orders WHERE k > 1)");
         assert_eq!(compared(cluster, client, &sql).await?, AS_WRITTEN, "{sql}");
     }
-    // Both the subquery and the rest are bound, until the subquery has a new value.
+    // Both the subquery and the rest are bound, also when the subquery has a new value.
     assert_eq!(compared(cluster, client, &latest.replace('?', "20")).await?, [0, 0, 2, 2]);
     client.update("INSERT INTO orders VALUES (100, 0, 10)").await?;
-    assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?, (100, [0, 1, 1, 1]));
+    let reused = cluster.metric(REUSED).await?;
+    assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?.0, 100);
+    assert_eq!((cluster.metric(REUSED).await? - reused) as i64, 2);
+    Ok(())
+}
+
+async fn averages_are_bound_into_filters(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for test in [
+        "k >= (SELECT avg(k) FROM orders WHERE k >= ?)",
+        "(SELECT CAST(avg(k) AS DECIMAL(9, 2)) FROM orders WHERE k >= ?) < k",
+    ] {
+        let sql = format!("SELECT count(*) FROM orders WHERE {test}");
+        shares_a_plan(cluster, client, &sql, &["0", "1", "2", "500"]).await?;
+        for least in ["3", "4", "51"] {
+            let reused = cluster.metric(REUSED).await?;
+            compared(cluster, client, &sql.replace('?', least)).await?;
+            assert_eq!((cluster.metric(REUSED).await? - reused) as i64, 2, "{sql} with {least}");
+        }
+    }
     Ok(())
 }
 
@@ -393,6 +411,7 @@ fn fresh_literals_are_bound_into_a_finished_plan() {
         a_join_is_planned_again_for_other_estimates(&cluster, &client).await?;
         subqueries_get_their_values(&cluster, &client).await?;
         scalar_subqueries_run_with_each_value(&cluster, &client).await?;
+        averages_are_bound_into_filters(&cluster, &client).await?;
         pages_share_a_plan(&cluster, &client).await?;
         prepared_pages_share_a_plan(&cluster, &client).await?;
         doubles_are_bound_too(&cluster, &client).await?;

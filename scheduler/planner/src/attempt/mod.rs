@@ -240,7 +240,7 @@ impl Attempt {
         let values = self.run_subqueries(&found, &memo).await?;
         *self.subqueries.lock() += started.elapsed();
         // Later runs skip this closure and that of the costs, so neither may read rows.
-        let (mut plan, costs) = memo.optimized_with(&self.session, &values, |literals| {
+        let optimize = |plan: &LogicalPlan, literals: &[ScalarValue]| -> datafusion::error::Result<LogicalPlan> {
             let known = memo.take_prepared(&self.session)?.filter(|_| values.is_empty() && !reads_datasets);
             let analyzed = match known {
                 Some(Prepared::Optimized(optimized)) => return Ok(optimized),
@@ -252,7 +252,15 @@ impl Attempt {
                 }
             };
             rules::logical::optimize(analyzed, &self.session)
-        })?;
+        };
+        let ran = (found.as_slice(), values.as_slice());
+        let (memo, mut plan, costs) = match memo.optimized_around(&self.session, &plan, ran, |own| optimize(own, &[])) {
+            Some(around) => around,
+            None => {
+                let (own, costs) = memo.optimized_with(&self.session, &values, |literals| optimize(&plan, literals))?;
+                (memo, own, costs)
+            }
+        };
         if let Some((variants, parameters)) = memo.variants(&costs) {
             return self.planned_generic(plan, variants, parameters).await;
         }

@@ -160,7 +160,7 @@ fn varies(expr: &Expr) -> bool {
 }
 
 /// The value of type `to` for which `column op …` passes the same rows as for `value`.
-fn comparable(value: &ScalarValue, op: Operator, to: &DataType, is_in_utc: bool) -> Option<ScalarValue> {
+pub(super) fn comparable(value: &ScalarValue, op: Operator, to: &DataType, is_in_utc: bool) -> Option<ScalarValue> {
     let from = value.data_type();
     if value.is_null() {
         return None;

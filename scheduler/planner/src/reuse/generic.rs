@@ -3,7 +3,7 @@
 //! The logical optimizer sees placeholders, so its plan is right for any value. It is used if the values could not have made
 //! it better: each ends up in a comparison such as `column < $1`, or is the pattern of a `LIKE`.
 //!
-//! Uncorrelated scalar subqueries run first, and the rest is optimized for their values. So each part of such a query is
+//! Uncorrelated scalar subqueries run first, and the rest may be optimized for their values. So each part of such a query is
 //! judged on its own, whenever it is optimized.
 use ancho_common::{
     plan::parameters::operand,
@@ -149,7 +149,7 @@ pub(super) fn is_open(node: &LogicalPlan) -> bool {
     node.expressions().iter().any(has_placeholder)
 }
 
-fn is_plain(data_type: &DataType) -> bool {
+pub(super) fn is_plain(data_type: &DataType) -> bool {
     use DataType::{Date32, Decimal128, Float32, Float64, Timestamp};
     data_type.is_integer()
         || data_type.is_string()

@@ -22,6 +22,7 @@ use super::{
     inspect::size,
     pages::{Page, Rows},
     physical::PhysicalPlan,
+    subquery_values::{Lifted, lift},
     variants::Variants,
 };
 use crate::{
@@ -55,6 +56,8 @@ enum Step {
     Result(String),
     /// To the same plan, with scans of that result for the copies of its subplan.
     Reading(String),
+    /// To the same plan, with parameters in these of its comparisons with scalar subqueries.
+    Lifting(Vec<bool>),
 }
 
 /// A path, and the streams if load has reduced them, so that a change of load replaces no plan.
@@ -81,7 +84,7 @@ struct Shared {
     prepared: Mutex<Option<(Prepared, usize)>>,
     /// The newest of a place is last.
     entries: Mutex<HashMap<Key, VecDeque<Arc<Entry>>>>,
-    /// The parts of a generic plan that are optimized for the values of its parameters.
+    /// The parts of a generic plan that need the values of their parameters.
     specific: Mutex<HashSet<Vec<Step>>>,
     /// With the size of each.
     sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
@@ -321,6 +324,39 @@ impl Memo {
             shared.specific.lock().insert(self.path.clone());
         }
         Ok(found)
+    }
+
+    /// The same for the `plan` around the scalar subqueries of a generic plan, with their values as further parameters.
+    /// Also gives the place that has those. `None` unless all parameters then filter scans: otherwise the later phases
+    /// would run each time, even for values that recur.
+    pub(crate) fn optimized_around(
+        &self,
+        session: &SessionState,
+        plan: &LogicalPlan,
+        (found, values): (&[LogicalPlan], &[ScalarValue]),
+        optimize: impl FnOnce(&LogicalPlan) -> Result<LogicalPlan>,
+    ) -> Option<(Self, LogicalPlan, CostMemo)> {
+        let shared = self.shared.as_ref().filter(|_| self.has_parameters() && !values.is_empty())?;
+        let Lifted { plan, comparisons, remaining, parameters } = lift(plan, (found, values), &self.parameters)?;
+        let memo = Self { parameters, page: self.page, ..self.after(Step::Lifting(comparisons)) };
+        if shared.specific.lock().contains(&memo.path) {
+            return None;
+        }
+        let generic = || -> Result<LogicalPlan> {
+            let optimized = optimize(&plan)?;
+            if is_generic_part(&optimized, &memo.parameters) && only_filters_scans(&optimized) {
+                return Ok(optimized);
+            }
+            Err(internal_datafusion_err!("the plan needs the values of its subqueries"))
+        };
+        let Ok((optimized, costs)) = memo.optimized(session, &remaining, generic) else {
+            // Optimizing also fails once the statement is cancelled or out of time.
+            if checkpoint().is_ok() {
+                shared.specific.lock().insert(memo.path);
+            }
+            return None;
+        };
+        Some((memo, optimized, costs))
     }
 }
 

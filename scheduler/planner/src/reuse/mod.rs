@@ -12,6 +12,7 @@
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
 //! * `pages` – a `LIMIT` and `OFFSET` that are parameters
 //! * `physical` – when their distributed plans are valid
+//! * `subquery_values` – the values of scalar subqueries that become parameters
 //! * `variants` – the cost-based and distributed plans of a generic one, by its estimates
 #[doc(hidden)]
 pub mod basis;
@@ -23,6 +24,7 @@ mod inspect;
 pub(crate) mod memo;
 mod pages;
 mod physical;
+mod subquery_values;
 pub(crate) mod variants;
 
 use std::sync::Arc;
