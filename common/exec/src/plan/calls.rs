@@ -1,7 +1,10 @@
 //! Calls to the workers of a query. Their transport errors name both ends, and their tasks are kept alive.
 use std::sync::Arc;
 
-use ancho_core::{compute::refresh, error::Error};
+use ancho_core::{
+    compute::{account::Account, refresh},
+    error::Error,
+};
 use ancho_macros::async_trait;
 use arrow::record_batch::RecordBatch;
 use datafusion::{
@@ -18,7 +21,9 @@ use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
-use super::{channels::Channels, exchange::Prepartitioned, keep_alive, one_call::OneCallTasks, task_span};
+use super::{
+    channels::Channels, exchange::Prepartitioned, keep_alive, one_call::OneCallTasks, running::name_account, task_span,
+};
 use crate::operators::SeparateStreams;
 
 /// Header that tells a task the name of the node it runs on.
@@ -137,6 +142,10 @@ impl WorkerChannel for Callee {
         metrics: ExecutionPlanMetricsSet,
         context: &Arc<TaskContext>,
     ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
+        // The library passes no headers on between workers, and the producer's work runs on the account of this call.
+        if let Some(account) = context.session_config().get_extension::<Account>() {
+            name_account(&account, &mut headers);
+        }
         refresh::mark(&mut headers);
         let named = self.naming(context);
         let (query, undelivered) = (request.task_key.query_id, &self.channels.undelivered);
@@ -164,5 +173,48 @@ impl WorkerChannel for Callee {
     async fn get_worker_info(&mut self, request: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {
         let mut client = self.channels.worker(&self.url, None)?;
         client.get_worker_info(request).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_core::{
+        compute::{account::Accounts, workload::Workload},
+        rpc,
+    };
+    use datafusion_distributed::{DistributedConfig, TaskKey, Worker};
+    use tokio::{net::TcpListener, sync::mpsc};
+    use tonic::{Request, Status, service::interceptor::InterceptedService, transport::server::TcpIncoming};
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_task_that_reads_another_names_its_query_and_its_class() {
+        let (seen, mut calls) = mpsc::unbounded_channel();
+        let record = move |request: Request<()>| {
+            drop(seen.send(Accounts::default().of_call(&request.into_parts().0.into_headers())));
+            Err::<Request<()>, _>(Status::aborted("recorded"))
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let service = InterceptedService::new(Worker::default().into_worker_server(), record);
+        tokio::spawn(rpc::server().add_service(service).serve_with_incoming(TcpIncoming::from(listener)));
+
+        let workload = Workload { weight: 7, ..Workload::default() };
+        let config = SessionConfig::new().with_option_extension(DistributedConfig::default());
+        let config = config.with_extension(Accounts::default().open("q", workload));
+        let context = Arc::new(TaskContext::default().with_session_config(config));
+        let request = ExecuteTaskRequest {
+            task_key: TaskKey { query_id: Uuid::new_v4(), stage_id: 1, task_number: 0 },
+            target_partition_start: 0,
+            target_partition_end: 1,
+            producer_head: ProducerHead::None,
+        };
+        let mut worker = WorkerCalls(Channels::default()).get_worker_client_for_url(&url).await.unwrap();
+        let mut rows = worker.execute_task(HeaderMap::new(), request, Default::default(), &context).await.unwrap();
+        assert!(rows.remove(0).try_next().await.is_err());
+        let account = calls.try_recv().unwrap().expect("the call names a query");
+        assert_eq!((account.id(), account.workload()), ("q", workload));
     }
 }
