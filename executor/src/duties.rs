@@ -2,6 +2,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
+    compute::Compute,
     duty::Supervisor,
     recorder::{fold_histograms, show_tables},
 };
@@ -26,6 +27,7 @@ pub(crate) struct Parts {
     pub(crate) host: Arc<PartitionHost>,
     pub(crate) assignments: Arc<Mailbox>,
     pub(crate) scrubber: Arc<Scrubber>,
+    pub(crate) compute: Compute,
     pub(crate) ingest: Ingest,
     pub(crate) transfer: TransferService,
     pub(crate) status: watch::Receiver<SessionStatus>,
@@ -41,7 +43,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.always("corrupt_partitions", &parts.host, PartitionHost::replace_damaged);
     duties.always("replica_alignment", &parts.host, PartitionHost::follow_primaries);
     duties.always("cold_tier_uploads", &parts.host, PartitionHost::tier_tables);
-    duties.always("scrub", &parts.scrubber, Scrubber::run);
+    duties.always("scrub", parts, |p| p.scrubber.run(p.compute));
     duties.always("sweep", parts, sweep);
     duties.always("partition_metrics", parts, |p| {
         measure::follow(p.host.id().0.clone(), p.host.loaded(), p.host.hindered(), p.status)

@@ -195,7 +195,9 @@ impl Executor {
             zone = options.zone.as_deref().unwrap_or(""),
             "executor started"
         );
-        let (routes, worker) = routes(&running, &resources, &data_dir)?;
+        let compute = Compute::start_with_refresh_hook(cayenne::use_refresh_encoders)
+            .map_err(|error| Error::Stopped(error.to_string()))?;
+        let (routes, worker) = routes(&running, &resources, &data_dir, compute.clone())?;
         let routes = routes.add_service(RecoveryService::server(Arc::clone(&running.host), &data_dir));
         let serving = server::serve(listener, routes, running.stop_server.clone());
         let serving = tokio::spawn(async move {
@@ -206,6 +208,7 @@ impl Executor {
             host: Arc::clone(&running.host),
             assignments,
             scrubber: Arc::clone(&running.scrubber),
+            compute,
             ingest: running.ingest.clone(),
             transfer: running.transfer.clone(),
             status: running.status.clone(),
@@ -222,11 +225,14 @@ impl Executor {
 }
 
 /// Everything the server offers, and its worker, to which tasks hold only a weak reference.
-fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Result<(Routes, Arc<Worker>)> {
+fn routes(
+    running: &Running,
+    resources: &Resources,
+    data_dir: &DataDir,
+    compute: Compute,
+) -> Result<(Routes, Arc<Worker>)> {
     let host = Arc::clone(&running.host) as Arc<dyn ScanHost>;
-    let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
     let runtime = resources.of_queries()?;
-    let compute = Compute::start_with_refresh_hook(cayenne::use_refresh_encoders).map_err(stopped)?;
     let ingest = OnCompute::new(running.ingest.clone().into_server(), compute.clone()).refreshes_only();
     let scans = OnCompute::new(StableScanService::server(Arc::clone(&host), Arc::clone(&runtime)), compute.clone());
     let scans = scans.tracked_by(running.task_calls.clone());

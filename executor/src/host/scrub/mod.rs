@@ -19,6 +19,7 @@ use std::{
 
 use ancho_common::{
     clock::now_ms,
+    compute::Compute,
     node_calls::{NodeCalls, encode},
     scrub::{FindingState, STATUS_CALL, ScrubStatus},
 };
@@ -110,7 +111,7 @@ impl Scrubber {
     }
 
     /// Scrubs for as long as it is polled.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>, compute: Compute) {
         for name in [BYTES, PASSES] {
             counter!(name).increment(0);
         }
@@ -122,8 +123,9 @@ impl Scrubber {
         let mut changes = self.options.subscribe();
         loop {
             let options = *changes.borrow_and_update();
-            let throttle = Throttle::new(Some(options.bytes_per_second));
-            let work = futures::future::join(self.passes(options.interval, &throttle), self.repairs(&throttle));
+            let throttle = Arc::new(Throttle::new(Some(options.bytes_per_second)));
+            let passes = self.passes(options.interval, &throttle, &compute);
+            let work = futures::future::join(passes, self.repairs(&throttle));
             tokio::select! {
                 _ = changes.changed() => {}
                 _ = work, if options.enabled => {}

@@ -1,8 +1,12 @@
 //! Goes through all files of all partitions in the order of their IDs, one at a time.
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use ancho_common::{
     clock::now_ms,
+    compute::Compute,
     scrub::{Finding, FindingKind, FindingState},
 };
 use cayenne::{Fault, FaultPart, FaultState};
@@ -18,8 +22,8 @@ use crate::{fetch::Throttle, host::slot::Slot};
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 /// The wall clock is read at least this often between passes, since it may be set.
 const LONGEST_SLEEP: Duration = Duration::from_secs(600);
-/// The pause while the process has no file descriptor left.
-const SHORTAGE_PAUSE: Duration = Duration::from_secs(5);
+/// The pause after a failed pass, and while the process has no file descriptor left.
+const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// The least time between two passes, however short the interval.
 const SHORTEST_REST: Duration = Duration::from_millis(200);
 
@@ -34,11 +38,20 @@ pub(super) fn kind_of(fault: &Fault) -> FindingKind {
 
 impl Scrubber {
     /// Runs passes for as long as it is polled.
-    pub(super) async fn passes(&self, interval: Duration, throttle: &Throttle) {
+    pub(super) async fn passes(self: &Arc<Self>, interval: Duration, throttle: &Arc<Throttle>, compute: &Compute) {
         loop {
             let wait = self.record.lock().next_pass_in(interval, now_ms());
             if wait.is_zero() {
-                self.pass(throttle).await;
+                // Hashing takes a good part of a core, which queries should have first.
+                let (scrubber, throttle) = (Arc::clone(self), Arc::clone(throttle));
+                let pass = async move {
+                    scrubber.pass(&throttle).await;
+                    Ok(())
+                };
+                if let Err(error) = compute.run_in_background(Box::pin(pass)).await {
+                    warn!(%error, "a pass of the scrub has failed");
+                    sleep(FAILURE_PAUSE).await;
+                }
             }
             sleep(wait.clamp(SHORTEST_REST, LONGEST_SLEEP)).await;
         }
@@ -145,7 +158,7 @@ pub(super) async fn scrub_file(file: Uuid, pace: &Pace<'_>) -> Option<Vec<Fault>
             Err(error) if error.is_out_of_descriptors() => warn!(%error, "the scrub waits for file descriptors"),
             outcome => return outcome.ok().flatten(),
         }
-        sleep(SHORTAGE_PAUSE).await;
+        sleep(FAILURE_PAUSE).await;
     }
     None
 }
