@@ -98,11 +98,12 @@ impl SampleFilters {
             create_physical_expr(predicate, &schema, &self.properties, &PhysicalPlanningContext::default()).ok()?;
         let rows = sample.batch.num_rows();
         let mut passed = BooleanBufferBuilder::new(rows);
+        let first_slice = if compares_column_with_literal(predicate) { MAX_SLICE } else { FIRST_SLICE };
         while passed.len() < rows {
             if Instant::now() >= deadline {
                 return None;
             }
-            let length = passed.len().clamp(FIRST_SLICE, MAX_SLICE).min(rows - passed.len());
+            let length = passed.len().clamp(first_slice, MAX_SLICE).min(rows - passed.len());
             let result = physical.evaluate(&sample.batch.slice(passed.len(), length)).ok()?.into_array(length).ok()?;
             let result = result.as_boolean_opt().filter(|result| result.len() == length)?;
             match result.nulls() {
@@ -112,6 +113,12 @@ impl SampleFilters {
         }
         (rows > 0).then(|| passed.finish())
     }
+}
+
+fn compares_column_with_literal(predicate: &Expr) -> bool {
+    let Expr::BinaryExpr(binary) = predicate else { return false };
+    matches!((&*binary.left, &*binary.right), (Expr::Column(_), Expr::Literal(..)))
+        && matches!(binary.op, Operator::Eq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq)
 }
 
 fn is_cheap_and_stable(predicate: &Expr) -> bool {
