@@ -58,7 +58,7 @@ impl StableScanService {
         }
         let mut context = Arc::clone(&self.context);
         if let Some(account) = task::current() {
-            context = budget::context_of(&account, context)?;
+            context = budget::context_of(&account, &context.runtime_env(), context.session_config().clone())?;
         }
         match wire::decode_request(request)? {
             Wanted::Snapshot(scan) => self.host.read_snapshot(scan, context).await,

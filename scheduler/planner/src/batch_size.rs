@@ -16,12 +16,13 @@ use ancho_control::state::ClusterState;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
-    execution::{SessionState, TaskContext},
+    execution::SessionState,
     physical_expr::{PhysicalExpr, ScalarFunctionExpr},
     physical_plan::{
         ExecutionPlan,
         aggregates::{AggregateExec, AggregateMode},
     },
+    prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExt, DistributedLeafExec, NetworkBoundaryExt};
 
@@ -39,18 +40,18 @@ const PARTITION_OVERHEAD_BYTES: u64 = 64 << 10;
 const KEEP_STRINGS_SHORT: &[&str] =
     &["substr", "left", "right", "split_part", "btrim", "ltrim", "rtrim", "nullif", "lower", "upper"];
 
-/// The context to execute `plan` in. Executors with little free memory ignore the larger size.
-pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> Arc<TaskContext> {
+/// The configuration to execute `plan` with. Executors with little free memory ignore the larger size.
+pub(crate) fn config_for(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> SessionConfig {
     let topology = session.config().get_extension::<Topology>();
     let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state, true));
     if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) {
         // Despite its name, this sets the batch size of every operator in every task.
         let mut config = session.config().clone();
         if config.set_distributed_shuffle_batch_size(LARGE_BATCH_ROWS).is_ok() {
-            return Arc::new(TaskContext::from(session).with_session_config(config));
+            return config;
         }
     }
-    session.task_ctx()
+    session.config().clone()
 }
 
 /// Whether no row of a stage can be wide.

@@ -60,19 +60,20 @@ pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<T
     task_context(context, config, context.runtime_env())
 }
 
-/// The same task, to run a decoded plan in. It has no function registries: only decoding reads them, and a copy allocates
-/// for each of their hundreds of names.
+/// The same task, to run a decoded plan in.
 pub(crate) fn task_context(task: &TaskContext, config: SessionConfig, runtime: Arc<RuntimeEnv>) -> Arc<TaskContext> {
-    Arc::new(TaskContext::new(
-        task.task_id(),
-        task.session_id(),
-        config,
-        HashMap::new(),
-        HashMap::new(),
-        HashMap::new(),
-        HashMap::new(),
-        runtime,
-    ))
+    without_functions(task.task_id(), task.session_id(), config, runtime)
+}
+
+/// A context without function registries: only decoding reads them, and a copy allocates for each of their hundreds of names.
+pub(crate) fn without_functions(
+    task: Option<String>,
+    session: String,
+    config: SessionConfig,
+    runtime: Arc<RuntimeEnv>,
+) -> Arc<TaskContext> {
+    let (scalars, lambdas, aggregates, windows) = (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
+    Arc::new(TaskContext::new(task, session, config, scalars, lambdas, aggregates, windows, runtime))
 }
 
 /// The implementation for a node, if there is one of ours.

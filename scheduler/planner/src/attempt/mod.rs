@@ -37,6 +37,7 @@ use datafusion::{
     execution::{SendableRecordBatchStream, SessionState, TaskContext},
     logical_expr::{LogicalPlan, LogicalPlanBuilder, execution_props::ExecutionProps},
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
+    prelude::SessionConfig,
     sql::parser::Statement as DfStatement,
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
@@ -394,9 +395,9 @@ impl Attempt {
         self.running.account().workload()
     }
 
-    /// The context with this query's part of the scheduler's memory and spill space.
-    pub(crate) fn on_account(&self, context: Arc<TaskContext>) -> Result<Arc<TaskContext>> {
-        Ok(budget::context_of(self.running.account(), context)?)
+    /// The context to run a plan in, with this query's part of the scheduler's memory and spill space.
+    pub(crate) fn task_context(&self, config: SessionConfig) -> Result<Arc<TaskContext>> {
+        Ok(budget::context_of(self.running.account(), self.session.runtime_env(), config)?)
     }
 
     fn execute(&self, physical: Arc<dyn ExecutionPlan>) -> PlanResult<SendableRecordBatchStream> {
@@ -405,13 +406,12 @@ impl Attempt {
             clustering::observe(&physical, &topology.state, counts);
         }
         let physical = stages::prune_for_run(physical, &self.session)?;
-        let mut context = crate::batch_size::task_context(&self.session, &physical);
+        let mut config = crate::batch_size::config_for(&self.session, &physical);
         let span = Span::child("execute");
         if span.is_recording() {
-            let config = context.session_config().clone().with_extension(Arc::new(span.context().clone()));
-            context = Arc::new(TaskContext::from(&self.session).with_session_config(config));
+            config.set_extension(Arc::new(span.context().clone()));
         }
-        let context = self.on_account(context)?;
+        let context = self.task_context(config)?;
         OneCallTasks::choose(context.session_config(), &physical);
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let streams = stages::load::streams_of(&physical).min(self.session.config().target_partitions());

@@ -29,7 +29,8 @@ pub(super) async fn rows(
     let session = attempt.session();
     let end = session.config().get_extension::<EndOfTask>();
     let end = end.ok_or_else(|| Error::internal("a subplan is shared outside a statement"))?;
-    let memory = MemoryConsumer::new("shared subplan").register(attempt.on_account(session.task_ctx())?.memory_pool());
+    let memory =
+        MemoryConsumer::new("shared subplan").register(attempt.task_context(session.config().clone())?.memory_pool());
     let mut batches = Vec::new();
     while let Some(batch) = stream.try_next().await? {
         // The strings of other rows would be sent along with its views.

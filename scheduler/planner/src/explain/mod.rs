@@ -104,7 +104,7 @@ pub async fn analyze(
     let physical = prune_for_run(physical, attempt.session())?;
     let subqueries = sharing + attempt.subqueries_took().saturating_sub(nested);
     let planned = started.elapsed().saturating_sub(subqueries);
-    let context = attempt.on_account(crate::batch_size::task_context(attempt.session(), &physical))?;
+    let context = attempt.task_context(crate::batch_size::config_for(attempt.session(), &physical))?;
     let mut stream = attempt.start(Arc::clone(&physical), context)?;
     let (mut count, mut bytes) = (0usize, 0usize);
     while let Some(batch) = stream.try_next().await? {

@@ -12,9 +12,11 @@ use ancho_core::compute::account::Account;
 use datafusion::{
     error::Result,
     execution::{TaskContext, runtime_env::RuntimeEnv},
+    prelude::SessionConfig,
 };
 
 pub use self::pool::SharedPool;
+use crate::operators::without_functions;
 
 /// The node's runtime, with the pool and the spill files of one query. A pool of another type is not divided.
 ///
@@ -31,36 +33,21 @@ pub(super) fn runtime_of(account: &Arc<Account>, node: &RuntimeEnv) -> Result<Ar
     Ok(Arc::new(runtime))
 }
 
-/// The context for the part of a query that runs outside any task, given one with the node's runtime.
+/// The context for the part of a query that runs outside any task.
 ///
 /// # Errors
 /// Never with the settings used here; the library's signature allows it.
-pub fn context_of(account: &Arc<Account>, context: Arc<TaskContext>) -> Result<Arc<TaskContext>> {
-    let runtime = runtime_of(account, &context.runtime_env())?;
-    let context = Arc::try_unwrap(context).unwrap_or_else(|shared| {
-        TaskContext::new(
-            shared.task_id(),
-            shared.session_id(),
-            shared.session_config().clone(),
-            shared.scalar_functions().clone(),
-            shared.higher_order_functions().clone(),
-            shared.aggregate_functions().clone(),
-            shared.window_functions().clone(),
-            shared.runtime_env(),
-        )
-    });
+pub fn context_of(account: &Arc<Account>, node: &RuntimeEnv, config: SessionConfig) -> Result<Arc<TaskContext>> {
+    let runtime = runtime_of(account, node)?;
     // Its paced streams learn from the account when they are to give their memory back.
-    let config = context.session_config().clone().with_extension(Arc::clone(account));
-    Ok(Arc::new(context.with_session_config(config).with_runtime(runtime)))
+    let config = config.with_extension(Arc::clone(account));
+    Ok(without_functions(None, account.id().to_owned(), config, runtime))
 }
 
 #[cfg(test)]
 mod tests {
     use ancho_core::compute::{account::Accounts, workload::Workload};
-    use datafusion::{
-        execution::{memory_pool::MemoryConsumer, runtime_env::RuntimeEnvBuilder},
-        prelude::{SessionConfig, SessionContext},
-    };
+    use datafusion::execution::{memory_pool::MemoryConsumer, runtime_env::RuntimeEnvBuilder};
 
     use super::*;
 
@@ -68,10 +55,8 @@ mod tests {
     fn all_parts_of_a_query_share_one_pool() {
         let root = Arc::new(SharedPool::new(1 << 20));
         let node = RuntimeEnvBuilder::new().with_memory_pool(root).build_arc().unwrap();
-        let session = SessionContext::new_with_config_rt(SessionConfig::new(), Arc::clone(&node));
         let account = Accounts::default().open("query", Workload::default());
-        let head = context_of(&account, session.task_ctx()).unwrap();
-        assert!(head.scalar_functions().contains_key("abs"));
+        let head = context_of(&account, &node, SessionConfig::new()).unwrap();
         let task = runtime_of(&account, &node).unwrap();
         let held = [head.memory_pool(), &task.memory_pool].map(|pool| MemoryConsumer::new("test").register(pool));
         held[0].grow(10);
