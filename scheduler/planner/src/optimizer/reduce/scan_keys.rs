@@ -28,8 +28,14 @@ pub(crate) const NAME: &str = "ancho_push_keys_to_scans";
 const KEY: &str = "__ancho_scan_key";
 
 // Costs per row, relative to one lookup in a hash table.
-const EXCHANGE: f64 = 3.0;
-const BROADCAST: f64 = 4.0;
+/// Of a shuffled row, wherever it goes.
+const PARTITION: f64 = 1.0;
+/// Of a shuffled row that leaves its executor.
+const NETWORK: f64 = 4.0;
+/// Of a broadcast key, once: its producer merges its streams, and buffers it for all consumers.
+const BROADCAST: f64 = 2.0;
+/// Of a broadcast key, in each task that receives and indexes it.
+const COPY: f64 = 3.0;
 const SCAN: f64 = 0.3;
 const FILTER: f64 = 0.2;
 
@@ -53,7 +59,8 @@ impl Rule for PushKeysToScans {
 
     fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
         let Some(largest) = largest_input(&plan) else { return Ok(plan) };
-        let search = Search { exchanges: &self.0, estimator, min_gain: SUFFICIENT_GAIN.min(MIN_GAIN * largest) };
+        let (costs, min_gain) = (Costs::among(self.0.cluster.tasks), SUFFICIENT_GAIN.min(MIN_GAIN * largest));
+        let search = Search { exchanges: &self.0, estimator, costs, min_gain };
         let is_candidate = |node: &LogicalPlan| {
             matches!(node, LogicalPlan::Join(join)
                 if !join.on.is_empty() && join.null_equality == NullEquality::NullEqualsNothing)
@@ -82,6 +89,7 @@ struct Source<'a> {
 struct Search<'s> {
     exchanges: &'s Exchanges,
     estimator: &'s Estimator,
+    costs: Costs,
     min_gain: f64,
 }
 
@@ -121,7 +129,7 @@ impl Search<'_> {
         let inputs = [join.left.as_ref(), join.right.as_ref()];
         let Some(start) = places(inputs[side], keys[side]).into_iter().next() else { return Vec::new() };
         let mut scans = start.scans();
-        scans.retain(|scan| largest_input(scan.node).is_some_and(|rows| rows * EXCHANGE > self.min_gain));
+        scans.retain(|scan| largest_input(scan.node).is_some_and(|rows| rows * self.costs.shuffle > self.min_gain));
         let sources = if scans.is_empty() { Vec::new() } else { self.sources(inputs[1 - side], keys[1 - side]) };
         if sources.is_empty() {
             return Vec::new();
@@ -136,7 +144,7 @@ impl Search<'_> {
             // Joins below the exchange may have removed the same keys already, so the figures there decide. Those
             // of the scan take less time, and rule most cases out.
             let gain = |source: &Source<'_>, (rows, distinct): (f64, f64)| {
-                let gain = saving(rows, source.distinct / distinct) - test - source.cost;
+                let gain = self.costs.saving(rows, source.distinct / distinct) - test - source.cost;
                 (gain > self.min_gain).then_some(gain)
             };
             if sources.iter().any(|source| gain(source, scanned).is_some())
@@ -164,9 +172,9 @@ impl Search<'_> {
         };
         let source = |key: Key<'a>| {
             let copy = key.place.node;
-            let copies = self.estimator.rows(copy) * self.exchanges.cluster.tasks as f64;
-            let shuffled = self.exchanges.shuffled_rows(copy, self.estimator);
-            let cost = processed_rows(copy, self.estimator) * SCAN + shuffled * EXCHANGE + copies * BROADCAST;
+            let cost = processed_rows(copy, self.estimator) * SCAN
+                + self.exchanges.shuffled_rows(copy, self.estimator) * self.costs.shuffle
+                + self.estimator.rows(copy) * self.costs.broadcast;
             Source { distinct: self.estimator.distinct(copy, &key.value), key, cost }
         };
         places(input, key).into_iter().filter(is_fit).filter_map(|place| Key::at(place, key)).map(source).collect()
@@ -197,7 +205,37 @@ impl Search<'_> {
     }
 }
 
-/// What it saves that only this share of the rows reaches an exchange.
-fn saving(rows: f64, selectivity: f64) -> f64 {
-    if selectivity <= MAX_SELECTIVITY { rows * (1.0 - selectivity) * EXCHANGE } else { 0.0 }
+/// The costs per row that depend on the number of tasks.
+struct Costs {
+    shuffle: f64,
+    broadcast: f64,
+}
+
+impl Costs {
+    fn among(tasks: usize) -> Self {
+        let tasks = tasks.max(1) as f64;
+        Self { shuffle: PARTITION + NETWORK * (tasks - 1.0) / tasks, broadcast: BROADCAST + COPY * tasks }
+    }
+
+    /// What it saves that only this share of the rows reaches an exchange.
+    fn saving(&self, rows: f64, selectivity: f64) -> f64 {
+        if selectivity <= MAX_SELECTIVITY { rows * (1.0 - selectivity) * self.shuffle } else { 0.0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_more_tasks_the_fewer_keys_are_worth_a_broadcast() {
+        // For this share of a table's keys, from a second scan of it.
+        let pays = |share: f64, tasks: usize| {
+            let costs = Costs::among(tasks);
+            costs.saving(1.0, share) - FILTER - SCAN - share * costs.broadcast > MIN_GAIN
+        };
+        assert_eq!([2, 4, 8, 64].map(|tasks| pays(0.25, tasks)), [false; 4]);
+        assert_eq!([2, 4, 8, 64].map(|tasks| pays(0.16, tasks)), [true, true, false, false]);
+        assert_eq!([2, 4, 8, 64].map(|tasks| pays(0.02, tasks)), [true; 4]);
+    }
 }
