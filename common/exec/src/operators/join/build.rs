@@ -27,7 +27,7 @@ use super::{
     output::Turn,
     search::Search,
     spec::{Spec, evaluate},
-    table::{MAX_ROWS, Table},
+    table::{Finds, MAX_ROWS, Table},
     unequal::Unequal,
 };
 use crate::operators::optional_memory;
@@ -158,7 +158,8 @@ impl Collected {
         let mut batch = batch_of(&spec.build_schema, columns, rows)?;
         let keys = evaluate(&spec.build_keys, &batch)?;
         let key_nulls = keys.first().filter(|_| spec.null_aware).and_then(|key| key.logical_nulls());
-        let table = Table::shared_by(streams, keys, rows, spec.nulls_match, spare, &mut turn).await?;
+        let finds = if spec.needs_only_keys() { Finds::Presence } else { Finds::Rows };
+        let table = Table::shared_by(streams, finds, keys, rows, spec.nulls_match, spare, &mut turn).await?;
         // The filter may never reach a row that fails here. If it does, it raises the error itself.
         let (search, unequal) = match worth_indexing(&spec, &table, rows, &reservation) {
             None => (None, None),

@@ -202,6 +202,11 @@ impl Spec {
         matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full)
     }
 
+    /// Whether the result depends only on which keys the build side has.
+    pub(super) fn needs_only_keys(&self) -> bool {
+        self.filter.is_none() && !self.returns_pairs() && !self.tracks_build()
+    }
+
     /// Whether the result depends on which build rows have a match. Those rows come out last.
     pub(super) fn tracks_build(&self) -> bool {
         use JoinType::{Full, Left, LeftAnti, LeftMark, LeftSemi};

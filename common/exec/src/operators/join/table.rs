@@ -40,11 +40,20 @@ const LONGEST_CHAIN: u16 = 1024;
 pub(super) struct Table {
     keys: Keys,
     nulls_match: bool,
+    finds: Finds,
     index: CodeIndex,
     rows: usize,
-    /// Empty while all keys differ.
+    /// Empty while all keys differ, and unless it finds rows.
     next: Vec<u32>,
     is_empty: bool,
+}
+
+/// What a look-up must tell of a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finds {
+    Rows,
+    /// Only whether a row has it. Any number but [`NONE`] says so.
+    Presence,
 }
 
 enum Keys {
@@ -74,12 +83,13 @@ impl Table {
         spare: usize,
         turn: &mut Turn,
     ) -> Result<Self> {
-        Self::shared_by(1, columns, rows, nulls_match, spare, turn).await
+        Self::shared_by(1, Finds::Rows, columns, rows, nulls_match, spare, turn).await
     }
 
     /// The same for so many waiting streams, whose idle cores help to fill it.
     pub(super) async fn shared_by(
         streams: usize,
+        finds: Finds,
         columns: Vec<ArrayRef>,
         rows: usize,
         nulls_match: bool,
@@ -87,21 +97,25 @@ impl Table {
         turn: &mut Turn,
     ) -> Result<Self> {
         let packing = Packing::of(&columns, nulls_match);
-        let index = CodeIndex::new(rows, packing.as_ref().map_or(NO_CODE, |packing| packing.range), spare);
+        let range = packing.as_ref().map_or(NO_CODE, |packing| packing.range);
+        let index = CodeIndex::new(rows, range, spare);
         let keys = packing.map_or_else(|| Keys::Values(columns.clone()), Keys::Integers);
-        let mut table = Self { keys, nulls_match, index, rows, next: Vec::new(), is_empty: true };
+        let mut table = Self { keys, nulls_match, finds, index, rows, next: Vec::new(), is_empty: true };
         let mut scratch = Scratch::default();
         let announcements = table.index.announcements();
         let threads =
             if table.index.is_hashed() { (streams / 2).min(rows / THREAD_ROWS).clamp(1, MAX_THREADS) } else { 1 };
         let step = if threads > 1 { threads * THREAD_ROWS } else { CHUNK_ROWS };
-        for pass in 0..=announcements {
+        // An index of one announcement is a bitmap, which finds its codes from then on. Insertions only add the rows.
+        let is_bitmap = finds == Finds::Presence && announcements == 1;
+        for pass in 0..announcements + usize::from(!is_bitmap) {
             for start in (0..rows).step_by(step) {
                 let count = step.min(rows - start);
                 let chunk = sliced(&columns, start, count);
                 table.encode_in_parallel(&chunk, count, &mut scratch)?;
                 if pass < announcements {
                     table.index.announce(pass, &scratch.codes);
+                    table.is_empty &= scratch.codes.iter().all(|code| *code >= range);
                 } else {
                     table.insert(&chunk, start as u32, &mut scratch.codes, threads)?;
                 }
@@ -164,7 +178,7 @@ impl Table {
                 });
             }
         }
-        if first.iter().zip(0..).any(|(first, at)| is_repeat(at, *first)) {
+        if self.finds == Finds::Rows && first.iter().zip(0..).any(|(first, at)| is_repeat(at, *first)) {
             self.next.resize(self.rows, NONE);
             for ((next, first), at) in self.next[start as usize..].iter_mut().zip(first).zip(0..) {
                 *next = if is_repeat(at, first) { first } else { NONE };
@@ -330,6 +344,37 @@ mod tests {
             let probe = column(&[Some(0), Some(3), Some(i64::MIN), Some(i64::MAX)]);
             assert_eq!(probed(column(&[Some(1), None, Some(2)]), nulls_match, probe).await.1, [NONE; 4]);
         }
+    }
+
+    #[tokio::test]
+    async fn presence_needs_no_chains() {
+        // The ranges of an array, a bitmap, a sparse index and a hash table.
+        for high in [9, 5000, 200_000, 1 << 40] {
+            for nulls_match in [false, true] {
+                let built = vec![column(&[Some(high), Some(-5), None, Some(high)])];
+                let table = Table::shared_by(1, Finds::Presence, built, 4, nulls_match, 1 << 20, &mut Turn::start())
+                    .await
+                    .unwrap();
+                let probe = column(&[Some(-5), Some(high), None, Some(-6), Some(0), Some(high - 1), Some(high + 2)]);
+                let mut first = Vec::new();
+                table.look_up(&[probe], 7, &mut first, &mut Scratch::default()).unwrap();
+                let found: Vec<bool> = first.iter().map(|first| *first != NONE).collect();
+                assert_eq!(found, [true, true, nulls_match, false, false, false, false], "{high}");
+                assert!(table.next.is_empty() && !table.is_empty(), "{high}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_bitmap_of_present_keys_has_no_entry_for_each_row() {
+        let keys: ArrayRef = Arc::new(Int64Array::from_iter_values((0..20_000_i64).rev().map(|key| key * 8)));
+        let table =
+            Table::shared_by(1, Finds::Presence, vec![keys], 20_000, false, 0, &mut Turn::start()).await.unwrap();
+        assert!(table.bytes() < 3 * 20_000, "{}", table.bytes());
+        let probe: ArrayRef = Arc::new(Int64Array::from_iter_values(0..170_000_i64));
+        let mut first = Vec::new();
+        table.look_up(&[probe], 170_000, &mut first, &mut Scratch::default()).unwrap();
+        assert!(positions(&first, |_, first| first != NONE).into_iter().eq((0..160_000_u32).step_by(8)));
     }
 
     /// An empty list has the hash of NULL.
