@@ -142,6 +142,7 @@ impl Executor {
             ..resources.of_host(host_options)
         };
         let host = PartitionHost::open(&data_dir, Arc::clone(&lease), host_options).await?;
+        host.offer_streams(options.streams);
         watched.get_or_init(|| Arc::downgrade(&host));
         let incarnation = Uuid::new_v4().to_string();
         let ingest =

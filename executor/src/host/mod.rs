@@ -68,7 +68,7 @@ mod verify;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, atomic::AtomicUsize},
+    sync::{Arc, OnceLock, atomic::AtomicUsize},
     time::{Duration, Instant},
 };
 
@@ -220,6 +220,8 @@ pub struct PartitionHost {
     changes: watch::Sender<u64>,
     aggregates: cayenne::AggregateCache,
     small_tables: ancho_common::plan::stable_scan::cache::SmallTableCache,
+    /// What this executor offers to each task.
+    streams: OnceLock<u32>,
 }
 
 impl PartitionHost {
@@ -227,6 +229,11 @@ impl PartitionHost {
     #[must_use]
     pub fn id(&self) -> &ExecutorId {
         &self.executor_id
+    }
+
+    /// Notes the streams that this executor offers to each task. Only the first call counts.
+    pub(crate) fn offer_streams(&self, streams: u32) {
+        self.streams.get_or_init(|| streams);
     }
 
     /// What the session has learned of the cluster.

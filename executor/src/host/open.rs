@@ -98,6 +98,7 @@ impl PartitionHost {
             hindered: watch::Sender::new(Arc::default()),
             changes: watch::Sender::new(0),
             small_tables: Default::default(),
+            streams: Default::default(),
         }))
     }
 }

@@ -77,6 +77,10 @@ impl ScanHost for PartitionHost {
             with_lookups(&request.table, pins, scan, lookups.cloned().collect(), &scanned, cached)
         };
         let rows = match &request.stream_of {
+            // No plan has fewer than two streams. With rows in both, every partial aggregate would hold each group twice.
+            None if scan.streams == 2 && self.streams.get() == Some(&1) => {
+                plan(&versions, &ScanRequest { streams: 1, ..scan.clone() }, None).and_then(with_empty_stream)
+            }
             None => plan(&versions, &scan, None),
             Some(stream_of) => fixed_streams(&request, &versions, &scan, stream_of, plan),
         }?;
@@ -154,6 +158,11 @@ fn one_plan(
     }
     let plan = if cached { cayenne::scan_balanced(pins, scan) } else { cayenne::scan_plain(pins, scan) };
     plan.map_err(|e| from_storage(&format!("reading table {table}"), e))
+}
+
+fn with_empty_stream(rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+    let empty: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(rows.schema()));
+    Ok(UnionExec::try_new(vec![rows, empty])?)
 }
 
 /// Every stream reads exactly the partitions that are meant for it.

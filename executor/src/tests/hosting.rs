@@ -222,6 +222,27 @@ async fn scans_filter_by_columns_of_the_table_and_keep_streams_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_executor_of_one_stream_leaves_the_second_of_a_plan_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.assign(1, vec![assignment(1, 1, 0, &[])]).await;
+    let write = sealed(&node, 0..100_000).await;
+    let request = LocalScan { streams: 2, ..scan_of(&[(1, 1, 1, Some(write))]) };
+    assert!(rows_by_stream(&node, request.clone()).await.iter().all(|rows| *rows > 0));
+
+    node.host.offer_streams(1);
+    assert_eq!(rows_by_stream(&node, request.clone()).await, [100_000, 0]);
+    assert_eq!(rows_by_stream(&node, LocalScan { projection: Some(vec![]), ..request.clone() }).await, [100_000, 0]);
+    assert_eq!(rows_by_stream(&node, LocalScan { stream_of: Some(vec![1]), ..request }).await, [0, 100_000]);
+}
+
+async fn rows_by_stream(node: &Node, request: LocalScan) -> [usize; 2] {
+    let plan = node.host.scan(request).await.unwrap();
+    let streams = [collect_stream(&plan, 0).await, collect_stream(&plan, 1).await];
+    streams.map(|batches| batches.iter().map(RecordBatch::num_rows).sum::<usize>())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn why_a_partition_is_not_served_is_told_upwards() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;

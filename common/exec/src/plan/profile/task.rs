@@ -11,6 +11,7 @@ use ancho_core::{
 use datafusion::physical_plan::{
     ExecutionPlan,
     coop::CooperativeExec,
+    empty::EmptyExec,
     metrics::{Count, Label, Metric, MetricValue, MetricsSet},
 };
 use datafusion_distributed::{DistributedExec, NetworkBoundaryExt};
@@ -128,12 +129,15 @@ impl Summary {
 /// streams that have ended.
 fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
     let (engine, ended) = scan.progress();
-    let mut leaves = Vec::new();
+    let (mut leaves, mut empty) = (Vec::new(), 0_usize);
     let mut open = Vec::from_iter(engine.as_ref());
     while let Some(node) = open.pop() {
         let children = node.children();
         if children.is_empty() {
             leaves.extend(node.metrics());
+        }
+        if node.is::<EmptyExec>() {
+            empty += node.properties().partitioning.partition_count();
         }
         open.extend(children);
     }
@@ -142,7 +146,8 @@ fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
     };
     let total = count("rows_total").saturating_sub(count("rows_deleted"));
     let counted = (count("rows_pruned") + count("rows_scanned")).min(total);
-    let streams = scan.streams().max(1);
+    // Streams without files end at once.
+    let (streams, ended) = (scan.streams().saturating_sub(empty).max(1), ended.saturating_sub(empty));
     returned.max(counted).max(total * ended.min(streams) as u64 / streams as u64)
 }
 
