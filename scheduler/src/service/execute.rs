@@ -63,7 +63,7 @@ impl SchedulerSql {
         }
         let started = {
             let request = Request { context: &run.statement.request, ..request };
-            let mut work = pin!(self.admit(&run, ticket, request, operation).instrument(run.span.clone()));
+            let mut work = pin!(self.admit(&run, ticket, request, operation).instrument(run.debug_span()));
             tokio::select! {
                 biased;
                 started = &mut work => started,
@@ -137,7 +137,7 @@ impl SchedulerSql {
                 None => request.context.before_deadline(&mut admission).await.inspect_err(fail)?,
             }
         };
-        let start = |operation| run.trace.context().scope(self.look_up(&run.statement, request, operation));
+        let start = |operation| run.trace.context().scope(self.look_up(run, request, operation));
         loop {
             let read = match operation {
                 Operation::Prepare => Operation::Prepare,
@@ -168,12 +168,15 @@ impl SchedulerSql {
     /// Runs a statement from the template of its shape if it can, and otherwise by the ordinary path.
     fn look_up<'a>(
         &'a self,
-        statement: &'a StatementContext,
+        run: &'a Run,
         request: Request<'a>,
         operation: Operation,
     ) -> BoxFuture<'a, Result<Outcome>> {
         let Request { context, transaction, sql, parameters } = request;
-        let ordinary = move |operation| self.plan_and_run(statement, request, operation, None).boxed();
+        let ordinary_with = move |operation: Operation, draws: Option<Arc<Draws>>| {
+            self.plan_and_run(&run.statement, request, operation, draws).instrument(run.log_span()).boxed()
+        };
+        let ordinary = move |operation: Operation| ordinary_with(operation, None);
         match operation {
             // A transaction has its own view of the tables, and so has a part of a result.
             _ if transaction.is_some() || context.part.is_some() => ordinary(operation),
@@ -189,7 +192,7 @@ impl SchedulerSql {
                 let mut draws = None;
                 match self.short.update(sql, parameters, &mut draws, &caller).await {
                     Some(changed) => changed.map(Outcome::Changed),
-                    None => self.plan_and_run(statement, request, Operation::Update(caller), draws).boxed().await,
+                    None => ordinary_with(Operation::Update(caller), draws).await,
                 }
             }),
             Operation::Query | Operation::QueryMany => Box::pin(async move {

@@ -1,7 +1,7 @@
 //! One statement from its arrival to its end: registered, admitted, and stoppable at every step.
 use std::{
     future::{pending, ready},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use ancho_common::{
@@ -20,7 +20,7 @@ use datafusion::{
 use futures::{FutureExt, Stream, StreamExt, stream};
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use tokio::sync::{MutexGuard, mpsc};
-use tracing::{Instrument, Span, field::Empty};
+use tracing::{Instrument, Span, field::Empty, level_filters::LevelFilter};
 use uuid::Uuid;
 
 use crate::{
@@ -57,8 +57,8 @@ pub(super) struct Run {
     pub(super) entry: Arc<Entry>,
     /// Its request has the statement's ID.
     pub(super) statement: StatementContext,
-    pub(super) span: Span,
-    /// The span that is exported; `span` is the log's.
+    log_span: OnceLock<Span>,
+    /// The span that is exported.
     pub(super) trace: trace::Span,
     /// Its place in the registry. Prepares are listed only when they fail.
     number: Option<u64>,
@@ -69,12 +69,11 @@ impl Run {
         let context = &mut statement.request;
         if kind == Kind::Prepare {
             let (entry, trace) = (Arc::new(Entry::new(Arc::default(), context, sql)), context.trace.child("prepare"));
-            return Self { kind, entry, statement, span: Span::none(), trace, number: None };
+            return Self { kind, entry, statement, log_span: Span::none().into(), trace, number: None };
         }
         // A new allocation in any case: see `Registry::of_request`.
         let id: Arc<str> = context.query_id.as_deref().map_or_else(|| Uuid::now_v7().to_string().into(), Arc::from);
         context.query_id = Some(Arc::clone(&id));
-        let span = tracing::info_span!("statement", query_id = %id, user = context.principal.name(), state = Empty);
         let (entry, trace) = (Arc::new(Entry::new(id, context, sql)), span::start(context, sql));
         let number = Some(statement.registry.local.add(Arc::clone(&entry)));
         let transaction = statement.transaction().map(|transaction| {
@@ -82,7 +81,21 @@ impl Run {
             weak as OpenTransaction
         });
         statement.registry.local.sessions.note(&statement.request, &entry, transaction);
-        Self { kind, entry, statement, span, trace, number }
+        Self { kind, entry, statement, log_span: OnceLock::new(), trace, number }
+    }
+
+    /// Names the statement in log lines. It is made on first use, since formatting its fields slows a short path.
+    pub(super) fn log_span(&self) -> Span {
+        let request = &self.statement.request;
+        let (id, user) = (request.query_id.as_deref().unwrap_or_default(), request.principal.name());
+        self.log_span
+            .get_or_init(|| tracing::info_span!("statement", query_id = %id, user = user, state = Empty))
+            .clone()
+    }
+
+    /// The same for admission and the short paths, whose lines about a statement are all at the debug level.
+    pub(super) fn debug_span(&self) -> Span {
+        if LevelFilter::current() >= LevelFilter::DEBUG { self.log_span() } else { Span::none() }
     }
 
     /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and then for a slot.
@@ -164,7 +177,9 @@ impl Run {
         let state = self.entry.state().name();
         self.statement.registry.local.retire(number);
         self.entry.ended.cancel();
-        self.span.record("state", state);
+        if let Some(span) = self.log_span.get() {
+            span.record("state", state);
+        }
         span::describe(&self.trace, &self.entry, error);
         counter!(ENDED, "state" => state).increment(1);
         if !queued.is_zero() {
@@ -226,7 +241,7 @@ impl Run {
     fn deliver(self, mut ticket: Ticket, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
         // After waiting for its client it may get a reserved slot.
         ticket.measure_by(self.statement.registry.local.meter(&self.entry));
-        let (schema, span) = (rows.schema(), self.span.clone());
+        let (schema, span) = (rows.schema(), self.log_span());
         let (sender, mut receiver) = mpsc::channel(1);
         let draw = async move {
             let outcome = tokio::select! {
