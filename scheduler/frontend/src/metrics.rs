@@ -8,10 +8,15 @@
 //! | `ancho_query_active` | gauge | `frontend` | statements under way |
 //!
 //! A statement whose client goes away before the end counts as `cancelled`.
-use std::time::Instant;
+use std::{borrow::Cow, time::Instant};
 
-use ancho_core::error::{ErrorKind, Result};
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use ancho_core::{
+    error::{ErrorKind, Result},
+    recorder::Handles,
+};
+use metrics::{
+    Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
 use metrics_exporter_prometheus::PrometheusHandle;
 
 pub use ancho_core::recorder::UPKEEP_INTERVAL;
@@ -59,6 +64,11 @@ impl Measured {
     }
 }
 
+fn active(frontend: &'static str) -> Cow<'static, Gauge> {
+    static ACTIVE: Handles<&str, Gauge> = Handles::empty();
+    ACTIVE.get(frontend, || gauge!("ancho_query_active", "frontend" => frontend))
+}
+
 /// Counts one statement from here until it is dropped.
 pub struct StatementMeter {
     frontend: &'static str,
@@ -72,7 +82,7 @@ impl StatementMeter {
     /// Starts counting a statement that came in by `frontend` (`flight` or `http`).
     #[must_use]
     pub fn start(frontend: &'static str, measured: Measured) -> Self {
-        gauge!("ancho_query_active", "frontend" => frontend).increment(1.0);
+        active(frontend).increment(1.0);
         Self { frontend, measured, started: Instant::now(), rows: 0, code: ErrorKind::Cancelled.code() }
     }
 
@@ -122,11 +132,19 @@ impl StatementMeter {
 
 impl Drop for StatementMeter {
     fn drop(&mut self) {
-        let (frontend, kind) = (self.frontend, self.measured.label());
-        gauge!("ancho_query_active", "frontend" => frontend).decrement(1.0);
-        counter!("ancho_query_total", "frontend" => frontend, "kind" => kind, "code" => self.code).increment(1);
-        counter!("ancho_query_rows_total", "frontend" => frontend).increment(self.rows);
-        histogram!("ancho_query_seconds", "frontend" => frontend, "kind" => kind)
-            .record(self.started.elapsed().as_secs_f64());
+        static ENDED: Handles<[&str; 3], (Counter, Counter, Histogram)> = Handles::empty();
+        let (frontend, kind, code) = (self.frontend, self.measured.label(), self.code);
+        active(frontend).decrement(1.0);
+        let handles = ENDED.get([frontend, kind, code], || {
+            (
+                counter!("ancho_query_total", "frontend" => frontend, "kind" => kind, "code" => code),
+                counter!("ancho_query_rows_total", "frontend" => frontend),
+                histogram!("ancho_query_seconds", "frontend" => frontend, "kind" => kind),
+            )
+        });
+        let (total, rows, seconds) = &*handles;
+        total.increment(1);
+        rows.increment(self.rows);
+        seconds.record(self.started.elapsed().as_secs_f64());
     }
 }

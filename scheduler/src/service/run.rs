@@ -6,6 +6,7 @@ use std::{
 
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
+    recorder::Handles,
     sql_text::Text,
     trace,
 };
@@ -18,7 +19,7 @@ use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
 };
 use futures::{FutureExt, Stream, StreamExt, stream};
-use metrics::{counter, describe_counter, describe_histogram, histogram};
+use metrics::{Counter, counter, describe_counter, describe_histogram, histogram};
 use tokio::sync::{MutexGuard, mpsc};
 use tracing::{Instrument, Span, field::Empty, level_filters::LevelFilter};
 use uuid::Uuid;
@@ -33,6 +34,8 @@ const ENDED: &str = "ancho_statements_ended_total";
 const WAIT: &str = "ancho_admission_wait_seconds";
 /// A complete result of at most this size waits for its client without a slot or a budget.
 const SMALL_RESULT: usize = 64 << 10;
+
+static ENDED_BY_STATE: Handles<&str, Counter> = Handles::empty();
 
 pub(crate) fn describe_metrics() {
     describe_counter!(ENDED, "Statements by the state that they ended in");
@@ -181,7 +184,7 @@ impl Run {
             span.record("state", state);
         }
         span::describe(&self.trace, &self.entry, error);
-        counter!(ENDED, "state" => state).increment(1);
+        ENDED_BY_STATE.get(state, || counter!(ENDED, "state" => state)).increment(1);
         if !queued.is_zero() {
             histogram!(WAIT).record(queued.as_secs_f64());
         }

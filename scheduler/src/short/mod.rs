@@ -14,6 +14,7 @@ use std::{sync::Arc, time::Duration};
 use ancho_common::{
     compute::Compute,
     error::Result,
+    recorder::Handles,
     sql_text::{Shape, Text, Verb, after_word},
 };
 use ancho_control::state::ClusterState;
@@ -24,7 +25,7 @@ use ancho_frontend::{
 };
 use ancho_planner::{lookup::has_aggregates, reuse::basis::Basis};
 use arrow::array::RecordBatch;
-use metrics::{counter, describe_counter};
+use metrics::{Counter, counter, describe_counter};
 
 use self::{insert::Inserts, lookup::Lookups};
 use crate::{
@@ -50,7 +51,8 @@ pub(crate) fn describe_metrics() {
 }
 
 fn count(kind: &'static str) {
-    counter!(STATEMENTS, "kind" => kind).increment(1);
+    static COUNTERS: Handles<&str, Counter> = Handles::empty();
+    COUNTERS.get(kind, || counter!(STATEMENTS, "kind" => kind)).increment(1);
 }
 
 /// What short paths run on.

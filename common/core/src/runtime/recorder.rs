@@ -1,4 +1,5 @@
 //! The metrics recorder of a process and its Prometheus text.
+mod handles;
 mod tables;
 
 use std::{
@@ -8,6 +9,8 @@ use std::{
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
+#[doc(hidden)]
+pub use self::handles::Handles;
 #[doc(hidden)]
 pub use self::tables::{TableNames, show_tables};
 use self::tables::{TableRecorder, listed};
