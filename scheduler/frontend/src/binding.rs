@@ -176,12 +176,17 @@ pub(crate) fn fit_in_zone(
             }
             (Err(reason), StatementKind::Update) => return Err(invalid(reason)),
         };
-        fields.push(Field::new(format!("${}", index + 1), fitted.data_type().clone(), true));
+        fields.push(bound_field(index, fitted.data_type()));
         columns.push(fitted);
     }
     let options = RecordBatchOptions::new().with_row_count(Some(given.num_rows()));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
+}
+
+/// The field of a bound row for the parameter at `index`.
+pub(crate) fn bound_field(index: usize, data_type: &DataType) -> Field {
+    Field::new(format!("${}", index + 1), data_type.clone(), true)
 }
 
 /// The first of the values that does not fit, given that one does not.

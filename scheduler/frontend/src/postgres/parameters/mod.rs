@@ -11,12 +11,12 @@ use ancho_core::{
 };
 use arrow::{
     array::{Array, ArrayRef, RecordBatch},
-    datatypes::{DataType, Field, Schema},
+    datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use bytes::Bytes;
 
 use crate::{
-    binding::{fit, is_exact, suggested_type},
+    binding::{bound_field, fit, is_exact, suggested_type},
     edge::keeping_origins,
     handle::StatementHandle,
     service::StatementKind,
@@ -30,6 +30,8 @@ const MAX_PARAMETERS: usize = u16::MAX as usize;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Parameters {
     types: Vec<PgType>,
+    /// The schema of a bound row in the wanted types. `None` if even such a row needs fitting, to the session's time zone.
+    exact: Option<SchemaRef>,
 }
 
 /// Plans a statement for the declared OIDs, of which 0 leaves the type open.
@@ -50,7 +52,8 @@ pub(crate) async fn prepare(
         let stated = declared.get(index).copied().flatten().or_else(|| written.get(&index).copied());
         stated.or_else(|| wanted.get(index).map(suggested_type)).unwrap_or(PgType::from(Base::Text))
     };
-    let parameters = Parameters { types: (0..wanted.len().max(declared.len())).map(type_of).collect() };
+    let types = (0..wanted.len().max(declared.len())).map(type_of).collect();
+    let parameters = Parameters { types, exact: exact_schema(&wanted) };
     let has_untyped = wanted.iter().any(|field| field.data_type().is_null());
     prepared.handle.wanted = Arc::new(Schema::new(wanted));
     if has_untyped && prepared.handle.kind == StatementKind::Query {
@@ -88,6 +91,12 @@ fn by_position(wanted: &Schema) -> Result<Vec<Field>> {
     Ok(fields)
 }
 
+fn exact_schema(wanted: &[Field]) -> Option<SchemaRef> {
+    let has_zone = wanted.iter().any(|field| matches!(field.data_type(), DataType::Timestamp(_, Some(_))));
+    let fields = wanted.iter().enumerate().map(|(index, field)| bound_field(index, field.data_type()));
+    (!has_zone).then(|| Arc::new(Schema::new(fields.collect::<Vec<_>>())))
+}
+
 impl Parameters {
     pub(crate) fn oids(&self) -> Vec<u32> {
         self.types.iter().map(|pg_type| pg_type.oid()).collect()
@@ -107,21 +116,29 @@ impl Parameters {
         }
         let formats = Format::of_codes(codes, values.len())?;
         let zone = statements.context().settings.time_zone.as_deref();
-        let mut wanted = handle.wanted.fields().to_vec();
-        let mut columns: Vec<(&str, ArrayRef, bool)> = Vec::with_capacity(values.len());
-        for (index, (field, value)) in wanted.iter_mut().zip(values).enumerate() {
+        let mut columns: Vec<ArrayRef> = Vec::with_capacity(values.len());
+        for (index, value) in values.iter().take(handle.wanted.fields().len()).enumerate() {
             let decoder = Decoder { pg_type: self.types[index], format: formats[index], to: None, zone };
             let value = decoder.decode(&[value.as_deref().map(Cow::Borrowed)]);
-            let value = value.map_err(|error| error.context(&format!("parameter ${}", index + 1)))?;
-            if is_left_to_plan(&value, field.data_type()) {
-                *field = Arc::new(Field::new(field.name(), DataType::Null, true));
-            }
-            columns.push(("", value, true));
+            columns.push(value.map_err(|error| error.context(&format!("parameter ${}", index + 1)))?);
         }
         if columns.is_empty() {
             return Ok(handle);
         }
+        if let Some(exact) = &self.exact
+            && columns.iter().zip(exact.fields().iter()).all(|(value, field)| value.data_type() == field.data_type())
+        {
+            handle.parameters = Some(RecordBatch::try_new(Arc::clone(exact), columns)?);
+            return Ok(handle);
+        }
+        let mut wanted = handle.wanted.fields().to_vec();
+        for (field, value) in wanted.iter_mut().zip(&columns) {
+            if is_left_to_plan(value, field.data_type()) {
+                *field = Arc::new(Field::new(field.name(), DataType::Null, true));
+            }
+        }
         handle.wanted = Arc::new(Schema::new(wanted));
+        let columns = columns.into_iter().map(|value| ("", value, true));
         statements.bind_in_session(handle, &RecordBatch::try_from_iter_with_nullable(columns)?)
     }
 }
