@@ -8,8 +8,8 @@ use std::{
 
 use arrow::{
     array::{
-        Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanArray, PrimitiveBuilder, StringArray,
-        StringViewBuilder,
+        Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, BooleanArray, PrimitiveArray, PrimitiveBuilder,
+        StringArray, StringViewBuilder,
     },
     compute::cast,
     datatypes::*,
@@ -152,6 +152,12 @@ impl Decoder<'_> {
         self,
         values: &[Value<'_>],
     ) -> Result<ArrayRef> {
+        // A parameter is a single value, for which an array of strings and a builder cost more than parsing.
+        if let [Some(only)] = values
+            && let Ok(number) = utf8(only)?.trim_ascii().parse::<T::Native>()
+        {
+            return Ok(Arc::new(PrimitiveArray::<T>::new(vec![number].into(), None)));
+        }
         primitives::<T, _>(all_utf8(values)?.iter(), T::DATA_TYPE, |text| {
             text.trim_ascii().parse::<T::Native>().map_err(|cause| match cause.kind() {
                 IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => self.out_of_range(&quoted(text)),
