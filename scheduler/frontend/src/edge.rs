@@ -80,9 +80,7 @@ fn edge_fields(fields: &Fields) -> Fields {
 /// The schema a client sees for a schema inside the cluster. Applying it twice changes nothing.
 #[must_use]
 pub fn edge_schema(inside: &Schema) -> SchemaRef {
-    let shown = inside.metadata().iter().filter(|(key, _)| *key != Origin::KEY);
-    let metadata = shown.map(|(key, value)| (key.clone(), value.clone())).collect();
-    Arc::new(Schema::new_with_metadata(edge_fields(inside.fields()), metadata))
+    announced_schema(inside, false)
 }
 
 /// The schema that FlightInfo, a prepared statement and the stream itself all carry for one statement.
@@ -90,12 +88,14 @@ pub fn edge_schema(inside: &Schema) -> SchemaRef {
 /// `has_parameters`: the statement has parameters, bound or not yet.
 #[must_use]
 pub fn announced_schema(inside: &Schema, has_parameters: bool) -> SchemaRef {
-    let edge = edge_schema(inside);
-    if !has_parameters {
-        return edge;
-    }
-    let fields: Fields = edge.fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
-    Arc::new(Schema::new_with_metadata(fields, edge.metadata().clone()))
+    let announced = |field: FieldRef| match has_parameters && !field.is_nullable() {
+        true => Arc::new(Arc::unwrap_or_clone(field).with_nullable(true)),
+        false => field,
+    };
+    let fields: Fields = inside.fields().iter().map(edge_field).map(announced).collect();
+    let shown = inside.metadata().iter().filter(|(key, _)| *key != Origin::KEY);
+    let metadata = shown.map(|(key, value)| (key.clone(), value.clone())).collect();
+    Arc::new(Schema::new_with_metadata(fields, metadata))
 }
 
 /// An announced schema with all metadata of the planned one. Only the PostgreSQL port wants the origins in it.
