@@ -38,7 +38,8 @@ impl Owners {
     /// One result for each of at most [`MAX_LOOKUPS`] look-ups. `None` if the call fails.
     pub(super) async fn get(&self, owner: &Executor, lookups: Vec<GetLookup>) -> Option<Vec<GetResult>> {
         let queue = Arc::clone(self.queues.lock().entry(owner.id.clone()).or_default());
-        queue.share(lookups, |all| self.call(owner, all)).await
+        // Boxed: the future of a call is large, and most look-ups make none.
+        queue.share(lookups, |all| Box::pin(self.call(owner, all))).await
     }
 
     async fn call(&self, owner: &Executor, lookups: Vec<GetLookup>) -> Option<Vec<GetResult>> {
