@@ -126,7 +126,10 @@ impl KeyedScan {
             Value::Uuid(position) => as_uuid(&values[*position]).unwrap_or(ScalarValue::Utf8View(None)),
             Value::Constant(constant) => constant.clone(),
         };
-        let keys = self.keys.iter().map(|column| ScalarValue::iter_to_array(column.iter().map(scalar)));
+        let keys = self.keys.iter().map(|column| match column.as_slice() {
+            [only] => scalar(only).to_array(),
+            several => ScalarValue::iter_to_array(several.iter().map(scalar)),
+        });
         let keys = keys.collect::<datafusion::error::Result<Vec<ArrayRef>>>()?;
         let Some(routing) = &self.routing else {
             let with_rows = table.partitions.values().filter(|partition| partition.version > 0);
