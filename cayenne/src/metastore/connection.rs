@@ -169,6 +169,8 @@ fn open_once(dir: &Path, read_only: bool, exclusive: bool) -> rusqlite::Result<C
     let connection = Connection::open_with_flags(dir.join(layout::METASTORE), flags)?;
     connection.busy_timeout(MetastoreTuning::default().busy_timeout)?;
     connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
+    // Otherwise SQLite compiles some cached statements again for each bound value.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     if exclusive {
         connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
     }
