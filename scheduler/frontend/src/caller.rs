@@ -9,6 +9,7 @@ use std::{
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     fingerprint::Fingerprint,
+    ids::new_statement_id,
 };
 use arrow::array::RecordBatch;
 use futures::{FutureExt, future::BoxFuture};
@@ -97,7 +98,7 @@ pub struct RequestId {
 
 impl Default for RequestId {
     fn default() -> Self {
-        Self { id: uuid::Uuid::now_v7().to_string().into(), chosen: false, statement: None }
+        Self { id: new_statement_id(), chosen: false, statement: None }
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
 
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
+    ids::new_statement_id,
     recorder::Handles,
     sql_text::Text,
     trace,
@@ -22,7 +23,6 @@ use futures::{FutureExt, Stream, StreamExt, stream};
 use metrics::{Counter, counter, describe_counter, describe_histogram, histogram};
 use tokio::sync::{MutexGuard, mpsc};
 use tracing::{Instrument, Span, field::Empty, level_filters::LevelFilter};
-use uuid::Uuid;
 
 use crate::{
     admission::{Class, Ticket},
@@ -75,7 +75,7 @@ impl Run {
             return Self { kind, entry, statement, log_span: Span::none().into(), trace, number: None };
         }
         // A new allocation in any case: see `Registry::of_request`.
-        let id: Arc<str> = context.query_id.as_deref().map_or_else(|| Uuid::now_v7().to_string().into(), Arc::from);
+        let id: Arc<str> = context.query_id.as_deref().map_or_else(new_statement_id, Arc::from);
         context.query_id = Some(Arc::clone(&id));
         let (entry, trace) = (Arc::new(Entry::new(id, context, sql)), span::start(context, sql));
         let number = Some(statement.registry.local.add(Arc::clone(&entry)));
@@ -196,7 +196,7 @@ impl Run {
         if context.is_probe || error.condition == Some(Condition::Overloaded) {
             return;
         }
-        let id = context.query_id.as_deref().map_or_else(|| Uuid::now_v7().to_string().into(), Arc::from);
+        let id = context.query_id.as_deref().map_or_else(new_statement_id, Arc::from);
         let (entry, registry) = (self.entry.with_id(id, context), &self.statement.registry.local);
         entry.end(Some(error));
         entry.ended.cancel();

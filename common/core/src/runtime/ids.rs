@@ -1,8 +1,13 @@
 //! Identifiers. Numbers are given out by the replicated state, names by people, UUIDs by whoever starts the work.
+mod statements;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+#[doc(hidden)]
+pub use self::statements::new_statement_id;
 
 macro_rules! number_id {
     ($(#[$doc:meta])* $name:ident) => {
