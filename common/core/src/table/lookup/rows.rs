@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use arrow::{
     array::{
-        Array, ArrayData, ArrayRef, AsArray, BinaryArray, BinaryViewArray, BooleanArray, LargeBinaryArray,
-        LargeStringArray, RecordBatch, RecordBatchOptions, StringArray, StringViewArray, make_array, new_empty_array,
-        new_null_array,
+        Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BinaryViewArray, BooleanArray, LargeBinaryArray,
+        LargeStringArray, PrimitiveArray, RecordBatch, RecordBatchOptions, StringArray, StringViewArray,
+        downcast_primitive, downcast_primitive_array, new_empty_array, new_null_array,
     },
-    buffer::{MutableBuffer, NullBuffer},
+    buffer::{Buffer, MutableBuffer, NullBuffer},
     compute::{cast, concat},
     datatypes::{DataType, SchemaRef},
     error::ArrowError,
@@ -49,15 +49,15 @@ fn append(array: &ArrayRef, out: &mut Vec<u8>) -> Result<()> {
     if let DataType::Dictionary(_, values) = data_type {
         return append(&cast(array, values)?, out);
     }
-    let fixed = data_type.primitive_width().map(|width| (array.to_data(), width));
+    let fixed = primitive_bytes(array.as_ref()).zip(data_type.primitive_width());
     for row in 0..array.len() {
         if array.is_null(row) {
             out.extend_from_slice(&NULL.to_le_bytes());
             continue;
         }
         let stream;
-        let value: &[u8] = match (data_type, &fixed) {
-            (_, Some((data, width))) => &data.buffers()[0].as_slice()[(data.offset() + row) * *width..][..*width],
+        let value: &[u8] = match (data_type, fixed) {
+            (_, Some((bytes, width))) => &bytes[row * width..][..width],
             (DataType::Boolean, _) => &b"\x00\x01"[usize::from(array.as_boolean().value(row))..][..1],
             (DataType::Utf8, _) => array.as_string::<i32>().value(row).as_bytes(),
             (DataType::LargeUtf8, _) => array.as_string::<i64>().value(row).as_bytes(),
@@ -74,6 +74,13 @@ fn append(array: &ArrayRef, out: &mut Vec<u8>) -> Result<()> {
         out.extend_from_slice(value);
     }
     Ok(())
+}
+
+fn primitive_bytes(array: &dyn Array) -> Option<&[u8]> {
+    downcast_primitive_array!(
+        array => Some(array.values().inner().as_slice()),
+        _ => None
+    )
 }
 
 fn to_stream(value: ArrayRef) -> Result<Vec<u8>> {
@@ -164,8 +171,21 @@ fn fixed_width(values: &[Option<&[u8]>], data_type: &DataType, width: usize) -> 
         }
     }
     let nulls = values.contains(&None).then(|| values.iter().map(Option::is_some).collect::<NullBuffer>());
-    let data = ArrayData::builder(data_type.clone()).len(values.len()).add_buffer(buffer.into()).nulls(nulls);
-    Ok(make_array(data.build()?))
+    let buffer = Buffer::from(buffer);
+    macro_rules! of_type {
+        ($primitive:ty, $buffer:ident, $nulls:ident, $data_type:ident) => {
+            primitive::<$primitive>($buffer, $nulls, $data_type)
+        };
+    }
+    downcast_primitive! {
+        data_type => (of_type, buffer, nulls, data_type),
+        _ => Err(malformed("a type has no fixed width"))
+    }
+}
+
+/// Not through `ArrayData`, which costs more than a few values do.
+fn primitive<T: ArrowPrimitiveType>(values: Buffer, nulls: Option<NullBuffer>, of: &DataType) -> Result<ArrayRef> {
+    Ok(Arc::new(PrimitiveArray::<T>::try_new(values.into(), nulls)?.with_data_type(of.clone())))
 }
 
 fn texts<'a>(values: &[Option<&'a [u8]>]) -> Result<Vec<Option<&'a str>>> {
