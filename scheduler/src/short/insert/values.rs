@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::sql_text::Literal;
 use arrow::{
-    array::{ArrayRef, Decimal128Array, Int64Array, StringArray},
+    array::{ArrayRef, Decimal128Array, Int64Array, StringArray, StringViewArray},
     datatypes::{DECIMAL128_MAX_PRECISION, DataType},
 };
 
@@ -15,6 +15,10 @@ const SHORT_DECIMAL: u8 = 15;
 pub(super) fn array(literal: &Literal, wanted: &DataType) -> Option<ArrayRef> {
     match (literal, wanted) {
         (Literal::Number(text), _) => number(text),
+        // It needs no cast then. A builder of views would allocate a whole block for each long string.
+        (Literal::Text(text), DataType::Utf8View) => {
+            Some(Arc::new(StringViewArray::from(&StringArray::from_iter_values([text]))))
+        }
         (Literal::Text(text), _) => Some(Arc::new(StringArray::from_iter_values([text]))),
         (Literal::Date(_), DataType::Date32) | (Literal::Timestamp(_), DataType::Timestamp(_, None)) => {
             literal.exactly(wanted)?.to_array().ok()
