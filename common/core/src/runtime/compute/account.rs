@@ -20,7 +20,7 @@ use super::workload::Workload;
 pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 
 /// A query that has used so much CPU time in a process is *long* there, and gives way to the others.
-pub(super) const LONG: Duration = Duration::from_millis(50);
+pub(super) const LONG: Duration = Duration::from_millis(150);
 
 /// The CPU time of at least so many closed accounts is remembered.
 const REMEMBERED: usize = 1024;

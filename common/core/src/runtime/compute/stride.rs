@@ -12,7 +12,7 @@ use super::workload::Workload;
 /// A permit is taken back after this time, so that a step that cannot yield, or a task that is not polled, blocks nobody.
 pub(super) const LEASE: Duration = Duration::from_millis(100);
 /// A query's weight halves when its CPU time reaches each of these, and no further, so that nothing starves.
-const LEVELS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(1), Duration::from_secs(10)];
+const LEVELS: [Duration; 3] = [Duration::from_millis(300), Duration::from_secs(1), Duration::from_secs(10)];
 /// How far behind the others a query starts, so that a stream of new ones cannot keep them waiting.
 const ENTRY_COST: u128 = 1_000_000;
 
@@ -157,7 +157,7 @@ mod tests {
         }
         assert_eq!(turns(&mut stride, &queries, 800), [100; 8]);
         add(&mut stride, 8, 0);
-        queries.push((Duration::from_millis(60), 100));
+        queries.push((Duration::from_millis(160), 100));
         assert_eq!(turns(&mut stride, &queries, 160), [10, 10, 10, 10, 10, 10, 10, 10, 80]);
     }
 
