@@ -9,6 +9,8 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use nix::unistd::{Pid, getpgid, getsid};
+
 fn ancho(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     // The surroundings of a developer must not decide what a test sees.
@@ -344,6 +346,9 @@ fn up_remembers_the_size_of_a_cluster_and_its_names_can_be_used() {
     let with_files = ["up", "--data-dir", cluster.path(), "--local-files", files.to_str().expect("UTF-8")];
     good(&["up", "--schedulers", "3", "--executors", "3", "--data-dir", cluster.path()]);
     assert!(bad(1, &with_files).contains("ancho down"));
+    // Ctrl-C does not reach a node, but its priorities hold beside the others.
+    let node = cluster.file()["executors"][0]["pid"].as_i64().and_then(|pid| pid.try_into().ok()).map(Pid::from_raw);
+    assert_eq!((getpgid(node).ok(), getsid(node)), (Some(node.expect("a process ID")), getsid(None)));
     good(&["down", "--data-dir", cluster.path()]);
     let told = good(&with_files);
     assert!(told.contains("scheduler-3") && told.contains("executor-3"), "{told}");

@@ -82,7 +82,7 @@ pub struct Args {
     scrub: super::scrub_flags::ScrubArgs,
     #[command(flatten)]
     otlp: super::otlp_flags::OtlpArgs,
-    /// Leave the terminal's session (set by `ancho up`)
+    /// Leave the terminal's process group (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
     /// File to write once others can connect (set by `ancho up`)

@@ -131,7 +131,7 @@ pub struct Args {
     client_tls: ClientTlsArgs,
     #[command(flatten)]
     otlp: super::otlp_flags::OtlpArgs,
-    /// Leave the terminal's session (set by `ancho up`)
+    /// Leave the terminal's process group (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
     /// File to write once clients can connect (set by `ancho up`)

@@ -2,6 +2,7 @@
 use std::{fs, path::Path};
 
 use anyhow::Context;
+use nix::unistd::{Pid, setpgid};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Waits for SIGTERM or SIGINT. A hang-up of the terminal ends only what runs in its foreground group, so it is
@@ -28,14 +29,15 @@ pub(super) async fn unless_signalled(stop: impl Future<Output = ()>) -> anyhow::
     }
 }
 
-/// Leaves the terminal's session, so that closing the terminal or pressing Ctrl-C in it does not end this process.
+/// Leaves the terminal's process group, so that closing the terminal or pressing Ctrl-C in it does not end this process.
 /// From then on it also keeps its log small.
 pub(super) fn detach(detached: bool) {
     if !detached {
         return;
     }
-    if let Err(error) = nix::unistd::setsid() {
-        tracing::warn!("this process stays in its terminal's session: {error}");
+    // Not the session: Linux may share the CPU equally between sessions, which would void the priorities between nodes.
+    if let Err(error) = setpgid(Pid::from_raw(0), Pid::from_raw(0)) {
+        tracing::warn!("this process stays in its terminal's process group: {error}");
     }
     crate::local::rotate_own_log();
 }

@@ -17,7 +17,7 @@
 //! D/.lock             held while `up`, `down` or `upgrade` works on the directory
 //! ```
 //!
-//! The processes are this same binary unless another was chosen, each in a session of its own, so they outlive the terminal.
+//! The processes are this same binary unless another was chosen, each in a process group of its own, so they outlive the terminal.
 pub mod file;
 mod health;
 mod journals;
