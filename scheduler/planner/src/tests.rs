@@ -192,6 +192,33 @@ async fn narrow_tables_are_cached_up_to_their_limit() {
 }
 
 #[tokio::test]
+async fn a_broadcast_of_every_key_makes_no_join_filter() {
+    let column = |nulls: u64, max: u64| ColumnSummary {
+        nulls: Some(nulls),
+        min: Some("1".to_owned()),
+        max: Some(max.to_string()),
+    };
+    // `some` has 200,000 rows.
+    for (build, probe, filter, has_filter) in [
+        (column(0, 200_000), column(0, 200_000), "", false),
+        (column(0, 200_000), column(0, 200_000), "where d.v <> 5", true),
+        (column(0, 400_000), column(0, 200_000), "", true),
+        (column(0, 200_000), column(0, 400_000), "", true),
+        (column(0, 200_000), column(5_000_000, 200_000), "", true),
+    ] {
+        let mut state = cluster().as_ref().clone();
+        for (name, summary) in [("some", build), ("a", probe)] {
+            let id = state.table(&TableName::public(name)).unwrap().id;
+            Arc::make_mut(state.tables.get_mut(&id).unwrap()).columns.fill(summary);
+        }
+        let sql = format!("select a.k from a join \"some\" d on a.v = d.k {filter}");
+        let text = plan(&Arc::new(state), &sql, PlanOptions::default()).await.unwrap();
+        assert!(text.contains("NetworkBroadcastExec"), "{text}");
+        assert_eq!(text.contains("JoinKeysExec"), has_filter, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn equal_buckets_meet_without_a_shuffle() {
     let state = cluster();
     for sql in [

@@ -11,6 +11,7 @@
 //!
 //! Where the scanned table has a secondary index, a few keys of any type take the same way, and the scan looks them up.
 mod collect;
+mod dense_keys;
 mod index_keys;
 mod targets;
 
@@ -53,7 +54,7 @@ pub fn insert(plan: Arc<dyn ExecutionPlan>, indexes: &[TableIndex]) -> Result<Ar
     plan.transform_up(|node| {
         let Some(join) = node.downcast_ref::<HashJoinExec>() else { return Ok(Transformed::no(node)) };
         let usable = index_keys::targets(join, indexes);
-        if usable.is_empty() && targets::of(join).is_empty() {
+        if usable.is_empty() && targets::of(join).iter().all(|target| dense_keys::cover(join, target)) {
             return Ok(Transformed::no(node));
         }
         let used = indexes.iter().filter(|index| usable.iter().any(|target| target.index == *index)).cloned();

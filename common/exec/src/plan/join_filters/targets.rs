@@ -224,7 +224,7 @@ fn sources(node: &Plan, column: usize, per_stream: bool, keeps: Keeps) -> Vec<Ou
     single_source(node, column, keeps).into_iter().collect()
 }
 
-fn single_source(node: &Plan, column: usize, keeps: Keeps) -> Option<Output<'_>> {
+pub(super) fn single_source(node: &Plan, column: usize, keeps: Keeps) -> Option<Output<'_>> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         return match filter.projection() {
             Some(projection) => Some((filter.input(), *projection.get(column)?)),
