@@ -22,7 +22,8 @@ use http::{HeaderMap, HeaderValue};
 use url::Url;
 
 use super::{
-    channels::Channels, exchange::Prepartitioned, keep_alive, one_call::OneCallTasks, running::name_account, task_span,
+    channels::Channels, default_options, exchange::Prepartitioned, keep_alive, one_call::OneCallTasks,
+    running::name_account, task_span,
 };
 use crate::operators::SeparateStreams;
 
@@ -110,6 +111,7 @@ impl WorkerChannel for Callee {
         metrics: ExecutionPlanMetricsSet,
         context: &Arc<TaskContext>,
     ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
+        default_options::omit(&mut headers);
         NodeName(self.url.clone()).write_to(&mut headers);
         task_span::write_headers(context.session_config(), &request.task_key, &mut headers);
         refresh::mark(&mut headers);

@@ -41,6 +41,7 @@ pub mod channels;
 pub mod codec;
 #[cfg(test)]
 mod deep_plans;
+mod default_options;
 #[doc(hidden)]
 pub mod exchange;
 pub mod file_scan;
