@@ -605,11 +605,21 @@ impl Processes {
         let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
         let mut values = Vec::new();
         for (address, port) in nodes.filter(|n| n.child.is_some()).map(|n| (n.address, n.metrics_port)) {
-            let (status, text) = tokio::task::spawn_blocking(move || http_get(address, port, "/metrics")).await??;
-            ensure!(status == 200, "the metrics at port {port} answer {status}");
-            values.push(metrics::sum(&text, name));
+            values.push(metrics::sum(&scrape(address, port).await?, name));
         }
         Ok(values)
+    }
+
+    /// The sums of metrics over the running schedulers, each of which is scraped once.
+    #[doc(hidden)]
+    pub async fn scheduler_metrics<const N: usize>(&self, names: [&str; N]) -> anyhow::Result<[f64; N]> {
+        let mut text = String::new();
+        for SchedulerNode { node, .. } in &self.schedulers {
+            if node.child.is_some() {
+                text.push_str(&scrape(node.address, node.metrics_port).await?);
+            }
+        }
+        Ok(names.map(|name| metrics::sum(&text, name)))
     }
 
     /// Asks an executor (from 0) to end (SIGTERM) and waits until it has.
@@ -832,6 +842,13 @@ fn tail(path: &Path) -> String {
     let text = text.unwrap_or_else(|e| format!("(no log: {e})"));
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n")
+}
+
+/// All metrics of a node, as lines of text.
+async fn scrape(address: Ipv4Addr, port: u16) -> anyhow::Result<String> {
+    let (status, text) = tokio::task::spawn_blocking(move || http_get(address, port, "/metrics")).await??;
+    ensure!(status == 200, "the metrics at port {port} answer {status}");
+    Ok(text)
 }
 
 /// One request to a node on the loopback address: status and body.

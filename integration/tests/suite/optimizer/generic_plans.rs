@@ -32,11 +32,11 @@ const DISTRIBUTED: [i64; 4] = [0, 0, 1, 0];
 const BOUND: [i64; 4] = [0, 0, 1, 1];
 
 async fn metrics(cluster: &Processes) -> anyhow::Result<[i64; 4]> {
-    let mut counts = [0; 4];
-    for (count, name) in counts.iter_mut().zip(METRICS) {
-        *count = cluster.metric(name).await? as i64;
-    }
-    Ok(counts)
+    Ok(cluster.scheduler_metrics(METRICS).await?.map(|count| count as i64))
+}
+
+async fn reused_plans(cluster: &Processes) -> anyhow::Result<i64> {
+    Ok(cluster.scheduler_metrics([REUSED]).await?[0] as i64)
 }
 
 async fn added(cluster: &Processes, before: [i64; 4]) -> anyhow::Result<[i64; 4]> {
@@ -204,9 +204,9 @@ async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Cli
     // Both the subquery and the rest are bound, also when the subquery has a new value.
     assert_eq!(compared(cluster, client, &latest.replace('?', "20")).await?, [0, 0, 2, 2]);
     client.update("INSERT INTO orders VALUES (100, 0, 10)").await?;
-    let reused = cluster.metric(REUSED).await?;
+    let reused = reused_plans(cluster).await?;
     assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?.0, 100);
-    assert_eq!((cluster.metric(REUSED).await? - reused) as i64, 2);
+    assert_eq!(reused_plans(cluster).await? - reused, 2);
     Ok(())
 }
 
@@ -218,9 +218,9 @@ async fn averages_are_bound_into_filters(cluster: &Processes, client: &Client) -
         let sql = format!("SELECT count(*) FROM orders WHERE {test}");
         shares_a_plan(cluster, client, &sql, &["0", "1", "2", "500"]).await?;
         for least in ["3", "4", "51"] {
-            let reused = cluster.metric(REUSED).await?;
+            let reused = reused_plans(cluster).await?;
             compared(cluster, client, &sql.replace('?', least)).await?;
-            assert_eq!((cluster.metric(REUSED).await? - reused) as i64, 2, "{sql} with {least}");
+            assert_eq!(reused_plans(cluster).await? - reused, 2, "{sql} with {least}");
         }
     }
     Ok(())
@@ -241,11 +241,11 @@ async fn pages_share_a_plan(cluster: &Processes, client: &Client) -> anyhow::Res
         (i64::MAX, [0, 0]),
     ] {
         let sql = format!("SELECT k FROM sales WHERE v < 1000 ORDER BY v LIMIT 2 OFFSET {offset}");
-        let (before, reused) = (metrics(cluster).await?, cluster.metric(REUSED).await?);
+        let (before, reused) = (metrics(cluster).await?, reused_plans(cluster).await?);
         let rows: Vec<String> = (offset..1000).take(2).map(|k: i64| k.to_string()).collect();
         assert_eq!(first_column(&client.query(&sql).await?)?, rows, "{sql}");
         let [misses, ..] = added(cluster, before).await?;
-        assert_eq!([misses, (cluster.metric(REUSED).await? - reused) as i64], expected, "{sql}");
+        assert_eq!([misses, reused_plans(cluster).await? - reused], expected, "{sql}");
     }
     for sql in [
         "SELECT k FROM sales WHERE v > ? ORDER BY k LIMIT 3",
@@ -268,9 +268,9 @@ async fn pages_share_a_plan(cluster: &Processes, client: &Client) -> anyhow::Res
 async fn prepared_pages_share_a_plan(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
     let sql = "SELECT k FROM sales ORDER BY v LIMIT 1 OFFSET $1";
     for (offset, reuses) in [(Some(40), 0), (Some(63), 1), (Some(0), 0), (None, 0), (Some(33), 1)] {
-        let reused = cluster.metric(REUSED).await?;
+        let reused = reused_plans(cluster).await?;
         assert_eq!(bound(client, sql, offset).await?, offset.unwrap_or(0));
-        assert_eq!((cluster.metric(REUSED).await? - reused) as i64, reuses, "{offset:?}");
+        assert_eq!(reused_plans(cluster).await? - reused, reuses, "{offset:?}");
     }
     assert_eq!(with_parameter(client, sql, Arc::new(Int16Array::from(vec![50_i16]))).await?, 50);
     ensure!(bound(client, sql, Some(-1)).await.is_err());

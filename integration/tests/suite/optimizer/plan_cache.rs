@@ -26,12 +26,10 @@ async fn integer(client: &Client, sql: &str) -> anyhow::Result<i64> {
 
 /// The answer, how often a query was planned from its text, and how many optimized plans were reused.
 async fn measured(cluster: &Processes, answer: impl Future<Output = anyhow::Result<i64>>) -> anyhow::Result<[i64; 3]> {
-    let (misses, reused) = (cluster.metric(MISSES).await?, cluster.metric(REUSED).await?);
-    Ok([
-        answer.await?,
-        (cluster.metric(MISSES).await? - misses) as i64,
-        (cluster.metric(REUSED).await? - reused) as i64,
-    ])
+    let before = cluster.scheduler_metrics([MISSES, REUSED]).await?;
+    let answer = answer.await?;
+    let after = cluster.scheduler_metrics([MISSES, REUSED]).await?;
+    Ok([answer, (after[0] - before[0]) as i64, (after[1] - before[1]) as i64])
 }
 
 async fn counted(cluster: &Processes, sql: &str) -> anyhow::Result<[i64; 3]> {

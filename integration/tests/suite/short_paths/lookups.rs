@@ -95,10 +95,10 @@ struct Paths<'a> {
 
 impl Paths<'_> {
     async fn check(&self, sql: &str, expected: &str, is_short: bool) -> anyhow::Result<()> {
-        let before = self.cluster.metric(METRIC).await?;
+        let before = self.cluster.scheduler_metrics([METRIC]).await?[0];
         let short = self.short.query(sql).await.context(sql.to_owned())?;
         let ordinary = self.ordinary.query(sql).await.context(sql.to_owned())?;
-        let counted = self.cluster.metric(METRIC).await? - before;
+        let counted = self.cluster.scheduler_metrics([METRIC]).await?[0] - before;
         ensure!(short.schema == ordinary.schema, "{sql}: {} against {}", short.schema, ordinary.schema);
         let rows = [text(&short)?, text(&ordinary)?];
         ensure!(rows == [expected; 2], "{sql}: {rows:?}");
@@ -125,7 +125,7 @@ impl Paths<'_> {
 
     /// The first column for bound values, in its order, and how many short statements gave it.
     async fn bound(&self, sql: &str, values: ArrayRef) -> anyhow::Result<(String, f64)> {
-        let before = self.cluster.metric(METRIC).await?;
+        let before = self.cluster.scheduler_metrics([METRIC]).await?[0];
         let channel = Endpoint::from_shared(self.short.url().replace("grpc:", "http:"))?.connect().await?;
         let mut client = FlightSqlServiceClient::new(channel);
         let mut statement = client.prepare(sql.to_owned(), None).await?;
@@ -135,7 +135,7 @@ impl Paths<'_> {
         let ticket = endpoint.and_then(|endpoint| endpoint.ticket).context("no ticket")?;
         let batches: Vec<RecordBatch> = client.do_get(ticket).await?.try_collect().await?;
         let column = first_column(&Answer { schema, batches })?.join(" ");
-        Ok((column, self.cluster.metric(METRIC).await? - before))
+        Ok((column, self.cluster.scheduler_metrics([METRIC]).await?[0] - before))
     }
 }
 
