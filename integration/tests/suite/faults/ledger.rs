@@ -84,7 +84,20 @@ impl Ledger {
 
     /// Waits until each writer has made so many steps more.
     pub(crate) async fn advance(&mut self, steps: i64) -> anyhow::Result<()> {
-        let (before, begun) = (self.shared.steps(), Instant::now());
+        self.advance_from(self.shared.steps(), steps).await
+    }
+
+    /// The same for several loads, whose steps all count from now.
+    pub(super) async fn advance_all(ledgers: &mut [Self], steps: i64) -> anyhow::Result<()> {
+        let before: Vec<_> = ledgers.iter().map(|ledger| ledger.shared.steps()).collect();
+        for (ledger, before) in ledgers.iter_mut().zip(before) {
+            ledger.advance_from(before, steps).await?;
+        }
+        Ok(())
+    }
+
+    async fn advance_from(&mut self, before: [i64; WRITERS as usize], steps: i64) -> anyhow::Result<()> {
+        let begun = Instant::now();
         while self.shared.steps().iter().zip(before).any(|(now, before)| *now < before + steps) {
             if let Some(ended) = self.tasks.try_join_next() {
                 ended??;

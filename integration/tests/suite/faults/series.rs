@@ -258,9 +258,7 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
         for (number, fault) in series()?.into_iter().enumerate() {
             let begun = Instant::now();
             fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
-            for ledger in &mut ledgers {
-                ledger.advance(2).await.with_context(|| format!("after {fault:?}"))?;
-            }
+            Ledger::advance_all(&mut ledgers, 2).await.with_context(|| format!("after {fault:?}"))?;
             wait_whole(&clients[0]).await.with_context(|| format!("after {fault:?}"))?;
             println!("{fault:?}: whole again after {:.1?}", begun.elapsed());
         }
