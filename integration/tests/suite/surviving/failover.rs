@@ -19,7 +19,7 @@ use super::{
     LIMIT, RESUMED,
     ingestions::{COLUMNS, Ingestion, ROWS, check},
     replicated,
-    results::{Begun, sorted},
+    results::{Begun, has_each_once},
     wait_for_metric,
 };
 use crate::mixed_releases::holds;
@@ -71,7 +71,7 @@ fn statements_finish_without_a_frozen_executor_and_its_staged_rows_never_commit(
         let reader = cluster.client(0)?;
         let read = holds(&reader, "SELECT sum(k) FROM t WHERE k < 100", "4950");
         tokio::try_join!(insert(&client, 200_000, 200_100), read)?;
-        ensure!(sorted(result.all().await?).into_iter().eq(0..800_000));
+        ensure!(has_each_once(&result.all().await?, 800_000)?);
         ensure!(ingested.await?? == ROWS);
         ensure!(executors_up(&client.status().await?)? == 3);
 

@@ -51,9 +51,18 @@ impl Begun {
     }
 }
 
-pub(super) fn sorted(mut values: Vec<i64>) -> Vec<i64> {
-    values.sort_unstable();
-    values
+/// How often each number of `0..end` occurs; any other is an error. Sorting so many is slow in a debug build.
+fn occurrences(values: &[i64], end: i64) -> Result<Vec<i64>> {
+    let mut counts = vec![0; usize::try_from(end)?];
+    for &value in values {
+        ensure!(0 <= value && value < end, "{value} is not in 0..{end}");
+        counts[value as usize] += 1;
+    }
+    Ok(counts)
+}
+
+pub(super) fn has_each_once(values: &[i64], end: i64) -> Result<bool> {
+    Ok(occurrences(values, end)?.iter().all(|count| *count == 1))
 }
 
 async fn start(flags: &str) -> Result<Processes> {
@@ -87,16 +96,16 @@ fn results_go_on_at_their_versions_with_each_row_once() {
         cluster.kill_executor(0)?;
 
         random.fails("table t: partition").await?;
-        ensure!(sorted(within.all().await.context("in a transaction")?).into_iter().eq(0..ROWS));
+        ensure!(has_each_once(&within.all().await.context("in a transaction")?, ROWS)?);
         transaction.commit().await?;
         let ties = ties.all().await.context("ORDER BY")?;
-        ensure!(ties.is_sorted_by_key(|k| k % 7) && sorted(ties).into_iter().eq(0..ROWS));
-        let limited = sorted(limited.all().await.context("LIMIT")?);
-        ensure!(limited.len() == MOST_ROWS && limited[0] >= 0 && limited.is_sorted_by(|a, b| a < b));
+        ensure!(ties.is_sorted_by_key(|k| k % 7) && has_each_once(&ties, ROWS)?);
+        let limited = limited.all().await.context("LIMIT")?;
+        ensure!(limited.len() == MOST_ROWS && occurrences(&limited, ROWS)?.iter().all(|count| *count <= 1));
         duplicates.read(400_000).await.context("duplicates")?;
         cluster.kill_executor(1)?;
-        let duplicates = sorted(duplicates.all().await.context("a second loss")?);
-        ensure!(duplicates.into_iter().eq((0..ROWS).map(|row| row / (ROWS / 1000))));
+        let duplicates = duplicates.all().await.context("a second loss")?;
+        ensure!(occurrences(&duplicates, 1000)? == [ROWS / 1000; 1000]);
         // Each was resumed after the first loss. Whether the second one still had rows to send depends on their order.
         let resumed = cluster.metric(RESUMED).await?;
         ensure!(resumed >= 4.0, "only {resumed} results were resumed");
