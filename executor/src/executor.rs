@@ -239,7 +239,8 @@ fn routes(
     let scans = scans.tracked_by(running.task_calls.clone());
     let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
     let statistics = OnCompute::new(statistics, compute.clone());
-    let lookups = LookupService::server(Arc::clone(&running.host), compute.clone());
+    let (lookups, lookup_streams) =
+        LookupService::servers(Arc::clone(&running.host), compute.clone(), running.stop_server.clone());
     let reads = OnCompute::new(ReadsService::server(Arc::clone(&running.host)), compute.clone());
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
@@ -264,6 +265,7 @@ fn routes(
     let tasks = OnCompute::new(Worker::clone(&worker).into_worker_server(), compute).charging(accounts);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
+    let routes = routes.add_service(lookup_streams);
     let routes = routes.add_service(Traced(reads)).add_service(forwarded).add_service(whole_tasks);
     Ok((routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans), worker))
 }

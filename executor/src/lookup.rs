@@ -16,13 +16,15 @@ use ancho_macros::async_trait;
 use ancho_proto::v1::{
     GetLookup, GetReply, GetRequest, GetResult,
     lookup_server::{Lookup, LookupServer},
+    lookup_stream_server::{LookupStream, LookupStreamServer},
 };
 use bytes::Bytes;
 use cayenne::{GetOutcome, PinnedVersion};
-use futures::future::join_all;
+use futures::{StreamExt, future::join_all, stream::BoxStream};
 use metrics::{Counter, counter};
 use tokio::sync::Semaphore;
-use tonic::{Request, Response, Status};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     host::PartitionHost,
@@ -45,10 +47,14 @@ pub(crate) struct LookupService {
 }
 
 impl LookupService {
-    /// The server for the partitions of `host`.
-    pub(crate) fn server(host: Arc<PartitionHost>, compute: Compute) -> LookupServer<Self> {
+    /// The servers of single calls and of streams, for the partitions of `host`. The streams end at `stop`.
+    pub(crate) fn servers(
+        host: Arc<PartitionHost>,
+        compute: Compute,
+        stop: CancellationToken,
+    ) -> (LookupServer<Self>, LookupStreamServer<LookupStreamService>) {
         let counted = |outcome: &'static str| counter!(metric::LOOKUPS, "outcome" => outcome);
-        LookupServer::new(Self {
+        let lookups = Arc::new(Self {
             host,
             compute,
             reads: Semaphore::new(MAX_READS),
@@ -56,7 +62,27 @@ impl LookupService {
             after_read: counted("read"),
             declined: counted("declined"),
             failed: counted("failed"),
-        })
+        });
+        (LookupServer::from_arc(Arc::clone(&lookups)), LookupStreamServer::new(LookupStreamService { lookups, stop }))
+    }
+
+    async fn reply(&self, request: GetRequest) -> Result<GetReply, Status> {
+        let GetRequest { executor_id, mut lookups } = request;
+        let own = self.host.executor_id();
+        if executor_id != own {
+            let message = format!("a look-up meant for executor {executor_id} reached executor {own}");
+            return Err(Error::stale_route(message).into());
+        }
+        compute::expect_short_calls();
+        let (count, room) = (lookups.len(), AtomicUsize::new(MAX_REPLY_BYTES));
+        lookups.truncate(MAX_LOOKUPS);
+        let mut answers = Vec::with_capacity(lookups.len());
+        for lookup in lookups {
+            answers.push(self.answer(lookup, &room));
+        }
+        let mut results = join_all(answers).await;
+        results.resize(count, GetResult::default());
+        Ok(GetReply { results })
     }
 
     /// `room` is what the reply has left, in bytes.
@@ -111,21 +137,33 @@ fn unreadable(pin: &PinnedVersion, error: cayenne::Error) -> Error {
 #[async_trait]
 impl Lookup for LookupService {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetReply>, Status> {
-        let GetRequest { executor_id, mut lookups } = request.into_inner();
-        let own = self.host.executor_id();
-        if executor_id != own {
-            let message = format!("a look-up meant for executor {executor_id} reached executor {own}");
-            return Err(Error::stale_route(message).into());
-        }
-        compute::expect_short_calls();
-        let (count, room) = (lookups.len(), AtomicUsize::new(MAX_REPLY_BYTES));
-        lookups.truncate(MAX_LOOKUPS);
-        let mut answers = Vec::with_capacity(lookups.len());
-        for lookup in lookups {
-            answers.push(self.answer(lookup, &room));
-        }
-        let mut results = join_all(answers).await;
-        results.resize(count, GetResult::default());
-        Ok(Response::new(GetReply { results }))
+        self.reply(request.into_inner()).await.map(Response::new)
+    }
+}
+
+/// Serves the same requests on streams that stay open.
+pub(crate) struct LookupStreamService {
+    lookups: Arc<LookupService>,
+    stop: CancellationToken,
+}
+
+#[async_trait]
+impl LookupStream for LookupStreamService {
+    type GetStream = BoxStream<'static, Result<GetReply, Status>>;
+
+    async fn get(&self, request: Request<Streaming<GetRequest>>) -> Result<Response<Self::GetStream>, Status> {
+        Ok(Response::new(self.replies(request.into_inner())))
+    }
+}
+
+impl LookupStreamService {
+    fn replies(&self, requests: Streaming<GetRequest>) -> BoxStream<'static, Result<GetReply, Status>> {
+        let lookups = Arc::clone(&self.lookups);
+        // A server that stops waits for its streams. A request that has been read is still answered.
+        let requests = requests.take_until(self.stop.clone().cancelled_owned());
+        Box::pin(requests.then(move |request| {
+            let lookups = Arc::clone(&lookups);
+            async move { lookups.reply(request?).await }
+        }))
     }
 }

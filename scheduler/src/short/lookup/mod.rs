@@ -7,9 +7,11 @@
 //! * `run` – from values to rows
 //! * `aggregate` – the same for a maintained aggregate
 //! * `owners` – the calls, which waiting look-ups share
+//! * `streams` – the open streams that carry them
 mod aggregate;
 mod owners;
 mod run;
+mod streams;
 mod template;
 
 use std::sync::Arc;

@@ -10,11 +10,13 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{ids::ExecutorId, lookup::MAX_LOOKUPS, plan::channels::Channels, trace};
+use ancho_common::{ids::ExecutorId, lookup::MAX_LOOKUPS, plan::channels::Channels};
 use ancho_control::state::Executor;
-use ancho_proto::v1::{GetLookup, GetRequest, GetResult, lookup_client::LookupClient};
+use ancho_proto::v1::{GetLookup, GetRequest, GetResult};
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::timeout};
+
+use super::streams::Streams;
 
 /// How long look-ups wait for a call before them. Then they make another beside it.
 const PATIENCE: Duration = Duration::from_millis(2);
@@ -27,6 +29,7 @@ const MAX_KEY_BYTES: usize = 1 << 20;
 pub(super) struct Owners {
     /// Its own, so that look-ups never queue behind shuffled or staged rows.
     channels: Channels,
+    streams: Streams,
     queues: Mutex<HashMap<ExecutorId, Arc<Queue>>>,
 }
 
@@ -43,11 +46,10 @@ impl Owners {
     }
 
     async fn call(&self, owner: &Executor, lookups: Vec<GetLookup>) -> Option<Vec<GetResult>> {
-        let mut client = LookupClient::new(self.channels.get(&owner.url).ok()?);
-        let request = trace::request(GetRequest { executor_id: owner.id.0.clone(), lookups });
-        let reply = timeout(CALL_TIMEOUT, client.get(request)).await.ok()?;
+        let request = GetRequest { executor_id: owner.id.0.clone(), lookups };
+        let reply = timeout(CALL_TIMEOUT, self.streams.get(&self.channels, &owner.url, request)).await.ok()?;
         let reply = reply.inspect_err(|status| tracing::debug!(%status, url = %owner.url, "a look-up failed")).ok()?;
-        Some(reply.into_inner().results)
+        Some(reply.results)
     }
 }
 
