@@ -7,6 +7,8 @@
 //! | fixed width | validity, narrowed values |
 //! | string | validity, narrowed dictionary codes or nothing, and the number, narrowed lengths and bytes of the strings |
 //! | other | an Arrow IPC stream |
+//!
+//! The schema fixes the number of parts, so packed batches can be concatenated and [`split`] again.
 use std::sync::{Arc, LazyLock};
 
 use ancho_core::ipc::{read_batch, string_views};
@@ -58,6 +60,20 @@ pub(super) fn pack(rows: &RecordBatch) -> Result<RecordBatch> {
     writer.bytes.shrink_to_fit();
     let parts = LargeBinaryArray::try_new(OffsetBuffer::new(writer.ends.into()), Buffer::from_vec(writer.bytes), None)?;
     Ok(RecordBatch::try_new(Arc::clone(&SCHEMA), vec![Arc::new(parts)])?)
+}
+
+/// The packed batches of this schema that were concatenated to `packed`, as slices of it.
+pub(super) fn split(packed: &RecordBatch, schema: &Schema) -> Vec<RecordBatch> {
+    let of_column = |of: &DataType| -> usize {
+        match of {
+            DataType::Utf8View => 5,
+            _ if of.primitive_width().is_some() => 2,
+            _ => 1,
+        }
+    };
+    let parts = 1 + schema.fields().iter().map(|field| of_column(field.data_type())).sum::<usize>();
+    let all = packed.num_rows();
+    (0..all).step_by(parts).map(|start| packed.slice(start, parts.min(all - start))).collect()
 }
 
 /// The rows share no memory with `packed`.
@@ -228,7 +244,7 @@ fn widened(encoded: &[u8], width: usize, count: usize) -> Result<Buffer> {
 mod tests {
     use arrow::{
         array::{BooleanArray, Decimal128Array, Float64Array, NullArray},
-        compute::{cast, nullif},
+        compute::{cast, concat_batches, nullif},
         datatypes::TimeUnit,
     };
 
@@ -268,6 +284,10 @@ mod tests {
                     let packed = pack(&rows).unwrap();
                     assert_eq!(unpack(&packed, rows.schema_ref()).unwrap(), rows);
                     assert!(unpack(&packed.slice(0, packed.num_rows() - 1), rows.schema_ref()).is_err());
+                    let twice = concat_batches(packed.schema_ref(), [&packed, &packed]).unwrap();
+                    let halves = split(&twice, rows.schema_ref());
+                    assert_eq!(halves.len(), 2);
+                    assert_eq!(unpack(&halves[1], rows.schema_ref()).unwrap(), rows);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_core::schema;
-use arrow::array::RecordBatch;
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{internal_err, tree_node::TreeNodeRecursion},
     error::{DataFusionError, Result},
@@ -14,6 +14,7 @@ use datafusion::{
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
         metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet, RecordOutput},
+        stream::RecordBatchStreamAdapter,
     },
 };
 use datafusion_distributed::{NetworkShuffleExec, Worker};
@@ -21,6 +22,7 @@ use datafusion_proto::{
     physical_plan::{DefaultPhysicalExtensionCodec, PhysicalPlanDecodeContext, PhysicalProtoConverterExtension},
     protobuf::PhysicalExprNode,
 };
+use futures::{TryStreamExt, stream};
 use prost::Message;
 use url::Url;
 
@@ -102,6 +104,15 @@ fn prepartitioned(context: &TaskContext) -> Result<Arc<TaskContext>> {
     Ok(with_config(context, config.with_extension(Arc::new(Prepartitioned))))
 }
 
+/// One packed batch of rows of this schema at a time, however many a message has.
+fn separated(messages: SendableRecordBatchStream, schema: SchemaRef) -> SendableRecordBatchStream {
+    let packed = messages.schema();
+    let batches = messages.map_ok(move |message| {
+        stream::iter(packing::split(&message, &schema).into_iter().map(Ok::<_, DataFusionError>))
+    });
+    Box::pin(RecordBatchStreamAdapter::new(packed, batches.try_flatten()))
+}
+
 impl DisplayAs for ReceiveExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ReceiveExec")
@@ -155,6 +166,7 @@ impl ExecutionPlan for ReceiveExec {
             Ok(batch.record_output(&metrics))
         };
         let rows = self.input.execute(stream, context)?;
+        let rows = if unpacks { separated(rows, self.schema()) } else { rows };
         Ok(convert(rows, self.schema(), if unpacks { cores } else { 1 }, Arc::new(receive)))
     }
 }

@@ -134,6 +134,38 @@ impl ExecutionPlan for SendExec {
             let batch = batch.record_output(&metrics);
             if packs { packing::pack(&batch) } else { Ok(batch) }
         };
-        Ok(convert(rows, self.schema(), cores, Arc::new(send)))
+        let sent = convert(rows, self.schema(), cores, Arc::new(send));
+        // Only a broadcast waits for rows without merging or partitioning streams. Its consumers need all rows before they
+        // start, and each pays for every message, of which a packed batch fills little.
+        let is_broadcast = concatenates && self.input.output_partitioning().partition_count() == 1;
+        Ok(if packs && is_broadcast { always_concatenated(sent) } else { sent })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Int64Array};
+    use datafusion::{datasource::memory::MemorySourceConfig, physical_plan::collect};
+
+    use super::*;
+    use crate::plan::exchange::ReceiveExec;
+
+    #[tokio::test]
+    async fn a_packed_broadcast_sends_many_batches_in_a_message() {
+        let batch = |number: i64| {
+            let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(number * 8192..(number + 1) * 8192));
+            RecordBatch::try_from_iter([("k", keys)]).unwrap()
+        };
+        // Each is packed into a little over 16 KiB.
+        let batches: Vec<RecordBatch> = (0..40_i64).map(batch).collect();
+        let rows: Plan =
+            MemorySourceConfig::try_new_exec(std::slice::from_ref(&batches), batches[0].schema(), None).unwrap();
+        for (concatenates, messages) in [(true, 3_usize), (false, 40)] {
+            let sending = Sending { streams: 1, concatenates, packs: true };
+            let send: Plan = Arc::new(SendExec::new(Arc::clone(&rows), sending));
+            assert_eq!(collect(Arc::clone(&send), Arc::default()).await.unwrap().len(), messages);
+            let receive: Plan = Arc::new(ReceiveExec::new(send, Arc::clone(rows.properties())));
+            assert_eq!(collect(receive, Arc::default()).await.unwrap(), batches);
+        }
     }
 }
