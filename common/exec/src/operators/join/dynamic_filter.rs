@@ -4,9 +4,10 @@
 use std::{cmp::Ordering, sync::Arc};
 
 use ancho_core::tree::Tree;
+use ancho_kernels::code_index;
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch},
-    datatypes::DataType,
+    array::{Array, ArrayRef, AsArray, RecordBatch},
+    datatypes::{DataType, Int64Type},
 };
 use datafusion::{
     common::{ScalarValue, tree_node::TreeNodeRecursion},
@@ -149,6 +150,14 @@ impl Bounds {
         if !has_plain_order(key.data_type()) {
             return Self::Unknown;
         }
+        // Arrow takes two passes, and has no vector comparison of 64 bits in a portable x86 build.
+        if let Some(keys) = key.as_primitive_opt::<Int64Type>()
+            && keys.null_count() == 0
+            && !keys.is_empty()
+        {
+            let (min, max) = code_index::bounds(keys.values());
+            return Self::Between(Box::new((ScalarValue::Int64(Some(min)), ScalarValue::Int64(Some(max)))));
+        }
         match (min_batch(key), max_batch(key)) {
             (Ok(min), Ok(max)) if !min.is_null() && !max.is_null() => Self::Between(Box::new((min, max))),
             _ if key.null_count() == key.len() => Self::NoValues,
@@ -250,5 +259,27 @@ impl Summary {
             }
         }
         Ok(predicate)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Int64Array;
+
+    use super::*;
+
+    #[test]
+    fn bounds_leave_out_nulls_and_the_rows_beside_a_slice() {
+        let keys: ArrayRef = Arc::new(Int64Array::from(vec![Some(1_i64), Some(9), Some(4), None, Some(7)]));
+        let bounds = |start: usize, rows: usize| match Bounds::of(&keys.slice(start, rows)) {
+            Bounds::Between(bounds) => Some(*bounds),
+            Bounds::NoValues => None,
+            Bounds::Unknown => panic!("integers have bounds"),
+        };
+        let between = |min: i64, max: i64| Some((ScalarValue::Int64(Some(min)), ScalarValue::Int64(Some(max))));
+        assert_eq!(bounds(1, 2), between(4, 9));
+        assert_eq!(bounds(2, 3), between(4, 7));
+        assert_eq!(bounds(3, 1), None);
+        assert_eq!(bounds(0, 0), None);
     }
 }
