@@ -6,7 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
 };
-use cayenne::{Partition, Published};
+use cayenne::{Partition, Published, WriteMode};
 use tracing::{info, warn};
 
 use super::{PartitionHost, slot::Slot};
@@ -20,6 +20,17 @@ impl PartitionHost {
     pub async fn publish(&self, partition: PartitionId, version: u64, write: WriteId) -> Result<()> {
         let slot = self.slot(partition).ok_or_else(|| self.unknown(partition))?;
         self.reach(&slot, version, Some(write)).await.map(|_| ())
+    }
+
+    /// Whether new rows can be staged while a commit is published: it is the next append to a partition without a key, or
+    /// is published already.
+    pub(crate) fn can_append_during(&self, partition: PartitionId, version: u64, write: WriteId) -> bool {
+        let Some(stored) = self.slot(partition).and_then(|slot| slot.partition().ok()) else { return false };
+        let current = stored.version();
+        current >= version
+            || (current + 1 == version
+                && stored.settings().primary_key.is_empty()
+                && stored.staged_write(write.0).is_some_and(|staged| staged.mode == WriteMode::Append))
     }
 
     /// Checks a staged write against everything published up to a committed version, which `made_by` made. Answers the

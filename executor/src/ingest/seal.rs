@@ -8,6 +8,7 @@ use ancho_common::{
 };
 use ancho_proto::v1 as proto;
 use cayenne::{TransactionPart, WriteSummary};
+use futures::future::join;
 
 use super::{
     Ingest, bounded, columns,
@@ -17,19 +18,34 @@ use super::{
 use crate::{ids::write_id, metric, storage::Effect};
 
 impl Ingest {
-    /// Publishes what is committed, so that keys are checked against it, and seals the write with the rows that came along.
+    /// Publishes what is committed, and seals the write with the rows that came along. Publishing comes first if keys, deletes
+    /// or columns depend on it.
     pub(super) async fn prepare_write(&self, request: proto::PrepareRequest) -> Result<proto::SealReply> {
         let proto::PrepareRequest { seal, committed, key_rule, batches } = request;
         let seal = seal.ok_or_else(|| Error::invalid("a write is prepared without saying which"))?;
         self.host.check_lease()?;
+        let key_rule = KeyRule::from_number(key_rule)?;
+        let mut is_independent = seal.partitions.iter().all(only_appends);
         let mut publishing = Vec::with_capacity(committed.len());
         for commit in &committed {
-            let made_by = write_id(&commit.write_id)?;
-            publishing.push(self.host.publish(PartitionId(commit.partition_id), commit.version, made_by));
+            let (partition, made_by) = (PartitionId(commit.partition_id), write_id(&commit.write_id)?);
+            is_independent = is_independent && self.host.can_append_during(partition, commit.version, made_by);
+            publishing.push(self.publish_former(partition, commit.version, made_by));
         }
-        // A partition that cannot get there fails the seal or the commit, which say why.
+        let sealing = Box::pin(self.seal_write(seal, key_rule, batches));
+        if is_independent {
+            return join(bounded(publishing), sealing).await.1;
+        }
         bounded(publishing).await;
-        self.seal_write(seal, KeyRule::from_number(key_rule)?, batches).await
+        sealing.await
+    }
+
+    /// A partition that cannot get there fails the seal or the commit, which say why.
+    async fn publish_former(&self, partition: PartitionId, version: u64, write: WriteId) {
+        if self.host.publish(partition, version, write).await.is_ok() {
+            // No `Publish` may come for it.
+            self.registry.forget(write);
+        }
     }
 
     /// Stages `batches` and seals the named partitions of a write, or drops the whole write on this executor. `key_rule` counts
@@ -147,6 +163,10 @@ impl Ingest {
     }
 }
 
+fn only_appends(part: &proto::SealPartition) -> bool {
+    part.expected_deletes == 0 && !part.overwrite && part.within.is_none()
+}
+
 /// The write that a statement absorbs, followed from cluster version 3 on by those of its transaction's savepoints.
 pub(super) fn earlier_writes(part: &proto::SealPartition) -> Result<Vec<WriteId>> {
     part.within.iter().flat_map(|within| within.over.split_whitespace()).map(write_id).collect()
@@ -176,6 +196,15 @@ fn check_rows(place: &str, write: &OpenWrite, held: Received, expected: Received
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deletes_overwrites_and_transactions_depend_on_former_commits() {
+        let append = || proto::SealPartition { expected_rows: 3, ..Default::default() };
+        assert!(only_appends(&append()));
+        assert!(!only_appends(&proto::SealPartition { expected_deletes: 1, ..append() }));
+        assert!(!only_appends(&proto::SealPartition { overwrite: true, ..append() }));
+        assert!(!only_appends(&proto::SealPartition { within: Some(proto::TransactionPart::default()), ..append() }));
+    }
 
     #[test]
     fn the_stored_form_of_savepoints_is_read() {
