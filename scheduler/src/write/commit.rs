@@ -91,12 +91,12 @@ impl Writer {
                 Step::Publish(parts) => {
                     drop(validation);
                     if let Some(write) = &commit.entries {
-                        Box::pin(self.publish_behind(&write.target, &write.sent, &parts)).await;
+                        Box::pin(self.publish_behind(&write.target, &write.sent, &parts, false)).await;
                     }
                     if commit.group.is_empty() {
                         self.publish(target, sent, &parts).await;
                     } else {
-                        self.publish_behind(target, sent, &parts).await;
+                        self.publish_behind(target, sent, &parts, commit.group.len() > 1).await;
                     }
                     return Ok(commit.request.rows);
                 }

@@ -10,6 +10,7 @@ mod calls;
 pub(crate) mod claims;
 mod commit;
 mod constraints;
+mod deferred;
 pub(crate) mod draws;
 pub(crate) mod expressions;
 mod first_load;
@@ -194,6 +195,7 @@ pub struct Writer {
     partitioners: Partitioners,
     /// A permit for each commit that is published behind its answer.
     unpublished: Arc<Semaphore>,
+    deferred: Arc<deferred::Deferred>,
     /// How long ingested rows wait for the owner of their partition.
     partition_wait: Duration,
     /// When a table without `PARTITION BY` gets partitions.
@@ -222,6 +224,7 @@ impl Writer {
             sessions: None,
             partitioners: Partitioners::default(),
             unpublished: Arc::new(Semaphore::new(MOST_UNPUBLISHED)),
+            deferred: Arc::default(),
             partition_wait: Duration::ZERO,
             growth: GrowthPolicy::default(),
         }

@@ -5,7 +5,6 @@ use std::{
 };
 
 use ancho_common::{
-    compute::network,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, WriteId},
     plan::{
@@ -21,9 +20,8 @@ use ancho_proto::v1::{
     SealPartition, SealReply, SealRequest, TransactionPart, executor_client::ExecutorClient,
 };
 use futures::future::{join_all, try_join_all};
-use tokio::runtime::Handle;
 
-use super::{Writer, reroute::Needs, scheduler_name};
+use super::{Writer, deferred::Publication, reroute::Needs, scheduler_name};
 
 /// Largest answer of an executor: statistics of many partitions with long bounds.
 const MAX_REPLY: usize = 64 << 20;
@@ -55,9 +53,13 @@ impl Writer {
         }
         let prepares = !unsent.is_empty() || self.owners_prepare();
         let table = self.node.state().tables.get(&target.table_id).cloned();
+        let mut deferred = self.deferred.take(target.table_id);
         let mut calls = Vec::with_capacity(by_owner.len());
         for ((executor, url), partitions) in by_owner {
             let committed = table.as_ref().map(|table| newest_commits(table, &partitions)).unwrap_or_default();
+            if let Some(publication) = &mut deferred {
+                publication.omit(&url, &committed);
+            }
             let batches = unsent.remove(&executor).unwrap_or_default();
             let seal = SealRequest {
                 write_id: target.write_id.to_string(),
@@ -77,6 +79,9 @@ impl Writer {
                 };
                 staged_parts(&executor, reply.map_err(|status| self.failed(&url, status))?.into_inner(), sent)
             });
+        }
+        if let Some(rest) = deferred {
+            self.spawn_publication(rest);
         }
         Ok(self.rerouting(epochs(sent), Box::pin(try_join_all(calls))).await?.into_iter().flatten().collect())
     }
@@ -132,22 +137,25 @@ impl Writer {
         self.send_publications(target.write_id, self.publications(target, sent, parts)).await;
     }
 
-    /// As [`publish`](Self::publish), but returns at once, unless too many commits are unpublished already.
+    /// As [`publish`](Self::publish), but returns at once, unless too many commits are unpublished already. If it
+    /// `defers`, the table's next write or [`publish_deferred`](Self::publish_deferred) tells the owners.
     pub(super) async fn publish_behind(
         &self,
         target: &WriteTarget,
         sent: &BTreeMap<PartitionId, SentRows>,
         parts: &[CommittedPart],
+        defers: bool,
     ) {
         // Without `Prepare` the next write could meet a partition that is behind.
         let permit = Arc::clone(&self.unpublished).try_acquire_owned().ok().filter(|_| self.owners_prepare());
         let Some(permit) = permit else { return self.publish(target, sent, parts).await };
-        let (writer, write_id, by_owner) = (self.clone(), target.write_id, self.publications(target, sent, parts));
-        let publishing = async move {
-            writer.send_publications(write_id, by_owner).await;
-            drop(permit);
-        };
-        network().unwrap_or_else(Handle::current).spawn(TraceContext::current().scope(Box::pin(publishing)));
+        let by_owner = self.publications(target, sent, parts);
+        let publication = Publication { write_id: target.write_id, by_owner, trace: TraceContext::current(), permit };
+        if defers {
+            self.defer(target.table_id, publication);
+        } else {
+            self.spawn_publication(publication);
+        }
     }
 
     /// Has an owner publish the newest commits of these partitions, which any scheduler may have answered already.
@@ -187,7 +195,7 @@ impl Writer {
         by_owner
     }
 
-    async fn send_publications(&self, write_id: WriteId, by_owner: HashMap<String, Vec<PublishPartition>>) {
+    pub(super) async fn send_publications(&self, write_id: WriteId, by_owner: HashMap<String, Vec<PublishPartition>>) {
         let calls = by_owner
             .into_iter()
             .map(|(url, partitions)| async move { self.send_publication(write_id, &url, partitions).await });

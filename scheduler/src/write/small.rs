@@ -25,7 +25,8 @@ pub(crate) enum GroupError {
 
 impl Writer {
     /// Appends batches that have the table's columns, in their order, as one write that records all `requests`. `state` may be
-    /// stale: the commit checks epochs and columns. `caller` can only end it before the commit.
+    /// stale: the commit checks epochs and columns. `caller` can only end it before the commit. Several requests are published
+    /// by the table's next write; call [`publish_deferred`](Self::publish_deferred) unless that is about to begin.
     ///
     /// # Errors
     /// `NotCommitted` also if a request was applied before, and for several requests at cluster version 1.

@@ -182,8 +182,15 @@ impl Groups {
                 group.into_iter().partition(|member| Some(member.item.schema_version) == version);
             answer(outdated, || Outcome::NotWritten);
             let Some(table) = table.filter(|_| !group.is_empty()) else { continue };
-            let begun = Instant::now();
+            // Keys and constraints are checked against the former group, which is better published while the next one forms.
+            let only_appends = table.primary_key.is_empty() && !group.iter().any(|member| member.item.has_constraints);
+            let (begun, before) = (Instant::now(), table.version);
             let written = write_unless_left(&runner, state, table, &group).await;
+            // The commits of other writers cannot be published before this one.
+            let is_sole_writer = runner.engine.node().state().tables.get(&id).is_some_and(|t| t.version == before + 1);
+            if !(written.is_ok() && only_appends && is_sole_writer) {
+                runner.engine.writer().publish_deferred(id);
+            }
             match written {
                 Ok(()) => self.acknowledge(id, group, begun.elapsed()).await,
                 Err(GroupError::Unknown(error)) => answer(group, || Outcome::Unknown(error.clone())),
@@ -196,6 +203,7 @@ impl Groups {
                 Err(GroupError::NotCommitted(_)) => answer(group, || Outcome::NotWritten),
             }
         }
+        runner.engine.writer().publish_deferred(id);
     }
 }
 
