@@ -11,13 +11,16 @@ use ancho_frontend::{
     caller::Caller,
     service::{Operation, Outcome, Request},
 };
-use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
-use futures::{FutureExt, StreamExt, future::BoxFuture};
+use datafusion::{
+    execution::SendableRecordBatchStream,
+    physical_plan::stream::{RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter},
+};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use tracing::Instrument;
 
 use super::{
     SchedulerSql,
-    run::{Kind, Run, received},
+    run::{Kind, Run, is_whole, received},
 };
 use crate::{
     admission::{Class, Ticket},
@@ -227,8 +230,9 @@ impl SchedulerSql {
             statement.request.settings.planning_timeout = Some(limit);
         }
         let is_sql = !matches!(operation, Operation::Ingest(..));
-        let mut work = statement.execute(request.sql.clone(), request.parameters.cloned(), operation);
-        if let Some(entry) = self.engine.registry.local.of_request(request.context) {
+        let mut work = released(statement.execute(request.sql.clone(), request.parameters.cloned(), operation));
+        let entry = self.engine.registry.local.of_request(request.context);
+        if let Some(entry) = entry.clone() {
             work = task::metered(work, move |time| entry.add_cpu(time));
         }
         let outcome = match is_sql {
@@ -236,9 +240,29 @@ impl SchedulerSql {
             false => self.computed(task::lowered_if_long(work)).await?,
         };
         let Outcome::Rows(mut rows) = outcome else { return Ok(outcome) };
-        rows.stream = drawn(&self.compute, rows.stream);
+        if !is_whole(&rows.stream) {
+            rows.stream = drawn(&self.compute, rows.stream);
+        } else if let Some(reason) = entry.and_then(|entry| entry.stopped().now_or_never()) {
+            // Nothing later looks for a kill or a timeout that came before its rows.
+            return Err(reason);
+        }
         Ok(Outcome::Rows(rows))
     }
+}
+
+/// The same work, which takes a [whole](is_whole) result from its stream and drops that, with the query's plan and
+/// session. Such a result needs no further task on the compute runtime.
+fn released(work: BoxFuture<'static, Result<Outcome>>) -> BoxFuture<'static, Result<Outcome>> {
+    Box::pin(async move {
+        let mut outcome = work.await;
+        if let Ok(Outcome::Rows(rows)) = &mut outcome
+            && is_whole(&rows.stream)
+        {
+            let only = rows.stream.next().await;
+            rows.stream = Box::pin(RecordBatchStreamAdapter::new(rows.stream.schema(), stream::iter(only)));
+        }
+        outcome
+    })
 }
 
 /// The stream, drawn by a task of the compute runtime.

@@ -223,7 +223,7 @@ impl Run {
     /// Hands the rows of a query to its client. A small result that is complete ends the statement at once.
     pub(super) async fn answer(self, ticket: Ticket, started: QueryStream) -> Result<QueryStream> {
         let QueryStream { schema, stream: mut rows } = started;
-        if matches!(rows.size_hint(), (0, Some(0)) | (1, Some(1))) {
+        if is_whole(&rows) {
             let only = rows.next().await;
             let small = match &only {
                 None => Some(0),
@@ -271,6 +271,11 @@ impl Drop for Run {
             self.note(Some(&client_gone()));
         }
     }
+}
+
+/// Whether a result is complete, and has at most one batch.
+pub(super) fn is_whole(rows: &SendableRecordBatchStream) -> bool {
+    matches!(rows.size_hint(), (0, Some(0)) | (1, Some(1)))
 }
 
 async fn forward(

@@ -219,6 +219,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_complete_answer_tells_its_number_of_batches() {
+        let batch = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as _)]).unwrap();
+        let unknown = single(batch).stream.filter(|_| std::future::ready(true));
+        let rows = Box::pin(RecordBatchStreamAdapter::new(unknown.get_ref().schema(), unknown));
+        let (rows, is_complete) = started(rows).await.expect("rows go out");
+        assert_eq!((is_complete, rows.size_hint()), (true, (1, Some(1))));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_long_answer_is_not_held_back() {
         let (mut rows, _) = started(lost_after(200_000)).await.expect("rows go out");
         assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 200_000);
