@@ -255,7 +255,8 @@ impl Sessions {
         let running = self.running.begin_as(workload);
         let preference = self.suspects.preference(!options.any_replica);
         let urls = workers(state, &BTreeSet::new());
-        let healthy = Some(workers(state, &preference.avoid)).filter(|healthy| !healthy.is_empty());
+        let healthy = (!preference.avoid.is_empty()).then(|| workers(state, &preference.avoid));
+        let healthy = healthy.filter(|healthy| !healthy.is_empty());
         // With stages of one task the library does not distribute a plan, so that it runs here.
         let runs_here = urls.is_empty() && state.live_executors().next().is_some();
         let offered = state.live_executors().map(|e| e.streams as usize).min().unwrap_or(2);

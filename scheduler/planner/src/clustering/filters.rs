@@ -150,6 +150,14 @@ impl Kept<'_> {
 }
 
 fn number(value: &ScalarValue) -> Option<f64> {
+    // A cast builds two arrays, and this runs for each scan of each query.
+    match value {
+        ScalarValue::Int32(number) | ScalarValue::Date32(number) => return number.map(f64::from),
+        ScalarValue::Int64(number) | ScalarValue::TimestampMicrosecond(number, _) => {
+            return number.map(|number| number as f64);
+        }
+        _ => {}
+    }
     let data_type = value.data_type();
     let value = match data_type {
         _ if data_type.is_temporal() => value.cast_to(&DataType::Int64).ok()?,

@@ -102,7 +102,7 @@ fn cycle(urls: &[Url], count: usize) -> Result<RouteTasksEventResponse> {
 }
 
 fn leaf_urls(plan: &Arc<dyn ExecutionPlan>, task_count: usize) -> Result<Option<Vec<Url>>> {
-    let mut found: Option<Vec<Url>> = None;
+    let mut found: Option<Vec<String>> = None;
     plan.apply(|node| {
         let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() else { return Ok(TreeNodeRecursion::Continue) };
         if leaf.original().downcast_ref::<CayenneScanExec>().is_none() {
@@ -115,13 +115,14 @@ fn leaf_urls(plan: &Arc<dyn ExecutionPlan>, task_count: usize) -> Result<Option<
         found = Some(urls);
         Ok(TreeNodeRecursion::Continue)
     })?;
-    Ok(found)
+    let parse = |url: &String| Url::parse(url).map_err(|e| DataFusionError::External(Box::new(e)));
+    found.map(|urls| urls.iter().map(parse).collect::<Result<Vec<_>>>()).transpose()
 }
 
-fn variant_url(variant: &Arc<dyn ExecutionPlan>) -> Result<Url> {
+fn variant_url(variant: &Arc<dyn ExecutionPlan>) -> Result<String> {
     let slot = variant.downcast_ref::<CayenneScanExec>().and_then(CayenneScanExec::variant_slot);
     let slot = slot.ok_or_else(|| DataFusionError::from(Error::internal("a scan was not routed to an owner")))?;
-    Url::parse(&slot.url).map_err(|e| DataFusionError::External(Box::new(e)))
+    Ok(slot.url.clone())
 }
 
 /// Executors that a query may use, in slot order.
