@@ -117,8 +117,7 @@ impl SampleFilters {
 
 fn compares_column_with_literal(predicate: &Expr) -> bool {
     let Expr::BinaryExpr(binary) = predicate else { return false };
-    matches!((&*binary.left, &*binary.right), (Expr::Column(_), Expr::Literal(..)))
-        && matches!(binary.op, Operator::Eq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq)
+    binary.op.swap().is_some() && matches!((&*binary.left, &*binary.right), (Expr::Column(_), Expr::Literal(..)))
 }
 
 fn is_cheap_and_stable(predicate: &Expr) -> bool {
