@@ -306,24 +306,12 @@ impl Memo {
         if !self.is_part(values) {
             return self.optimized(session, values, || optimize(&[]));
         }
-        let is_specific = self.shared.as_ref().is_some_and(|shared| shared.specific.lock().contains(&self.path));
-        let generic = || -> Result<LogicalPlan> {
-            let plan = optimize(&[])?;
-            if is_generic_part(&plan, &self.parameters) {
-                return Ok(plan);
-            }
-            Err(internal_datafusion_err!("the plan needs the values of its parameters"))
-        };
-        // Planning with literals words any error.
-        if !is_specific && let Ok(found) = self.optimized(session, values, generic) {
+        if let Some(found) = self.optimized_generic(session, values, || optimize(&[]), |_| true) {
             return Ok(found);
         }
+        // Planning with literals words any error.
         let inputs = [values, self.parameters.as_slice()].concat();
-        let found = self.optimized(session, &inputs, || optimize(&self.parameters))?;
-        if let Some(shared) = &self.shared {
-            shared.specific.lock().insert(self.path.clone());
-        }
-        Ok(found)
+        self.optimized(session, &inputs, || optimize(&self.parameters))
     }
 
     /// The same for the `plan` around the scalar subqueries of a generic plan, with their values as further parameters.
@@ -336,27 +324,40 @@ impl Memo {
         (found, values): (&[LogicalPlan], &[ScalarValue]),
         optimize: impl FnOnce(&LogicalPlan) -> Result<LogicalPlan>,
     ) -> Option<(Self, LogicalPlan, CostMemo)> {
-        let shared = self.shared.as_ref().filter(|_| self.has_parameters() && !values.is_empty())?;
+        if self.shared.is_none() || !self.has_parameters() || values.is_empty() {
+            return None;
+        }
         let Lifted { plan, comparisons, remaining, parameters } = lift(plan, (found, values), &self.parameters)?;
         let memo = Self { parameters, page: self.page, ..self.after(Step::Lifting(comparisons)) };
-        if shared.specific.lock().contains(&memo.path) {
+        let (optimized, costs) = memo.optimized_generic(session, &remaining, || optimize(&plan), only_filters_scans)?;
+        Some((memo, optimized, costs))
+    }
+
+    /// The plan of a part for all values of its parameters. `None` once `optimize` has failed in this place, or has given
+    /// a plan that needs the values or that `fits` refuses.
+    fn optimized_generic(
+        &self,
+        session: &SessionState,
+        values: &[ScalarValue],
+        optimize: impl FnOnce() -> Result<LogicalPlan>,
+        fits: fn(&LogicalPlan) -> bool,
+    ) -> Option<(LogicalPlan, CostMemo)> {
+        if self.shared.as_ref().is_some_and(|shared| shared.specific.lock().contains(&self.path)) {
             return None;
         }
         let generic = || -> Result<LogicalPlan> {
-            let optimized = optimize(&plan)?;
-            if is_generic_part(&optimized, &memo.parameters) && only_filters_scans(&optimized) {
-                return Ok(optimized);
+            let plan = optimize()?;
+            if is_generic_part(&plan, &self.parameters) && fits(&plan) {
+                return Ok(plan);
             }
-            Err(internal_datafusion_err!("the plan needs the values of its subqueries"))
+            Err(internal_datafusion_err!("the plan needs the values of its parameters"))
         };
-        let Ok((optimized, costs)) = memo.optimized(session, &remaining, generic) else {
-            // Optimizing also fails once the statement is cancelled or out of time.
-            if checkpoint().is_ok() {
-                shared.specific.lock().insert(memo.path);
-            }
-            return None;
-        };
-        Some((memo, optimized, costs))
+        let found = self.optimized(session, values, generic).ok();
+        // Optimizing also fails once the statement is cancelled or out of time.
+        if let Some(shared) = self.shared.as_ref().filter(|_| found.is_none() && checkpoint().is_ok()) {
+            shared.specific.lock().insert(self.path.clone());
+        }
+        found
     }
 }
 
