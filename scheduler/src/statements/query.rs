@@ -103,9 +103,10 @@ impl StatementContext {
                 },
             };
             let resumption = |attempt: &Attempt| match &query.plan.logical {
-                Logical::Reusable(plan) => {
-                    plan.plan_for(call.parameters).ok().and_then(|plan| self.resumption((attempt, &state), call, &plan))
-                }
+                Logical::Reusable(plan) => plan
+                    .limited_by(call.parameters)
+                    .ok()
+                    .and_then(|plan| self.resumption((attempt, &state), call, &plan)),
                 Logical::Once(plan) => self.resumption((attempt, &state), call, plan),
             };
             let rows = delivered(Arc::clone(&query.plan.schema), stream, attempt, resumption).await?;

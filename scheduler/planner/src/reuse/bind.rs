@@ -51,6 +51,11 @@ pub(crate) fn parameters(plan: LogicalPlan, values: &[ScalarValue]) -> Result<Lo
     replace_all(plan, values, parameter)
 }
 
+/// The same plan with literals only in its top node.
+pub(super) fn top_values(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+    plan.map_exprs(|root| replace(root, values, literal)).data()
+}
+
 /// A filter of such a plan with these literals.
 pub(super) fn filter(filter: &Expr, values: &[ScalarValue]) -> Result<Expr> {
     replace(filter.clone(), values, literal).data()

@@ -193,10 +193,13 @@ impl ReusablePlan {
         }
     }
 
-    /// The plan before optimization, with the values of a run with these parameters.
+    /// The plan before optimization. If it ends in a `LIMIT`, that has the values of a run with these parameters.
     #[doc(hidden)]
-    pub fn plan_for(&self, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
-        bind::values(self.plan.clone(), &self.given(parameters)?)
+    pub fn limited_by(&self, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+        match &self.plan {
+            LogicalPlan::Limit(_) => bind::top_values(self.plan.clone(), &self.given(parameters)?),
+            other => Ok(other.clone()),
+        }
     }
 
     async fn reserve_stack(&self) {
