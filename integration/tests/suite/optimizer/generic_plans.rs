@@ -205,7 +205,7 @@ async fn scalar_subqueries_run_with_each_value(cluster: &Processes, client: &Cli
     assert_eq!(compared(cluster, client, &latest.replace('?', "20")).await?, [0, 0, 2, 2]);
     client.update("INSERT INTO orders VALUES (100, 0, 10)").await?;
     let reused = reused_plans(cluster).await?;
-    assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?.0, 100);
+    assert_eq!(counted(cluster, client, &latest.replace('?', "21")).await?, (100, [0, 0, 2, 2]));
     assert_eq!(reused_plans(cluster).await? - reused, 2);
     Ok(())
 }
