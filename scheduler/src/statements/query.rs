@@ -7,7 +7,11 @@ use ancho_common::{
 };
 use ancho_frontend::service::{QueryStream, StatementKind};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use arrow::{
+    array::RecordBatch,
+    compute::concat_batches,
+    datatypes::{DataType, SchemaRef},
+};
 use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
     prelude::SessionContext, sql::parser::Statement as DfStatement,
@@ -152,7 +156,7 @@ async fn local_answer(attempt: &Attempt, plan: &LogicalPlan) -> Result<Option<Re
     let frame = context.execute_logical_plan(plan.clone()).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let batches = frame.collect().await?;
-    let batch = arrow::compute::concat_batches(&schema, &batches).map_err(|e| Error::internal(e.to_string()))?;
+    let batch = concat_batches(&schema, &batches).map_err(|e| Error::internal(e.to_string()))?;
     Ok(Some(batch))
 }
 
@@ -165,6 +169,8 @@ pub(super) fn single(batch: RecordBatch) -> QueryStream {
 /// After the first batch, rows are held back for so long and up to so many bytes: a short answer goes out whole or not at all.
 /// The time covers an executor that is killed after its last row, whose connections close only when its threads have ended.
 const HOLD_BACK: (Duration, usize) = (Duration::from_secs(2), 1 << 20);
+/// A complete answer of at most so many bytes goes out as one batch, which takes no further task.
+const MAX_MERGED_BYTES: usize = 64 << 10;
 
 /// Waits for the first rows: until they go out, a failed query can be planned again. Also says whether they are all.
 async fn started(rows: SendableRecordBatchStream) -> PlanResult<(SendableRecordBatchStream, bool)> {
@@ -182,8 +188,21 @@ async fn started(rows: SendableRecordBatchStream) -> PlanResult<(SendableRecordB
         first.push(batch);
     }
     let is_complete = rows.is_done();
+    if is_complete && first.len() > 1 && bytes <= MAX_MERGED_BYTES {
+        first = merged(first);
+    }
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
     Ok((Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))), is_complete))
+}
+
+/// One batch with the same rows, unless it could have a dictionary, whose keys may overflow.
+fn merged(batches: Vec<RecordBatch>) -> Vec<RecordBatch> {
+    let is_flat =
+        |own: &DataType| !own.is_nested() && !matches!(own, DataType::Dictionary(..) | DataType::RunEndEncoded(..));
+    let schema = batches.first().map(RecordBatch::schema);
+    let schema = schema.filter(|schema| schema.fields().iter().all(|field| is_flat(field.data_type())));
+    let whole = schema.and_then(|schema| concat_batches(&schema, &batches).ok());
+    whole.map_or(batches, |whole| vec![whole])
 }
 
 /// An error after the first rows also names the partition whose executor was lost.
@@ -226,6 +245,16 @@ mod tests {
         let rows = Box::pin(RecordBatchStreamAdapter::new(unknown.get_ref().schema(), unknown));
         let (rows, is_complete) = started(rows).await.expect("rows go out");
         assert_eq!((is_complete, rows.size_hint()), (true, (1, Some(1))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_answer_is_one_batch() {
+        let batch =
+            |keys: Vec<i64>| RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(keys)) as _)]).unwrap();
+        let (whole, parts) = (batch(vec![1, 2, 3]), [batch(vec![1]), batch(vec![2, 3])]);
+        let rows = Box::pin(RecordBatchStreamAdapter::new(whole.schema(), stream::iter(parts).map(Ok)));
+        let (rows, _) = started(rows).await.expect("rows go out");
+        assert_eq!(rows.try_collect::<Vec<_>>().await.unwrap(), [whole]);
     }
 
     #[tokio::test(start_paused = true)]
