@@ -1,13 +1,17 @@
 //! Identifiers. Numbers are given out by the replicated state, names by people, UUIDs by whoever starts the work.
-mod statements;
-
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+/// A fresh ID of a statement or request, as text. Those of one process ascend.
 #[doc(hidden)]
-pub use self::statements::new_statement_id;
+#[must_use]
+pub fn new_statement_id() -> Arc<str> {
+    let mut buffer = Uuid::encode_buffer();
+    let text: &str = Uuid::now_v7().hyphenated().encode_lower(&mut buffer);
+    Arc::from(text)
+}
 
 macro_rules! number_id {
     ($(#[$doc:meta])* $name:ident) => {
