@@ -355,6 +355,7 @@ async fn supervise(
         }
     };
     running.duties.shutdown().await;
+    running.scrubber.stopped().await;
     running.stop_server.cancel();
     match &result {
         Ok(()) => info!(executor = %running.id, "executor stopped"),

@@ -1,8 +1,9 @@
 //! The background scrub: rereads all stored files at a limited rate, and repairs those that are corrupt or missing.
 //!
-//! * `pass` – goes through the partitions and their files
+//! * `pass` – goes through the partitions and their files; `background`: where it runs
 //! * `repair` – works on what a pass or a reader has found; `sources`: copies of a file on replicas and in object stores
 //! * `record` – the progress and the findings, which survive restarts
+mod background;
 mod pass;
 mod record;
 mod repair;
@@ -30,7 +31,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::warn;
 
-use self::record::Record;
+use self::{background::Background, record::Record};
 use super::{Duty, PartitionHost, slot::Slot};
 use crate::{fetch::Throttle, metric::number};
 
@@ -70,7 +71,8 @@ pub(crate) struct Scrubber {
     options: watch::Sender<ScrubOptions>,
     record: Mutex<Record>,
     /// Held while the record is written.
-    saving: tokio::sync::Mutex<()>,
+    saving: Arc<tokio::sync::Mutex<()>>,
+    background: Background,
     /// A pass has found something to repair.
     found: Notify,
 }
@@ -88,7 +90,8 @@ impl Scrubber {
             dir: dir.to_owned(),
             options: watch::Sender::new(ScrubOptions::default()),
             record: Mutex::new(Record::load(dir, now_ms())),
-            saving: tokio::sync::Mutex::default(),
+            saving: Arc::default(),
+            background: Background::default(),
             found: Notify::new(),
         })
     }
@@ -133,15 +136,26 @@ impl Scrubber {
         }
     }
 
+    /// Once [`run`](Self::run) is dropped, waits until its pass has ended and the record is no longer being written.
+    pub(crate) async fn stopped(&self) {
+        self.background.idle().await;
+        drop(self.saving.lock().await);
+    }
+
     /// Stores the record, and updates the gauge of findings.
     async fn save(&self) {
-        let _one = self.saving.lock().await;
+        let saving = Arc::clone(&self.saving).lock_owned().await;
         let (dir, record) = (self.dir.clone(), self.record.lock().clone());
         for state in [FindingState::Repairing, FindingState::Unrepaired, FindingState::Unreadable] {
             let executor = self.host.id().0.clone();
             gauge!(OPEN_FINDINGS, "executor" => executor, "state" => state.name()).set(number(record.count(state)));
         }
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || record.store(&dir)).await {
+        // The write goes on if this future is dropped, so it takes the lock along.
+        let store = move || {
+            let _saving = saving;
+            record.store(&dir)
+        };
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(store).await {
             warn!(%error, "cannot save the progress of the scrub");
         }
     }

@@ -42,13 +42,9 @@ impl Scrubber {
         loop {
             let wait = self.record.lock().next_pass_in(interval, now_ms());
             if wait.is_zero() {
-                // Hashing takes a good part of a core, which queries should have first.
                 let (scrubber, throttle) = (Arc::clone(self), Arc::clone(throttle));
-                let pass = async move {
-                    scrubber.pass(&throttle).await;
-                    Ok(())
-                };
-                if let Err(error) = compute.run_in_background(Box::pin(pass)).await {
+                let pass = async move { scrubber.pass(&throttle).await };
+                if let Err(error) = self.background.run(compute, Box::pin(pass)).await {
                     warn!(%error, "a pass of the scrub has failed");
                     sleep(FAILURE_PAUSE).await;
                 }

@@ -28,7 +28,7 @@ use futures::future::BoxFuture;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::pool::{Pool, Pools};
+use self::pool::Pools;
 pub use self::{
     priority::{expect_short_calls, give_way},
     service::{OnCompute, end_of_call},
@@ -142,12 +142,6 @@ impl Compute {
         F: Future<Output = Result<T>> + Send + 'static,
     {
         run_on(&self.handle, work)
-    }
-
-    /// As [`run`](Self::run), at the priority of long queries.
-    #[doc(hidden)]
-    pub fn run_in_background(&self, work: BoxFuture<'static, Result<()>>) -> BoxFuture<'static, Result<()>> {
-        Box::pin(run_on(self.pools.handle(Pool::Long).unwrap_or(&self.handle), work))
     }
 }
 

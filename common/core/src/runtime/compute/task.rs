@@ -103,7 +103,8 @@ pub fn lowered_if_long<T: Send + 'static>(mut work: BoxFuture<'static, Result<T>
     })
 }
 
-fn on_long_threads<T: Send + 'static>(work: BoxFuture<'static, Result<T>>) -> BoxFuture<'static, Result<T>> {
+/// Moves `work` from a compute thread to the threads of long queries. It needs no permits. On any other thread it stays there.
+pub fn on_long_threads<T: Send + 'static>(work: BoxFuture<'static, Result<T>>) -> BoxFuture<'static, Result<T>> {
     match Pool::Long.handle() {
         Some(handle) => Box::pin(run_on(&handle, work)),
         None => work,
