@@ -305,7 +305,7 @@ fn k29_a_query_that_outlasts_a_write_leaves_nothing_old_behind() {
 
 /// Of an executor that has crashed before.
 #[test]
-fn k26_a_query_that_runs_outlasts_the_drain_of_its_executor() {
+fn k26_an_open_result_outlasts_the_drain_of_its_executor() {
     run(async {
         let _turn = turns::shared().await?;
         let mut cluster = ProcessBuilder::default().start().await?;
@@ -313,7 +313,7 @@ fn k26_a_query_that_runs_outlasts_the_drain_of_its_executor() {
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
         cluster.kill_executor(1).and_then(|()| cluster.start_executor(1))?;
-        // The answer is too long for all buffers: it stands still for as long as nobody reads on.
+        // The client reads on only after the drain. The executor's tasks may have ended by then, if their rows fit the buffers.
         let mut batches = client.stream("SELECT k, repeat('x', 1000) FROM t, range(0, 30)").await?;
         let mut rows = batches.try_next().await?.context("a batch")?.num_rows();
 

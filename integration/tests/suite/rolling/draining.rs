@@ -22,7 +22,7 @@ fn running_work_ends_before_its_node_does() {
         let client = cluster.client(0)?;
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t SELECT value FROM range(100000)").await?;
-        a_result_outlasts_the_lease(&mut cluster, &client).await?;
+        an_open_result_outlasts_its_executor(&mut cluster, &client).await?;
         a_transaction_holds_an_executor(&mut cluster, &client).await?;
         a_transaction_holds_a_scheduler(&mut cluster, &client).await?;
         a_second_signal_does_not_wait(&mut cluster, &client).await?;
@@ -30,9 +30,9 @@ fn running_work_ends_before_its_node_does() {
     });
 }
 
-async fn a_result_outlasts_the_lease(cluster: &mut Processes, client: &Client) -> anyhow::Result<()> {
+async fn an_open_result_outlasts_its_executor(cluster: &mut Processes, client: &Client) -> anyhow::Result<()> {
     let mut connection = Connection::open(&cluster.flight_url(0)).await?;
-    // Larger than all buffers between the executors and the client.
+    // The client reads on only once the executor is down. Its tasks may have ended before, if their rows fit the buffers.
     let Outcome::Rows(mut result) = connection.run("SELECT k, repeat(CAST(k AS TEXT), 80) FROM t").await? else {
         bail!("a query without rows");
     };
