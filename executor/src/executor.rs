@@ -141,8 +141,9 @@ impl Executor {
             restore: options.restore,
             ..resources.of_host(host_options)
         };
-        let host = PartitionHost::open(&data_dir, Arc::clone(&lease), host_options).await?;
-        host.offer_streams(options.streams);
+        let host =
+            PartitionHost::open_with_streams(&data_dir, Arc::clone(&lease), host_options, options.streams as usize)
+                .await?;
         watched.get_or_init(|| Arc::downgrade(&host));
         let incarnation = Uuid::new_v4().to_string();
         let ingest =

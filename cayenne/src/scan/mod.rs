@@ -123,11 +123,13 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
 /// fixed which rows come out of which. Together, the streams that are executed return the same rows, and one that is executed
 /// again repeats its own.
 ///
+/// Of partitions that store their columns under the same names, at most `max_used` streams get rows.
+///
 /// # Errors
 /// Those of [`scan`].
 #[doc(hidden)]
-pub fn scan_balanced(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
-    scan_in(Mode::Balanced, pins, request)
+pub fn scan_balanced(pins: &[PinnedVersion], request: &ScanRequest, max_used: usize) -> Result<Arc<dyn ExecutionPlan>> {
+    scan_in(Mode::Balanced { max_used: max_used.max(1) }, pins, request)
 }
 
 /// As [`scan`], but Vortex decodes every column and each predicate runs on Arrow arrays. It is slow, and checks the others.

@@ -16,26 +16,28 @@ pub(crate) struct Piece {
     pub(crate) rows: Range<u64>,
 }
 
-/// Exactly `streams` lists of pieces that together hold files of so many rows once. Surplus lists are empty.
-pub(crate) fn split(files: &[u64], streams: usize) -> Vec<Vec<Piece>> {
+/// Exactly `streams` lists of pieces that together hold files of so many rows once. At most the first `max_used` get pieces,
+/// and surplus lists are empty.
+pub(crate) fn split(files: &[u64], max_used: usize, streams: usize) -> Vec<Vec<Piece>> {
     let mut result = vec![Vec::new(); streams];
     let total: u64 = files.iter().sum();
     if total == 0 {
         return result;
     }
-    let per_stream = total.div_ceil(streams as u64).max(MIN_ROWS);
+    let used = streams.min(max_used).max(1);
+    let per_stream = total.div_ceil(used as u64).max(MIN_ROWS);
     let mut stream = 0;
     let mut room = per_stream;
     for (index, &rows) in files.iter().enumerate() {
         let mut row = 0;
         while row < rows {
-            if room == 0 && stream + 1 < streams {
+            if room == 0 && stream + 1 < used {
                 stream += 1;
                 room = per_stream;
             }
             let left = rows - row;
             // A rest too small for a stream of its own stays with the rows before it.
-            let take = if stream + 1 == streams || left < room.saturating_add(MIN_ROWS / 2) { left } else { room };
+            let take = if stream + 1 == used || left < room.saturating_add(MIN_ROWS / 2) { left } else { room };
             result[stream].push(Piece { file: index, rows: row..row + take });
             row += take;
             room = room.saturating_sub(take);
@@ -80,9 +82,10 @@ pub(crate) fn split_by_work(
 mod tests {
     use super::*;
 
-    fn check_tiling(files: &[u64], streams: usize) {
-        let split = split(files, streams);
+    fn check_tiling(files: &[u64], max_used: usize, streams: usize) {
+        let split = split(files, max_used, streams);
         assert_eq!(split.len(), streams);
+        assert!(split.iter().skip(max_used).all(Vec::is_empty));
         for (index, rows) in files.iter().enumerate() {
             let mut next = 0;
             for piece in split.iter().flatten().filter(|piece| piece.file == index) {
@@ -103,17 +106,17 @@ mod tests {
         };
         for _ in 0..2_000 {
             let files: Vec<u64> = (0..random(12)).map(|_| random(3_000_000)).collect();
-            check_tiling(&files, 1 + random(20) as usize);
+            check_tiling(&files, 1 + random(30) as usize, 1 + random(20) as usize);
         }
     }
 
     #[test]
     fn large_files_are_cut_and_small_ones_are_not() {
         let large = 1_000_000;
-        let split_up = split(&[large], 4);
+        let split_up = split(&[large], 4, 4);
         assert!(split_up.iter().all(|pieces| pieces.len() == 1));
         let small = 10;
-        let split_up = split(&[small, small], 4);
+        let split_up = split(&[small, small], 4, 4);
         assert_eq!(split_up[0].len(), 2);
         assert!(split_up[1..].iter().all(Vec::is_empty));
     }

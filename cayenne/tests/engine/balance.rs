@@ -53,12 +53,12 @@ async fn an_idle_stream_takes_over_half_of_a_range_unless_that_is_ruled_out() {
     let predicates = vec![predicate(&ids(0, 0), "id < 390000")];
     let request = ScanRequest { predicates, streams: 2, ..ScanRequest::default() };
     // All are planned before a zone map is cached, so the whole range is in the first stream.
-    let [plan, alone] = [(); 2].map(|()| scan_balanced(&pins, &request).unwrap());
+    let [plan, alone] = [(); 2].map(|()| scan_balanced(&pins, &request, 2).unwrap());
     let fixed = [
         cayenne::scan_cached(&pins, &request),
-        scan_balanced(&pins, &ScanRequest { in_order: true, ..request.clone() }),
-        scan_balanced(&pins, &ScanRequest { row_ids: true, ..request.clone() }),
-        scan_balanced(&pins, &ScanRequest { limit: Some(500_000), ..request.clone() }),
+        scan_balanced(&pins, &ScanRequest { in_order: true, ..request.clone() }, 2),
+        scan_balanced(&pins, &ScanRequest { row_ids: true, ..request.clone() }, 2),
+        scan_balanced(&pins, &ScanRequest { limit: Some(500_000), ..request.clone() }, 2),
     ];
 
     let [first, second] = with_a_stall(&plan).await;
@@ -91,7 +91,7 @@ async fn random_schedules_return_the_rows_of_a_model() {
         let top_k = Arc::new(DynamicFilterPhysicalExpr::new(vec![Arc::new(Column::new("id", 0))], lit(true)));
         let predicates = vec![exact, Arc::clone(&top_k) as Arc<dyn PhysicalExpr>];
         let request = ScanRequest { predicates, streams: 2, ..ScanRequest::default() };
-        let plan = scan_balanced(&pins, &request).unwrap();
+        let plan = scan_balanced(&pins, &request, 2).unwrap();
         let mut streams = vec![start(&plan, 0), start(&plan, 1)];
         let (mut seen, mut polls, slow) = (vec![0_u8; all as usize], 0_usize, random(2));
         // In half of the rounds a filter that keeps all rows ranks the zones, from some time on.

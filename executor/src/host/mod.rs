@@ -68,7 +68,7 @@ mod verify;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, OnceLock, atomic::AtomicUsize},
+    sync::{Arc, atomic::AtomicUsize},
     time::{Duration, Instant},
 };
 
@@ -221,7 +221,7 @@ pub struct PartitionHost {
     aggregates: cayenne::AggregateCache,
     small_tables: ancho_common::plan::stable_scan::cache::SmallTableCache,
     /// What this executor offers to each task.
-    streams: OnceLock<u32>,
+    streams: usize,
 }
 
 impl PartitionHost {
@@ -229,11 +229,6 @@ impl PartitionHost {
     #[must_use]
     pub fn id(&self) -> &ExecutorId {
         &self.executor_id
-    }
-
-    /// Notes the streams that this executor offers to each task. Only the first call counts.
-    pub(crate) fn offer_streams(&self, streams: u32) {
-        self.streams.get_or_init(|| streams);
     }
 
     /// What the session has learned of the cluster.

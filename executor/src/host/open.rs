@@ -42,6 +42,16 @@ impl PartitionHost {
     /// # Errors
     /// The directory itself cannot be read.
     pub async fn open(data_dir: &DataDir, lease: Arc<Lease>, options: HostOptions) -> Result<Arc<Self>> {
+        Self::open_with_streams(data_dir, lease, options, usize::MAX).await
+    }
+
+    /// As [`open`](Self::open), for an executor that offers so many `streams` to each task.
+    pub(crate) async fn open_with_streams(
+        data_dir: &DataDir,
+        lease: Arc<Lease>,
+        options: HostOptions,
+        streams: usize,
+    ) -> Result<Arc<Self>> {
         let dir = data_dir.partitions();
         let mut options = options;
         let storage = StorageClass::of(&dir);
@@ -98,7 +108,7 @@ impl PartitionHost {
             hindered: watch::Sender::new(Arc::default()),
             changes: watch::Sender::new(0),
             small_tables: Default::default(),
-            streams: Default::default(),
+            streams,
         }))
     }
 }

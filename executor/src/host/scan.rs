@@ -71,16 +71,15 @@ impl ScanHost for PartitionHost {
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
         let scanned = wanted.scanned(&request.schema)?;
+        // A plan has two streams even if fewer were offered, and more than were offered only by the scheduler's `--streams`.
+        // Each stream with rows fills a partial aggregate of its own.
+        let max_used = if request.streams <= 2 { self.streams } else { request.streams };
         let plan = |pins: &[PinnedVersion], scan: &ScanRequest, stream: Option<usize>| {
             let scan = with_filters(&request, scan, &filters, stream);
             let lookups = lookups.iter().filter(|lookup| lookup.stream.is_none() || lookup.stream == stream);
-            with_lookups(&request.table, pins, scan, lookups.cloned().collect(), &scanned, cached)
+            with_lookups(&request.table, pins, scan, lookups.cloned().collect(), &scanned, cached, max_used)
         };
         let rows = match &request.stream_of {
-            // No plan has fewer than two streams. With rows in both, every partial aggregate would hold each group twice.
-            None if scan.streams == 2 && self.streams.get() == Some(&1) => {
-                plan(&versions, &ScanRequest { streams: 1, ..scan.clone() }, None).and_then(with_empty_stream)
-            }
             None => plan(&versions, &scan, None),
             Some(stream_of) => fixed_streams(&request, &versions, &scan, stream_of, plan),
         }?;
@@ -133,36 +132,33 @@ fn with_lookups(
     lookups: Vec<IndexLookup>,
     schema: &SchemaRef,
     cached: bool,
+    max_used: usize,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     if lookups.is_empty() || pins.is_empty() {
-        return one_plan(table, pins, &scan, schema, cached);
+        return one_plan(table, pins, &scan, schema, cached, max_used);
     }
     let (table, pins, scanned, streams) = (table.to_owned(), pins.to_vec(), Arc::clone(schema), scan.streams);
     Ok(Arc::new(DeferredScanExec::new(Arc::clone(schema), streams, move || {
         let hint = |lookup: IndexLookup| Some(index_keys_hint(lookup.columns, lookup.keys.get()?.clone()));
         scan.predicates.extend(lookups.into_iter().filter_map(hint));
-        one_plan(&table, &pins, &scan, &scanned, cached)
+        one_plan(&table, &pins, &scan, &scanned, cached, max_used)
     })))
 }
 
-/// Files spread freely over all streams.
+/// Files spread freely over at most `max_used` streams.
 fn one_plan(
     table: &str,
     pins: &[PinnedVersion],
     scan: &ScanRequest,
     schema: &SchemaRef,
     cached: bool,
+    max_used: usize,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     if pins.is_empty() {
         return Ok(Arc::new(EmptyExec::new(Arc::clone(schema)).with_partitions(scan.streams)));
     }
-    let plan = if cached { cayenne::scan_balanced(pins, scan) } else { cayenne::scan_plain(pins, scan) };
+    let plan = if cached { cayenne::scan_balanced(pins, scan, max_used) } else { cayenne::scan_plain(pins, scan) };
     plan.map_err(|e| from_storage(&format!("reading table {table}"), e))
-}
-
-fn with_empty_stream(rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
-    let empty: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(rows.schema()));
-    Ok(UnionExec::try_new(vec![rows, empty])?)
 }
 
 /// Every stream reads exactly the partitions that are meant for it.

@@ -224,13 +224,12 @@ async fn scans_filter_by_columns_of_the_table_and_keep_streams_apart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_executor_of_one_stream_leaves_the_second_of_a_plan_empty() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path()).await;
+    let node = Node::start_with_streams(dir.path(), 0, HostOptions::default(), 1).await;
     node.assign(1, vec![assignment(1, 1, 0, &[])]).await;
     let write = sealed(&node, 0..100_000).await;
     let request = LocalScan { streams: 2, ..scan_of(&[(1, 1, 1, Some(write))]) };
-    assert!(rows_by_stream(&node, request.clone()).await.iter().all(|rows| *rows > 0));
-
-    node.host.offer_streams(1);
+    let three = LocalScan { streams: 3, ..request.clone() };
+    assert!(rows_by_stream(&node, three).await.iter().all(|rows| *rows > 0));
     assert_eq!(rows_by_stream(&node, request.clone()).await, [100_000, 0]);
     assert_eq!(rows_by_stream(&node, LocalScan { projection: Some(vec![]), ..request.clone() }).await, [100_000, 0]);
     assert_eq!(rows_by_stream(&node, LocalScan { stream_of: Some(vec![1]), ..request }).await, [0, 100_000]);

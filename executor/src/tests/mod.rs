@@ -108,6 +108,10 @@ impl Node {
     }
 
     async fn start_with(dir: &Path, memory_bytes: u64, options: HostOptions) -> Self {
+        Self::start_with_streams(dir, memory_bytes, options, usize::MAX).await
+    }
+
+    async fn start_with_streams(dir: &Path, memory_bytes: u64, options: HostOptions, streams: usize) -> Self {
         let options = HostOptions {
             unassigned_grace: Duration::ZERO,
             assignment_wait: Duration::from_millis(500),
@@ -117,7 +121,7 @@ impl Node {
         let data_dir = DataDir::open(dir).unwrap();
         let lease = Arc::new(Lease::default());
         lease.renew(Instant::now(), Duration::from_secs(600));
-        let host = PartitionHost::open(&data_dir, Arc::clone(&lease), options).await.unwrap();
+        let host = PartitionHost::open_with_streams(&data_dir, Arc::clone(&lease), options, streams).await.unwrap();
         let ingest = Ingest::new(Arc::clone(&host), "start-1", memory_bytes).with_streams(3);
         let (listener, address) = server::listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let stop = CancellationToken::new();

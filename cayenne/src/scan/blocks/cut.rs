@@ -28,7 +28,7 @@ pub(super) fn pieces(
     request: &ScanRequest,
 ) -> Vec<Vec<Piece>> {
     let sizes: Vec<u64> = files.iter().map(|file| file.entry.file.summary.rows).collect();
-    let mut streams = split::split(&sizes, request.streams);
+    let mut streams = split::split(&sizes, mode.max_used(), request.streams);
     let used = streams.iter().filter(|pieces| !pieces.is_empty()).count();
     let prunes = mode != Mode::Plain && !conditions.is_empty();
     if prunes && !request.in_order && used > 1 && files.len() <= used * MAX_FILES_PER_STREAM {

@@ -158,11 +158,11 @@ impl BlockScanExec {
         let streams = pieces(mode, table, &files, &conditions, &request);
         // With a limit or an index, the number of zones says nothing about the work.
         let reads_all = request.limit.is_none() && files.iter().all(|file| file.selection().is_none());
-        let may_balance = mode == Mode::Balanced && reads_all && !request.in_order && !request.row_ids;
+        let may_balance = matches!(mode, Mode::Balanced { .. }) && reads_all && !request.in_order && !request.row_ids;
         let scan = BlockScan {
             mode,
             table: table.clone(),
-            buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams),
+            buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams.min(mode.max_used())),
             balance: if may_balance { Balance::new(&streams) } else { None },
             streams,
             counts: Counts::new(&metrics),

@@ -323,7 +323,7 @@ impl BlockFile {
             return Ok(Some(expanded));
         }
         let hits = if chunk.text_lengths().is_some() { TEXT_HITS_TO_EXPAND } else { HITS_TO_EXPAND };
-        if matches!(self.scan.mode, Mode::Expanding | Mode::Balanced)
+        if matches!(self.scan.mode, Mode::Expanding | Mode::Balanced { .. })
             && is_dense
             && (leaf.dense_hits.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(hits)
             && chunk

@@ -57,7 +57,19 @@ pub(super) enum Mode {
     /// Encoded, or expanded into spare memory when they are read often.
     Expanding,
     /// As `Expanding`, and the streams may take over each other's zones.
-    Balanced,
+    Balanced {
+        max_used: usize,
+    },
+}
+
+impl Mode {
+    /// The most streams that get rows.
+    fn max_used(self) -> usize {
+        match self {
+            Self::Balanced { max_used } => max_used,
+            Self::Plain | Self::Encoded | Self::Expanding => usize::MAX,
+        }
+    }
 }
 
 /// For each file whether a row may pass a range of stored integers. `None` for another predicate, or if a file has no bounds.

@@ -11,7 +11,6 @@ use ancho_core::{
 use datafusion::physical_plan::{
     ExecutionPlan,
     coop::CooperativeExec,
-    empty::EmptyExec,
     metrics::{Count, Label, Metric, MetricValue, MetricsSet},
 };
 use datafusion_distributed::{DistributedExec, NetworkBoundaryExt};
@@ -125,19 +124,15 @@ impl Summary {
     }
 }
 
-/// The best of three lower bounds: the rows returned, the rows that the storage engine counted, and the share of the
-/// streams that have ended.
+/// The rows that were returned, or that the storage engine has counted. Once every stream has ended, all rows.
 fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
     let (engine, ended) = scan.progress();
-    let (mut leaves, mut empty) = (Vec::new(), 0_usize);
+    let mut leaves = Vec::new();
     let mut open = Vec::from_iter(engine.as_ref());
     while let Some(node) = open.pop() {
         let children = node.children();
         if children.is_empty() {
             leaves.extend(node.metrics());
-        }
-        if node.is::<EmptyExec>() {
-            empty += node.properties().partitioning.partition_count();
         }
         open.extend(children);
     }
@@ -146,9 +141,7 @@ fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
     };
     let total = count("rows_total").saturating_sub(count("rows_deleted"));
     let counted = (count("rows_pruned") + count("rows_scanned")).min(total);
-    // Streams without files end at once.
-    let (streams, ended) = (scan.streams().saturating_sub(empty).max(1), ended.saturating_sub(empty));
-    returned.max(counted).max(total * ended.min(streams) as u64 / streams as u64)
+    returned.max(if ended >= scan.streams() { total } else { counted })
 }
 
 /// The summary of a task in the form that the library sends to the scheduler.
