@@ -1,10 +1,17 @@
-//! The span of a statement, with the attributes of OpenTelemetry's conventions for databases.
+//! The spans of a statement: the one of its log lines, and the exported one, which follows OpenTelemetry's conventions for databases.
 use ancho_common::{error::Error, sql_text::Verb, trace::Span};
 use ancho_frontend::request::RequestContext;
 
 use super::entry::Entry;
 
 const SYSTEM: &str = "ancho";
+
+/// Names the statement in log lines. A request without an ID has no span.
+pub(crate) fn for_log(context: &RequestContext) -> tracing::Span {
+    let Some(id) = context.query_id.as_deref() else { return tracing::Span::none() };
+    let user = context.principal.name();
+    tracing::info_span!(parent: None, "statement", query_id = %id, user = user, state = tracing::field::Empty)
+}
 
 pub(crate) fn start(context: &RequestContext, sql: &str) -> Span {
     let span = context.trace.server_span(SYSTEM);

@@ -1,7 +1,7 @@
 //! The path of every statement: register, admit, look up, authorize, run.
 //!
 //! The first three steps stay on the network threads, so they are served however busy the compute threads are.
-use std::{pin::pin, sync::Arc};
+use std::{future::poll_fn, pin::pin, sync::Arc, time::Instant};
 
 use ancho_common::{
     compute::{Compute, task},
@@ -66,7 +66,9 @@ impl SchedulerSql {
         }
         let started = {
             let request = Request { context: &run.statement.request, ..request };
-            let mut work = pin!(self.admit(&run, ticket, request, operation).instrument(run.debug_span()));
+            let begun = Instant::now();
+            let mut admitted = pin!(self.admit(&run, ticket, request, operation));
+            let mut work = poll_fn(|context| run.span_if_slow(begun).in_scope(|| admitted.poll_unpin(context)));
             tokio::select! {
                 biased;
                 started = &mut work => started,

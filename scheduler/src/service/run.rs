@@ -2,6 +2,7 @@
 use std::{
     future::{pending, ready},
     sync::{Arc, OnceLock},
+    time::{Duration, Instant},
 };
 
 use ancho_common::{
@@ -22,7 +23,7 @@ use datafusion::{
 use futures::{FutureExt, Stream, StreamExt, stream};
 use metrics::{Counter, counter, describe_counter, describe_histogram, histogram};
 use tokio::sync::{MutexGuard, mpsc};
-use tracing::{Instrument, Span, field::Empty, level_filters::LevelFilter};
+use tracing::{Instrument, Span, level_filters::LevelFilter};
 
 use crate::{
     admission::{Class, Ticket},
@@ -34,6 +35,8 @@ const ENDED: &str = "ancho_statements_ended_total";
 const WAIT: &str = "ancho_admission_wait_seconds";
 /// A complete result of at most this size waits for its client without a slot or a budget.
 const SMALL_RESULT: usize = 64 << 10;
+/// Beside a wait this long, a span costs nothing. It is shorter than any timeout that a short path warns of.
+const SLOW: Duration = Duration::from_millis(100);
 
 static ENDED_BY_STATE: Handles<&str, Counter> = Handles::empty();
 
@@ -89,16 +92,14 @@ impl Run {
 
     /// Names the statement in log lines. It is made on first use, since formatting its fields slows a short path.
     pub(super) fn log_span(&self) -> Span {
-        let request = &self.statement.request;
-        let (id, user) = (request.query_id.as_deref().unwrap_or_default(), request.principal.name());
-        self.log_span
-            .get_or_init(|| tracing::info_span!("statement", query_id = %id, user = user, state = Empty))
-            .clone()
+        self.log_span.get_or_init(|| span::for_log(&self.statement.request)).clone()
     }
 
-    /// The same for admission and the short paths, whose lines about a statement are all at the debug level.
-    pub(super) fn debug_span(&self) -> Span {
-        if LevelFilter::current() >= LevelFilter::DEBUG { self.log_span() } else { Span::none() }
+    /// The same for admission and the short paths, but only at the debug level or once they are slow. They warn only after a
+    /// timeout, or while they plan a template, which has its own span.
+    pub(super) fn span_if_slow(&self, begun: Instant) -> Span {
+        let is_wanted = LevelFilter::current() >= LevelFilter::DEBUG || begun.elapsed() >= SLOW;
+        if is_wanted { self.log_span() } else { Span::none() }
     }
 
     /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and then for a slot.

@@ -26,12 +26,14 @@ use ancho_frontend::{
 use ancho_planner::{lookup::has_aggregates, reuse::basis::Basis};
 use arrow::array::RecordBatch;
 use metrics::{Counter, counter, describe_counter};
+use tracing::Instrument;
 
 use self::{insert::Inserts, lookup::Lookups};
 use crate::{
     context::{Engine, StatementContext},
     plan_cache::{Entry, Key, MAX_IDLE},
     planning,
+    queries::span,
     write::draws::Draws,
 };
 
@@ -124,7 +126,7 @@ impl Runner {
         F: FnOnce(StatementContext) -> Fut,
         Fut: Future<Output = Result<T>> + Send + 'static,
     {
-        let work = Box::pin(work(self.engine.for_request(context)));
+        let work = Box::pin(work(self.engine.for_request(context)).instrument(span::for_log(context)));
         planning::run(&self.compute, planning::time_limit(context, self.planning_timeout), sql.into(), work).await
     }
 }
