@@ -4,7 +4,7 @@ use std::{
     mem,
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -21,6 +21,9 @@ pub const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 
 /// A query that has used so much CPU time in a process is *long* there, and gives way to the others.
 pub(super) const LONG: Duration = Duration::from_millis(150);
+
+/// So is one that has held so many bytes there, or has spilled: it is known to be long well before it has used that time.
+const LARGE_BYTES: u64 = 48 << 20;
 
 /// The CPU time of at least so many closed accounts is remembered.
 const REMEMBERED: usize = 1024;
@@ -54,6 +57,7 @@ impl Accounts {
             workload,
             all: self.clone(),
             earlier_cpu,
+            is_long: AtomicBool::new(earlier_cpu >= LONG),
             cpu_nanos: AtomicU64::new(0),
             waited_nanos: AtomicU64::new(0),
             peak_memory: AtomicU64::new(0),
@@ -82,6 +86,7 @@ pub struct Account {
     all: Accounts,
     /// That of the query's earlier accounts in this process.
     earlier_cpu: Duration,
+    is_long: AtomicBool,
     cpu_nanos: AtomicU64,
     waited_nanos: AtomicU64,
     peak_memory: AtomicU64,
@@ -163,7 +168,13 @@ impl Account {
     /// Adds CPU time.
     pub fn add_cpu(&self, time: Duration) {
         let before = self.earlier_cpu + Duration::from_nanos(self.cpu_nanos.fetch_add(time.as_nanos() as u64, Relaxed));
-        if before < LONG && before + time >= LONG {
+        if before + time >= LONG {
+            self.mark_long();
+        }
+    }
+
+    fn mark_long(&self) {
+        if !self.is_long() && !self.is_long.swap(true, Relaxed) {
             metrics::counter!("ancho_long_queries_total").increment(1);
         }
     }
@@ -174,7 +185,7 @@ impl Account {
     }
 
     pub(super) fn is_long(&self) -> bool {
-        self.total_cpu() >= LONG
+        self.is_long.load(Relaxed)
     }
 
     /// Adds time spent waiting for other queries.
@@ -185,11 +196,15 @@ impl Account {
     /// Raises the peak to `bytes`.
     pub fn record_memory(&self, bytes: u64) {
         self.peak_memory.fetch_max(bytes, Relaxed);
+        if bytes >= LARGE_BYTES {
+            self.mark_long();
+        }
     }
 
     /// Adds bytes written to spill files.
     pub fn add_spill(&self, bytes: u64) {
         self.spilled.fetch_add(bytes, Relaxed);
+        self.mark_long();
     }
 
     /// Adds to what its spill files take now, and returns the sum.
@@ -222,6 +237,17 @@ impl Drop for Account {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_query_that_holds_much_memory_or_spills_is_long_from_then_on() {
+        let accounts = Accounts::default();
+        let [holding, spilling] = ["holding", "spilling"].map(|id| accounts.open(id, Workload::default()));
+        holding.record_memory(LARGE_BYTES - 1);
+        assert_eq!((holding.is_long(), spilling.is_long()), (false, false));
+        holding.record_memory(LARGE_BYTES);
+        spilling.add_spill(1);
+        assert_eq!((holding.is_long(), spilling.is_long()), (true, true));
+    }
 
     #[test]
     fn a_query_stays_long_when_its_account_closes_between_two_plans() {
