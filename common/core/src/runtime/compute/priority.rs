@@ -2,14 +2,16 @@
 //!
 //! Compute threads have a higher nice value. That alone gives a waking thread its share, but Linux may first let the
 //! running one finish its time slice, which takes milliseconds. So while short calls come, operators also [`give_way`],
-//! and so do those of long queries while short queries come.
+//! and so do those of long queries while short queries come. While short queries compute, long ones even pause: a thread
+//! that only yields keeps its share, and Linux moves no waiting thread to its core.
 use std::{
     cell::Cell,
     sync::{
         LazyLock,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
-    time::Instant,
+    thread,
+    time::{Duration, Instant},
 };
 
 use rustix::process::{getpid, getpriority_process, setpriority_process};
@@ -24,12 +26,24 @@ const EXPECT_MICROS: u64 = 20_000;
 const RUN_MICROS: u64 = 300;
 /// A long query that was away for longer then computes for this fraction of that time, so that it ends under any load.
 const RUN_DIVISOR: u64 = 8;
+/// The most microseconds that it pauses at a time.
+const PAUSE_MICROS: u64 = 16_000;
+/// How often it looks whether it may go on.
+const PAUSE_STEP: Duration = Duration::from_micros(500);
+/// For so many microseconds after the poll of a short task, its query counts as computing: it is between two tasks.
+const HAND_OVER_MICROS: u64 = 2_000;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// Until when short calls are expected, in microseconds since [`START`]; 0 if none are.
 static EXPECTED_UNTIL: AtomicU64 = AtomicU64::new(0);
 /// The same for short queries.
 static QUERIES_UNTIL: AtomicU64 = AtomicU64::new(0);
+/// Until when a short query is between two tasks.
+static HAND_OVER_UNTIL: AtomicU64 = AtomicU64::new(0);
+/// The tasks of short queries that are being polled.
+static SHORT_POLLS: AtomicUsize = AtomicUsize::new(0);
+/// The threads that pause for them.
+static PAUSED: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static GAVE_WAY_AT: Cell<u64> = const { Cell::new(0) };
@@ -52,12 +66,32 @@ pub fn expect_short_calls() {
     EXPECTED_UNTIL.store(now() + EXPECT_MICROS, Ordering::Relaxed);
 }
 
-/// A short query runs.
-pub(super) fn expect_short_queries() {
-    let until = now() + EXPECT_MICROS;
+/// A task of a short query is being polled for as long as this lives.
+pub(super) struct ShortPoll(());
+
+impl ShortPoll {
+    /// `None` on threads that give way themselves.
+    pub(super) fn begin() -> Option<Self> {
+        Pool::current().is_none().then(|| {
+            extend(&QUERIES_UNTIL, EXPECT_MICROS);
+            SHORT_POLLS.fetch_add(1, Ordering::Relaxed);
+            Self(())
+        })
+    }
+}
+
+impl Drop for ShortPoll {
+    fn drop(&mut self) {
+        extend(&HAND_OVER_UNTIL, HAND_OVER_MICROS);
+        SHORT_POLLS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn extend(deadline: &AtomicU64, micros: u64) {
+    let until = now() + micros;
     // Seldom written, since all cores read it.
-    if QUERIES_UNTIL.load(Ordering::Relaxed) + EXPECT_MICROS / 4 < until {
-        QUERIES_UNTIL.store(until, Ordering::Relaxed);
+    if deadline.load(Ordering::Relaxed) + micros / 4 < until {
+        deadline.store(until, Ordering::Relaxed);
     }
 }
 
@@ -67,19 +101,40 @@ pub(super) fn short_queries_expected() -> bool {
 
 /// Offers the CPU to other threads, if shorter work is expected. Otherwise it costs a few loads. Call it between batches.
 pub fn give_way() {
-    let run = if is_expected(&EXPECTED_UNTIL) {
-        RUN_MICROS
-    } else if Pool::current().is_some() && short_queries_expected() {
+    let is_long = Pool::current().is_some() && short_queries_expected();
+    let run = if is_long {
         RUN_MICROS.max(AWAY.get() / RUN_DIVISOR)
+    } else if is_expected(&EXPECTED_UNTIL) {
+        RUN_MICROS
     } else {
         return;
     };
     let at = now();
     if at >= GAVE_WAY_AT.get() + run {
-        std::thread::yield_now();
+        thread::yield_now();
+        if is_long {
+            pause(&PAUSED, || if now() < at + PAUSE_MICROS { threads_to_pause() } else { 0 });
+        }
         let back = now();
         GAVE_WAY_AT.set(back);
         AWAY.set(back - at);
+    }
+}
+
+/// Two for each short task and two for the next, so that the other cores of a large machine stay busy.
+fn threads_to_pause() -> usize {
+    match SHORT_POLLS.load(Ordering::Relaxed) {
+        0 if !is_expected(&HAND_OVER_UNTIL) => 0,
+        polls => 2 * (polls + 1),
+    }
+}
+
+/// Sleeps for as long as this thread is among the `wanted` number of `paused` ones.
+fn pause(paused: &AtomicUsize, wanted: impl Fn() -> usize) {
+    let join = |count: usize| (count < wanted()).then_some(count + 1);
+    while paused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, join).is_ok() {
+        thread::sleep(PAUSE_STEP);
+        paused.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -95,4 +150,27 @@ fn is_expected(deadline: &AtomicU64) -> bool {
 
 fn now() -> u64 {
     START.elapsed().as_micros() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_pauses_only_while_more_are_wanted_than_have_paused() {
+        // One other thread has paused.
+        let paused = AtomicUsize::new(1);
+        for (wanted, looks) in [(vec![0], 1), (vec![1], 1), (vec![2, 4, 1], 3)] {
+            let looked = Cell::new(0);
+            pause(&paused, || wanted[looked.replace(looked.get() + 1)]);
+            assert_eq!((looked.get(), paused.load(Ordering::Relaxed)), (looks, 1));
+        }
+    }
+
+    #[test]
+    fn a_short_task_has_threads_pause() {
+        // Other tests' tasks can only add to it.
+        let polls = [ShortPoll::begin(), ShortPoll::begin()];
+        assert!(threads_to_pause() >= 2 * (polls.len() + 1));
+    }
 }

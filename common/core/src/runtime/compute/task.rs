@@ -127,7 +127,7 @@ async fn scheduled(gate: &'static Gate, account: Arc<Account>, mut work: BoxFutu
         if account.is_long() {
             return Poll::Ready(None);
         }
-        priority::expect_short_queries();
+        let _poll = priority::ShortPoll::begin();
         enter(&account, || work.as_mut().poll(context)).map(Some)
     })
     .await;
