@@ -23,6 +23,8 @@
 #   make bench-dashboard  short queries against DuckDB, and beside other work       (SCALE=1 EXECUTORS=2 DASHBOARD_ARGS="--only import")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
+#   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
+#   make serve-manual  the same, then serve it at http://127.0.0.1:8000             (MANUAL_PORT=8000)
 #   make api      rewrite the list of public Rust names, and the test of the released ones
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make deny     check third-party crates against deny.toml                        (DENY="licenses bans sources")
@@ -134,6 +136,17 @@ test-history: setup-tests
 docs: setup-tests
 	ANCHO_UPDATE_DOCS=1 .ci/test --cargo-profile $(TEST_PROFILE) --test-threads 1 reference_pages::
 	cd integration/python && python3 -B -m manual flags --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)"
+
+# Needs Python and micromamba, which installs mdBook. Nothing is compiled.
+MANUAL_DIR ?= $(CARGO_TARGET_DIR)/manual
+MANUAL_PORT ?= 8000
+.PHONY: manual serve-manual
+manual:
+	cd integration/python && python3 -B -m manual site "$(abspath $(MANUAL_DIR))"
+	@echo "built $(abspath $(MANUAL_DIR))/index.html"
+
+serve-manual: manual
+	python3 -m http.server --bind 127.0.0.1 --directory "$(MANUAL_DIR)" $(MANUAL_PORT)
 
 # Rewrites integration/tests/released_api/generated/. It reads the releases from git, the oldest first.
 API_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/rust-api

@@ -1,4 +1,4 @@
-"""Runs the examples of the manual, or generates the pages of flags."""
+"""Runs the examples of the manual, generates the pages of flags, or builds the site."""
 
 import argparse
 import difflib
@@ -6,7 +6,7 @@ import signal
 import sys
 from pathlib import Path
 
-from . import REPOSITORY, flags
+from . import REPOSITORY, flags, site
 from .pages import ManualError, guides, read_page
 from .runner import run_pages
 
@@ -16,13 +16,13 @@ def _arguments() -> argparse.Namespace:
     commands = parser.add_subparsers(dest="command", required=True)
     run = commands.add_parser("run", help="run the examples on temporary clusters")
     run.add_argument("--base-port", type=int, help="the first port to use; by default free ones are found")
-    run.add_argument(
-        "pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default README.md and docs/*.md"
-    )
+    run.add_argument("pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default all")
     generate = commands.add_parser("flags", help="write the pages of flags from the binary's --help")
     generate.add_argument("--check", action="store_true", help="write nothing, and fail if a page is stale")
     for command in (run, generate):
         command.add_argument("--binary", type=Path, required=True, help="the ancho binary")
+    build = commands.add_parser("site", help="build the site, and fail if it has a dead link")
+    build.add_argument("directory", type=Path, help="where the site goes")
     return parser.parse_args()
 
 
@@ -39,9 +39,21 @@ def _flags(binary: Path, check: bool) -> bool:
     return current
 
 
+def _site(directory: Path) -> bool:
+    site.build(directory)
+    dead = site.dead_links(directory)
+    for link in dead:
+        print(f"dead link in {link}")
+    if dead:
+        print("mend the link, or add the page that it names to docs/SUMMARY.md")
+    return not dead
+
+
 def main() -> int:
     """Returns 0 if the manual agrees with the binary."""
     arguments = _arguments()
+    if arguments.command == "site":
+        return 0 if _site(arguments.directory) else 1
     binary = arguments.binary.resolve(strict=True)
     if arguments.command == "flags":
         return 0 if _flags(binary, arguments.check) else 1

@@ -1,11 +1,13 @@
-"""The examples of a Markdown page."""
+"""The pages of the manual, with their examples and links."""
 
 import re
 from dataclasses import dataclass
+from pathlib import Path
 
 from . import REPOSITORY
 
 _LANGUAGES = ("sh", "sql", "python")
+_WITHOUT_EXAMPLES = ("docs/decisions/", "docs/sources/")
 _BLOCK = re.compile(
     r"^(?:<!-- example: (?P<mark>.*) -->\n)?"
     r"```(?P<language>\w*)\n(?P<code>(?:.*\n)*?)```$"
@@ -75,6 +77,22 @@ def read_page(name: str) -> Page:
     return parse(name, (REPOSITORY / name).read_text(encoding="utf-8"))
 
 
+def manual_pages() -> list[str]:
+    """Every page below docs/, by its path from the repository's root."""
+    paths = (REPOSITORY / "docs").rglob("*.md")
+    return sorted(str(path.relative_to(REPOSITORY)) for path in paths if path.name != "SUMMARY.md")
+
+
 def guides() -> list[str]:
-    """The README and the pages in docs/."""
-    return ["README.md", *sorted(f"docs/{path.name}" for path in (REPOSITORY / "docs").glob("*.md"))]
+    """The pages whose examples run. Those of sources need other servers, and decisions have none."""
+    return ["README.md", *(name for name in manual_pages() if not name.startswith(_WITHOUT_EXAMPLES))]
+
+
+def without_blocks(page: Path) -> str:
+    """A page's text without its code blocks."""
+    return re.sub(r"^```.*?^```", "", page.read_text(encoding="utf-8"), flags=re.MULTILINE | re.DOTALL)
+
+
+def links(page: Path) -> list[tuple[str, str]]:
+    """The path and anchor of each relative link. Either may be empty."""
+    return re.findall(r"\]\(([^):#\s]*)#?([^):\s]*)\)", re.sub(r"`.*?`", "", without_blocks(page)))

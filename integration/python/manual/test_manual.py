@@ -1,8 +1,11 @@
 """Tests of the parts that need no binary: python -m unittest manual.test_manual"""
 
+import tempfile
 import unittest
+from pathlib import Path
 
 from .pages import Example, ManualError, parse
+from .site import build, dead_links
 
 PAGE = """\
 ```sh
@@ -49,3 +52,17 @@ class PagesTest(unittest.TestCase):
         self.assertTrue(example.shows("id a\nb (1) \r\n"))
         self.assertFalse(example.shows("id a (2)\n"))
         self.assertFalse(example.shows("id a (1)\nmore\n"))
+
+
+class SiteTest(unittest.TestCase):
+    def test_a_missing_file_or_anchor_is_a_dead_link(self) -> None:
+        links = ("#here", "a.html#here", "https://example.com/b.html", "#gone", "../", "b.html")
+        with tempfile.TemporaryDirectory() as site:
+            Path(site, "a.html").write_text('<h1 id="here">' + "".join(f'<a href="{link}">' for link in links))
+            self.assertEqual(dead_links(Path(site)), ["a.html: #gone", "a.html: ../", "a.html: b.html"])
+
+    def test_a_directory_with_other_files_is_not_replaced(self) -> None:
+        with tempfile.TemporaryDirectory() as site:
+            Path(site, "mine").touch()
+            with self.assertRaisesRegex(ManualError, "not the manual's"):
+                build(Path(site))

@@ -25,3 +25,17 @@ fn the_runner_notices_a_wrong_example() {
 fn links_lead_somewhere() {
     run(python(&["unittest", "manual.test_links"]));
 }
+
+mod full {
+    use ancho_integration::run;
+
+    use crate::python::python;
+
+    #[test]
+    fn the_site_builds_without_a_dead_link() {
+        run(async {
+            let site = tempfile::tempdir()?;
+            python(&["manual", "site", &site.path().to_string_lossy()]).await
+        });
+    }
+}
