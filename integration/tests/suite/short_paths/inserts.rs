@@ -4,7 +4,10 @@ use std::time::Duration;
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     client::{Client, first_column, single_integer, sorted_rows},
-    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    cluster::{
+        in_process::ClusterBuilder,
+        processes::{ProcessBuilder, Processes},
+    },
     run, turns, wait_until,
 };
 use anyhow::{Result, ensure};
@@ -204,4 +207,67 @@ async fn wait_for_state(client: &Client, k: i32, state: &str) -> Result<()> {
         Ok((serde_json::from_slice::<Value>(&status)?["state"] == state).then_some(()))
     })
     .await
+}
+
+/// Groups that follow each other into a table without a key are published by the next group's `Prepare`.
+#[test]
+fn acknowledged_inserts_are_read_at_once_and_after_a_crash() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = ProcessBuilder::default().schedulers(1).executors(1).partition_wait(WAIT).start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE t (k BIGINT) WITH (indexes = 'k') PARTITION BY (bucket(2, k))").await?;
+        insert_concurrently(&client, 0).await?;
+        every_path_reads(&cluster, ROUND).await?;
+
+        insert_concurrently(&client, ROUND).await?;
+        cluster.kill_executor(0)?;
+        cluster.start_executor(0)?;
+        cluster.wait_executors_ready().await?;
+        every_path_reads(&cluster, 2 * ROUND).await?;
+
+        insert_concurrently(&client, 2 * ROUND).await?;
+        cluster.kill_scheduler(0)?;
+        cluster.start_scheduler(0)?;
+        cluster.wait_executors_ready().await?;
+        every_path_reads(&cluster, 3 * ROUND).await?;
+        cluster.stop().await
+    });
+}
+
+const WRITERS: i64 = 6;
+/// The rows of one [`insert_concurrently`].
+const ROUND: i64 = 4 * WRITERS;
+
+/// Each writer inserts one key after the other. Together they insert all from `first` on.
+async fn insert_concurrently(client: &Client, first: i64) -> Result<()> {
+    let write = |writer: i64| async move {
+        for step in 0..ROUND / WRITERS {
+            let k = first + step * WRITERS + writer;
+            ensure!(client.update(&format!("INSERT INTO t VALUES ({k})")).await? == 1, "{k}");
+        }
+        anyhow::Ok(())
+    };
+    let writers: Vec<_> = (0..WRITERS).map(write).collect();
+    join_all(writers).await.into_iter().collect()
+}
+
+/// Checks that the table has each key below `end` once. Look-ups of the last keys come first, since any read publishes.
+async fn every_path_reads(cluster: &Processes, end: i64) -> Result<()> {
+    let client = cluster.client(0)?;
+    for k in end - WRITERS..end {
+        assert_eq!(first_answer(&client, &format!("SELECT k FROM t WHERE k = {k}")).await?, [k.to_string()]);
+    }
+    let mut keys: Vec<String> = (0..end).map(|k| k.to_string()).collect();
+    let mut scanned = first_answer(&client, "SELECT k FROM t").await?;
+    keys.sort();
+    scanned.sort();
+    assert_eq!(scanned, keys);
+    assert_eq!(first_answer(&client, "SELECT count(*) FROM t").await?, [end.to_string()]);
+    Ok(())
+}
+
+/// A node that has just restarted may refuse a query, but never gives wrong rows.
+async fn first_answer(client: &Client, sql: &str) -> Result<Vec<String>> {
+    wait_until(sql, WAIT, || async { lines(client, sql).await.map(Some) }).await
 }
