@@ -23,7 +23,7 @@ fn the_runner_notices_a_wrong_example() {
 
 #[test]
 fn links_lead_somewhere() {
-    run(python(&["unittest", "manual.test_links"]));
+    run(python(&["unittest", "manual.test_links", "manual.test_statements"]));
 }
 
 mod full {
