@@ -185,7 +185,7 @@ groups:
         annotations:
           summary: The object store lacks commits of {{ $labels.table }} that are over a minute old
           runbook: >-
-            The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables.md).
+            The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables/durability.md).
       - alert: AnchoDutyPanicking
         expr: increase(ancho_duty_panics_total{job=~"ancho.*"}[15m]) > 0
         labels: {severity: warning}

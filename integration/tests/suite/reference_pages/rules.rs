@@ -10,5 +10,5 @@ fn the_table_of_rules_is_current() {
             rows.push(format!("| `{}` | {phase} | {optional} | {} |", rule.name, rule.effect));
         }
     }
-    super::check_page("docs/optimizer.md", "rules", &rows.join("\n"));
+    super::check_page("docs/optimizer/rules.md", "rules", &rows.join("\n"));
 }
