@@ -135,14 +135,14 @@ groups:
           summary: "{{ $labels.dataset }} is {{ $value | humanizeDuration }} behind its source"
           runbook: >-
             system.change_streams shows the error, if any, and the log that the source keeps. The dataset may wait for
-            the new copy of another table of its source (docs/sources.md).
+            the new copy of another table of its source (docs/sources/change-streams.md).
       - alert: AnchoChangeStreamApart
         expr: min by (job, dataset) (ancho_dataset_cdc_commits_apart{job=~"ancho.*"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.dataset }} lacks transactions that other datasets of its source show"
-          runbook: system.change_streams shows the cause, and system.loads the progress of a new copy (docs/sources.md).
+          runbook: system.change_streams shows the cause, and system.loads the progress of a new copy (docs/sources/change-streams.md).
       - alert: AnchoSourceLogGrowing
         expr: |
           max by (job) (ancho_dataset_cdc_source_log_bytes{job=~"ancho.*"} / ancho_dataset_cdc_source_log_limit_bytes{job=~"ancho.*"}) > 0.5
@@ -152,7 +152,7 @@ groups:
           summary: A source keeps {{ $value | humanizePercentage }} of changes_max_log_mb for this cluster
           runbook: >-
             system.change_streams names the slot and the datasets that lag. If none does, end the source's oldest open
-            transaction (docs/sources.md).
+            transaction (docs/sources/change-streams.md).
       - alert: AnchoWriteBackStuck
         expr: |
           max by (job, dataset) (dataset_acceleration_write_back_pending_keys{job=~"ancho.*"}) > 0

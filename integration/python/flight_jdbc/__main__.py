@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 import maven
 
 DRIVER = "org.apache.arrow:flight-sql-jdbc-driver:18.3.0"
-MANUAL = Path(__file__).parents[3] / "docs/clients.md"
+MANUAL = Path(__file__).parents[3] / "docs/clients/jdbc.md"
 
 
 def main(ca: str, url: str) -> int:
