@@ -9,7 +9,7 @@ use ancho_integration::{Client, cluster::processes::ProcessBuilder, run, sources
 use anyhow::{Context, ensure};
 use arrow::record_batch::RecordBatch;
 
-/// What an executor may take beyond `--memory`, by docs/configuration.md.
+/// What an executor may take beyond `--memory`, by docs/configuration/memory.md.
 const OVERHEAD_BYTES: u64 = 300_000_000;
 
 /// `LAST` is the number of rows less 5.
