@@ -132,10 +132,11 @@ test-history: setup-tests
 	ANCHO_HISTORY_SECONDS=$$(($(MINUTES) * 60)) ANCHO_HISTORY_SEED=$(SEED) NEXTEST_PROFILE=nightly \
 	  .ci/test --cargo-profile $(TEST_PROFILE) --no-capture faults::histories::full::faults_
 
-# Rewrites the generated parts of the manual: flags, table options and errors.
+# Rewrites the generated parts of the manual: flags, functions, table options and errors.
 docs: setup-tests
 	ANCHO_UPDATE_DOCS=1 .ci/test --cargo-profile $(TEST_PROFILE) --test-threads 1 reference_pages::
 	cd integration/python && python3 -B -m manual flags --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)"
+	cd integration/python && python3 -B -m manual functions
 
 # Needs Python and micromamba, which installs mdBook. Nothing is compiled.
 MANUAL_DIR ?= $(CARGO_TARGET_DIR)/manual

@@ -1,4 +1,4 @@
-"""Runs the examples of the manual, generates the pages of flags, or builds the site."""
+"""Runs the examples of the manual, generates the pages of flags and functions, or builds the site."""
 
 import argparse
 import difflib
@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from . import REPOSITORY, flags, site
+from .functions import render
 from .pages import ManualError, guides, read_page
 from .runner import run_pages
 
@@ -19,6 +20,8 @@ def _arguments() -> argparse.Namespace:
     run.add_argument("pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default all")
     generate = commands.add_parser("flags", help="write the pages of flags from the binary's --help")
     generate.add_argument("--check", action="store_true", help="write nothing, and fail if a page is stale")
+    functions = commands.add_parser("functions", help="write the function reference from its data files")
+    functions.add_argument("--check", action="store_true", help="write nothing, and fail if a page is stale")
     for command in (run, generate):
         command.add_argument("--binary", type=Path, required=True, help="the ancho binary")
     build = commands.add_parser("site", help="build the site, and fail if it has a dead link")
@@ -54,6 +57,8 @@ def main() -> int:
     arguments = _arguments()
     if arguments.command == "site":
         return 0 if _site(arguments.directory) else 1
+    if arguments.command == "functions":
+        return 0 if render.update(arguments.check) else 1
     binary = arguments.binary.resolve(strict=True)
     if arguments.command == "flags":
         return 0 if _flags(binary, arguments.check) else 1

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from .functions import check
 from .pages import Example, ManualError, Page, read_page
 from .sandbox import Sandbox, sandbox
 
@@ -56,4 +57,6 @@ def run_pages(pages: list[Page], binary: Path, base_port: int | None) -> bool:
             if not _run(box, _setup()):
                 return False
             passed += [_run_and_report(box, page) for page in shared]
+            if any(page.name == check.ENTRY_PAGE for page in shared):
+                passed.append(check.run(box))
     return all(passed)
