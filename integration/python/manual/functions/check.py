@@ -155,7 +155,7 @@ def run(box: Sandbox) -> bool:
     pending = [batch for dialect in DIALECTS for category in all_categories for batch in batches(category, dialect)]
     problems += _wrong_examples(box, pending)
     if not any(row["function_type"] == "SCALAR" for row in registry):
-        print(f"{DIRECTORY}: the cluster lists no scalar functions, so one without an entry goes unnoticed")
+        problems.append("the cluster lists no scalar functions")
     for problem in problems or [f"{sum(len(batch.calls) for batch in pending)} passed"]:
         print(f"{DIRECTORY}: {problem}", flush=True)
     return update(check=True) and not problems

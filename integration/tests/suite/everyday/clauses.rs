@@ -116,6 +116,13 @@ fn clauses_have_their_effect_or_are_refused() {
         check(&client, KEPT).await?;
         ensure!(client.query("DELETE FROM s.t WHERE id = 2 RETURNING s.t.*").await?.rows() == 1);
         ensure!(client.query("SHOW FUNCTIONS LIKE 'it''s'").await?.rows() == 0);
+        for sql in [
+            "SHOW FUNCTIONS LIKE 'upper'",
+            "SELECT 1 FROM information_schema.routines WHERE routine_name = 'sum'",
+            "SELECT 1 FROM t JOIN information_schema.parameters p ON p.ordinal_position = t.id AND specific_name = 'lpad'",
+        ] {
+            ensure!(client.query(sql).await?.rows() > 0, "{sql}");
+        }
         // The query of `COPY` is read like any other.
         let query = "SELECT * FROM t WHERE id IS DISTINCT FROM 2 AND n < 1_000";
         std::fs::create_dir_all(cluster.dir().join("files"))?;
