@@ -76,6 +76,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading(retention::DUTY, parts, |p| retention::run(p.cluster, p.compute));
 
     duties.always("usage_history", parts, |p| Arc::clone(&p.engine.usage).record(p.node, p.channels));
+    duties.always("statement_usage", engine, |engine| async move { engine.registry.local.sample_usage().await });
     duties.always("disk_metrics", node, disks::measure);
     duties.always("snapshot_metrics", node, snapshot::metrics::run);
     duties.always("journal_metrics", node, backups::metrics::run);

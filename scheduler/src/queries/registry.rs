@@ -1,7 +1,7 @@
 //! The statements of this scheduler: all active ones, and a bounded number of ended ones.
 use std::{
     collections::{BTreeMap, VecDeque},
-    fmt,
+    fmt, mem,
     sync::Arc,
     time::Duration,
 };
@@ -26,6 +26,8 @@ use crate::admission::CpuMeter;
 /// Ended statements that are kept, and the memory for them.
 const MAX_RECENT: usize = 1000;
 const MAX_RECENT_BYTES: usize = 32 << 20;
+/// How often the executors are asked about the statements that have run for at least so long.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a kill waits for its statement to end.
 pub(super) const KILL_WAIT: Duration = Duration::from_secs(5);
 
@@ -142,6 +144,20 @@ impl Registry {
 
     pub(crate) fn meter(&self, entry: &Arc<Entry>) -> Arc<dyn CpuMeter> {
         Arc::new(Meter(Arc::clone(entry), self.channels.clone()))
+    }
+
+    /// Keeps the usage of long statements current, since the tasks of one that is stopped or fails report nothing.
+    pub(crate) async fn sample_usage(&self) {
+        let mut seen = 0;
+        loop {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let profiles: Vec<_> = {
+                let entries = self.entries.lock();
+                let old = entries.active.range(..=mem::replace(&mut seen, entries.added));
+                old.filter_map(|(_, entry)| entry.profile()).collect()
+            };
+            Profile::refresh(&profiles, &self.channels).await;
+        }
     }
 
     pub(super) fn totals(&self) -> StatementTotals {

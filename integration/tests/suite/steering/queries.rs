@@ -105,6 +105,14 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
         open.roll_back().await?;
         wait_for_number(there, waiting, 0).await?;
 
+        // Nobody looks at it while it runs.
+        here.update("SET statement_timeout = '2500ms'").await?;
+        wait_until("a statement that timed out has its tasks' numbers", 2 * WAIT, || async {
+            start(here, "unseen", ENDLESS).await?.err().context("a timeout")?;
+            Ok(ask(here, "ancho.query_status", "unseen").await?["progress"].as_f64().filter(|share| *share > 0.0))
+        })
+        .await?;
+
         here.update("SET statement_timeout = '100ms'").await?;
         for sql in [ENDLESS.to_owned(), format!("INSERT INTO t {ENDLESS}")] {
             let failure = start(here, "late", &sql).await?.err().context("a timeout")?;
