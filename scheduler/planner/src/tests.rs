@@ -198,13 +198,13 @@ async fn a_broadcast_of_every_key_makes_no_join_filter() {
         min: Some("1".to_owned()),
         max: Some(max.to_string()),
     };
-    // `some` has 200,000 rows.
+    // `some` has 200,000 rows, and `a` 80 million.
     for (build, probe, filter, has_filter) in [
         (column(0, 200_000), column(0, 200_000), "", false),
         (column(0, 200_000), column(0, 200_000), "where d.v <> 5", true),
         (column(0, 400_000), column(0, 200_000), "", true),
         (column(0, 200_000), column(0, 400_000), "", true),
-        (column(0, 200_000), column(5_000_000, 200_000), "", true),
+        (column(0, 200_000), column(40_000_000, 200_000), "", true),
     ] {
         let mut state = cluster().as_ref().clone();
         for (name, summary) in [("some", build), ("a", probe)] {
