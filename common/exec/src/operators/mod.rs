@@ -57,21 +57,7 @@ pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The same task with another configuration, by which an operator reaches those below it.
 pub(crate) fn with_config(context: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
-    with_functions_of(context, context, config)
-}
-
-/// The same task with another configuration and the functions of `source`, which most contexts have none of.
-pub(crate) fn with_functions_of(source: &TaskContext, task: &TaskContext, config: SessionConfig) -> Arc<TaskContext> {
-    Arc::new(TaskContext::new(
-        task.task_id(),
-        task.session_id(),
-        config,
-        source.scalar_functions().clone(),
-        source.higher_order_functions().clone(),
-        source.aggregate_functions().clone(),
-        source.window_functions().clone(),
-        task.runtime_env(),
-    ))
+    task_context(context, config, context.runtime_env())
 }
 
 /// The same task, to run a decoded plan in.
@@ -79,7 +65,7 @@ pub(crate) fn task_context(task: &TaskContext, config: SessionConfig, runtime: A
     without_functions(task.task_id(), task.session_id(), config, runtime)
 }
 
-/// A context without function registries: few plans read them, and a copy allocates for each of their hundreds of names.
+/// A context without function registries: only decoding reads them, and a copy allocates for each of their hundreds of names.
 pub(crate) fn without_functions(
     task: Option<String>,
     session: String,

@@ -9,14 +9,14 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_core::{partition, tree::Tree};
+use ancho_core::partition;
 use ancho_semantics::{functions, sealed};
 use datafusion::{
     error::Result,
     execution::{SessionState, SessionStateBuilder, TaskContext},
     logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
     physical_expr::{Partitioning, PhysicalExpr, ScalarFunctionExpr},
-    physical_plan::{ExecutionPlan, streaming::StreamingTableExec},
+    physical_plan::ExecutionPlan,
     prelude::SessionConfig,
 };
 use datafusion_distributed::{NetworkBoundaryExt, TaskKey};
@@ -24,7 +24,6 @@ use http::{HeaderMap, HeaderValue};
 use uuid::Uuid;
 
 use super::{bucket_route, session::apply_safe_defaults};
-use crate::operators::with_functions_of;
 
 /// Header with the functions that the keys of a stage's output call, separated by commas. The stage's plan is sealed.
 const HEADER: &str = "x-ancho-key-functions";
@@ -77,15 +76,6 @@ pub fn for_plan(plan: &Arc<dyn ExecutionPlan>, context: Arc<TaskContext>) -> Arc
         }
         Err(shared) => shared,
     }
-}
-
-/// The context with the session's functions, if `plan` reads a view of `information_schema`, which lists them from there.
-#[must_use]
-pub fn for_views(plan: &Arc<dyn ExecutionPlan>, context: Arc<TaskContext>, session: &SessionState) -> Arc<TaskContext> {
-    if !plan.exists(|node| Ok(node.is::<StreamingTableExec>())).unwrap_or(true) {
-        return context;
-    }
-    with_functions_of(&session.task_ctx(), &context, context.session_config().clone())
 }
 
 fn called_by(keys: &[Arc<dyn PhysicalExpr>]) -> Vec<String> {

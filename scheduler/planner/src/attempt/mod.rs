@@ -436,7 +436,6 @@ impl Attempt {
         context: Arc<TaskContext>,
     ) -> datafusion::error::Result<SendableRecordBatchStream> {
         let account = Arc::clone(self.running.account());
-        let context = task_functions::for_views(&physical, context, &self.session);
         let context = task_functions::for_plan(&physical, context);
         let mut rows = task::enter(&account, || execute_stream(physical, context))?;
         let schema = rows.schema();

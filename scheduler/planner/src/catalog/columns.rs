@@ -1,4 +1,5 @@
-//! Adds to `information_schema.columns` what DataFusion does not know: defaults, and the types `JSON` and `UUID`.
+//! Adds to `information_schema` what its views cannot know when they run: the defaults of columns, the types `JSON` and
+//! `UUID`, and the functions, which a task's context does not have.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -23,43 +24,44 @@ use crate::distribute::topology::Topology;
 /// Texts by schema, table and column.
 type ByColumn = BTreeMap<[String; 3], String>;
 
-fn is_of_columns(scan: &TableScan) -> bool {
-    scan.table_name.schema() == Some(INFORMATION_SCHEMA)
-        && scan.table_name.table() == "columns"
-        && !super::postgres::is_scan(scan)
+/// The name of the view that `scan` reads, if it is one to fill.
+fn view_of(scan: &TableScan) -> Option<&'static str> {
+    let is_view = scan.table_name.schema() == Some(INFORMATION_SCHEMA) && !super::postgres::is_scan(scan);
+    ["columns", "routines", "parameters"].into_iter().find(|view| is_view && scan.table_name.table() == *view)
 }
 
-/// The plan with the defaults and types in its scans of that table.
+/// The plan with the complete rows in its scans of those views.
 pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<LogicalPlan> {
-    let mut source = None;
+    let mut sources = BTreeMap::new();
     plan.apply_plans(|node| {
         if let LogicalPlan::TableScan(scan) = node
-            && is_of_columns(scan)
+            && let Some(view) = view_of(scan)
         {
-            source = Some(Arc::clone(&scan.source));
+            sources.insert(view, Arc::clone(&scan.source));
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
-    let (Some(source), Some(topology)) = (source, session.config().get_extension::<Topology>()) else {
-        return Ok(plan);
-    };
-    let (defaults, types) = (defaults(&topology.state)?, text_types(&topology.state));
-    if defaults.is_empty() && types.is_empty() {
+    if sources.is_empty() {
         return Ok(plan);
     }
-    let provider = source_as_provider(&source)?;
-    let rows = collect(provider.scan(session, None, &[], None).await?, session.task_ctx()).await?;
-    let rows = rows
-        .iter()
-        .map(|batch| filled(&filled(batch, "column_default", &defaults)?, "data_type", &types))
-        .collect::<DfResult<Vec<_>>>()?;
-    let source = provider_as_source(Arc::new(MemTable::try_new(provider.schema(), vec![rows])?));
-    let replaced = plan.transform_plans_up(|node| match node {
-        LogicalPlan::TableScan(mut scan) if is_of_columns(&scan) => {
-            scan.source = Arc::clone(&source);
-            Ok(Transformed::yes(LogicalPlan::TableScan(scan)))
+    for (view, source) in &mut sources {
+        let provider = source_as_provider(source)?;
+        let mut rows = collect(provider.scan(session, None, &[], None).await?, session.task_ctx()).await?;
+        if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "columns") {
+            let (defaults, types) = (defaults(&topology.state)?, text_types(&topology.state));
+            for batch in &mut rows {
+                *batch = filled(&filled(batch, "column_default", &defaults)?, "data_type", &types)?;
+            }
         }
-        other => Ok(Transformed::no(other)),
+        *source = provider_as_source(Arc::new(MemTable::try_new(provider.schema(), vec![rows])?));
+    }
+    let replaced = plan.transform_plans_up(|node| {
+        let LogicalPlan::TableScan(mut scan) = node else { return Ok(Transformed::no(node)) };
+        let source = view_of(&scan).and_then(|view| sources.get(view));
+        if let Some(source) = source {
+            scan.source = Arc::clone(source);
+        }
+        Ok(Transformed::new_transformed(LogicalPlan::TableScan(scan), source.is_some()))
     });
     Ok(replaced.data()?)
 }
