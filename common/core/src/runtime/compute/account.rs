@@ -37,9 +37,9 @@ pub struct Accounts(Arc<Mutex<Known>>);
 #[derive(Debug, Default)]
 struct Known {
     open: HashMap<String, Weak<Account>>,
-    /// The CPU time of recently closed accounts, the newer ones first. A query has no task here between two of its plans,
-    /// such as the steps of a recursion, and must not be short again for each.
-    closed: [HashMap<String, Duration>; 2],
+    /// The CPU time of recently closed accounts and whether they were long, the newer ones first. A query has no task here
+    /// between two of its plans, such as the steps of a recursion, and must not be short again for each.
+    closed: [HashMap<String, (Duration, bool)>; 2],
 }
 
 impl Accounts {
@@ -50,14 +50,14 @@ impl Accounts {
         if let Some(account) = known.open.get(id).and_then(Weak::upgrade) {
             return account;
         }
-        let earlier_cpu = known.closed.iter_mut().find_map(|closed| closed.remove(id)).unwrap_or_default();
+        let (earlier_cpu, is_long) = known.closed.iter_mut().find_map(|closed| closed.remove(id)).unwrap_or_default();
         let account = Arc::new(Account {
             id: id.to_owned(),
             serial: OPENED.fetch_add(1, Relaxed),
             workload,
             all: self.clone(),
             earlier_cpu,
-            is_long: AtomicBool::new(earlier_cpu >= LONG),
+            is_long: AtomicBool::new(is_long),
             cpu_nanos: AtomicU64::new(0),
             waited_nanos: AtomicU64::new(0),
             peak_memory: AtomicU64::new(0),
@@ -229,7 +229,7 @@ impl Drop for Account {
                 known.closed.swap(0, 1);
                 known.closed[0].clear();
             }
-            known.closed[0].insert(id, cpu);
+            known.closed[0].insert(id, (cpu, self.is_long()));
         }
     }
 }
@@ -247,6 +247,8 @@ mod tests {
         holding.record_memory(LARGE_BYTES);
         spilling.add_spill(1);
         assert_eq!((holding.is_long(), spilling.is_long()), (true, true));
+        drop((holding, spilling));
+        assert_eq!(["holding", "spilling"].map(|id| accounts.open(id, Workload::default()).is_long()), [true, true]);
     }
 
     #[test]
