@@ -32,12 +32,16 @@ const PAUSE_MICROS: u64 = 16_000;
 const PAUSE_STEP: Duration = Duration::from_micros(500);
 /// For so many microseconds after the poll of a short task, its query counts as computing: it is between two tasks.
 const HAND_OVER_MICROS: u64 = 2_000;
+/// For so many microseconds after a long query gave way, it is expected to do so again.
+const LONG_MICROS: u64 = 500_000;
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// Until when short calls are expected, in microseconds since [`START`]; 0 if none are.
 static EXPECTED_UNTIL: AtomicU64 = AtomicU64::new(0);
 /// The same for short queries.
 static QUERIES_UNTIL: AtomicU64 = AtomicU64::new(0);
+/// The same for long queries that give way to them.
+static LONG_UNTIL: AtomicU64 = AtomicU64::new(0);
 /// Until when a short query is between two tasks.
 static HAND_OVER_UNTIL: AtomicU64 = AtomicU64::new(0);
 /// The tasks of short queries that are being polled.
@@ -63,17 +67,20 @@ pub(super) fn lower(by: i32) {
 
 /// A call has come whose latency counts in microseconds.
 pub fn expect_short_calls() {
-    EXPECTED_UNTIL.store(now() + EXPECT_MICROS, Ordering::Relaxed);
+    extend(&EXPECTED_UNTIL, EXPECT_MICROS);
 }
 
 /// A task of a short query is being polled for as long as this lives.
 pub(super) struct ShortPoll(());
 
 impl ShortPoll {
-    /// `None` on threads that give way themselves.
+    /// `None` on threads that give way themselves, and while no long query would pause: all cores write the count.
     pub(super) fn begin() -> Option<Self> {
-        Pool::current().is_none().then(|| {
-            extend(&QUERIES_UNTIL, EXPECT_MICROS);
+        if Pool::current().is_some() {
+            return None;
+        }
+        extend(&QUERIES_UNTIL, EXPECT_MICROS);
+        is_expected(&LONG_UNTIL).then(|| {
             SHORT_POLLS.fetch_add(1, Ordering::Relaxed);
             Self(())
         })
@@ -113,6 +120,7 @@ pub fn give_way() {
     if at >= GAVE_WAY_AT.get() + run {
         thread::yield_now();
         if is_long {
+            extend(&LONG_UNTIL, LONG_MICROS);
             pause(&PAUSED, || if now() < at + PAUSE_MICROS { threads_to_pause() } else { 0 });
         }
         let back = now();
@@ -169,6 +177,7 @@ mod tests {
 
     #[test]
     fn a_short_task_has_threads_pause() {
+        extend(&LONG_UNTIL, u64::from(u32::MAX));
         // Other tests' tasks can only add to it.
         let polls = [ShortPoll::begin(), ShortPoll::begin()];
         assert!(threads_to_pause() >= 2 * (polls.len() + 1));
