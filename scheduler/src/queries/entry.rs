@@ -226,6 +226,11 @@ impl Entry {
         self.status.lock().profile.clone()
     }
 
+    /// The profile, while executors may have more to add to it.
+    pub(super) fn running_profile(&self) -> Option<Arc<Profile>> {
+        self.profile().filter(|_| self.state() == State::Running)
+    }
+
     /// Empty for a statement with a secret, which the name of a computed column may quote.
     pub(super) fn conditions(&self) -> Vec<OperatorCondition> {
         let is_plain = *self.redacted.get_or_init(|| redacted(&self.text)) == self.text;

@@ -154,7 +154,7 @@ impl Registry {
             let profiles: Vec<_> = {
                 let entries = self.entries.lock();
                 let old = entries.active.range(..=mem::replace(&mut seen, entries.added));
-                old.filter_map(|(_, entry)| entry.profile()).collect()
+                old.filter_map(|(_, entry)| entry.running_profile()).collect()
             };
             Profile::refresh(&profiles, &self.channels).await;
         }
@@ -194,10 +194,7 @@ impl Registry {
         if matches!(ask, Ask::Kill(_)) {
             return self.kill(viewer, entries).await;
         }
-        let mut profiles = Vec::new();
-        for entry in &entries {
-            profiles.extend(entry.profile().filter(|_| entry.state() == State::Running));
-        }
+        let profiles: Vec<_> = entries.iter().filter_map(|entry| entry.running_profile()).collect();
         Profile::refresh(&profiles, &self.channels).await;
         let with_plans = matches!(ask, Ask::Profile(_));
         for entry in &entries {
