@@ -37,21 +37,35 @@ pub(super) struct Readiness {
     needs_restore: Option<NeedsRestore>,
 }
 
+/// Waits for an election, which the removal of a leader causes, to name the schedulers that were removed.
+pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Vec<String> {
+    while_schedulers_run(cluster, ELECTION_PATIENCE, || membership::removed_schedulers(cluster)).await
+}
+
 /// Waits until the schedulers can name the executors that were removed. If they cannot, [`wait`] will say why.
 pub(super) async fn removed_executors(dir: &Path, cluster: &ClusterFile, timeout: Duration) -> Vec<String> {
     if cluster.executors.iter().all(|executor| Joined::of_stopped(dir, executor).is_none()) {
         return Vec::new();
     }
-    let ask = async {
+    while_schedulers_run(cluster, timeout, || membership::removed_executors(dir, cluster)).await
+}
+
+/// The first answer of `ask`, or no names.
+async fn while_schedulers_run<F: Future<Output = Option<Vec<String>>>>(
+    cluster: &ClusterFile,
+    timeout: Duration,
+    ask: impl Fn() -> F,
+) -> Vec<String> {
+    let answer = async {
         while cluster.schedulers.iter().any(|s| s.process.is_alive()) {
-            if let Some(removed) = membership::removed_executors(dir, cluster).await {
+            if let Some(removed) = ask().await {
                 return removed;
             }
             tokio::time::sleep(PAUSE).await;
         }
         Vec::new()
     };
-    tokio::time::timeout(timeout, ask).await.unwrap_or_default()
+    tokio::time::timeout(timeout, answer).await.unwrap_or_default()
 }
 
 /// Until every started process has said that it is up, and every scheduler knows a leader, all executors of the file
@@ -68,27 +82,27 @@ pub(super) async fn wait(
     let mut loading_since = None;
     let mut removed: Vec<String> = Vec::new();
     loop {
-        if let Some(dead) = spawned.iter().find(|s| !removed.contains(&s.name) && !s.process.is_alive()) {
-            // A removed scheduler ends at once, and only a majority of the others can tell that from a failure.
-            if cluster.schedulers.iter().any(|s| s.name == dead.name) {
-                let running = cluster.schedulers.iter().any(|s| s.process.is_alive());
-                match membership::removed_schedulers(cluster).await {
-                    Some(names) if names.contains(&dead.name) => {
-                        tell(&format!("skipping {}: it was removed from the cluster", dead.name));
-                        removed.push(dead.name.clone());
-                        continue;
-                    }
-                    None if running && Instant::now() < election_end => {
-                        tokio::time::sleep(PAUSE).await;
-                        continue;
-                    }
-                    _ => {}
-                }
+        let members = membership::without(cluster, &removed);
+        let dead = spawned.iter().find(|s| !removed.contains(&s.name) && !s.process.is_alive());
+        let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
+        // Only a majority can tell a removed scheduler from one that has failed, or from a member until it learns of it.
+        let may_be_removed =
+            dead.map_or(starting.is_none(), |dead| members.schedulers.iter().any(|s| s.name == dead.name));
+        let newly_removed =
+            if may_be_removed { membership::removed_schedulers(&members).await } else { Some(Vec::new()) };
+        if let Some(name) = newly_removed.iter().flatten().next() {
+            tell(&format!("skipping {name}: it was removed from the cluster"));
+            removed.push(name.clone());
+            continue;
+        }
+        if let Some(dead) = dead {
+            let running = cluster.schedulers.iter().any(|s| s.process.is_alive());
+            if newly_removed.is_none() && running && Instant::now() < election_end {
+                tokio::time::sleep(PAUSE).await;
+                continue;
             }
             return Err(dead.failure(format!("{} ended before it was ready", dead.name)).into());
         }
-        let members = membership::without(cluster, &removed);
-        let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
         let found = if starting.is_none() { readiness(&members).await } else { Readiness::default() };
         if let Some(needed) = found.needs_restore {
             return Err(needed.into());
@@ -96,6 +110,7 @@ pub(super) async fn wait(
         let missing = match starting {
             Some(slow) => format!("{} is starting", slow.name),
             None => match found.missing {
+                None if newly_removed.is_none() => "the schedulers know no leader yet".to_owned(),
                 None => return Ok(removed),
                 Some(Missing::Part(part)) => part,
                 Some(Missing::Owners(partitions)) => {

@@ -17,7 +17,7 @@ use super::{
     file::ClusterFile,
     health::{connect, wait_healthy, wait_known_down},
     launch::{Binary, Launches},
-    membership,
+    membership, ready,
     start::{spawn_all, spawn_one},
     stop,
 };
@@ -54,7 +54,7 @@ pub(crate) async fn upgrade(
     let _lock = DirectoryLock::take(&dir)?;
     let cluster =
         ClusterFile::read(&dir)?.with_context(|| format!("{} holds no cluster of `ancho up`", dir.display()))?;
-    let mut removed = membership::removed_schedulers(&cluster).await.unwrap_or_default();
+    let mut removed = ready::removed_schedulers(&cluster).await;
     removed.extend(membership::removed_executors(&dir, &cluster).await.unwrap_or_default());
     let mut roll = Roll { launches: Launches::read(&dir)?, dir, cluster, removed, timeout, tell };
     roll.check_can_roll(binary)?;
