@@ -1,12 +1,11 @@
 """Runs the examples of the manual, generates the pages of flags and functions, or builds the site."""
 
 import argparse
-import difflib
 import signal
 import sys
 from pathlib import Path
 
-from . import REPOSITORY, flags, site
+from . import flags, generated, site
 from .functions import render
 from .pages import ManualError, guides, read_page
 from .runner import run_pages
@@ -29,19 +28,6 @@ def _arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def _flags(binary: Path, check: bool) -> bool:
-    current = True
-    for name, wanted in flags.pages(binary).items():
-        path = REPOSITORY / name
-        if not check:
-            path.write_text(wanted, encoding="utf-8")
-        elif (found := path.read_text(encoding="utf-8")) != wanted:
-            print(*difflib.unified_diff(found.splitlines(), wanted.splitlines(), n=0, lineterm=""), sep="\n")
-            print(f"{name} is stale; in integration/python, run: python3 -m manual flags --binary {binary}")
-            current = False
-    return current
-
-
 def _site(directory: Path) -> bool:
     site.build(directory)
     dead = site.dead_links(directory)
@@ -58,10 +44,10 @@ def main() -> int:
     if arguments.command == "site":
         return 0 if _site(arguments.directory) else 1
     if arguments.command == "functions":
-        return 0 if render.update(arguments.check) else 1
+        return 0 if generated.update(render.files(), "functions", arguments.check) else 1
     binary = arguments.binary.resolve(strict=True)
     if arguments.command == "flags":
-        return 0 if _flags(binary, arguments.check) else 1
+        return 0 if generated.update(flags.pages(binary), f"flags --binary {binary}", arguments.check) else 1
     # Clusters outlive their parent, so a test runner's SIGTERM has to unwind the stack to stop them.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     pages = [read_page(name) for name in arguments.pages or guides()]

@@ -13,10 +13,11 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from .. import REPOSITORY
+from ..generated import update
 from ..pages import Example, ManualError
 from ..sandbox import Sandbox
 from .entries import DIALECTS, Category, Unlisted, categories, unlisted
-from .render import DIRECTORY, update
+from .render import DIRECTORY, files
 
 # The check runs whenever the examples of this page do.
 ENTRY_PAGE = "docs/functions.md"
@@ -158,4 +159,4 @@ def run(box: Sandbox) -> bool:
         problems.append("the cluster lists no scalar functions")
     for problem in problems or [f"{sum(len(batch.calls) for batch in pending)} passed"]:
         print(f"{DIRECTORY}: {problem}", flush=True)
-    return update(check=True) and not problems
+    return update(files(), "functions", check=True) and not problems

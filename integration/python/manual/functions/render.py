@@ -73,17 +73,7 @@ def pages() -> dict[str, str]:
     return {f"{name}.md": "\n\n".join([_GENERATED, *page]) + "\n" for name, page in parts.items()}
 
 
-def update(check: bool) -> bool:
-    """Writes the pages and removes all others; with `check`, only tells whether they are current."""
-    directory, wanted = REPOSITORY / DIRECTORY, pages()
-    found = {path.name: path.read_text(encoding="utf-8") for path in directory.glob("*.md")}
-    stale = sorted(name for name in wanted | found if wanted.get(name) != found.get(name))
-    for name in stale:
-        if check:
-            print(f"{DIRECTORY}/{name} is stale; in integration/python, run: python3 -m manual functions")
-        elif name in wanted:
-            directory.mkdir(exist_ok=True)
-            (directory / name).write_text(wanted[name], encoding="utf-8")
-        else:
-            (directory / name).unlink()
-    return not (check and stale)
+def files() -> dict[str, str | None]:
+    """The text of each page by its path, and `None` for each other page in their directory."""
+    others = dict.fromkeys(path.name for path in (REPOSITORY / DIRECTORY).glob("*.md"))
+    return {f"{DIRECTORY}/{name}": text for name, text in (others | pages()).items()}
