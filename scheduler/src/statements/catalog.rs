@@ -144,6 +144,16 @@ impl CatalogStatement {
     }
 }
 
+/// Checks all names of a statement, so that a mistyped one costs no table.
+pub(super) fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -> Result<()> {
+    for name in names.iter().filter(|name| state.awaited(name).is_none()) {
+        if !if_exists || state.has_relation(name) {
+            existing(state, name)?;
+        }
+    }
+    Ok(())
+}
+
 /// Drops tables or materialized views, and the views that `behavior` takes with them.
 pub(super) async fn drop_tables(
     engine: &StatementContext,
@@ -154,11 +164,7 @@ pub(super) async fn drop_tables(
     caller: &Caller,
 ) -> Result<u64> {
     // No view may go with a table that cannot be dropped.
-    for name in names.iter().filter(|name| state.awaited(name).is_none()) {
-        if !if_exists || state.has_relation(name) {
-            existing(state, name)?;
-        }
-    }
+    check_droppable(state, names, if_exists)?;
     let (stored, views): (Vec<TableName>, Vec<TableName>) =
         state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
     for name in stored {

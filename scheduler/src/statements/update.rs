@@ -25,6 +25,7 @@ use datafusion::{
 use futures::FutureExt;
 
 use super::{
+    catalog,
     constraints::{foreign_keys, like},
     ddl,
     dml::{self, Change, run::Write},
@@ -56,11 +57,11 @@ impl StatementContext {
         let caller = unnamed.as_ref().unwrap_or(caller);
         // Of several tables some may have been dropped; the log knows which.
         let one_step = !matches!(statement, Statement::DropTable { .. });
-        if caller.may_repeat()
-            && let state = self.node().linearizable().await?
-            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
-            && one_step
-        {
+        let repeated = match caller.may_repeat() {
+            true => self.node().linearizable().await?.written.repeated(caller.request(), caller.statement())?.cloned(),
+            false => None,
+        };
+        if let Some(written) = repeated.as_ref().filter(|_| one_step) {
             if let (Statement::AlterTable(_), Some(table)) = (&statement, written.table) {
                 // The first time its options may have been set, and the upload that they ask for have failed.
                 Box::pin(self.begin_journals(table)).await?;
@@ -112,6 +113,9 @@ impl StatementContext {
             Statement::DropTable { names, if_exists } => {
                 let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
                 let drop = async |engine: Self| {
+                    if names.len() > 1 && repeated.is_none() {
+                        catalog::check_droppable(&*engine.state().await?, &names, if_exists)?;
+                    }
                     for (number, name) in names.into_iter().enumerate() {
                         engine.define(Command::DropTable { name, if_exists }, &caller.with_part(number)).await?;
                     }

@@ -213,6 +213,8 @@ mod full {
                     "CREATE VIEW v (k, s) AS\nSELECT * FROM t;\nCOMMENT ON VIEW v IS 'it''s all'",
                 ),
                 Gives("SELECT comment FROM system.comments ORDER BY 1", "it's all,key"),
+                Fails("DROP TABLE t, mistyped", "mistyped does not exist"),
+                Gives("SELECT k + n FROM w2", "8"),
                 Runs("DROP TABLE t CASCADE"),
                 Fails("SELECT * FROM w2", "w2 does not exist"),
             ];
