@@ -7,6 +7,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Refinement, Result, is_join_out_of_memory},
     plan::channels::Channels,
     release::ClusterVersion,
+    spool::Budget,
 };
 use ancho_control::{
     placement::growth::GrowthPolicy,
@@ -49,7 +50,7 @@ use crate::{
     rerun::RerunQueue,
     results_cache::ResultsCache,
     snapshot::Publisher,
-    spool::{self, Budget},
+    spool,
     temporary::TemporarySchemas,
     working_columns::WorkingColumns,
     write::{
@@ -178,7 +179,7 @@ impl Engine {
             temporary: Arc::default(),
             version_pins: Arc::default(),
             pushes: Pushes::default(),
-            spools: Budget::new(spool::DEFAULT_BYTES),
+            spools: Budget::quota(spool::DEFAULT_BYTES),
             patience,
             reruns: RerunQueue::default(),
             transactions,

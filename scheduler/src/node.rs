@@ -16,6 +16,7 @@ use ancho_common::{
         session::{WorkerParts, worker_with_sources},
     },
     rpc,
+    spool::Budget,
     tls::{Listener, Port},
 };
 use ancho_control::{
@@ -348,7 +349,7 @@ impl Scheduler {
         engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
         engine.stores_scram = auth.as_ref().is_some_and(|auth| auth.scram);
         engine.set_growth(growth);
-        engine.spools = spool::Budget::new(spool_bytes);
+        engine.spools = Budget::quota(spool_bytes);
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);

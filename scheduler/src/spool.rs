@@ -1,23 +1,11 @@
 //! Batches that a statement keeps for its next attempt: the last few in memory, the others in a temporary file.
-//!
-//! Unlike an operator's spill file, this one has no name, so no statement can open it and no crash leaves it behind.
-use std::{
-    fmt::Display,
-    fs::File,
-    io::{self, BufWriter, Write},
-    ops::Range,
-    os::unix::fs::FileExt,
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+use std::{fmt::Display, io::BufWriter, ops::Range, sync::Arc};
 
 use ancho_common::{
     disk::Disk,
     error::{Error, Result},
     functions::vectorized::views::compact_batch,
+    spool::{Budget, QUOTA_METRIC, SpoolFile},
 };
 use arrow::{
     array::RecordBatch,
@@ -25,7 +13,7 @@ use arrow::{
 };
 use datafusion::common::utils::memory::get_record_batch_memory_size;
 use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{counter, describe_counter, describe_gauge};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
@@ -36,32 +24,13 @@ const COLUMN_BYTES: usize = 256;
 /// Spools leave this much free, or a tenth of a smaller disk, for the writes that cannot do without.
 const RESERVE_BYTES: u64 = 4 << 30;
 
-const USED: &str = "ancho_scheduler_spool_bytes";
 const OVERFLOWS: &str = "ancho_scheduler_spool_overflows_total";
 pub(crate) const RESUMED: &str = "ancho_scheduler_resumed_statements_total";
 
 pub(crate) fn describe_metrics() {
-    describe_gauge!(USED, "Disk space that results and ingestions use to survive the loss of an executor");
+    describe_gauge!(QUOTA_METRIC, "Disk space that results and ingestions use to survive the loss of an executor");
     describe_counter!(OVERFLOWS, "Spools that were discarded for lack of budget or disk space");
     describe_counter!(RESUMED, "Times that a result was resumed or an ingestion was replayed with success");
-}
-
-/// The disk space that all spools of a scheduler share.
-#[derive(Debug)]
-pub(crate) struct Budget {
-    directory: PathBuf,
-    limit: u64,
-    used: AtomicU64,
-}
-
-impl Budget {
-    pub(crate) fn new(limit: u64) -> Arc<Self> {
-        Arc::new(Self { directory: std::env::temp_dir(), limit, used: AtomicU64::new(0) })
-    }
-
-    pub(crate) fn is_zero(&self) -> bool {
-        self.limit == 0
-    }
 }
 
 /// A sequence of batches. One that cannot keep them all discards them all, and only reading it fails.
@@ -126,7 +95,7 @@ impl Spool {
         let written = stream::iter(content.segments.clone()).then(move |segment| {
             let file = Arc::clone(&file);
             async move {
-                let batches = spawn_blocking(move || file.read(segment)).await.map_err(failed)??;
+                let batches = spawn_blocking(move || read_segment(&file, segment)).await.map_err(failed)??;
                 Ok::<_, Error>(stream::iter(batches).map(Ok::<_, Error>))
             }
         });
@@ -142,10 +111,11 @@ impl Spool {
 
 impl Content {
     fn start_write(&mut self, budget: &Arc<Budget>) -> Result<()> {
-        let file = self.file.take().map_or_else(|| SpoolFile::create(budget), Ok)?;
+        let create = || SpoolFile::create(Some(Arc::clone(budget))).map(Arc::new);
+        let file = self.file.take().map_or_else(create, Ok).map_err(failed)?;
         let batches = std::mem::take(&mut self.tail);
         (self.file, self.tail_bytes) = (Some(Arc::clone(&file)), 0);
-        self.writing = Some(spawn_blocking(move || file.append(&batches)));
+        self.writing = Some(spawn_blocking(move || write_segment(&file, &batches)));
         Ok(())
     }
 
@@ -168,64 +138,24 @@ impl Drop for Content {
 }
 
 /// Each segment is an Arrow IPC stream.
-struct SpoolFile {
-    file: File,
-    /// Also what it has taken from the budget.
-    length: AtomicU64,
-    budget: Arc<Budget>,
+fn write_segment(file: &SpoolFile, batches: &[RecordBatch]) -> Result<Range<u64>> {
+    let disk = Disk::of(&std::env::temp_dir(), 0).map_err(failed)?;
+    if disk.free_bytes < RESERVE_BYTES.min(disk.total_bytes / 10) {
+        return Err(failed("the scheduler's temporary directory is nearly full"));
+    }
+    let start = file.size();
+    let output = BufWriter::with_capacity(32 << 10, file);
+    let mut writer = StreamWriter::try_new(output, batches[0].schema_ref()).map_err(failed)?;
+    for batch in batches {
+        writer.write(&compact_batch(batch)?).map_err(failed)?;
+    }
+    writer.finish().and_then(|()| writer.flush()).map_err(failed)?;
+    Ok(start..file.size())
 }
 
-impl SpoolFile {
-    fn create(budget: &Arc<Budget>) -> Result<Arc<Self>> {
-        let file = tempfile::tempfile_in(&budget.directory).map_err(failed)?;
-        Ok(Arc::new(Self { file, length: AtomicU64::new(0), budget: Arc::clone(budget) }))
-    }
-
-    fn append(&self, batches: &[RecordBatch]) -> Result<Range<u64>> {
-        let disk = Disk::of(&self.budget.directory, 0).map_err(failed)?;
-        if disk.free_bytes < RESERVE_BYTES.min(disk.total_bytes / 10) {
-            return Err(failed("the scheduler's temporary directory is nearly full"));
-        }
-        let start = self.length.load(Relaxed);
-        let output = BufWriter::with_capacity(32 << 10, self);
-        let mut writer = StreamWriter::try_new(output, batches[0].schema_ref()).map_err(failed)?;
-        for batch in batches {
-            writer.write(&compact_batch(batch)?).map_err(failed)?;
-        }
-        writer.finish().and_then(|()| writer.flush()).map_err(failed)?;
-        Ok(start..self.length.load(Relaxed))
-    }
-
-    fn read(&self, segment: Range<u64>) -> Result<Vec<RecordBatch>> {
-        let mut bytes = vec![0; (segment.end - segment.start) as usize];
-        self.file.read_exact_at(&mut bytes, segment.start).map_err(failed)?;
-        StreamReader::try_new(bytes.as_slice(), None).map_err(failed)?.map(|batch| batch.map_err(failed)).collect()
-    }
-}
-
-impl Write for &SpoolFile {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let (count, budget) = (bytes.len() as u64, &self.budget);
-        if budget.used.fetch_add(count, Relaxed) + count > budget.limit {
-            budget.used.fetch_sub(count, Relaxed);
-            return Err(io::Error::other(format!("--spool-size ({} MiB) is used up", budget.limit >> 20)));
-        }
-        gauge!(USED).increment(count as f64);
-        self.file.write_all_at(bytes, self.length.fetch_add(count, Relaxed))?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Drop for SpoolFile {
-    fn drop(&mut self) {
-        let length = self.length.load(Relaxed);
-        self.budget.used.fetch_sub(length, Relaxed);
-        gauge!(USED).decrement(length as f64);
-    }
+fn read_segment(file: &SpoolFile, segment: Range<u64>) -> Result<Vec<RecordBatch>> {
+    let bytes = file.read(segment).map_err(failed)?;
+    StreamReader::try_new(bytes.as_slice(), None).map_err(failed)?.map(|batch| batch.map_err(failed)).collect()
 }
 
 fn failed(cause: impl Display) -> Error {
@@ -249,21 +179,16 @@ mod tests {
         batches
     }
 
-    fn budget(directory: PathBuf, limit: u64) -> Arc<Budget> {
-        Arc::new(Budget { directory, limit, used: AtomicU64::new(0) })
-    }
-
     #[tokio::test]
-    async fn batches_come_back_in_order_from_a_file_without_a_name() {
-        let directory = tempfile::tempdir().unwrap();
-        let budget = budget(directory.path().into(), 20 << 20);
+    async fn batches_come_back_in_order_from_memory_and_disk() {
+        let budget = Budget::quota(20 << 20);
         let (mut spool, mut pushed) = (Spool::new(&budget), Vec::new());
         for (values, mebibytes) in [(0..2, 0), (2..4, 9), (4..8, 18)] {
             pushed.extend(fill(&mut spool, values).await);
             assert!(spool.read().await.unwrap().try_collect::<Vec<_>>().await.unwrap() == pushed);
-            assert_eq!(budget.used.load(Relaxed) >> 20, mebibytes);
+            let file = spool.content.as_ref().unwrap().file.as_ref();
+            assert_eq!(file.map_or(0, |file| file.size() >> 20), mebibytes);
         }
-        assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 
         let mut other = Spool::new(&budget);
         fill(&mut other, 0..4).await;
@@ -273,8 +198,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_spool_that_cannot_write_gives_no_batch() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut spool = Spool::new(&budget(directory.path().join("missing"), DEFAULT_BYTES));
+        let mut spool = Spool::new(&Budget::quota(1));
         fill(&mut spool, 0..5).await;
         assert!(spool.read().await.is_err());
     }

@@ -28,7 +28,7 @@ pub use self::{
 };
 #[doc(hidden)]
 pub use self::{
-    runtime::{disk, duty, notice, probe, tree, usage},
+    runtime::{disk, duty, notice, probe, spool, tree, usage},
     store::holds,
     values::{export, ignored, literals, postgres, row_hash},
 };

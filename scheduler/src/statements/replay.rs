@@ -59,7 +59,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> Result<u64> {
         let draws = &Arc::<Draws>::default();
-        if table.replicas() < 2 || self.spools.is_zero() {
+        if table.replicas() < 2 || self.spools.limit == 0 {
             return self.ingest_once((state, table), rows, kind, draws, caller).await;
         }
         let (schema, spool) = (rows.schema(), Spool::new(&self.spools));

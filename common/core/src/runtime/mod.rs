@@ -21,6 +21,8 @@ pub mod recorder;
 pub mod redact;
 pub mod release;
 pub mod rpc;
+#[doc(hidden)]
+pub mod spool;
 pub mod tls;
 pub mod trace;
 #[doc(hidden)]

@@ -1,11 +1,14 @@
 //! Receives the body of a response, in memory or in a temporary file.
-use std::{fs::File, io, sync::Arc, time::Duration};
+use std::{fmt::Display, mem::take, sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    spool::SpoolFile,
+};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tokio::{
-    io::AsyncWriteExt,
+    task::spawn_blocking,
     time::{Instant, timeout_at},
 };
 
@@ -25,10 +28,9 @@ pub(super) struct Limits {
 
 pub(super) enum Body {
     Memory(Bytes),
-    /// The file has no name, so it is gone when it is closed. `digest` is its SHA-256 in hexadecimal.
+    /// `digest` is the file's SHA-256 in hexadecimal.
     Disk {
-        file: Arc<File>,
-        size: u64,
+        file: Arc<SpoolFile>,
         digest: String,
     },
 }
@@ -37,7 +39,7 @@ impl Body {
     pub(super) fn size(&self) -> u64 {
         match self {
             Self::Memory(bytes) => bytes.len() as u64,
-            Self::Disk { size, .. } => *size,
+            Self::Disk { file, .. } => file.size(),
         }
     }
 
@@ -61,7 +63,7 @@ pub(super) async fn receive(
         return Err(too_large());
     }
     let (mut buffer, mut size) = (Vec::new(), 0_u64);
-    let mut disk: Option<Spool> = None;
+    let (mut disk, mut hash) = (None, Sha256::new());
     loop {
         let chunk = timeout_at(deadline, response.chunk()).await.map_err(|_| timed_out(timeout))?;
         let Some(chunk) = chunk.map_err(request_error)? else { break };
@@ -72,44 +74,33 @@ pub(super) async fn receive(
         }
         buffer.extend_from_slice(&chunk);
         if buffer.len() as u64 > limits.in_memory {
-            let spool = match disk.take() {
-                Some(spool) => spool,
-                None => Spool::new()?,
-            };
-            disk.insert(spool).write(&buffer).await?;
-            buffer.clear();
+            hash.update(&buffer);
+            disk = Some(append(disk, take(&mut buffer)).await?);
         }
         if size / BYTES_PER_TIMEOUT > before / BYTES_PER_TIMEOUT {
             deadline = Instant::now() + timeout;
         }
     }
-    let Some(mut spool) = disk else { return Ok(Body::Memory(buffer.into())) };
-    spool.write(&buffer).await?;
-    spool.file.flush().await.map_err(unwritable)?;
-    let digest = hex::encode(spool.hash.finalize());
-    Ok(Body::Disk { file: Arc::new(spool.file.into_std().await), size, digest })
+    if disk.is_none() {
+        return Ok(Body::Memory(buffer.into()));
+    }
+    hash.update(&buffer);
+    Ok(Body::Disk { file: Arc::new(append(disk, buffer).await?), digest: hex::encode(hash.finalize()) })
 }
 
 pub(super) fn timed_out(timeout: Duration) -> Error {
     Error::unavailable(format!("the server did not answer within `client_timeout`, {timeout:?}"))
 }
 
-struct Spool {
-    file: tokio::fs::File,
-    hash: Sha256,
+/// Creates the file if there is none yet.
+async fn append(file: Option<SpoolFile>, bytes: Vec<u8>) -> Result<SpoolFile> {
+    let written = spawn_blocking(move || {
+        let file = file.map_or_else(|| SpoolFile::create(None), Ok)?;
+        file.append(&bytes).map(|_| file)
+    });
+    written.await.map_err(unwritable)?.map_err(unwritable)
 }
 
-impl Spool {
-    fn new() -> Result<Self> {
-        Ok(Self { file: tokio::fs::File::from_std(tempfile::tempfile().map_err(unwritable)?), hash: Sha256::new() })
-    }
-
-    async fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        self.hash.update(bytes);
-        self.file.write_all(bytes).await.map_err(unwritable)
-    }
-}
-
-fn unwritable(error: io::Error) -> Error {
+fn unwritable(error: impl Display) -> Error {
     Error::exhausted(format!("the download cannot be written to {}: {error}", std::env::temp_dir().display()))
 }

@@ -1,5 +1,5 @@
 //! One version of the file at a URL, as a read-only store for the readers of files.
-use std::{fmt, ops::Range, os::unix::fs::FileExt, sync::Arc};
+use std::{fmt, ops::Range, sync::Arc};
 
 use ancho_common::{
     clock::now_ms,
@@ -109,10 +109,7 @@ impl FileStore {
             Content::Downloaded(Body::Memory(bytes)) => Ok(bytes.slice(range.start as usize..range.end as usize)),
             Content::Downloaded(Body::Disk { file, .. }) => {
                 let file = Arc::clone(file);
-                let read = tokio::task::spawn_blocking(move || {
-                    let mut bytes = vec![0; length as usize];
-                    file.read_exact_at(&mut bytes, range.start).map(|()| Bytes::from(bytes))
-                });
+                let read = tokio::task::spawn_blocking(move || file.read(range).map(Bytes::from));
                 let read = read.await.map_err(|error| Error::internal(format!("read a download: {error}")))?;
                 read.map_err(|error| Error::unavailable(format!("read a download: {error}")))
             }

@@ -1,9 +1,9 @@
 //! Changes of a large source transaction, kept in a temporary file until they are committed.
-use std::{fmt::Display, fs::File, os::unix::fs::FileExt, sync::Arc};
+use std::{fmt::Display, ops::Range, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    machine::spill_limit,
+    spool::SpoolFile,
 };
 use ancho_sources::changes::{Changes, Operation, Unchanged};
 use arrow::ipc::{reader::StreamReader, writer::StreamWriter};
@@ -11,27 +11,20 @@ use arrow::ipc::{reader::StreamReader, writer::StreamWriter};
 /// Which rows are deletes, and the fields of each [`Unchanged`].
 type Header = (Vec<bool>, Vec<(usize, Vec<usize>, Option<usize>)>);
 
-/// A file without a name, which goes when nothing refers to it.
 #[derive(Debug)]
-pub(super) struct SpillFile {
-    file: Arc<File>,
-    length: u64,
-    limit: u64,
-}
+pub(super) struct SpillFile(Arc<SpoolFile>);
 
-/// Changes in a [`SpillFile`].
+/// Changes in a [`SpillFile`], which they keep alive.
 #[derive(Debug, Clone)]
 pub(super) struct Spilled {
-    file: Arc<File>,
-    offset: u64,
+    file: Arc<SpoolFile>,
+    range: Range<u64>,
     header_length: usize,
-    length: usize,
 }
 
 impl SpillFile {
     pub(super) fn create() -> Result<Self> {
-        let file = Arc::new(tempfile::tempfile().map_err(failed)?);
-        Ok(Self { file, length: 0, limit: spill_limit(&std::env::temp_dir()) })
+        Ok(Self(Arc::new(SpoolFile::create(None).map_err(failed)?)))
     }
 
     pub(super) fn append(&mut self, changes: &Changes) -> Result<Spilled> {
@@ -44,20 +37,13 @@ impl SpillFile {
         let mut writer = StreamWriter::try_new(&mut bytes, changes.rows.schema_ref()).map_err(failed)?;
         writer.write(&changes.rows).and_then(|()| writer.finish()).map_err(failed)?;
         drop(writer);
-        let offset = self.length;
-        self.length += bytes.len() as u64;
-        if self.length > self.limit {
-            return Err(failed(format!("it needs more than {} MiB", self.limit >> 20)));
-        }
-        self.file.write_all_at(&bytes, offset).map_err(failed)?;
-        Ok(Spilled { file: Arc::clone(&self.file), offset, header_length, length: bytes.len() })
+        Ok(Spilled { file: Arc::clone(&self.0), range: self.0.append(&bytes).map_err(failed)?, header_length })
     }
 }
 
 impl Spilled {
     pub(super) fn read(&self) -> Result<Changes> {
-        let mut bytes = vec![0; self.length];
-        self.file.read_exact_at(&mut bytes, self.offset).map_err(failed)?;
+        let bytes = self.file.read(self.range.clone()).map_err(failed)?;
         let (header, rows) = bytes.split_at(self.header_length);
         let (deletes, unchanged): Header = serde_json::from_slice(header).map_err(failed)?;
         let rows =

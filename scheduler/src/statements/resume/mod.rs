@@ -67,7 +67,7 @@ impl StatementContext {
     ) -> Option<Box<Resumption>> {
         let used = attempt.session().config().get_extension::<UsedTables>()?;
         let tables = used.tables();
-        if self.spools.is_zero() || tables.iter().all(|table| table.replicas() < 2) {
+        if self.spools.limit == 0 || tables.iter().all(|table| table.replicas() < 2) {
             return None;
         }
         // Uncommitted rows have no replicas, and the transaction's next statement may change them.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     row_hash::{RowHash, RowHasher},
+    spool::Budget,
 };
 use arrow::{
     array::{ArrayRef, AsArray, BooleanArray, RecordBatch, UInt64Array},
@@ -24,7 +25,7 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::task::spawn_blocking;
 
 use super::stability::Overlap;
-use crate::spool::{Budget, Spool};
+use crate::spool::Spool;
 
 pub(super) struct SentRows {
     budget: Arc<Budget>,
@@ -172,7 +173,7 @@ mod tests {
     }
 
     async fn rest(first: &[u64], second: &[u64], overlap: Overlap) -> Option<Vec<u64>> {
-        let mut sent = SentRows::new(&Budget::new(1));
+        let mut sent = SentRows::new(&Budget::quota(1));
         sent.add(&batch(first)).await;
         let batches: Vec<_> = second.chunks(2).map(batch).collect();
         let rows = Box::pin(RecordBatchStreamAdapter::new(batch(&[]).schema(), stream::iter(batches).map(Ok)));
