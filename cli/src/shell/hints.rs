@@ -1,5 +1,8 @@
 //! Shows the place in a statement that an error names.
-use ancho_common::{error::Error, sql_text::position_of};
+use ancho_common::{
+    error::{Culprit, Error},
+    sql_text::position_of,
+};
 use ancho_sql::redact::redacted;
 use comfy_table::Table;
 
@@ -20,11 +23,11 @@ pub(crate) fn caret(sql: &str, error: &anyhow::Error) -> Option<String> {
 
 /// The line, from 1, and the characters before the place in it.
 fn place(sql: &str, error: &Error) -> Option<(usize, usize)> {
-    if let Some((_, place)) = error.message.rsplit_once(" at Line: ") {
-        let mut numbers = place.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse::<usize>().ok());
-        return Some((numbers.next()?, numbers.next()?.checked_sub(1)?));
+    let culprit = error.culprit()?;
+    if let Culprit::Token(line, column, _) = culprit {
+        return Some((line, column.checked_sub(1)?));
     }
-    let before = &sql[..position_of(sql, error.culprit()?)?];
+    let before = &sql[..position_of(sql, culprit)?];
     Some((before.split('\n').count(), before.rsplit('\n').next()?.chars().count()))
 }
 

@@ -1,5 +1,5 @@
 //! Adds a table of nearly that name to the error about a missing one.
-use ancho_common::error::{Culprit, Error, ErrorKind, is_misspelling};
+use ancho_common::error::{Error, ErrorKind, is_misspelling};
 use ancho_control::state::is_temporary_schema;
 use ancho_planner::catalog::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use datafusion::common::utils::quote_identifier;
@@ -9,7 +9,7 @@ use crate::context::StatementContext;
 impl StatementContext {
     pub(super) fn with_near_table(&self, mut error: Error) -> Error {
         if error.kind == ErrorKind::NotFound
-            && let Some(Culprit::Name(missing)) = error.culprit()
+            && let Some(missing) = error.unresolved_name()
             && let Some(near) = self.near_table(missing)
         {
             error.message += &format!("; did you mean {near}?");

@@ -1,4 +1,5 @@
-//! The part of a statement that an error is about. The parser and the planner tell it only in their messages.
+//! The part of a statement that an error is about. The released [`Error`] has no field for it, so it is
+//! read from the message, here alone.
 use crate::runtime::error::{Condition, Error, ErrorKind};
 
 /// What an error points at.
@@ -13,15 +14,24 @@ pub enum Culprit<'a> {
 }
 
 impl Error {
-    /// What the message points at. It is a hint for people, which a crafted name can mislead.
+    /// What the message points at: a position, or else a name. It is a hint for people, which a crafted name can mislead.
     #[doc(hidden)]
     #[must_use]
     pub fn culprit(&self) -> Option<Culprit<'_>> {
+        if self.condition == Some(Condition::Syntax) && self.message.ends_with(", found: EOF") {
+            return Some(Culprit::End);
+        }
+        token(&self.message).or_else(|| self.unresolved_name().map(Culprit::Name))
+    }
+
+    /// The unknown or ambiguous name, whether or not the error has a position.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unresolved_name(&self) -> Option<&str> {
         let (start, end) = match (self.condition, self.kind) {
             (_, ErrorKind::Invalid) if self.sqlstate() == ErrorKind::NotFound.sqlstate() => {
                 ("column ", " does not exist here")
             }
-            (Some(Condition::Syntax), _) => return of_syntax(&self.message),
             (Some(Condition::UnknownColumn), _) => ("column ", " does not exist here"),
             (Some(Condition::AmbiguousColumn), _) => ("column ", " is ambiguous"),
             (Some(Condition::UnknownFunction), _) => ("function ", " does not exist"),
@@ -29,17 +39,43 @@ impl Error {
             (None, ErrorKind::NotFound) => ("table ", " does not exist"),
             _ => return None,
         };
-        Some(Culprit::Name(self.message.strip_prefix(start)?.split_once(end)?.0))
+        Some(self.message.strip_prefix(start)?.split_once(end)?.0)
     }
 }
 
-/// `expected: an expression, found: ) at Line: 1, Column: 21`
-fn of_syntax(message: &str) -> Option<Culprit<'_>> {
-    if message.ends_with(", found: EOF") {
-        return Some(Culprit::End);
-    }
+/// `expected: an expression, found: ) at Line: 1, Column: 21`, which advice may follow.
+fn token(message: &str) -> Option<Culprit<'_>> {
     let (before, place) = message.rsplit_once(" at Line: ")?;
-    let (line, column) = place.split_once(", Column: ")?;
+    let (line, rest) = place.split_once(", Column: ")?;
+    let column = rest.split(|c: char| !c.is_ascii_digit()).next()?;
     let found = before.split_once(", found: ").map(|(_, found)| found);
     Some(Culprit::Token(line.parse().ok()?, column.parse().ok()?, found))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_error_can_have_a_position_and_keeps_it_over_grpc() {
+        let syntax = |message: &str| Error::invalid(message).with(Condition::Syntax);
+        let mismatch = Error::invalid("no at Line: 2, Column: 31").with(Condition::TypeMismatch);
+        for (error, culprit) in [
+            (syntax("expected: x, found: ) at Line: 1, Column: 8"), Some(Culprit::Token(1, 8, Some(")")))),
+            (syntax("expected: x, found: EOF"), Some(Culprit::End)),
+            (mismatch, Some(Culprit::Token(2, 31, None))),
+            (Error::unsupported("no at Line: 2, Column: 31; write a join"), Some(Culprit::Token(2, 31, None))),
+            (Error::not_found("table t does not exist"), Some(Culprit::Name("t"))),
+            (Error::invalid("no at Line: x, Column: 1"), None),
+        ] {
+            assert_eq!(error.culprit(), culprit, "{error}");
+            assert_eq!(Error::from(tonic::Status::from(error)).culprit(), culprit);
+        }
+    }
+
+    #[test]
+    fn a_position_does_not_hide_the_name() {
+        let error = Error::not_found("table t does not exist at Line: 1, Column: 15");
+        assert_eq!((error.culprit(), error.unresolved_name()), (Some(Culprit::Token(1, 15, None)), Some("t")));
+    }
 }

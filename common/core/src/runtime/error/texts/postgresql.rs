@@ -3,7 +3,6 @@
 //! The suite's comparisons with PostgreSQL provoke them.
 use datafusion::functions_window::all_default_window_functions;
 
-use super::culprit::Culprit;
 use crate::runtime::error::{
     Condition::{BadArgument, BadCast, BadDateTime, BadPosition, Grouping, Syntax, TypeMismatch, UnknownFunction},
     Error,
@@ -61,8 +60,7 @@ pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
 
 /// Without `OVER`, DataFusion does not know a window function.
 fn lacks_over(error: &Error) -> bool {
-    let Some(Culprit::Name(name)) = error.culprit() else { return false };
-    all_default_window_functions().iter().any(|function| function.name() == name)
+    all_default_window_functions().iter().any(|function| Some(function.name()) == error.unresolved_name())
 }
 
 /// Whether a text has the form of a date or time, so that only the value of a field can be wrong.
