@@ -67,11 +67,9 @@ impl Registry {
 }
 
 async fn fetch(api: &Api, id: u32) -> Result<AvroSchema> {
-    let body = api.get(format!("/schemas/ids/{id}")).await.map_err(|error| match error.kind {
-        // The client's advice names the parameters of HTTP sources.
-        ErrorKind::NotFound | ErrorKind::Invalid => {
-            Error::invalid(error.message.split("; check").next().unwrap_or_default())
-        }
+    // The usual advice names the parameters of HTTP sources.
+    let body = api.get(format!("/schemas/ids/{id}"), "").await.map_err(|error| match error.kind {
+        ErrorKind::NotFound => Error::invalid(error.message),
         _ => error,
     })?;
     let found: Registered = serde_json::from_slice(&body).map_err(|_| Error::invalid("the response has no schema"))?;

@@ -23,7 +23,7 @@ use url::Url;
 use super::{
     Split,
     body::Limits,
-    client::{Call, Client, Response},
+    client::{CHECK_CREDENTIALS, Call, Client, Response},
     filters, links, rows,
 };
 use crate::{
@@ -123,16 +123,17 @@ impl Api {
         }
     }
 
-    /// The body at a path below the URL.
-    pub(crate) async fn get(&self, path: String) -> Result<Bytes> {
-        let (client, request) = (Client::new(&self.0)?, Request { path, ..Request::default() });
+    /// The body at a path below the URL. `advice` follows the status if the server refuses the credentials.
+    pub(crate) async fn get(&self, path: String, advice: &'static str) -> Result<Bytes> {
+        let (mut client, request) = (Client::new(&self.0)?, Request { path, ..Request::default() });
+        client.advice = advice;
         let response = self.send(&client, &request.url(&client.base)?, "").await;
         response.map_err(|error| source_error(error.context(&self.name(&request))))?.body.into_bytes()
     }
 
     pub(super) async fn probe(&self) -> Result<()> {
         let Some(path) = &self.0.health_probe else { return Ok(()) };
-        self.get(path.clone()).await.map(drop).map_err(|error| error.context("health_probe"))
+        self.get(path.clone(), CHECK_CREDENTIALS).await.map(drop).map_err(|error| error.context("health_probe"))
     }
 
     /// The rows in the order of the requests.

@@ -28,6 +28,8 @@ use super::{
 
 const MAX_REDIRECTS: usize = 10;
 
+pub(super) const CHECK_CREDENTIALS: &str = "; check `http_username`, `http_password` and `http_headers`";
+
 /// It has resolved secrets, and so no `Debug`.
 pub(super) struct Client {
     http: reqwest::Client,
@@ -37,6 +39,8 @@ pub(super) struct Client {
     credentials: HeaderMap,
     timeout: Duration,
     retries: Retries,
+    /// Follows the status if the server refuses the credentials.
+    pub(super) advice: &'static str,
 }
 
 /// One request.
@@ -79,7 +83,8 @@ impl Client {
             value.set_sensitive(true);
             credentials.insert(AUTHORIZATION, value);
         }
-        Ok(Self { http: pool(options)?, base, credentials, timeout: options.timeout, retries: options.retries })
+        let (timeout, retries) = (options.timeout, options.retries);
+        Ok(Self { http: pool(options)?, base, credentials, timeout, retries, advice: CHECK_CREDENTIALS })
     }
 
     /// The whole response. Errors quote neither the URL nor the body, which may have credentials.
@@ -114,7 +119,7 @@ impl Client {
                 return Ok(Response { status, headers, body: Body::Memory(bytes::Bytes::new()), url, is_trusted });
             }
             (_, 200 | 201 | 203..=299) => {}
-            _ => return Err(Failure::new(refusal(status), &headers)),
+            _ => return Err(Failure::new(refusal(status, self.advice), &headers)),
         }
         let body = body::receive(response, call.limits, deadline, self.timeout).await?;
         Ok(Response { status, headers, body, url, is_trusted })
@@ -165,9 +170,9 @@ fn redirect(from: &Url, location: Option<&str>) -> Result<Url> {
     Err(Error::invalid(format!("the server redirects from {} to {}, which is refused", from.scheme(), to.scheme())))
 }
 
-fn refusal(status: StatusCode) -> Error {
+fn refusal(status: StatusCode, about_credentials: &str) -> Error {
     let (kind, advice) = match status.as_u16() {
-        401 | 403 => (ErrorKind::Invalid, "; check `http_username`, `http_password` and `http_headers`"),
+        401 | 403 => (ErrorKind::Invalid, about_credentials),
         404 | 410 => (ErrorKind::NotFound, ""),
         202 => (ErrorKind::Unavailable, ", so its result is not ready"),
         408 | 429 | 500.. => (ErrorKind::Unavailable, ""),

@@ -102,6 +102,23 @@ async fn connect_timeout_ends_a_handshake_that_gets_no_answer() {
 }
 
 #[tokio::test]
+async fn the_caller_chooses_the_advice_about_refused_credentials() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            let (mut socket, mut head) = (BufReader::new(socket), String::new());
+            while !head.ends_with("\r\n\r\n") && socket.read_line(&mut head).await.unwrap() > 0 {}
+            socket.write_all(b"HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        }
+    });
+    let plain = Api::of(&remote(&url, &[])).unwrap().get("/a".to_owned(), "").await.unwrap_err();
+    assert!(plain.kind == ErrorKind::Invalid && plain.message.ends_with("answers 401 Unauthorized"), "{plain}");
+    let advised = fetch(&url, &[]).await.unwrap_err();
+    assert!(advised.message.contains("401 Unauthorized; check `http_username`"), "{advised}");
+}
+
+#[tokio::test]
 async fn connections_are_reused_unless_none_may_be_idle() {
     for (max_idle, is_reused) in [("0", false), ("1", true)] {
         let (url, seen) = serve(1).await;

@@ -60,6 +60,14 @@ impl SourceSpec {
     /// # Errors
     /// `Invalid`, with every problem found.
     pub fn of(from: &str, params: impl IntoIterator<Item = (String, String)>) -> Result<Self, Error> {
+        Self::checked(from, params).map_err(|(_, error)| error)
+    }
+
+    /// The error comes with the parameter of its first problem.
+    fn checked(
+        from: &str,
+        params: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, (Option<String>, Error)> {
         let text = |text: String| Value::String(text);
         let (nulls, params): (Vec<_>, Vec<_>) = params.into_iter().partition(|(name, _)| name == Self::NULL_ITEM);
         let nulls: Vec<Value> = nulls.into_iter().map(|(_, null)| text(null)).collect();
@@ -73,14 +81,17 @@ impl SourceSpec {
         let fields = Fields::open(KeyPath::root(), &document, "the source", &mut problems);
         let source = fields.and_then(|mut fields| Self::read(&mut fields, &mut problems));
         if source.as_ref().is_some_and(Self::is_published) {
-            return Err(Error::invalid("file_format: snapshots are read by datasets only; write `parquet` or `csv`"));
+            let error = Error::invalid("file_format: snapshots are read by datasets only; write `parquet` or `csv`");
+            return Err((Some("file_format".to_owned()), error));
         }
         let told = |problem: &SpecError| match problem.path.strip_prefix("params.") {
             Some(name) => format!("{name}: {}", problem.message),
             None => problem.message.clone(),
         };
-        let problems: Vec<String> = problems.into_errors().iter().map(told).collect();
-        source.filter(|_| problems.is_empty()).ok_or_else(|| Error::invalid(problems.join("; ")))
+        let problems = problems.into_errors();
+        let param = problems.first().and_then(|problem| problem.path.strip_prefix("params.")).map(str::to_owned);
+        let problems: Vec<String> = problems.iter().map(told).collect();
+        source.filter(|_| problems.is_empty()).ok_or_else(|| (param, Error::invalid(problems.join("; "))))
     }
 
     /// Whether it is what another cluster publishes.

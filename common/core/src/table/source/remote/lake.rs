@@ -85,7 +85,7 @@ pub fn store_source(remote: &Remote, location: &Location) -> Result<SourceSpec> 
     if let (Location::S3 { .. }, Some((_, region))) = (location, aws_host(remote)) {
         params.entry("s3_region".to_owned()).or_insert(region);
     }
-    checked(&location.root(), params)
+    checked(&location.root(), params).map_err(|(_, error)| error)
 }
 
 pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
@@ -98,10 +98,10 @@ pub(super) fn local_paths(remote: &Remote) -> Result<Vec<String>> {
     }
 }
 
-fn checked(root: &str, mut params: BTreeMap<String, String>) -> Result<SourceSpec, Error> {
+fn checked(root: &str, mut params: BTreeMap<String, String>) -> Result<SourceSpec, (Option<String>, Error)> {
     if let Some(endpoint) = params.get_mut("s3_endpoint").filter(|endpoint| !endpoint.contains("://")) {
         endpoint.insert_str(0, "https://");
     }
     params.insert("file_format".to_owned(), "parquet".to_owned());
-    SourceSpec::of(root, params)
+    SourceSpec::checked(root, params)
 }

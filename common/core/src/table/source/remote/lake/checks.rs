@@ -79,8 +79,8 @@ fn store_problem(remote: &Remote, scope: Scope, keys: &BTreeMap<String, &String>
     };
     let mut params = store_params(remote, scope);
     params.retain(|name, value| name != "s3_endpoint" || !value.contains("${"));
-    let message = checked(root, params).err()?.message;
-    let key = message.split_once(':').and_then(|(name, _)| keys.get(name));
+    let (name, error) = checked(root, params).err()?;
+    let key = name.and_then(|name| keys.get(&name));
     let key = key.or_else(|| keys.values().find(|key| setting(remote.kind(), key).is_some_and(|(of, _)| of == scope)));
-    Some(Problem { param: key.map(|key| (*key).clone()), message })
+    Some(Problem { param: key.map(|key| (*key).clone()), message: error.message })
 }
