@@ -32,7 +32,7 @@ pub use refinement::Refinement;
 pub use spelling::is_misspelling;
 pub use stores::store_kind;
 #[doc(hidden)]
-pub use texts::culprit::Culprit;
+pub use texts::{culprit::Culprit, questions::server_selection_cause};
 pub use texts::{
     library_phrases,
     questions::{is_corrupt_parquet, is_file_changed, is_join_out_of_memory, is_not_grpc, unknown_explain_format},

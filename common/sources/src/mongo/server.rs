@@ -3,7 +3,7 @@ use std::{path::Path, time::Duration};
 
 use ancho_common::{
     compute::on_network,
-    error::{Error, ErrorKind, Result},
+    error::{Error, ErrorKind, Result, server_selection_cause},
     source::remote::{
         Remote,
         mongodb::{Options, collection_name},
@@ -132,11 +132,8 @@ pub(super) fn of_client(error: ClientError) -> Error {
         }
         // The driver's text may quote the file.
         Cause::InvalidTlsConfig { .. } => (ErrorKind::Invalid, "a certificate or key is not valid PEM".to_owned()),
-        // The cause is only in the text, after the state of the topology.
         Cause::ServerSelection { message, .. } => {
-            let cause =
-                message.rsplit("Kind: ").next().and_then(|cause| cause.split(", labels").next()).unwrap_or_default();
-            let kind = if cause.contains("certificate") { ErrorKind::Invalid } else { ErrorKind::Unavailable };
+            let (kind, cause) = server_selection_cause(message);
             (kind, format!("cannot reach the primary: {cause}; if it runs, {CHECK_TLS}"))
         }
         cause @ (Cause::Io(_) | Cause::DnsResolve { .. } | Cause::ConnectionPoolCleared { .. }) => {

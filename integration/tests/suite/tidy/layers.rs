@@ -212,17 +212,48 @@ fn async_methods_of_traits_use_the_macro_that_compiles_sooner() {
     assert!(found.is_empty(), "use ancho_macros::async_trait: {found:#?}");
 }
 
+/// The lines that search or split the text of an error. A chain of calls counts as one line.
+fn lines_that_read_messages(source: &str) -> Vec<String> {
+    let methods = [
+        "contains(",
+        "starts_with(",
+        "ends_with(",
+        "split",
+        "rsplit",
+        "strip_",
+        "find(",
+        "rfind(",
+        "matches(",
+        "match_indices(",
+        "trim_start_matches(",
+        "trim_end_matches(",
+    ];
+    let mut patterns = vec!["to_string().contains(".to_owned(), "= status.message()".to_owned()];
+    for text in ["message", "message()", "message.as_str()", "message.to_lowercase()", "error.to_string()"] {
+        patterns.extend(methods.map(|method| format!("{text}.{method}")));
+    }
+    let joined = source.lines().map(str::trim).collect::<Vec<_>>().join("\n").replace("\n.", ".");
+    joined.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern))).map(str::to_owned).collect()
+}
+
 #[test]
 fn one_module_matches_the_text_of_errors() {
-    let patterns = [
-        "message.contains(",
-        "message.starts_with(",
-        "message.ends_with(",
-        "to_string().contains(",
-        "message().contains(",
-        "message().starts_with(",
-        "= status.message()",
-    ];
-    let found = lines_with(&patterns, "common/core/src/runtime/error/");
-    assert!(found.is_empty(), "branch on the error's type: {found:#?}");
+    for line in [
+        "error.message.split(';').next()",
+        "error\n    .message\n    .rsplit_once(':')",
+        "WORDS.iter().any(|word| status.message().contains(word))",
+        "let words: Vec<_> = message.split_whitespace().collect();",
+    ] {
+        assert_eq!(lines_that_read_messages(line).len(), 1, "{line}");
+    }
+
+    // Each has one such line. The import adds the flags for the parameters that a message names, since the released
+    // `Error` has no field for them. A message of `COPY` is no error.
+    let exceptions = ["cli/src/commands/import/options.rs", "common/sources/src/postgres/copy.rs"];
+    for (path, source) in product_sources() {
+        if !path.starts_with("common/core/src/runtime/error/") {
+            let (found, allowed) = (lines_that_read_messages(&source), exceptions.contains(&path.as_str()));
+            assert_eq!(found.len(), usize::from(allowed), "{path}: branch on the error's type: {found:#?}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Library errors that one caller answers in its own words.
+//! Errors that one caller answers in its own words.
 use datafusion::error::DataFusionError;
 use tonic::Status;
 
@@ -22,6 +22,13 @@ pub fn is_not_grpc(status: &Status) -> bool {
 pub fn is_join_out_of_memory(error: &Error) -> bool {
     let consumers = ["HashJoinInput", "NestedLoopJoin", "CrossJoinExec"];
     error.kind == ErrorKind::Exhausted && consumers.iter().any(|consumer| error.message.contains(consumer))
+}
+
+/// Why MongoDB's driver found no server. The cause is only in the message, after the state of the topology.
+#[must_use]
+pub fn server_selection_cause(message: &str) -> (ErrorKind, &str) {
+    let cause = message.rsplit("Kind: ").next().and_then(|cause| cause.split(", labels").next()).unwrap_or_default();
+    (if cause.contains("certificate") { ErrorKind::Invalid } else { ErrorKind::Unavailable }, cause)
 }
 
 /// Whether a source file was overwritten or removed after it was listed. The error shares its kind and SQLSTATE with
