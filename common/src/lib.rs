@@ -6,7 +6,9 @@ pub use ancho_core::{
     source, spec, sql_text, storable, table_options, text_types, tls, trace, walk,
 };
 #[doc(hidden)]
-pub use ancho_core::{disk, duty, export, holds, ignored, literals, notice, postgres, probe, row_hash, spool, tree, usage};
+pub use ancho_core::{
+    disk, duty, export, holds, ignored, literals, notice, postgres, probe, row_hash, spool, tree, usage,
+};
 pub use ancho_exec::{assertion, figures, files, functions, operators, plan, workarounds};
 
 /// Arithmetic that is exact or fails.
