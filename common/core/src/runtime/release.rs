@@ -84,7 +84,7 @@ static CURRENT: OnceLock<Release> = OnceLock::new();
 impl Release {
     /// The release that this source tree builds.
     pub const BUILT: Self =
-        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V4 }, plan_version: 14 };
+        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V4 }, plan_version: 15 };
 
     /// The release of this process.
     #[must_use]
