@@ -7,11 +7,15 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
+#[doc(inline)]
+pub use ancho_core::calendar::written_intervals::interval_with_time;
 use ancho_core::{
-    calendar::written_dates::{self, padded},
+    calendar::{
+        written_dates::{self, padded},
+        written_intervals::{self, interval_with_units},
+    },
     dialect::Numeral,
     expressions::{changed, columns_of},
-    postgres::interval_with_units,
 };
 use arrow::{
     array::{AsArray, StringViewArray},
@@ -23,8 +27,6 @@ use datafusion::{
     error::Result,
     logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
 };
-
-use super::time::written_intervals;
 
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
@@ -120,21 +122,6 @@ fn decimal(text: &str) -> Option<String> {
 #[must_use]
 pub fn respell_time(text: &str) -> Option<String> {
     Kind::Time.normalize(text)
-}
-
-/// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
-#[must_use]
-pub fn interval_with_time(text: &str) -> Option<String> {
-    let text = text.trim();
-    let is_below_sixty = |part: &str| part.parse::<u8>().is_ok_and(|number| number < 60);
-    let (before, after) = text.split_once(':')?;
-    let (minutes, seconds) = after.split_once(':').unwrap_or((after, "0"));
-    let seconds = seconds.split_once('.').map_or(seconds, |(whole, _)| whole);
-    let hours = before.rsplit(' ').next()?;
-    if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
-        return None;
-    }
-    interval_with_units(text)
 }
 
 /// In the order of [`Kind`]. Each is made once, since two calls are equal only if they share it.

@@ -2,6 +2,7 @@
 use std::{borrow::Cow, slice, sync::Arc};
 
 use ancho_core::{
+    calendar::written_intervals::spread_fractions,
     convert::{quoted, type_name},
     dialect::round_fraction,
     error::Error,
@@ -26,7 +27,6 @@ use super::{
         bad_argument, text_column,
     },
 };
-use crate::dialect::time::written_intervals::spread_fractions;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [

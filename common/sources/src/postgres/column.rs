@@ -1,7 +1,10 @@
 //! Builds an Arrow array from values in PostgreSQL's binary form, as `COPY` sends them, or in the text form of `pgoutput`.
 use std::{mem, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    calendar::written_intervals,
+    error::{Error, Result},
+};
 use arrow::{
     array::{ArrayData, ArrayRef, BooleanArray, NullBufferBuilder, make_array},
     buffer::{Buffer, MutableBuffer},
@@ -229,7 +232,7 @@ impl Buffers {
             PgType::Date => self.decode(&text::date(value)?.to_be_bytes())?,
             PgType::Time => self.decode(&text::time(value)?.to_be_bytes())?,
             PgType::Timestamp | PgType::TimestampTz => self.decode(&text::timestamp(value)?.to_be_bytes())?,
-            PgType::NativeInterval => out.push(interval(text::interval(value)?)?),
+            PgType::NativeInterval => out.push(written_intervals::parse(value).ok_or(LONG_INTERVAL)?),
             PgType::Inet => out.extend_from_slice(text::inet(value)?.as_bytes()),
             PgType::Array(_) => {
                 let items = self.items.as_mut().ok_or(BadValue::Malformed)?;
@@ -318,7 +321,8 @@ fn rounded<T: ArrowNativeTypeOp + From<i32>>(bytes: &[u8], precision: u8, scale:
         .or_else(|_| text::numeric(&text::of_numeric(bytes)?, precision, scale, true))
 }
 
+const LONG_INTERVAL: BadValue = BadValue::Unrepresentable("an interval that is infinite or has over 2,562,047 hours");
+
 fn interval((months, days, micros): (i32, i32, i64)) -> Decoded<IntervalMonthDayNano> {
-    let too_long = BadValue::Unrepresentable("an interval that is infinite or has over 2,562,047 hours");
-    Ok(IntervalMonthDayNano::new(months, days, micros.checked_mul(1000).ok_or(too_long)?))
+    Ok(IntervalMonthDayNano::new(months, days, micros.checked_mul(1000).ok_or(LONG_INTERVAL)?))
 }

@@ -3,16 +3,16 @@
 //! Times are counted as in the binary forms, so that both pass the same checks.
 use std::{borrow::Cow, fmt::Write, iter::repeat, net::IpAddr, str::FromStr};
 
-use arrow::datatypes::{ArrowNativeTypeOp, Date32Type};
-use chrono::NaiveDate;
+use ancho_common::{
+    calendar::instants::{DAY, nanoseconds},
+    convert::time::{wire_time, wire_timestamp},
+};
+use arrow::datatypes::ArrowNativeTypeOp;
 
 use super::values::{BadValue, Decoded, take};
 
-const SECOND: i64 = 1_000_000;
 /// From 1970 to 2000.
-const EPOCH_DAYS: i32 = 10_957;
-/// The calendar repeats after 400 years.
-const CYCLE_DAYS: i32 = 146_097;
+const EPOCH_DAYS: i64 = 10_957;
 
 pub(super) const DIMENSIONS: BadValue = BadValue::Unrepresentable("an array of several dimensions");
 pub(super) const FIRST_INDEX: BadValue = BadValue::Unrepresentable("an array whose first index is not 1");
@@ -87,25 +87,14 @@ pub(super) fn date(text: &str) -> Decoded<i32> {
     match text {
         "infinity" => Ok(i32::MAX),
         "-infinity" => Ok(i32::MIN),
-        _ => {
-            let mut parts = text.split(['-', ' ']);
-            let mut next = || parts.next().unwrap_or_default();
-            let (year, month, day): (i32, u32, u32) = (parse(next())?, parse(next())?, parse(next())?);
-            let year = if text.ends_with(" BC") { 1 - year } else { year };
-            let near = NaiveDate::from_ymd_opt(2000 + year.rem_euclid(400), month, day).ok_or(BadValue::Malformed)?;
-            let cycles = (year.div_euclid(400) - 5).checked_mul(CYCLE_DAYS);
-            let days = cycles.and_then(|days| days.checked_add(Date32Type::from_naive_date(near) - EPOCH_DAYS));
-            days.ok_or(BadValue::Malformed)
-        }
+        _ => since_2000(text, DAY),
     }
 }
 
 /// Microseconds since midnight.
 pub(super) fn time(text: &str) -> Decoded<i64> {
-    let mut parts = text.splitn(3, ':');
-    let mut next = || parts.next().ok_or(BadValue::Malformed);
-    let (hours, minutes): (u8, u8) = (parse(next()?)?, parse(next()?)?);
-    Ok((i64::from(hours) * 60 + i64::from(minutes)) * 60 * SECOND + numeric::<i64>(next()?, 8, 6, false)?)
+    let nanos = if text == "24:00:00" { Some(DAY) } else { wire_time(text) };
+    Ok(nanos.ok_or(BadValue::Malformed)? / 1000)
 }
 
 /// Microseconds since 2000.
@@ -113,35 +102,14 @@ pub(super) fn timestamp(text: &str) -> Decoded<i64> {
     match text {
         "infinity" => Ok(i64::MAX),
         "-infinity" => Ok(i64::MIN),
-        _ => {
-            let of_day = time(text.split(' ').nth(1).unwrap_or_default().trim_end_matches("+00"))?;
-            let midnight = i64::from(date(text)?).checked_mul(86_400 * SECOND);
-            midnight.and_then(|midnight| midnight.checked_add(of_day)).ok_or(BadValue::Malformed)
-        }
+        _ => since_2000(text, 1000),
     }
 }
 
-/// Months, days and microseconds.
-pub(super) fn interval(text: &str) -> Decoded<(i32, i32, i64)> {
-    if text.ends_with("infinity") {
-        return Ok((i32::MAX, i32::MAX, i64::MAX));
-    }
-    let (mut months, mut days, mut micros, mut is_time) = (0_i32, 0_i32, 0_i64, false);
-    for part in text.split_inclusive(|letter: char| letter.is_ascii_uppercase()) {
-        let (count, unit) = part.split_at_checked(part.len() - 1).ok_or(BadValue::Malformed)?;
-        match (unit, is_time) {
-            ("P", false) => {}
-            ("T", false) => is_time = true,
-            ("Y", false) => months = parse::<i32>(count)?.saturating_mul(12),
-            ("M", false) => months = months.saturating_add(parse(count)?),
-            ("D", false) => days = parse(count)?,
-            ("H", true) => micros = parse::<i64>(count)?.saturating_mul(3600 * SECOND),
-            ("M", true) => micros = micros.saturating_add(i64::from(parse::<i8>(count)?) * 60 * SECOND),
-            ("S", true) => micros = micros.saturating_add(numeric::<i64>(count, 8, 6, false)?),
-            _ => return Err(BadValue::Malformed),
-        }
-    }
-    Ok((months, days, micros))
+/// In steps of so many nanoseconds. The server prints instants in UTC.
+fn since_2000<T: TryFrom<i128>>(text: &str, step: i64) -> Decoded<T> {
+    let (local, _) = wire_timestamp(text, false).ok_or(BadValue::Malformed)?;
+    T::try_from((local - nanoseconds(EPOCH_DAYS, DAY)).div_euclid(step.into())).map_err(|_| BadValue::Malformed)
 }
 
 /// As its binary form is printed. The server ends some IPv6 addresses in the dotted form.
@@ -180,5 +148,31 @@ fn first_element(text: &str) -> Option<(Option<Cow<'_, str>>, &str)> {
             '\\' => element.push(characters.next()?),
             other => element.push(other),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_have_the_whole_range_of_the_server() {
+        for (text, days) in [
+            ("0044-03-15 BC", -735_160),
+            ("0001-02-29 BC", -719_469),
+            ("1969-12-31", -1),
+            ("5874897-12-31", 2_145_042_905),
+        ] {
+            assert_eq!(date(text), Ok(days - 10_957), "{text}");
+        }
+        for (text, micros) in [
+            ("0044-03-15 10:00:00+00 BC", -63_517_788_000_000_000_i64),
+            ("1970-01-01 00:00:01.000002", 1_000_002),
+            ("10000-01-01 01:02:03+00", 253_402_304_523_000_000),
+        ] {
+            assert_eq!(timestamp(text), Ok(micros - 946_684_800_000_000), "{text}");
+        }
+        assert_eq!([time("00:00:01.5"), time("24:00:00")], [Ok(1_500_000), Ok(86_400_000_000)]);
+        assert_eq!(date("2023-02-29"), Err(BadValue::Malformed));
     }
 }

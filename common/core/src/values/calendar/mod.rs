@@ -6,3 +6,5 @@ pub mod offsets;
 pub mod truncation;
 #[doc(hidden)]
 pub mod written_dates;
+#[doc(hidden)]
+pub mod written_intervals;

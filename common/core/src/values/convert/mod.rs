@@ -2,7 +2,6 @@
 //! it, or reported with its row.
 mod arrays;
 mod guess;
-pub(super) mod intervals;
 mod lossless;
 mod message;
 mod names;
@@ -14,7 +13,8 @@ pub mod spelling;
 #[cfg(test)]
 mod tests;
 mod text;
-mod time;
+#[doc(hidden)]
+pub mod time;
 mod types;
 
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub use self::{
     text::{parse, parse_doubting_points},
     types::{common_type, storable_type, without_null_types},
 };
-pub(crate) use self::{number::decimal_extent, text::parse_strings, time::local_time};
+pub(crate) use self::{number::decimal_extent, text::parse_strings};
 
 /// How dates and numbers are written in a text file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,7 +17,6 @@ use arrow::{
 
 use super::{
     BadValue, TextRules,
-    intervals::parse_interval,
     lossless::keeps,
     message::{Problem, first_value, quoted, type_name},
     number::{MAX_COMMA_NUMBER, Number, is_comma_number, plain, short_integer, with_point},
@@ -27,6 +26,7 @@ use super::{
 use crate::values::calendar::{
     infinity,
     instants::{DAY, tick},
+    written_intervals,
 };
 
 /// Most bytes of the strings of one array.
@@ -116,9 +116,8 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
             Timestamp(Millisecond, zone) => self.timestamps::<TimestampMillisecondType>(zone.as_deref()),
             Timestamp(Microsecond, zone) => self.timestamps::<TimestampMicrosecondType>(zone.as_deref()),
             Timestamp(Nanosecond, zone) => self.timestamps::<TimestampNanosecondType>(zone.as_deref()),
-            Interval(IntervalUnit::MonthDayNano) => {
-                self.primitives::<IntervalMonthDayNanoType>(|text| parse_interval(text).ok_or(Problem::Invalid))
-            }
+            Interval(IntervalUnit::MonthDayNano) => self
+                .primitives::<IntervalMonthDayNanoType>(|text| written_intervals::parse(text).ok_or(Problem::Invalid)),
             _ => self.nulls(),
         }
     }

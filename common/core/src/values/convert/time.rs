@@ -1,7 +1,11 @@
-//! Dates and timestamps written as text.
+//! Reads dates, times and timestamps. Each policy takes the ISO forms first, and differs in what else it accepts:
+//!
+//! * files: `Written::read` and `read_leniently`, stated formats and dates that can be read in only one way;
+//! * the wire: [`wire_timestamp`] and [`wire_time`], also eras and what a cast reads;
+//! * casts: they are Arrow's, so `written_dates` respells their strings. `plain_iso` predicts their values.
 use arrow::{
     array::timezone::Tz,
-    compute::kernels::cast_utils::Parser,
+    compute::kernels::cast_utils::{Parser, string_to_time_nanoseconds},
     datatypes::{Date32Type, TimeUnit},
 };
 use chrono::{
@@ -11,8 +15,9 @@ use chrono::{
 
 use super::{TextRules, message::Problem, number::split_digits, range::SECONDS};
 use crate::values::calendar::{
-    instants::{SECOND, datetime, is_utc, nanoseconds, tick},
+    instants::{CYCLE_DAYS, DAY, SECOND, datetime, is_utc, nanoseconds, tick},
     offsets::offset_at_local,
+    written_dates,
 };
 
 const SECONDS_PER_DAY: i64 = 86_400;
@@ -206,6 +211,10 @@ impl Written {
         datetime(nanoseconds(self.seconds, SECOND)).map_err(|_| Problem::OutOfRange)
     }
 
+    fn local_nanoseconds(&self) -> i128 {
+        nanoseconds(self.seconds, SECOND) + i128::from(self.nanoseconds)
+    }
+
     /// The local date, in days since 1970.
     #[inline]
     pub(super) fn day(&self) -> i32 {
@@ -235,10 +244,50 @@ impl Written {
     }
 }
 
-/// The local time of a text in nanoseconds since 1970, and its offset in seconds.
-pub(crate) fn local_time(text: &str) -> Option<(i128, Option<i32>)> {
+/// Nanoseconds since 1970 of `2024-01-31`, or of `2024-01-31 09:00:00.123456` if `has_time`: the forms whose value no
+/// dialect or setting changes.
+pub(crate) fn plain_iso(text: &str, has_time: bool) -> Option<i128> {
+    let has_seconds = matches!(text.as_bytes().get(16..18), Some([b':', b'0'..=b'5']));
+    let written = Written::iso(text).filter(|written| written.offset.is_none() && written.digits <= 6)?;
+    let is_plain = if has_time { has_seconds && !written.irregular } else { !written.has_time };
+    (is_plain && !text.starts_with("0000")).then(|| written.local_nanoseconds())
+}
+
+/// The local time in nanoseconds since 1970, and the seconds that it says it is ahead of UTC.
+pub fn wire_timestamp(text: &str, keeps_zone: bool) -> Option<(i128, Option<i32>)> {
+    let respelled = || written_dates::respell(text, keeps_zone).or_else(|| written_dates::padded(text));
+    local_time(text).or_else(|| unusual_timestamp(text)).or_else(|| local_time(&respelled()?))
+}
+
+/// Nanoseconds since midnight. An offset is ignored.
+pub fn wire_time(text: &str) -> Option<i64> {
+    string_to_time_nanoseconds(split_offset(text)?.0).ok()
+}
+
+fn local_time(text: &str) -> Option<(i128, Option<i32>)> {
     let written = Written::read_leniently(text, &TextRules::default()).ok()?;
-    Some((nanoseconds(written.seconds, SECOND) + i128::from(written.nanoseconds), written.offset))
+    Some((written.local_nanoseconds(), written.offset))
+}
+
+/// With an era, a year after 9999, an offset with seconds, or an offset after a date.
+fn unusual_timestamp(text: &str) -> Option<(i128, Option<i32>)> {
+    let without_era = text.replacen(" BC", "", 1);
+    let (year, rest) = without_era.split_once('-').filter(|(year, _)| (4..=7).contains(&year.len()))?;
+    let year = year.parse::<i64>().ok().filter(|year| *year > 0)?;
+    let year = if without_era.len() < text.len() { 1 - year } else { year };
+    let (day, time) = rest.split_at_checked(5)?;
+    let (time, offset) = split_offset(time)?;
+    let (local, named) = local_time(&format!("{}-{day}{time}", 2000 + year.rem_euclid(400)))?;
+    Some((local + nanoseconds((year.div_euclid(400) - 5) * CYCLE_DAYS, DAY), offset.or(named)))
+}
+
+fn split_offset(text: &str) -> Option<(&str, Option<i32>)> {
+    let Some(at) = text.find(['+', '-']) else { return Some((text, None)) };
+    let mut seconds = 0;
+    for (part, (unit, limit)) in text[at + 1..].splitn(3, ':').zip([(3600, 16), (60, 60), (1, 60)]) {
+        seconds += unit * i32::from(part.parse::<u8>().ok().filter(|count| *count < limit)?);
+    }
+    Some((text[..at].trim_ascii_end(), Some(if text[at..].starts_with('-') { -seconds } else { seconds })))
 }
 
 /// The zone of a timestamp type, unless its local time is UTC.

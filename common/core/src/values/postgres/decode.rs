@@ -19,7 +19,6 @@ use super::{
     Base, Format, PgType,
     arrays::{self, as_bad_text},
     binary::{self, BadValue, Decoded, exactly, take},
-    times,
 };
 use crate::{
     runtime::error::{Condition, Error, Refinement, Result, beyond_nanoseconds},
@@ -28,8 +27,12 @@ use crate::{
             infinity,
             instants::{DAY, SECOND, datetime, is_utc, nanoseconds, nearest_steps, tick},
             offsets::{offset_at_local, parse_zone},
+            written_intervals,
         },
-        convert::{convert, decimal_extent, intervals::parse_interval, parse_strings, quoted},
+        convert::{
+            convert, decimal_extent, parse_strings, quoted,
+            time::{wire_time, wire_timestamp},
+        },
         literals,
         text_types::TextType,
     },
@@ -79,13 +82,13 @@ impl Decoder<'_> {
             }
             Base::Date => self.times::<Date32Type>(values, |text| match infinity::parse(text) {
                 Some(sign) => Some(sign as i32 * i32::MAX),
-                None => times::timestamp(text, false)?.0.div_euclid(DAY.into()).try_into().ok(),
+                None => wire_timestamp(text, false)?.0.div_euclid(DAY.into()).try_into().ok(),
             }),
             Base::Time => self.times::<Time64MicrosecondType>(values, |text| {
-                rounded(times::time(text)?.into(), 1000).filter(|micros| *micros < binary::DAY)
+                rounded(wire_time(text)?.into(), 1000).filter(|micros| *micros < binary::DAY)
             }),
             Base::Timestamp | Base::TimestampTz => self.timestamps(values),
-            Base::Interval => self.times::<IntervalMonthDayNanoType>(values, parse_interval),
+            Base::Interval => self.times::<IntervalMonthDayNanoType>(values, written_intervals::parse),
             _ => self.strings(values),
         }
     }
@@ -210,7 +213,7 @@ impl Decoder<'_> {
             _ => (TimeUnit::Microsecond, has_zone.then(|| Arc::from("+00:00"))),
         };
         let instant = |text: &str| -> Result<i128> {
-            let (local, offset) = times::timestamp(text.trim_ascii(), has_zone).ok_or_else(|| self.invalid(text))?;
+            let (local, offset) = wire_timestamp(text.trim_ascii(), has_zone).ok_or_else(|| self.invalid(text))?;
             let offset = match (offset.filter(|_| has_zone), &zone) {
                 (Some(offset), _) => offset,
                 (None, Some(zone)) => offset_at_local(zone, datetime(local)?),

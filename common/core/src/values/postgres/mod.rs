@@ -5,7 +5,6 @@ mod decode;
 mod encode;
 mod origin;
 mod print;
-mod times;
 mod types;
 
 pub use self::{
@@ -14,7 +13,6 @@ pub use self::{
     origin::Origin,
     types::{Base, PgType},
 };
-pub use super::convert::intervals::interval_with_units;
 use crate::runtime::error::{Condition, Error, Refinement, Result};
 
 /// The form in which a value travels.

@@ -1,7 +1,8 @@
 //! The literals of a [shape](super::Shape), and their values in the types of columns.
-use arrow::datatypes::{DataType, Date32Type, TimeUnit};
-use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
+use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::ScalarValue;
+
+use crate::values::{calendar::instants::DAY, convert::time::plain_iso};
 
 /// A number of so many digits is the same double whether it is read as one or as a decimal first.
 const DOUBLE_DIGITS: usize = 15;
@@ -29,7 +30,9 @@ impl Literal {
             (Self::Text(text), DataType::Utf8) => ScalarValue::Utf8(Some(text.clone())),
             (Self::Text(text), DataType::LargeUtf8) => ScalarValue::LargeUtf8(Some(text.clone())),
             (Self::Text(text), DataType::Utf8View) => ScalarValue::Utf8View(Some(text.clone())),
-            (Self::Text(text) | Self::Date(text), DataType::Date32) => days(text)?,
+            (Self::Text(text) | Self::Date(text), DataType::Date32) => {
+                ScalarValue::Date32(Some((plain_iso(text, false)? / i128::from(DAY)).try_into().ok()?))
+            }
             (Self::Text(text) | Self::Timestamp(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
             // Without an offset it would be in the session's zone.
             (Self::Text(text), DataType::Timestamp(_, Some(_))) => {
@@ -67,36 +70,9 @@ fn number(text: &str, data_type: &DataType) -> Option<ScalarValue> {
     })
 }
 
-/// The numbers of a text that has exactly the form of `pattern`, in which `0` stands for any digit.
-fn numbers(text: &str, pattern: &str) -> Option<[u32; 3]> {
-    let fits = |(given, wanted): (u8, u8)| if wanted == b'0' { given.is_ascii_digit() } else { given == wanted };
-    if text.len() != pattern.len() || !text.bytes().zip(pattern.bytes()).all(fits) {
-        return None;
-    }
-    let mut parts = text.split(['-', ':']).map(|part| part.parse::<u32>().ok());
-    Some([parts.next()??, parts.next()??, parts.next()??])
-}
-
-fn date(text: &str) -> Option<NaiveDate> {
-    let [year, month, day] = numbers(text, "0000-00-00")?;
-    NaiveDate::from_ymd_opt(i32::try_from(year).ok().filter(|year| *year > 0)?, month, day)
-}
-
-fn days(text: &str) -> Option<ScalarValue> {
-    Some(ScalarValue::Date32(Some(Date32Type::from_naive_date(date(text)?))))
-}
-
 fn timestamp(text: &str, data_type: &DataType) -> Option<ScalarValue> {
     let DataType::Timestamp(unit, zone) = data_type else { return None };
-    let (day, time) = text.split_once([' ', 'T'])?;
-    let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
-    let [hour, minute, second] = numbers(time, "00:00:00")?;
-    if fraction.len() > 6 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let micros = fraction.parse::<u32>().ok()? * 10_u32.pow(6 - u32::try_from(fraction.len()).ok()?);
-    let time = NaiveTime::from_hms_micro_opt(hour, minute, second, micros)?;
-    let nanos = NaiveDateTime::new(date(day)?, time).and_utc().timestamp_nanos_opt()?;
+    let nanos = i64::try_from(plain_iso(text, true)?).ok()?;
     let whole = |per_unit: i64| (nanos % per_unit == 0).then_some(nanos / per_unit);
     Some(match unit {
         TimeUnit::Second => ScalarValue::TimestampSecond(Some(whole(1_000_000_000)?), zone.clone()),

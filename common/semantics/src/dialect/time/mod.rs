@@ -27,13 +27,13 @@ mod template;
 mod to_char;
 pub mod untyped;
 pub mod widening;
-#[doc(hidden)]
-pub mod written_intervals;
 pub mod zones;
 
 use std::sync::Arc;
 
 use ancho_core::calendar::truncation;
+#[doc(hidden)]
+pub use ancho_core::calendar::written_intervals;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, planner::ExprPlanner};
 
 use super::similar_to;

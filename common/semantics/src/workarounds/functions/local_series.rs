@@ -83,7 +83,7 @@ fn coerced(arguments: &[Expr]) -> Result<Vec<Expr>> {
             .try_as_str()
             .flatten()
             .filter(|_| has_times && at == 2)
-            .and_then(ancho_core::postgres::interval_with_units);
+            .and_then(ancho_core::calendar::written_intervals::interval_with_units);
         Ok(Expr::Literal(respelled.map_or_else(|| value.clone(), ScalarValue::from).cast_to(&to)?, None))
     };
     arguments.iter().enumerate().map(coerce).collect()

@@ -1,22 +1,62 @@
-//! Intervals in the spellings of ISO 8601 (`P1DT2H`), the SQL standard (`1-2 3 4:05`) and PostgreSQL (`@ 1 day ago`).
+//! Reads intervals as Arrow, ISO 8601 (`P1DT2H`), the SQL standard (`1-2 3 4:05`) and PostgreSQL (`@ 1 day ago`) write
+//! them. Files, clients and sources call [`parse`]. Casts are Arrow's, so their strings are [respelled](respell).
 use arrow::{compute::kernels::cast_utils::parse_interval_month_day_nano, datatypes::IntervalMonthDayNano};
-
-use crate::dialect::spellings::interval_with_time;
 
 const MAX_BYTES: usize = 256;
 
+/// The value of a string in any of the spellings.
+pub fn parse(text: &str) -> Option<IntervalMonthDayNano> {
+    let plain = text.replace('+', "");
+    by_arrow(&interval_with_units(&plain).unwrap_or(plain)).or_else(|| read(text, by_arrow))
+}
+
 /// The spelling that Arrow reads of a string that it cannot read.
 pub fn respell(text: &str) -> Option<String> {
-    let text = Some(text.trim()).filter(|text| text.len() <= MAX_BYTES)?;
-    if parse_interval_month_day_nano(interval_with_time(text).as_deref().unwrap_or(text)).is_ok() {
+    if by_arrow(interval_with_time(text).as_deref().unwrap_or(text.trim())).is_some() {
         return None;
     }
-    read(text, |spelled| parse_interval_month_day_nano(spelled).ok())
+    read(text, by_arrow).map(for_arrow)
 }
 
 /// The spelling that Arrow reads as PostgreSQL reads a string with a fraction, such as `1.5 weeks`.
 pub fn spread_fractions(text: &str) -> Option<String> {
-    read(Some(text.trim()).filter(|text| text.len() <= MAX_BYTES && text.contains('.'))?, with_fractions)
+    read(Some(text).filter(|text| text.contains('.'))?, with_fractions).map(for_arrow)
+}
+
+/// A number alone counts seconds, where Arrow counts months; `1 day 02:30` has hours and minutes.
+#[must_use]
+pub fn interval_with_units(text: &str) -> Option<String> {
+    let is_number = |part: &str| part.bytes().all(|b| b.is_ascii_digit() || b == b'.') && !part.is_empty();
+    let (before, last) = text.split_at(text.rfind(' ').map_or(0, |space| space + 1));
+    let (sign, last) = last.split_at(usize::from(last.starts_with('-')));
+    let parts: Vec<&str> = last.split(':').collect();
+    let units: &[&str] = if parts.len() == 1 { &["seconds"] } else { &["hours", "minutes", "seconds"] };
+    let spelled = parts.iter().zip(units).map(|(part, unit)| format!("{sign}{part} {unit}"));
+    (parts.len() <= 3 && parts.iter().all(|part| is_number(part)))
+        .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
+}
+
+/// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
+#[must_use]
+pub fn interval_with_time(text: &str) -> Option<String> {
+    let text = text.trim();
+    let is_below_sixty = |part: &str| part.parse::<u8>().is_ok_and(|number| number < 60);
+    let (before, after) = text.split_once(':')?;
+    let (minutes, seconds) = after.split_once(':').unwrap_or((after, "0"));
+    let seconds = seconds.split_once('.').map_or(seconds, |(whole, _)| whole);
+    let hours = before.rsplit(' ').next()?;
+    if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
+        return None;
+    }
+    interval_with_units(text)
+}
+
+fn by_arrow(text: &str) -> Option<IntervalMonthDayNano> {
+    parse_interval_month_day_nano(text).ok()
+}
+
+fn for_arrow(interval: IntervalMonthDayNano) -> String {
+    format!("{} months {} days {} nanoseconds", interval.months, interval.days, interval.nanoseconds)
 }
 
 /// The fraction of a year is rounded to months. Any other one becomes days and microseconds.
@@ -25,9 +65,7 @@ fn with_fractions(mut rest: &str) -> Option<IntervalMonthDayNano> {
     while !rest.is_empty() {
         let (amount, after) = rest.split_at(rest.find(char::is_alphabetic)?);
         rest = after.trim_start_matches(char::is_alphabetic);
-        let of = |count: &str| {
-            parse_interval_month_day_nano(&format!("{count} {}", &after[..after.len() - rest.len()])).ok()
-        };
+        let of = |count: &str| by_arrow(&format!("{count} {}", &after[..after.len() - rest.len()]));
         let (whole, digits) = amount.trim().split_once('.').unwrap_or((amount.trim(), ""));
         let sign = if whole.starts_with('-') { "-" } else { "" };
         let (fraction, unit) = (format!("{sign}0.{digits}").parse::<f64>().ok()?, of("1")?);
@@ -43,7 +81,8 @@ fn with_fractions(mut rest: &str) -> Option<IntervalMonthDayNano> {
     Some(sum)
 }
 
-fn read(text: &str, parse: fn(&str) -> Option<IntervalMonthDayNano>) -> Option<String> {
+fn read(text: &str, parse: fn(&str) -> Option<IntervalMonthDayNano>) -> Option<IntervalMonthDayNano> {
+    let text = Some(text.trim()).filter(|text| text.len() <= MAX_BYTES)?;
     let lower = text.trim_start_matches('@').to_ascii_lowercase();
     let past = lower.strip_suffix(" ago");
     let spelled = match text.strip_prefix('P') {
@@ -51,8 +90,7 @@ fn read(text: &str, parse: fn(&str) -> Option<IntervalMonthDayNano>) -> Option<S
         None => words(past.unwrap_or(&lower))?,
     };
     let interval = parse(Some(spelled.trim()).filter(|text| !text.is_empty())?)?;
-    let interval = if past.is_some() { interval.checked_neg()? } else { interval };
-    Some(format!("{} months {} days {} nanoseconds", interval.months, interval.days, interval.nanoseconds))
+    if past.is_some() { interval.checked_neg() } else { Some(interval) }
 }
 
 fn iso(fields: &str) -> Option<String> {
@@ -95,4 +133,29 @@ fn words(text: &str) -> Option<String> {
         });
     }
     Some(spelled.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_has_the_value_that_postgresql_gives_it() {
+        const SECOND: i64 = 1_000_000_000;
+        for (text, months, days, nanos) in [
+            ("30", 0, 0, 30 * SECOND),
+            ("-14 mons +3 days -04:05:06.5", -14, 3, -14_706_500_000_000),
+            ("P-1Y-2M3DT-4H-5M-6.5S", -14, 3, -14_706_500_000_000),
+            ("PT-0.000001S", 0, 0, -1000),
+            ("PT0S", 0, 0, 0),
+            ("PT2562047H", 0, 0, 2_562_047 * 3600 * SECOND),
+            ("1-2 3 4:05", 14, 3, 14_700 * SECOND),
+            ("@ 1 day ago", 0, -1, 0),
+        ] {
+            assert_eq!(parse(text), Some(IntervalMonthDayNano::new(months, days, nanos)), "{text}");
+        }
+        for text in ["PT2562048H", "infinity", "-infinity", "P", "soon"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
 }
