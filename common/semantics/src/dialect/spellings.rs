@@ -31,11 +31,12 @@ use datafusion::{
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    /// A date or a timestamp.
+    /// A date or a timestamp in the order of ISO 8601. Only plans of older nodes call its function.
     Time,
     Decimal,
+    /// Likewise for older nodes.
     Interval,
-    /// These three also read PostgreSQL's other spellings, of which `TRY_CAST` keeps making NULL.
+    /// Casts use these three, which also read PostgreSQL's other spellings.
     WrittenTime,
     WrittenInstant,
     WrittenInterval,
@@ -44,8 +45,9 @@ pub(super) enum Kind {
 impl Kind {
     fn of(data_type: &DataType) -> Option<Self> {
         match data_type {
-            DataType::Date32 | DataType::Timestamp(..) => Some(Self::Time),
-            DataType::Interval(_) => Some(Self::Interval),
+            DataType::Timestamp(_, Some(_)) => Some(Self::WrittenInstant),
+            DataType::Date32 | DataType::Timestamp(_, None) => Some(Self::WrittenTime),
+            DataType::Interval(_) => Some(Self::WrittenInterval),
             other => other.is_decimal().then_some(Self::Decimal),
         }
     }
@@ -144,16 +146,10 @@ pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
-    let is_strict = matches!(expr, Expr::Cast(_));
     let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
         return None;
     };
-    let kind = match (Kind::of(field.data_type())?, field.data_type()) {
-        (Kind::Time, DataType::Timestamp(_, Some(_))) if is_strict => Kind::WrittenInstant,
-        (Kind::Time, _) if is_strict => Kind::WrittenTime,
-        (Kind::Interval, _) if is_strict => Kind::WrittenInterval,
-        (kind, _) => kind,
-    };
+    let kind = Kind::of(field.data_type())?;
     **operand = match operand.as_mut() {
         Expr::Literal(value, _) => Expr::Literal(kind.normalize(value.try_as_str()??)?.into(), None),
         Expr::ScalarFunction(call) if call.name() == kind.function_name() => return None,

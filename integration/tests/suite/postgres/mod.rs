@@ -1,4 +1,5 @@
 //! The PostgreSQL protocol, its catalog and its dialect.
+mod casts;
 mod catalog;
 mod dialect;
 pub(crate) mod harness;

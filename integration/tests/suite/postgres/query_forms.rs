@@ -1,7 +1,7 @@
 //! Query forms that depend on the dialect or the transaction. The SQL corpus has the others.
 use ancho_integration::{cluster::in_process::ClusterBuilder, run};
 
-use super::{catalog::expect, harness::connect};
+use super::{casts, catalog::expect, harness::connect};
 
 const CASES: &[(&str, &str)] = &[
     ("SELECT generate_series(1, 3) * 2, unnest(ARRAY['a']) ORDER BY 1", "2|a 4|NULL 6|NULL"),
@@ -34,7 +34,7 @@ const CASES: &[(&str, &str)] = &[
     ("INSERT INTO few VALUES (1)", "42601"),
     ("SELECT generate_series(1, 3)", "{1,2,3}"),
     ("SELECT g, value, localtime FROM (SELECT 5 AS g, 6 AS localtime) t, generate_series(1, 1) g", "5|1|6"),
-    ("SELECT TRY_CAST('1/2/2023' AS DATE), to_json(ARRAY['{}'::json])", "NULL|[\"{}\"]"),
+    ("SELECT to_json(ARRAY['{}'::json])", "[\"{}\"]"),
     ("SELECT character varying, 2::character varying FROM (SELECT 1 AS character) t", "1|2"),
     ("SELECT n#>'[a' FROM (SELECT 'z' AS n#) t", "t"),
     ("SELECT 1 AS current_schema, current_schema + 1", "1|2"),
@@ -49,6 +49,7 @@ const CASES: &[(&str, &str)] = &[
 fn forms_follow_the_dialect_and_the_isolation_level() {
     run(async {
         let cluster = ClusterBuilder::default().start().await?;
+        casts::try_cast_reads_what_cast_reads(&connect(&cluster.postgres_url()).await?).await?;
         expect(&connect(&cluster.postgres_url()).await?, CASES).await
     });
 }

@@ -73,9 +73,7 @@ pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
             Value::SingleQuotedString(text) => relative_time(text, data_type),
             _ => Ok(None),
         },
-        Expr::Cast { kind, expr, data_type, .. } if !super::shorthands::is_try(kind) => {
-            literal(expr).map_or(Ok(None), |text| relative_time(text, data_type))
-        }
+        Expr::Cast { expr, data_type, .. } => literal(expr).map_or(Ok(None), |text| relative_time(text, data_type)),
         _ => Ok(None),
     }
 }

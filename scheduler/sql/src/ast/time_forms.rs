@@ -74,8 +74,8 @@ fn respell(expr: &mut Expr) {
 fn respell_written(expr: &mut Expr) {
     let (data_type, literal) = match expr {
         Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
-        Expr::Cast { kind, expr: operand, data_type, .. } => match operand.as_mut() {
-            Expr::Value(value) if !super::shorthands::is_try(kind) => (data_type, value),
+        Expr::Cast { expr: operand, data_type, .. } => match operand.as_mut() {
+            Expr::Value(value) => (data_type, value),
             _ => return,
         },
         Expr::Interval(interval) => return drop_fields(interval),

@@ -14,7 +14,7 @@ use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use datafusion::{
     common::DFSchema,
     error::Result,
-    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Projection, cast, lit},
+    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Projection, TryCast, cast, lit},
 };
 
 use super::{
@@ -143,6 +143,22 @@ pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
     }
     replace(&mut written.expr, |value| converted(value, &to, schema));
     Expr::Cast(written)
+}
+
+/// A `TRY_CAST`, which reads strings as [`explicit`] does.
+pub(super) fn attempted(TryCast { mut expr, field }: TryCast, schema: &DFSchema) -> Expr {
+    if !type_of(&expr, schema).is_string() {
+        return Expr::TryCast(TryCast { expr, field });
+    }
+    // These are rounded from microseconds, and it is that first step which can fail.
+    if let DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) = field.data_type() {
+        let exact = DataType::Timestamp(TimeUnit::Microsecond, zone.clone());
+        replace(&mut expr, |text| attempted(TryCast::new(Box::new(text), exact), schema));
+    }
+    match explicit(Cast { expr, field }, schema) {
+        Expr::Cast(Cast { expr, field }) => Expr::TryCast(TryCast { expr, field }),
+        other => other,
+    }
 }
 
 /// The value as a dialect stores it in a column of a type.

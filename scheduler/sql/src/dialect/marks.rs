@@ -158,6 +158,10 @@ impl Marker<'_> {
                 let declared = Declared::from_sql(data_type)?;
                 self.wrap_cast(expr, declared);
             }
+            Expr::Cast { data_type, .. } => {
+                let bounded = Declared::from_sql(data_type)?.filter(|to| to.length().is_some());
+                self.wrap_cast(expr, bounded);
+            }
             Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) if is_string(a) || is_string(b) => {
                 self.wrap(expr, ADAPT);
             }

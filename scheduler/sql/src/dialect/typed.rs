@@ -84,6 +84,7 @@ fn adapt(mut expr: Expr, schema: &DFSchema, zone: &str) -> Result<Expr> {
             Expr::Case(case)
         }
         Expr::Cast(cast) => casts::explicit(cast, schema),
+        Expr::TryCast(cast) => casts::attempted(cast, schema),
         Expr::ScalarFunction(call) => calls::scalar(call, schema, zone)?,
         call @ (Expr::AggregateFunction(_) | Expr::WindowFunction(_)) => aggregates::adapt(call, schema)?,
         mut other => {

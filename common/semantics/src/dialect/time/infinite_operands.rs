@@ -112,12 +112,13 @@ fn is_origin(expr: &Expr) -> bool {
             None => has_times(&value.data_type()) && value.to_array().is_ok_and(|value| infinity::occurs_in(&value)),
         },
         Expr::ScalarFunction(call) => match call.name() {
-            "ancho_read_text" => {
+            "ancho_read_text" | "ancho_try_read_text" => {
                 call.args.last().and_then(Expr::as_literal).is_some_and(|to| has_times(&to.data_type()))
             }
-            name => name == "ancho_cast_time",
+            name => matches!(name, "ancho_cast_time" | "ancho_try_cast_time"),
         },
         Expr::Cast(cast) => reads_strings(&cast.expr, cast.field.data_type()),
+        Expr::TryCast(cast) => reads_strings(&cast.expr, cast.field.data_type()),
         _ => false,
     }
 }
@@ -155,7 +156,8 @@ impl Operands<'_> {
         let converts = reads_strings(operand, to)
             || match (&self.suspect(operand)?, to) {
                 (DataType::Timestamp(own, Some(_)), DataType::Timestamp(unit, _)) if own == unit => false,
-                (from, _) if from.is_string() => operation == Operation::Cast && resolution(to).is_some(),
+                (from, _) if from.is_string() && operation == Operation::Cast => resolution(to).is_some(),
+                (from, _) if from.is_string() => infinity::of(to).is_some(),
                 (from, _) => from != to && has_times(from),
             };
         converts.then(|| operation.call(take(operand), to))
