@@ -7,11 +7,15 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
+#[doc(inline)]
+pub use ancho_core::calendar::written_intervals::interval_with_time;
 use ancho_core::{
-    calendar::written_dates::{self, padded},
+    calendar::{
+        written_dates::{self, padded},
+        written_intervals::{self, interval_with_units},
+    },
     dialect::Numeral,
     expressions::{changed, columns_of},
-    postgres::interval_with_units,
 };
 use arrow::{
     array::{AsArray, StringViewArray},
@@ -24,16 +28,15 @@ use datafusion::{
     logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
 };
 
-use super::time::written_intervals;
-
 /// What a string is read as.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    /// A date or a timestamp.
+    /// A date or a timestamp in the order of ISO 8601. Only plans of older nodes call its function.
     Time,
     Decimal,
+    /// Likewise for older nodes.
     Interval,
-    /// These three also read PostgreSQL's other spellings, of which `TRY_CAST` keeps making NULL.
+    /// Casts use these three, which also read PostgreSQL's other spellings.
     WrittenTime,
     WrittenInstant,
     WrittenInterval,
@@ -42,8 +45,9 @@ pub(super) enum Kind {
 impl Kind {
     fn of(data_type: &DataType) -> Option<Self> {
         match data_type {
-            DataType::Date32 | DataType::Timestamp(..) => Some(Self::Time),
-            DataType::Interval(_) => Some(Self::Interval),
+            DataType::Timestamp(_, Some(_)) => Some(Self::WrittenInstant),
+            DataType::Date32 | DataType::Timestamp(_, None) => Some(Self::WrittenTime),
+            DataType::Interval(_) => Some(Self::WrittenInterval),
             other => other.is_decimal().then_some(Self::Decimal),
         }
     }
@@ -122,21 +126,6 @@ pub fn respell_time(text: &str) -> Option<String> {
     Kind::Time.normalize(text)
 }
 
-/// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
-#[must_use]
-pub fn interval_with_time(text: &str) -> Option<String> {
-    let text = text.trim();
-    let is_below_sixty = |part: &str| part.parse::<u8>().is_ok_and(|number| number < 60);
-    let (before, after) = text.split_once(':')?;
-    let (minutes, seconds) = after.split_once(':').unwrap_or((after, "0"));
-    let seconds = seconds.split_once('.').map_or(seconds, |(whole, _)| whole);
-    let hours = before.rsplit(' ').next()?;
-    if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
-        return None;
-    }
-    interval_with_units(text)
-}
-
 /// In the order of [`Kind`]. Each is made once, since two calls are equal only if they share it.
 static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 6]> = LazyLock::new(|| {
     [Kind::Time, Kind::Decimal, Kind::Interval, Kind::WrittenTime, Kind::WrittenInstant, Kind::WrittenInterval]
@@ -157,16 +146,10 @@ pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
-    let is_strict = matches!(expr, Expr::Cast(_));
     let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
         return None;
     };
-    let kind = match (Kind::of(field.data_type())?, field.data_type()) {
-        (Kind::Time, DataType::Timestamp(_, Some(_))) if is_strict => Kind::WrittenInstant,
-        (Kind::Time, _) if is_strict => Kind::WrittenTime,
-        (Kind::Interval, _) if is_strict => Kind::WrittenInterval,
-        (kind, _) => kind,
-    };
+    let kind = Kind::of(field.data_type())?;
     **operand = match operand.as_mut() {
         Expr::Literal(value, _) => Expr::Literal(kind.normalize(value.try_as_str()??)?.into(), None),
         Expr::ScalarFunction(call) if call.name() == kind.function_name() => return None,
