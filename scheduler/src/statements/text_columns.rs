@@ -4,6 +4,8 @@ use std::sync::Arc;
 use ancho_common::{
     dialect::{Declared, SqlDialect},
     error::{Error, Result},
+    functions::json,
+    postgres::{Base, PgType},
     release::ClusterVersion,
     text_types::TextType,
 };
@@ -11,11 +13,14 @@ use ancho_planner::distribute::topology::Topology;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
     execution::SessionState,
-    logical_expr::sqlparser::ast::{ColumnDef, DataType as SqlType},
+    logical_expr::sqlparser::ast::{ArrayElemTypeDef, ColumnDef, DataType as SqlType},
 };
 
 /// Takes such a type out of a column's definition, and leaves one that the planner knows.
 pub(super) fn take(column: &mut ColumnDef) -> Option<TextType> {
+    if json::element_type(&column.data_type).is_some() {
+        column.data_type = SqlType::Array(ArrayElemTypeDef::SquareBracket(Box::new(SqlType::Varchar(None)), None));
+    }
     let text_type = TextType::from_sql(&column.data_type)?;
     column.data_type = SqlType::Varchar(None);
     Some(text_type)
@@ -35,7 +40,17 @@ pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<Tex
 
 /// A planned column with the length or the form that its type has in PostgreSQL's dialect.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
-    with_type(session, field, || Declared::from_sql(written))
+    with_type(session, with_elements(session, field, written)?, || Declared::from_sql(written))
+}
+
+/// Marks a `JSON[]` or `JSONB[]` column. In the dialect `ancho` both are the first.
+fn with_elements(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
+    let Some(base) = json::element_type(written) else { return Ok(field) };
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        topology.state.require(ClusterVersion::V4, &format!("a column of type {written}"))?;
+    }
+    let base = if SqlDialect::of(session.config()).is_postgresql() { base } else { Base::Json };
+    Ok(PgType { base, array: true }.mark(field))
 }
 
 fn with_type(session: &SessionState, field: Field, own: impl FnOnce() -> Result<Option<Declared>>) -> Result<Field> {
@@ -61,6 +76,9 @@ pub(super) fn all_declared(
     let mut fields = schema.fields().to_vec();
     for (at, field) in fields.iter_mut().enumerate() {
         let own = || written.get(at).map_or(Ok(traced.get(at).copied().flatten()), Declared::from_sql);
+        if let Some(written) = written.get(at) {
+            *field = Arc::new(with_elements(session, Field::clone(field), written)?);
+        }
         *field = Arc::new(with_type(session, Field::clone(field), own)?);
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))

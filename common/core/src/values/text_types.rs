@@ -2,8 +2,9 @@
 use std::{borrow::Cow, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, AsArray, RecordBatch, StringViewArray},
-    datatypes::{Field, Schema},
+    array::{ArrayRef, AsArray, ListArray, RecordBatch, StringViewArray},
+    compute::cast,
+    datatypes::{DataType, Field, Schema},
 };
 use datafusion::logical_expr::sqlparser::ast::DataType as SqlType;
 use serde_json::value::RawValue;
@@ -14,7 +15,10 @@ use crate::{
     values::convert::quoted,
 };
 
-use super::dialect::Declared;
+use super::{
+    dialect::Declared,
+    postgres::{Base, PgType},
+};
 
 /// No Arrow extension type, which files and drivers would convert.
 const METADATA_KEY: &str = "ancho.type";
@@ -136,7 +140,9 @@ fn check_json(text: &str) -> Result<()> {
 /// `Invalid`, naming the column and the value.
 pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, RecordBatch>> {
     let declared = |field: &Field| Declared::of(field).filter(|declared| *declared != Declared::VarChar(None));
-    if table.fields().iter().all(|field| TextType::of(field).is_none() && declared(field).is_none()) {
+    let is_plain =
+        |field: &Field| TextType::of(field).is_none() && declared(field).is_none() && json_elements(field).is_none();
+    if table.fields().iter().map(Arc::as_ref).all(is_plain) {
         return Ok(Cow::Borrowed(rows));
     }
     let mut columns = rows.columns().to_vec();
@@ -144,11 +150,35 @@ pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, R
         let stored = match (declared(field), TextType::of(field)) {
             (Some(declared), _) => normalized_column(column, |text| declared.parse(text)),
             (None, Some(text_type)) => normalized_column(column, |text| text_type.parse(text)),
-            (None, None) => continue,
+            (None, None) => match json_elements(field) {
+                Some(base) => normalized_lists(column, base),
+                None => continue,
+            },
         };
         *column = stored.map_err(|error| error.context(&format!("column {}", field.name())))?;
     }
     Ok(Cow::Owned(RecordBatch::try_new(rows.schema(), columns)?))
+}
+
+/// The type of the elements of a `JSON[]` or `JSONB[]` column.
+#[doc(hidden)]
+#[must_use]
+pub fn json_elements(field: &Field) -> Option<Base> {
+    let DataType::List(item) = field.data_type() else { return None };
+    Some(PgType::of(field).base).filter(|base| item.data_type().is_string() && matches!(base, Base::Json | Base::Jsonb))
+}
+
+fn normalized_lists(column: &ArrayRef, base: Base) -> Result<ArrayRef> {
+    let Some(lists) = column.as_list_opt::<i32>() else {
+        return Err(Error::internal(format!("lists arrived as {}", column.data_type())));
+    };
+    let (item, offsets, values, nulls) = lists.clone().into_parts();
+    let texts = cast(&values, &DataType::Utf8View)?;
+    let texts = match base {
+        Base::Jsonb => normalized_column(&texts, |text| Declared::Jsonb.parse(text))?,
+        _ => normalized_column(&texts, |text| TextType::Json.parse(text))?,
+    };
+    Ok(Arc::new(ListArray::try_new(item, offsets, cast(&texts, values.data_type())?, nulls)?))
 }
 
 fn normalized_column<'a>(column: &'a ArrayRef, parse: impl Fn(&'a str) -> Result<Cow<'a, str>>) -> Result<ArrayRef> {
@@ -167,6 +197,19 @@ fn normalized_column<'a>(column: &'a ArrayRef, parse: impl Fn(&'a str) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_elements_of_a_jsonb_array_are_checked_and_normalized() {
+        let field = Field::new("j", DataType::new_list(DataType::Utf8View, true), true);
+        let table = Arc::new(Schema::new(vec![PgType { base: Base::Jsonb, array: true }.mark(field)]));
+        let rows = |element: &str| {
+            let mut lists = arrow::array::ListBuilder::new(arrow::array::StringViewBuilder::new());
+            lists.append_value([Some(element), None]);
+            RecordBatch::try_new(Arc::clone(&table), vec![Arc::new(lists.finish())]).unwrap()
+        };
+        assert_eq!(*normalized(&table, &rows("[1,2]")).unwrap(), rows("[1, 2]"));
+        assert!(normalized(&table, &rows("[1,")).unwrap_err().message.contains("not valid JSON"));
+    }
 
     #[test]
     fn every_spelling_of_a_uuid_has_one_stored_form() {

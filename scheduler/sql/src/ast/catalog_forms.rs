@@ -271,11 +271,31 @@ fn catalog_type(data_type: &DataType) -> Option<PgType> {
     }
 }
 
+fn is_regtype_array(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) => is_regtype_array(inner),
+        Expr::Function(call) => match function_name(call).as_deref() {
+            Some("coalesce") => plain_arguments(call).unwrap_or_default().iter().any(is_regtype_array),
+            name => name == Some("ancho_regtypes"),
+        },
+        _ => false,
+    }
+}
+
 /// Turns `x::regclass` into `regclass(x)`, and its cast to text into `regclassout(…)`; likewise for their kin.
 pub fn cast_as_call(expr: &mut Expr) {
     let Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr: operand, data_type, .. } = expr else {
         return;
     };
+    let texts = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(DataType::Text), None));
+    if catalog_type(data_type) == PgType::from(Base::RegType).array_type() {
+        *data_type = texts;
+        *expr = function("ancho_regtypes", vec![std::mem::replace(expr, number(0))]);
+        return;
+    } else if *data_type == texts && is_regtype_array(operand) {
+        *expr = function("ancho_regtype_names", vec![std::mem::replace(&mut **operand, number(0))]);
+        return;
+    }
     let is_reg = |pg_type: &PgType| pg_type.base.is_reg() && !pg_type.array;
     let name = match (&*data_type, &**operand) {
         (DataType::Text | DataType::Varchar(None), Expr::Function(call)) => {

@@ -45,11 +45,11 @@ struct Column {
 }
 
 #[rustfmt::skip]
-pub(super) const SET_FUNCTIONS: [&str; 16] = [
+pub(super) const SET_FUNCTIONS: [&str; 17] = [
     "_pg_expandarray", "generate_subscripts", "json_array_elements", "json_array_elements_text", "json_each",
     "json_each_text", "json_object_keys", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_each",
     "jsonb_each_text", "jsonb_object_keys", "regexp_matches", "regexp_split_to_table", "string_to_table",
-    "pg_partition_ancestors",
+    "pg_partition_ancestors", "jsonb_path_query",
 ];
 
 pub(super) fn returns_rows(name: &str) -> bool {
@@ -85,6 +85,7 @@ fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
         ("regexp_matches", 2 | 3) => vec![column(None, call("ancho_regexp_matches"), PLAIN)],
         ("regexp_split_to_table", 2 | 3) => vec![column(None, call("regexp_split_to_array"), PLAIN)],
         ("string_to_table", 2 | 3) => vec![column(None, call("string_to_array"), PLAIN)],
+        ("jsonb_path_query", 2..=4) => vec![column(None, call("ancho_jsonb_path_items"), JSONB)],
         ("json_object_keys", 1) => vec![column(None, call("ancho_json_keys"), PLAIN)],
         ("json_array_elements" | "json_array_elements_text", 1) => {
             vec![column(Some("value"), call("ancho_json_elements"), json)]

@@ -39,9 +39,9 @@ const DATE_PARTS: [(&str, &str); 12] = [
 
 /// The other functions that [`of_scalar`] looks at.
 #[rustfmt::skip]
-const SCALARS: [&str; 12] = [
+const SCALARS: [&str; 14] = [
     "date", "date_add", "date_sub", "dateadd", "dayname", "if", "monthname", "strftime", "strptime", "to_date",
-    "to_timestamp", "try_strptime",
+    "to_timestamp", "try_strptime", "json_extract", "json_extract_string",
 ];
 
 /// Writes them out.
@@ -99,6 +99,11 @@ pub(super) fn is_try(kind: &CastKind) -> bool {
 
 pub(super) fn common(expr: &Expr) -> Result<Option<Expr>> {
     Ok(match expr {
+        Expr::Cast { kind, expr, data_type, format: None, .. }
+            if !is_try(kind) && json::element_type(data_type).is_some() =>
+        {
+            Some(function(json::ARRAY_CAST, vec![expr.as_ref().clone()]))
+        }
         Expr::Cast { kind, expr, data_type, format: None, .. } => {
             let is_uuid_array = is_parameter(expr) && !is_try(kind) && data_type.to_string() == "UUID[]";
             let scalar = TextType::from_sql(data_type).map(|to| text_cast(expr.as_ref().clone(), to, is_try(kind)));
@@ -150,6 +155,12 @@ fn text_cast(value: Expr, to: TextType, is_try: bool) -> Expr {
 
 fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<Expr> {
     let (name, path) = match op {
+        BinaryOperator::Arrow if literal(right).is_some_and(json::has_wildcard) => {
+            ("ancho_json_matches", vec![right.clone()])
+        }
+        BinaryOperator::LongArrow if literal(right).is_some_and(json::has_wildcard) => {
+            ("ancho_json_match_texts", vec![right.clone()])
+        }
         BinaryOperator::Arrow => ("json_extract", vec![right.clone()]),
         BinaryOperator::LongArrow => ("json_extract_string", vec![right.clone()]),
         BinaryOperator::HashArrow => ("json_extract_path", path_of_keys(right)?),
@@ -175,6 +186,11 @@ fn of_scalar(name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
             case(None, vec![(condition.clone(), then.clone())], Some(otherwise.clone()))
         }
         ("if", _) => return Err(takes(name, "a condition and two values")),
+        ("json_extract", [_, path]) if literal(path).is_some_and(json::has_wildcard) => call("ancho_json_matches"),
+        ("json_extract_string", [_, path]) if literal(path).is_some_and(json::has_wildcard) => {
+            call("ancho_json_match_texts")
+        }
+        ("json_extract" | "json_extract_string", _) => return Ok(None),
         ("date", [value]) => cast(value.clone(), DataType::Date),
         ("dayname", [time]) => function("strftime", vec![time.clone(), string("%A")]),
         ("monthname", [time]) => function("strftime", vec![time.clone(), string("%B")]),

@@ -3,11 +3,12 @@ use std::ops::ControlFlow;
 
 use ancho_core::{
     dialect::{NUMERIC_SCALE, SqlDialect},
+    postgres::Base,
     walk::walk_expressions_mut,
 };
-use ancho_semantics::dialect::time::written_intervals::spread_fractions;
+use ancho_semantics::{dialect::time::written_intervals::spread_fractions, functions::json};
 use datafusion::logical_expr::sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
+    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, DateTimeField,
     ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, Statement, TypedString,
     UnaryOperator, Value,
 };
@@ -97,6 +98,11 @@ fn of_jsonb(expr: &mut Expr, with_literals: bool) {
         Expr::Cast { data_type: DataType::JSONB, .. }
         | Expr::TypedString(TypedString { data_type: DataType::JSONB, .. }) => {
             *expr = function(CANONICAL, vec![take(expr)]);
+        }
+        Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr: operand, data_type, .. }
+            if with_literals && json::element_type(data_type) == Some(Base::Jsonb) =>
+        {
+            *expr = function(json::JSONB_ARRAY_CAST, vec![take(operand)]);
         }
         // Later they have the names of their kin for `JSON`.
         Expr::Function(call) if function_name(call).is_some_and(|name| name.starts_with("jsonb_extract_path")) => {

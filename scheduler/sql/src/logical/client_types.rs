@@ -7,7 +7,10 @@ use ancho_core::{
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
-use ancho_semantics::functions::uuids::{ARRAY_CAST, returns_uuid};
+use ancho_semantics::functions::{
+    json,
+    uuids::{ARRAY_CAST, returns_uuid},
+};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},
@@ -202,6 +205,8 @@ impl Uses<'_> {
             ) => {
                 self.alike(all.iter().collect());
             }
+            (json::ARRAY_CAST, [array]) => self.suggest(array, PgType::from(Base::Json).array_type()),
+            (json::JSONB_ARRAY_CAST, [array]) => self.suggest(array, PgType::from(Base::Jsonb).array_type()),
             (ARRAY_CAST, [array]) => self.suggest(array, PgType::from(Base::Uuid).array_type()),
             (name, [operand]) if returns_uuid(name) => self.suggest(operand, Some(Base::Uuid.into())),
             // Trying each argument takes quadratic time.

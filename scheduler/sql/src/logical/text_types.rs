@@ -73,6 +73,9 @@ trait Traced: Copy + PartialEq {
 
     fn of_call(call: &ScalarFunction, scope: &Scope<Self>) -> Option<Self>;
 
+    /// Whether the function is a cast to a list of this type.
+    fn is_listed_by(self, function: &str) -> bool;
+
     /// Whether a choice between a value of this type and the literal has this type.
     fn admits(self, literal: &str) -> bool;
 
@@ -88,6 +91,10 @@ impl Traced for TextType {
 
     fn of_call(call: &ScalarFunction, _: &Scope<Self>) -> Option<Self> {
         of_function(call.name())
+    }
+
+    fn is_listed_by(self, function: &str) -> bool {
+        self == Self::Json && [json::ARRAY_CAST, json::JSONB_ARRAY_CAST].contains(&function)
     }
 
     fn admits(self, literal: &str) -> bool {

@@ -1,28 +1,46 @@
 //! JSON functions, with DuckDB's meanings. They work on the text, so numbers and the order of keys stay as written.
+mod arrays;
 mod concat;
+mod decimal;
 mod edit;
+mod evaluate;
 mod order;
+mod parse;
 mod path;
+mod query;
 mod read;
 mod search;
 mod sets;
 mod spaced;
+mod syntax;
 mod tree;
 mod verbatim;
+mod walk;
+mod wildcards;
 mod write;
 
 use std::sync::{Arc, LazyLock};
 
+use ancho_core::postgres::Base;
 use datafusion::{
     common::{Result, internal_datafusion_err},
     functions::core::expr_fn::named_struct,
-    logical_expr::{Expr, ScalarUDF, lit},
+    logical_expr::{
+        Expr, ScalarUDF, lit,
+        sqlparser::ast::{ArrayElemTypeDef, DataType as SqlType},
+    },
 };
 
 /// The function that `CAST(x AS JSON)` becomes.
 pub const CAST: &str = "ancho_json";
 /// The function that `TRY_CAST(x AS JSON)` becomes.
 pub const TRY_CAST: &str = "ancho_try_json";
+/// The function that `CAST(x AS JSON[])` becomes.
+#[doc(hidden)]
+pub const ARRAY_CAST: &str = "ancho_json_list";
+/// The function that `CAST(x AS JSONB[])` becomes in PostgreSQL's dialect.
+#[doc(hidden)]
+pub const JSONB_ARRAY_CAST: &str = "ancho_jsonb_list";
 /// The functions that make JSON of their arguments.
 pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array", "json_object", "json_build_object"];
 /// Those that also embed the elements of a list of `JSON`, which the others quote.
@@ -44,10 +62,11 @@ pub const ORDER: &str = "ancho_pg_jsonb_order";
 pub const PARTS: [&str; 2] = ["ancho_pg_json_at", "ancho_pg_json_child"];
 
 #[rustfmt::skip]
-const EDITORS: [&str; 14] = [
+const EDITORS: [&str; 16] = [
     CANONICAL, "ancho_json_strip_nulls", "ancho_pg_json_of_pairs", "ancho_pg_json_strip_nulls",
     "ancho_json_at", "ancho_json_of_pairs", "ancho_jsonb", "ancho_jsonb_delete_index", "ancho_jsonb_delete_keys",
     "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_strip_nulls",
+    "jsonb_path_query_array", "jsonb_path_query_first",
 ];
 
 /// The only field of a struct that stands for a `JSON` value.
@@ -58,6 +77,7 @@ const EMBEDDED: &str = "__ancho_json";
 pub fn returns_json(function: &str) -> bool {
     [CAST, TRY_CAST, concat::NAME, "json", "json_extract", "json_extract_path"].contains(&function)
         || EDITORS.contains(&function)
+        || parse::NAMES.contains(&function)
         || PARTS.contains(&function)
         || is_constructor(function)
 }
@@ -72,6 +92,28 @@ pub fn returns_jsonb(function: &str) -> bool {
 #[must_use]
 pub fn is_constructor(function: &str) -> bool {
     CONSTRUCTORS.contains(&function) || JSONB_CONSTRUCTORS.contains(&function)
+}
+
+/// Whether a plain path can have several matches. `json_extract` of such a literal is `ancho_json_matches`, and
+/// `json_extract_string` is `ancho_json_match_texts`: they return lists.
+#[doc(hidden)]
+#[must_use]
+pub fn has_wildcard(path: &str) -> bool {
+    let is_single =
+        |accessor: &syntax::Accessor| matches!(accessor, syntax::Accessor::Key(_) | syntax::Accessor::Index(_));
+    syntax::plain(path).is_ok_and(|accessors| !accessors.iter().all(is_single))
+}
+
+/// The type of the elements of `JSON[]` or `JSONB[]`.
+#[doc(hidden)]
+#[must_use]
+pub fn element_type(array: &SqlType) -> Option<Base> {
+    let SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _)) = array else { return None };
+    match **element {
+        SqlType::JSON => Some(Base::Json),
+        SqlType::JSONB => Some(Base::Jsonb),
+        _ => None,
+    }
 }
 
 /// A call of one of this module's functions.
@@ -104,6 +146,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         sets::functions(),
         spaced::functions(),
         verbatim::functions(),
+        arrays::functions(),
+        parse::functions(),
+        query::functions(),
+        wildcards::functions(),
         vec![concat::function(), order::function()],
     ]
     .concat()

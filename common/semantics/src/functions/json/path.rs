@@ -3,7 +3,7 @@ use std::{borrow::Cow, fmt};
 
 use ancho_core::{
     convert::quoted,
-    error::{Condition, Error, Result},
+    error::{Error, Result},
     text_types::{TextType, invalid_json, json_characters},
 };
 pub(super) use ancho_kernels::functions::json::Step;
@@ -13,6 +13,8 @@ use serde::{
 };
 use serde_json::value::RawValue;
 
+use super::syntax::{self, Accessor};
+
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 /// The steps of `$.a[0]`, of the JSON pointer `/a/0`, or of a plain key.
@@ -21,40 +23,31 @@ pub(super) fn parse(path: &str) -> Result<Vec<Step>> {
         let step = |part: &str| Step::key_or_index(&part.replace("~1", "/").replace("~0", "~"));
         return Ok(pointer.split('/').map(step).collect());
     }
-    let Some(mut rest) = path.strip_prefix('$') else { return Ok(vec![Step::key(path)]) };
-    let mut steps = Vec::new();
-    while !rest.is_empty() {
-        if [".*", "[*", ".."].iter().any(|wildcard| rest.starts_with(*wildcard)) {
-            return Err(Error::unsupported(format!("JSON path {}: wildcards are not supported", quoted(path))));
-        }
-        let Some((step, after)) = first_step(rest) else {
-            let message = format!("invalid JSON path {}: expected .key, .\"key\" or [index]", quoted(path));
-            return Err(Error::invalid(message).with(Condition::BadArgument));
-        };
-        steps.push(step);
-        rest = after;
+    if !path.starts_with('$') {
+        return Ok(vec![Step::key(path)]);
     }
-    Ok(steps)
+    let step = |accessor: Accessor| match accessor {
+        Accessor::Key(key) => Ok(Step::key(&key)),
+        Accessor::Index(index) => Ok(Step::index(index)),
+        _ => Err(Error::unsupported(format!(
+            "JSON path {}: wildcards are not supported here, only in a literal path of json_extract or \
+             json_extract_string",
+            quoted(path)
+        ))),
+    };
+    syntax::plain(path)?.into_iter().map(step).collect()
 }
 
-fn first_step(path: &str) -> Option<(Step, &str)> {
-    if let Some(rest) = path.strip_prefix(".\"") {
-        let (mut key, mut characters) = (String::new(), rest.chars());
-        loop {
-            match characters.next()? {
-                '"' => return Some((Step::key(&key), characters.as_str())),
-                '\\' => key.push(characters.next()?),
-                other => key.push(other),
-            }
-        }
+/// PostgreSQL's name for the type of a value.
+pub(super) fn type_of(value: &str) -> &'static str {
+    match value.bytes().next() {
+        Some(b'{') => "object",
+        Some(b'[') => "array",
+        Some(b'"') => "string",
+        Some(b't' | b'f') => "boolean",
+        Some(b'n') => "null",
+        _ => "number",
     }
-    if let Some(rest) = path.strip_prefix('.') {
-        let (key, rest) = rest.split_at(rest.find(['.', '[']).unwrap_or(rest.len()));
-        return (!key.is_empty()).then(|| (Step::key(key), rest));
-    }
-    let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
-    let index = index.strip_prefix('#').filter(|from_end| from_end.starts_with('-')).unwrap_or(index);
-    Some((Step::index(index.parse().ok()?), rest))
 }
 
 /// The text of the value at a path, without space around it. Of equal keys the first counts.

@@ -9,12 +9,18 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::path::{self, Step};
-use crate::functions::scalar::{
-    Previous, Scalar, Takes, constant_text, list_column, list_of_texts, text_at, text_column, texts,
+use crate::functions::{
+    row::Row,
+    scalar::{
+        Previous, Scalar, Takes, bad_argument, constant_text, list_column, list_of_texts, text_at, text_column, texts,
+    },
 };
 
 const JSON: &[Takes] = &[Takes::Text];
 const AT_PATH: &[Takes] = &[Takes::Text, Takes::TextOrInteger];
+
+/// Makes a function's result of a JSON value.
+pub(super) type Convert = fn(&str) -> Result<Option<Cow<'_, str>>>;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     use DataType::{Boolean, Int64, Utf8View};
@@ -23,6 +29,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_json_text", JSON, Utf8View, |a, _| as_texts(at_path(a)?)),
         Scalar::new("json_extract", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_json)),
         Scalar::new("json_extract_string", AT_PATH, Utf8View, |a, _| as_texts(at_path(a)?)),
+        Scalar::new("json_extract_scalar", &[Takes::Text, Takes::Text], Utf8View, scalars),
+        Scalar::new("json_format", JSON, Utf8View, |a, _| map(at_path(a)?, as_json)),
         Scalar::new("json_extract_path", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_json)).variadic(),
         Scalar::new("json_extract_path_text", AT_PATH, Utf8View, |a, _| as_texts(at_keys(a)?)).variadic(),
         Scalar::new("json_type", AT_PATH, Utf8View, |a, _| map(at_path(a)?, sql_type)).optional(1),
@@ -90,20 +98,45 @@ fn at_keys(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
     Ok(found)
 }
 
-fn map(values: Vec<Option<&str>>, convert: fn(&str) -> Result<Option<Cow<'_, str>>>) -> Result<ArrayRef> {
+fn map(values: Vec<Option<&str>>, convert: Convert) -> Result<ArrayRef> {
     text_column(values.len(), &mut |row| values[row].map_or(Ok(None), convert))
 }
 
-fn as_json(value: &str) -> Result<Option<Cow<'_, str>>> {
+pub(super) fn as_json(value: &str) -> Result<Option<Cow<'_, str>>> {
     Ok(Some(path::minified(value)))
 }
 
-fn as_text(value: &str) -> Result<Option<Cow<'_, str>>> {
+pub(super) fn as_text(value: &str) -> Result<Option<Cow<'_, str>>> {
     match value {
         "null" => Ok(None),
         _ if value.starts_with('"') => Ok(Some(path::unquoted(value)?)),
         _ => as_json(value),
     }
+}
+
+/// NULL for an object or an array.
+pub(super) fn as_scalar_text(value: &str) -> Result<Option<Cow<'_, str>>> {
+    if value.starts_with(['{', '[']) { Ok(None) } else { as_text(value) }
+}
+
+/// Trino's `json_extract_scalar`, which is NULL for invalid JSON. Each step fits both an object and an array.
+fn scalars(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let parse = |text: &str| -> Result<Vec<Step>> {
+        let step = |step: Step| match (step.key, step.index) {
+            (Some(key), _) => Some(Step { index: key.parse::<u32>().ok().map(i64::from), key: Some(key) }),
+            (None, index) => index.filter(|index| *index >= 0).map(|index| Step::key_or_index(&index.to_string())),
+        };
+        let steps: Option<Vec<Step>> = path::parse(text)?.into_iter().map(step).collect();
+        steps.filter(|_| text.starts_with('$')).ok_or_else(|| {
+            bad_argument("the path of json_extract_scalar must start with $, and have no negative index".to_owned())
+        })
+    };
+    let mut previous = Previous::<&str, Vec<Step>>::new();
+    text_column(rows, &mut |index| {
+        let Some(row) = Row::new(arguments, index) else { return Ok(None) };
+        let steps = previous.get(row.text(1), || parse(row.text(1)))?;
+        path::find(row.text(0), steps).ok().flatten().map_or(Ok(None), as_scalar_text)
+    })
 }
 
 /// [`as_text`] of all values. Most are numbers or strings without escapes, which need no call.
@@ -125,19 +158,11 @@ fn as_texts(values: Vec<Option<&str>>) -> Result<ArrayRef> {
     Ok(Arc::new(column.finish()))
 }
 
-/// PostgreSQL's name for the type of a value.
 fn json_type(value: &str) -> Result<Option<Cow<'_, str>>> {
-    Ok(Some(Cow::Borrowed(match value.bytes().next() {
-        Some(b'{') => "object",
-        Some(b'[') => "array",
-        Some(b'"') => "string",
-        Some(b't' | b'f') => "boolean",
-        Some(b'n') => "null",
-        _ => "number",
-    })))
+    Ok(Some(Cow::Borrowed(path::type_of(value))))
 }
 
-/// DuckDB's name for it.
+/// DuckDB's name for the type of a value.
 fn sql_type(value: &str) -> Result<Option<Cow<'_, str>>> {
     Ok(json_type(value)?.map(|name| match &*name {
         "string" => Cow::Borrowed("VARCHAR"),

@@ -13,6 +13,14 @@ use super::path::{elements, members};
 /// The functions over a tree recurse.
 const MAX_DEPTH: usize = 100;
 
+pub(super) fn check_depth(depth: usize) -> Result<(), Error> {
+    if depth > MAX_DEPTH {
+        let message = format!("this function takes JSON of at most {MAX_DEPTH} levels");
+        return Err(Error::invalid(message).with(Condition::LimitExceeded));
+    }
+    Ok(())
+}
+
 pub(super) type Key<'a> = (usize, Cow<'a, str>);
 
 pub(super) fn key(name: &str) -> Key<'_> {
@@ -35,10 +43,7 @@ impl<'a> Tree<'a> {
     }
 
     fn nested(json: &'a str, depth: usize) -> Result<Self> {
-        if depth > MAX_DEPTH {
-            let message = format!("this function takes JSON of at most {MAX_DEPTH} levels");
-            return Err(Error::invalid(message).with(Condition::LimitExceeded).into());
-        }
+        check_depth(depth)?;
         Ok(if json.starts_with('[') {
             let parsed = elements(json)?.into_iter().map(|element| Self::nested(element.get(), depth + 1));
             Self::Array(parsed.collect::<Result<_>>()?)

@@ -69,6 +69,12 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "regnamespaceout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Schema, &a[0]).into())),
         "regroleout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Role, &a[0]).into())),
         "regprocout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Function, &a[0]).into())),
+        "ancho_regtypes" => {
+            array(1..=1, RegType, |c, a| a[0].map_items(|item| Ok(lookups::resolve(c, Class::Type, item)?.into())))
+        }
+        "ancho_regtype_names" => {
+            array(1..=1, Text, |c, a| a[0].map_items(|item| Ok(lookups::name(c, Class::Type, item).into())))
+        }
         "pg_typeof" => scalar(1..=1, RegType, |_, a| Ok(a[0].clone())),
         "format_type" => scalar(2..=2, Text, format_type),
         // Expressions are stored as SQL.

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     dialect::Declared,
-    postgres::PgType,
+    postgres::{Base, PgType},
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
@@ -25,9 +25,12 @@ use super::{functions::function, model::Catalog};
 
 /// The name, if `expr` is such an OID.
 fn named(expr: Expr, schema: &DFSchema, catalog: &Arc<Catalog>) -> Transformed<Expr> {
-    let field =
-        expr.to_field(schema).ok().map(|(_, field)| field).filter(|field| *field.data_type() == DataType::UInt32);
-    match field.and_then(|field| function(&PgType::of(&field).function("out"), catalog)) {
+    let output = expr.to_field(schema).ok().and_then(|(_, field)| match (field.data_type(), PgType::of(&field)) {
+        (DataType::UInt32, own) => function(&own.function("out"), catalog),
+        (DataType::List(_), PgType { base: Base::RegType, array: true }) => function("ancho_regtype_names", catalog),
+        _ => None,
+    });
+    match output {
         Some(output) => Transformed::yes(output.call(vec![expr])),
         None => Transformed::no(expr),
     }
@@ -36,7 +39,10 @@ fn named(expr: Expr, schema: &DFSchema, catalog: &Arc<Catalog>) -> Transformed<E
 fn makes_text(expr: &Expr, schema: &DFSchema) -> bool {
     let is_text = || expr.get_type(schema).is_ok_and(|data_type| data_type.is_string());
     match expr {
-        Expr::Cast(_) | Expr::TryCast(_) => is_text(),
+        Expr::Cast(_) | Expr::TryCast(_) => match expr.get_type(schema) {
+            Ok(DataType::List(item)) => item.data_type().is_string(),
+            _ => is_text(),
+        },
         Expr::BinaryExpr(binary) => binary.op == Operator::StringConcat,
         Expr::ScalarFunction(_) => !super::is_call(expr) && is_text(),
         _ => false,

@@ -86,6 +86,12 @@ impl Value {
         *self == Self::Bool(true) || matches!(self.text(), Some("t" | "true"))
     }
 
+    /// The list of what becomes of each item that is not NULL.
+    pub fn map_items(&self, change: impl Fn(&Self) -> Result<Self>) -> Result<Self> {
+        let changed = self.items().iter().map(|item| if *item == Self::Null { Ok(Self::Null) } else { change(item) });
+        changed.collect::<Result<Vec<_>>>().map(Self::List)
+    }
+
     fn items(&self) -> &[Self] {
         if let Self::List(items) = self { items } else { &[] }
     }
@@ -109,6 +115,10 @@ pub(super) fn to_array(values: &[Value], data_type: &DataType) -> Result<ArrayRe
 }
 
 pub(super) fn from_array(array: &dyn Array) -> Result<Vec<Value>> {
+    if let Some(lists) = array.as_list_opt::<i32>() {
+        let list = |items: ArrayRef| from_array(items.as_ref()).map(Value::List);
+        return lists.iter().map(|items| items.map_or(Ok(Value::Null), list)).collect();
+    }
     let is_number = array.data_type().is_numeric();
     let array = cast(array, if is_number { &DataType::Int64 } else { &DataType::Utf8 })?;
     Ok(match is_number {

@@ -34,6 +34,10 @@ impl Traced for Declared {
         }
     }
 
+    fn is_listed_by(self, function: &str) -> bool {
+        self == Self::Jsonb && function == json::JSONB_ARRAY_CAST
+    }
+
     fn admits(self, literal: &str) -> bool {
         self.length().is_none() && self.parse(literal).is_ok_and(|stored| stored == literal)
     }

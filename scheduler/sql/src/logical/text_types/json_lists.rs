@@ -12,6 +12,7 @@ pub(super) fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T) -> bool
         Expr::AggregateFunction(call) => call.func.name() == "array_agg" && are_json(&call.params.args),
         Expr::WindowFunction(call) => call.fun.name().ends_with("array_agg") && are_json(&call.params.args),
         Expr::ScalarFunction(call) if call.name() == "make_array" => are_json(&call.args),
+        Expr::ScalarFunction(call) if of.is_listed_by(call.name()) => true,
         // Such as `coalesce` and `array_slice`.
         Expr::ScalarFunction(call)
             if !["json", "string", "text"].into_iter().any(|other| call.name().contains(other)) =>
