@@ -29,3 +29,4 @@ SELECT constraint_name, unique_constraint_name, update_rule, delete_rule, table_
 SELECT 'missing'::regclass;
 SELECT 'missing'::regtype;
 SELECT has_table_privilege('customers', 'fly');
+SELECT '{int,int8}'::regtype[] AS a, coalesce(NULL::regtype[], '{25}'::oid[]::regtype[])::text[] AS b, 23::oid = ANY('{int,int8}'::regtype[]) AS c;

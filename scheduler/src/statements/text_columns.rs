@@ -105,10 +105,11 @@ pub(super) fn check_same_length(table: &Schema, column: &Field) -> Result<()> {
 
 /// Refuses `ALTER COLUMN … TYPE` with one of these types, since it would not check the stored values.
 pub(super) fn check_new_type(column: &ColumnDef) -> Result<()> {
-    let Some(text_type) = TextType::from_sql(&column.data_type) else { return Ok(()) };
+    let array = json::element_type(&column.data_type).map(|_| column.data_type.to_string());
+    let scalar = TextType::from_sql(&column.data_type).map(|text_type| text_type.name().to_owned());
+    let Some(name) = scalar.or(array) else { return Ok(()) };
     Err(Error::unsupported(format!(
-        "changing column {} to {} is not supported; add a column of that type and fill it with UPDATE",
-        column.name,
-        text_type.name()
+        "changing column {} to {name} is not supported; add a column of that type and fill it with UPDATE",
+        column.name
     )))
 }

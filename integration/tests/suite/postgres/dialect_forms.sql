@@ -43,3 +43,6 @@ SELECT greatest(p, '3.333'), CASE WHEN p > 2 THEN p ELSE '0.001' END, coalesce(n
 SELECT 1 AS n UNION ALL SELECT '10' UNION ALL SELECT '9' ORDER BY 1
 SELECT sum(n) FROM (SELECT '0.001' AS n UNION SELECT 1.5) q
 SELECT percentile_disc(ARRAY[NULL, 0.5]) WITHIN GROUP (ORDER BY n) FROM (VALUES (1), (2), (3)) v(n)
+CREATE TABLE doc_lists (k INT, j JSONB, js JSONB[])
+INSERT INTO doc_lists SELECT k, j, '{"[1,2]",NULL}' FROM UNNEST(('{1,2}'::int2[])::integer[], ('{"{}","{\"bb\":1,\"a\":2}"}'::jsonb[])::jsonb[]) AS u(k, j)
+SELECT k, j, js, '{"[1,2]"}'::jsonb[] AS cast_list, jsonb_path_query_first(j, '$') AS whole FROM doc_lists ORDER BY k
