@@ -104,7 +104,7 @@ impl Kind {
 }
 
 /// The spelling that Arrow reads of a value of this type, if it is another one.
-pub(super) fn respell(text: &str, data_type: &DataType) -> Option<String> {
+pub(crate) fn respell(text: &str, data_type: &DataType) -> Option<String> {
     Kind::of(data_type)?.normalize(text)
 }
 

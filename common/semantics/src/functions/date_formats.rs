@@ -1,4 +1,4 @@
-//! `strftime` and `strptime` with DuckDB's formats, and the reading of PostgreSQL's templates.
+//! `strftime` and `strptime` with DuckDB's formats, and the reading of PostgreSQL's templates and other formats.
 use std::{iter::once, sync::Arc};
 
 use ancho_core::{
@@ -17,6 +17,7 @@ use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
     dates::{Moment, moments},
+    foreign_formats::mysql_reader,
     scalar::{Previous, Scalar, Takes, bad_argument, text_at, texts, written_column},
 };
 
@@ -27,9 +28,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const TEXTS: &[Takes] = &[Takes::Text, Takes::Text];
     let timestamp = || DataType::Timestamp(TimeUnit::Microsecond, None);
     let all = [
-        Scalar::new("strftime", &[Takes::Time, Takes::Text], DataType::Utf8View, strftime),
+        Scalar::new("strftime", &[Takes::Time, Takes::Text], DataType::Utf8View, |a, n| write_all(a, n, output_items)),
         Scalar::new("strptime", TEXTS, timestamp(), |a, _| read_all(a, Format::of_strptime, true)),
         Scalar::new("try_strptime", TEXTS, timestamp(), |a, _| read_all(a, Format::of_strptime, false)),
+        Scalar::new("date_parse", TEXTS, timestamp(), |a, _| read_all(a, mysql_reader, true)),
         Scalar::new(PARSE_TEMPLATE, TEXTS, timestamp(), |a, _| read_all(a, Format::of_template, true)),
     ];
     all.map(Scalar::function).into()
@@ -55,7 +57,7 @@ fn parts(mut format: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Chrono's items for a part of a format.
-fn items(part: &str) -> Result<Vec<Item<'static>>> {
+pub(super) fn items(part: &str) -> Result<Vec<Item<'static>>> {
     let translated = match part {
         "%c" => "%Y-%m-%d %H:%M:%S",
         "%x" => "%Y-%m-%d",
@@ -80,13 +82,18 @@ fn output_items(format: &str, whole_hours: bool) -> Result<Vec<Item<'static>>> {
     Ok(all)
 }
 
-fn strftime(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+/// `compile` is also told whether the offset from UTC is in whole hours.
+pub(super) fn write_all(
+    arguments: &[ArrayRef],
+    rows: usize,
+    compile: fn(&str, bool) -> Result<Vec<Item<'static>>>,
+) -> Result<ArrayRef> {
     let (moments, formats) = (moments(&arguments[0])?, texts(&arguments[1])?);
     let mut previous = Previous::new();
     written_column(rows, &mut |row, text| {
         let (Some(moment), Some(format)) = (moments[row], text_at(formats, row)) else { return Ok(false) };
         let whole_hours = moment.offset % 3_600 == 0;
-        let items: &Vec<Item<'static>> = previous.get((format, whole_hours), || output_items(format, whole_hours))?;
+        let items: &Vec<Item<'static>> = previous.get((format, whole_hours), || compile(format, whole_hours))?;
         let written = items.iter().try_for_each(|item| write_item(text, item, moment));
         let failed = || bad_argument(format!("a timestamp cannot be written in the format {}", quoted(format)));
         written.map(|()| true).ok_or_else(failed)
@@ -172,10 +179,18 @@ const PATTERNS: &[(&str, &str)] = &[
 
 /// How strings are read.
 #[derive(Debug)]
-struct Format {
+pub(super) struct Format {
     pieces: Vec<Piece>,
+    style: Style,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Style {
+    Strptime,
     /// As in PostgreSQL, the string may be shorter or longer than the format, and have more spaces.
-    is_template: bool,
+    Template,
+    /// As in Trino and Snowflake, the year is 1970 by default, and an offset from UTC is ignored.
+    Translated,
 }
 
 impl Format {
@@ -191,7 +206,12 @@ impl Format {
     }
 
     fn of_strptime(format: &str) -> Result<Self> {
-        Ok(Self { pieces: parts(format).map(Self::piece).collect::<Result<_>>()?, is_template: false })
+        Ok(Self { pieces: parts(format).map(Self::piece).collect::<Result<_>>()?, style: Style::Strptime })
+    }
+
+    /// Another system's format, in the specifiers of `strptime`.
+    pub(super) fn of_translated(format: &str) -> Result<Self> {
+        Ok(Self { style: Style::Translated, ..Self::of_strptime(format)? })
     }
 
     fn of_template(template: &str) -> Result<Self> {
@@ -222,17 +242,18 @@ impl Format {
                 after_first
             };
         }
-        Ok(Self { pieces, is_template: true })
+        Ok(Self { pieces, style: Style::Template })
     }
 
     /// Microseconds since 1970.
-    fn read(&self, text: &str) -> Option<i64> {
+    pub(super) fn read(&self, text: &str) -> Option<i64> {
+        let is_template = self.style == Style::Template;
         let (mut parsed, mut rest) = (Parsed::new(), text.trim());
         for (at, piece) in self.pieces.iter().enumerate() {
-            if self.is_template && rest.is_empty() {
+            if is_template && rest.is_empty() {
                 break;
             }
-            let field = if self.is_template { rest.trim_start() } else { rest };
+            let field = if is_template { rest.trim_start() } else { rest };
             rest = match piece {
                 Piece::Items(items) => parse_and_remainder(&mut parsed, field, items.iter()).ok()?,
                 Piece::Offset => parse_and_remainder(&mut parsed, field, StrftimeItems::new("%#z")).ok()?,
@@ -248,13 +269,19 @@ impl Format {
                 Piece::Skip => rest.strip_prefix(|_: char| true)?,
             };
         }
-        if !self.is_template && !rest.is_empty() {
+        if !is_template && !rest.is_empty() {
             return None;
         }
-        complete(&mut parsed, if self.is_template { 0 } else { 1900 });
+        let year = match self.style {
+            Style::Strptime => 1900,
+            Style::Template => 0,
+            Style::Translated => 1970,
+        };
+        complete(&mut parsed, year);
         let offset = parsed.offset().unwrap_or(0);
         let local = parsed.to_naive_datetime_with_offset(offset).ok()?;
-        Some(local.and_utc().timestamp_micros() - i64::from(offset) * 1_000_000)
+        let shift = if self.style == Style::Translated { 0 } else { i64::from(offset) * 1_000_000 };
+        Some(local.and_utc().timestamp_micros() - shift)
     }
 }
 
@@ -274,7 +301,7 @@ fn complete(parsed: &mut Parsed, year: i64) {
     let _ = (parsed.set_ampm(false), parsed.set_hour12(12), parsed.set_minute(0), parsed.set_second(0));
 }
 
-fn read_all(arguments: &[ArrayRef], compile: fn(&str) -> Result<Format>, strict: bool) -> Result<ArrayRef> {
+pub(super) fn read_all(arguments: &[ArrayRef], compile: fn(&str) -> Result<Format>, strict: bool) -> Result<ArrayRef> {
     let mut previous = Previous::new();
     let mut times = Vec::new();
     for row in texts(&arguments[0])?.iter().zip(texts(&arguments[1])?.iter()) {

@@ -1,17 +1,17 @@
-//! PostgreSQL's functions that build timestamps and intervals from calendar fields.
+//! Functions of PostgreSQL and Snowflake that build dates, timestamps and intervals from calendar fields.
 use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
-        instants::{DAY, SECOND, datetime, nanoseconds, ticks, zone_of},
+        instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, ticks, to_ticks, zone_of},
         offsets::{offset_at, parse_zone},
     },
     error::{Error, Refinement},
     storable::INTERVAL,
 };
 use arrow::{
-    array::{Array, ArrayRef, IntervalMonthDayNanoArray, TimestampMicrosecondArray},
-    datatypes::{DataType, IntervalMonthDayNano, TimeUnit},
+    array::{Array, ArrayRef, Date32Array, IntervalMonthDayNanoArray, TimestampMicrosecondArray},
+    datatypes::{DataType, Date32Type, IntervalMonthDayNano, TimeUnit},
 };
 use chrono::{Datelike, NaiveDate, NaiveDateTime};
 use datafusion::{
@@ -52,6 +52,15 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             };
             map_rows::<TimestampMicrosecondArray, i64>(a, n, |row| timestamp(row).map(Some).ok_or_else(invalid))
         }),
+        Scalar::new("date_from_parts", &[Integer; 3], DataType::Date32, |a, n| {
+            map_rows::<Date32Array, i32>(a, n, |row| Ok(Some(Date32Type::from_naive_date(from_parts(row)?.date()))))
+        }),
+        Scalar::new("timestamp_from_parts", &[Integer; 7], TIMESTAMP, |a, n| {
+            map_rows::<TimestampMicrosecondArray, i64>(a, n, |row| {
+                to_ticks(nanoseconds_of(from_parts(row)?), 1_000).map(Some)
+            })
+        })
+        .optional(1),
         Scalar::new("justify_days", &[Any], INTERVAL, |a, n| {
             justify(a, n, |[months, days, time]| [(months * 30 + days) / 30, (months * 30 + days) % 30, time])
         }),
@@ -110,6 +119,19 @@ fn timestamp(row: Row<'_>) -> Option<i64> {
     let minutes = i64::from(field(3)?.min(25) * 60 + field(4).filter(|minutes| *minutes < 60)?);
     let time = Some(minutes * 60_000_000 + microseconds(seconds)).filter(|time| *time <= DAY / 1_000)?;
     Some(date.and_hms_opt(0, 0, 0)?.and_utc().timestamp_micros() + time)
+}
+
+/// A field beyond its range carries over: the month 13 is January of the next year, and the day 0 ends the month before.
+fn from_parts(row: Row<'_>) -> Result<NaiveDateTime> {
+    let [year, month, day, hour, minute, second, fraction] =
+        [0, 1, 2, 3, 4, 5, 6].map(|at| i128::from(row.integer(at, 0)));
+    let months = year * 12 + month - 1;
+    let first = i32::try_from(months.div_euclid(12))
+        .ok()
+        .and_then(|year| NaiveDate::from_ymd_opt(year, months.rem_euclid(12) as u32 + 1, 1)?.and_hms_opt(0, 0, 0));
+    let first = first.ok_or_else(|| Error::out_of_range("timestamp out of range"))?;
+    let seconds = (((day - 1) * 24 + hour) * 60 + minute) * 60 + second;
+    datetime(nanoseconds_of(first) + seconds * i128::from(SECOND) + fraction)
 }
 
 /// The local time in each row.

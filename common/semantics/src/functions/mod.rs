@@ -9,15 +9,21 @@
 //!   DataFusion lacks.
 #[doc(hidden)]
 pub mod analyzer;
+mod bitwise;
+mod braces;
 pub mod broadcast;
+mod bytes;
 #[cfg(test)]
 mod case_tests;
 pub mod chain;
 pub mod compile;
 pub mod compiled;
+mod conversions;
 pub mod date_formats;
 pub mod dates;
+mod epochs;
 pub mod excluding;
+mod foreign_formats;
 #[doc(hidden)]
 pub mod identity_value;
 pub mod json;
@@ -45,7 +51,9 @@ mod series;
 mod session;
 #[cfg(test)]
 mod tests;
+mod time_bucket;
 mod to_number;
+mod try_to_number;
 pub mod uuids;
 #[doc(hidden)]
 pub mod vectorized;
@@ -103,6 +111,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
+    all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());
+    all.extend([time_bucket::function(), try_to_number::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
     all.extend([asof::INNER, asof::LEFT, asof::NEAREST].map(asof::function));
     all

@@ -33,7 +33,7 @@ use super::scalar::{Scalar, Takes, text_at, text_column, texts, written_column};
 pub enum Function {
     /// Of integers and decimals, to at least 16 significant digits.
     DivideNumeric,
-    /// From a count, the degrees of freedom, a sum, and a sum of squares.
+    /// From a count, the degrees of freedom, a sum, a sum of squares, and optionally a sum of [`Self::SquareRest`].
     Variance,
     /// The standard deviation, from the same.
     Deviation,
@@ -67,19 +67,29 @@ pub enum Function {
     Text,
     /// See [`without_offset`].
     WithoutOffset,
+    /// Of decimals, rounded to a `NUMERIC`.
+    MultiplyNumeric,
+    /// What that rounds off the square of a `NUMERIC`.
+    SquareRest,
 }
 
 /// In the order of [`Function`].
-static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 20]> = LazyLock::new(|| {
+static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 22]> = LazyLock::new(|| {
     use DataType::{Float64, Utf8View};
     [
         Scalar::new("ancho_numeric_divide", &[Takes::Any, Takes::Any], QUOTIENT, |all, _| {
             each(all, QUOTIENT, numeric::divide)
         }),
-        Scalar::new("ancho_numeric_variance", &[Takes::Any; 4], QUOTIENT, |all, _| {
-            each(all, QUOTIENT, numeric::variance)
-        }),
-        Scalar::new("ancho_numeric_stddev", &[Takes::Any; 4], NUMERIC, |all, _| each(all, NUMERIC, powers::deviation)),
+        Scalar::new("ancho_numeric_variance", &[Takes::Any; 5], QUOTIENT, |all, _| match all.len() {
+            4 => each(all, QUOTIENT, numeric::variance),
+            _ => each::<5>(all, QUOTIENT, |totals| numeric::variance(numeric::joined(totals)?)),
+        })
+        .optional(1),
+        Scalar::new("ancho_numeric_stddev", &[Takes::Any; 5], NUMERIC, |all, _| match all.len() {
+            4 => each(all, NUMERIC, powers::deviation),
+            _ => each::<5>(all, NUMERIC, |totals| powers::deviation(numeric::joined(totals)?)),
+        })
+        .optional(1),
         Scalar::new("ancho_numeric_sqrt", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::sqrt)),
         Scalar::new("ancho_numeric_exp", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::exp)),
         Scalar::new("ancho_numeric_ln", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::ln)),
@@ -100,6 +110,12 @@ static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 20]> = LazyLock::new(|| {
         Scalar::new("ancho_text_form", &[Takes::Any], Utf8View, text_form),
         Scalar::new("ancho_without_offset", &[Takes::Text], Utf8View, |all, _| {
             of_text(all, |text| Ok(without_offset(text).into()))
+        }),
+        Scalar::new("ancho_numeric_multiply", &[Takes::Any; 2], NUMERIC, |all, _| {
+            each(all, NUMERIC, numeric::multiply)
+        }),
+        Scalar::new("ancho_numeric_square_rest", &[Takes::Any], NUMERIC, |all, _| {
+            each(all, NUMERIC, numeric::square_rest)
         }),
     ]
     .map(Scalar::function)

@@ -18,6 +18,7 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
+    braces,
     row::{Row, map_to_lists, map_to_texts},
     scalar::{
         Push, Scalar,
@@ -42,7 +43,8 @@ const KEYWORDS: &str = "\
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [
-        Scalar::new("format", &[Text, Any], Utf8View, format).optional(1).variadic(),
+        Scalar::new("format", &[Text, Any], Utf8View, |a, n| format(a, n, a.len() > 1)).optional(1).variadic(),
+        Scalar::new("ancho_percent_format", &[Text, Any], Utf8View, |a, n| format(a, n, false)).optional(1).variadic(),
         Scalar::new("quote_ident", &[Text], Utf8View, |a, n| {
             map_to_texts(a, n, |row| Ok(Some(quote_ident(row.text(0)))))
         }),
@@ -112,12 +114,21 @@ fn as_texts(values: &ArrayRef) -> Result<ArrayRef> {
     })
 }
 
-fn format(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let columns = arguments.iter().map(as_texts).collect::<Result<Vec<_>>>()?;
-    let columns = columns.iter().map(texts).collect::<Result<Vec<_>>>()?;
+fn format(arguments: &[ArrayRef], rows: usize, takes_braces: bool) -> Result<ArrayRef> {
+    let templates = texts(&arguments[0])?.iter();
+    let has_braces: Vec<bool> = templates.map(|text| takes_braces && text.is_some_and(braces::is_template)).collect();
+    let convert = |for_braces: bool, as_texts: fn(&ArrayRef) -> Result<ArrayRef>| -> Result<Vec<ArrayRef>> {
+        if has_braces.contains(&for_braces) { arguments.iter().map(as_texts).collect() } else { Ok(Vec::new()) }
+    };
+    let (for_percent, for_braces) = (convert(false, as_texts)?, convert(true, braces::as_texts)?);
     written_column(rows, &mut |row, out| {
-        let values: Vec<_> = columns.iter().map(|column| text_at(column, row)).collect();
+        let columns = if has_braces[row] { &for_braces } else { &for_percent };
+        let values = columns.iter().map(|column| texts(column).map(|column| text_at(column, row)));
+        let values = values.collect::<Result<Vec<_>>>()?;
         let Some(rest) = values[0] else { return Ok(false) };
+        if has_braces[row] {
+            return braces::write(rest, &values[1..], out);
+        }
         Formatter { rest, values, last: 0 }.write(out).map(|()| true)
     })
 }

@@ -25,6 +25,10 @@ impl<'a> Row<'a> {
         self.arguments.get(at).map_or("", |texts| texts.as_string_view().value(self.index))
     }
 
+    pub(super) fn bytes(self, at: usize) -> &'a [u8] {
+        self.arguments[at].as_binary::<i32>().value(self.index)
+    }
+
     pub(super) fn integer(self, at: usize, default: i64) -> i64 {
         self.arguments.get(at).map_or(default, |numbers| numbers.as_primitive::<Int64Type>().value(self.index))
     }

@@ -13,7 +13,7 @@ use ancho_core::{
 use arrow::{
     array::{Array, ArrayRef, AsArray, ListBuilder, StringViewArray, StringViewBuilder},
     compute::{CastOptions, cast_with_options},
-    datatypes::{DataType, TimeUnit},
+    datatypes::{DataType, IntervalUnit, TimeUnit},
 };
 use datafusion::{
     common::{Result, ScalarValue, internal_datafusion_err, plan_err},
@@ -37,6 +37,14 @@ pub(super) enum Takes {
     Texts,
     /// A date or a timestamp; a string is read as a timestamp.
     Time,
+    /// An interval or a duration; a string is read as an interval.
+    Interval,
+    /// `Binary`; a string is its UTF-8.
+    Bytes,
+    /// A signed integer in its own type, any other as `Int64`.
+    Signed,
+    /// The first of these that fits, and what an error calls them.
+    OneOf(&'static [Takes], &'static str),
     /// Any type; strings as `Utf8View`.
     Any,
 }
@@ -53,6 +61,14 @@ impl Takes {
             (Self::Texts, _) if is_text => Some(list_of_texts()),
             (Self::Texts, DataType::List(item)) => Self::Text.coerce(item.data_type()).map(|_| list_of_texts()),
             (Self::Time, _) if is_text => Some(DataType::Timestamp(TimeUnit::Microsecond, None)),
+            (Self::Interval, DataType::Duration(_)) => Some(given.clone()),
+            (Self::Interval, _) if is_text || matches!(given, DataType::Interval(_)) => {
+                Some(DataType::Interval(IntervalUnit::MonthDayNano))
+            }
+            (Self::Bytes, _) if is_text || given.is_binary() => Some(DataType::Binary),
+            (Self::Signed, _) if given.is_signed_integer() => Some(given.clone()),
+            (Self::Signed, _) => Self::Integer.coerce(given),
+            (Self::OneOf(kinds, _), _) => kinds.iter().find_map(|kind| kind.coerce(given)),
             (Self::Time, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..)) | (Self::Any, _) => {
                 Some(given.clone())
             }
@@ -63,19 +79,22 @@ impl Takes {
     fn name(self) -> &'static str {
         match self {
             Self::Text => "a string",
-            Self::Integer => "an integer",
+            Self::Integer | Self::Signed => "an integer",
             Self::TextOrInteger => "a string or an integer",
             Self::Double => "a number",
             Self::Boolean => "a boolean",
             Self::Texts => "an array of strings",
             Self::Time => "a date or timestamp",
+            Self::Interval => "an interval",
+            Self::Bytes => "a binary string",
+            Self::OneOf(_, name) => name,
             Self::Any => "a value",
         }
     }
 }
 
 /// Computes the result from the arguments and their number of rows.
-type Run = fn(&[ArrayRef], usize) -> Result<ArrayRef>;
+pub(super) type Run = fn(&[ArrayRef], usize) -> Result<ArrayRef>;
 
 #[derive(Debug)]
 pub(super) struct Scalar {

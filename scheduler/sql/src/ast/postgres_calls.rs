@@ -20,6 +20,10 @@ use crate::syntax::{argument, check_copy, function, function_name, plain_argumen
 /// Other names of functions and aggregates.
 const NAMES: &[(&str, &str)] = &[
     ("array_to_json", "ancho_to_json"),
+    ("bitand", "bitwise_and"),
+    ("bitnot", "bitwise_not"),
+    ("bitor", "bitwise_or"),
+    ("bitxor", "bitwise_xor"),
     ("ceiling", "ceil"),
     ("every", "bool_and"),
     ("json_strip_nulls", "ancho_json_strip_nulls"),
@@ -30,13 +34,20 @@ const NAMES: &[(&str, &str)] = &[
     ("jsonb_typeof", "json_typeof"),
     ("row_to_json", "ancho_to_json"),
     ("statement_timestamp", "now"),
+    ("timestamp_ntz_from_parts", "timestamp_from_parts"),
+    ("try_to_decimal", "try_to_number"),
+    ("try_to_numeric", "try_to_number"),
+    ("unhex", "from_hex"),
     ("variance", "var_samp"),
 ];
 
 /// Functions by their name and number of arguments.
 const TEMPLATES: &[(&str, usize, &str)] = &[
     ("age", 1, "age(current_date, $1)"),
+    ("base64", 1, "encode($1, 'base64pad')"),
     ("date_trunc", 3, "CAST(date_trunc($1, CAST($2 AS TIMESTAMPTZ) AT TIME ZONE $3) AT TIME ZONE $3 AS TIMESTAMPTZ)"),
+    ("from_base64", 1, "decode($1, 'base64')"),
+    ("iff", 3, "CASE WHEN $1 THEN $2 ELSE $3 END"),
     ("jsonb_contained", 2, "jsonb_contains($2, $1)"),
     ("make_timestamptz", 6, "CAST(make_timestamp($1, $2, $3, $4, $5, $6) AS TIMESTAMPTZ(6))"),
     ("make_timestamptz", 7, "(make_timestamp($1, $2, $3, $4, $5, $6) AT TIME ZONE $7)"),
@@ -44,6 +55,21 @@ const TEMPLATES: &[(&str, usize, &str)] = &[
     ("quote_literal", 1, "ancho_quote_literal(CAST($1 AS TEXT))"),
     ("quote_nullable", 1, "coalesce(ancho_quote_literal(CAST($1 AS TEXT)), 'NULL')"),
     ("timezone", 2, "($2 AT TIME ZONE $1)"),
+    ("to_base64", 1, "encode($1, 'base64pad')"),
+    ("to_timestamp_ntz", 1, "CAST(ancho_local_time($1) AS TIMESTAMP(6))"),
+    ("to_timestamp_ntz", 2, "ancho_to_timestamp_ntz($1, $2)"),
+    ("to_varchar", 1, "CAST(ancho_to_varchar($1) AS TEXT)"),
+    ("to_varchar", 2, "ancho_to_varchar($1, $2)"),
+    ("try_to_boolean", 1, "TRY_CAST($1 AS BOOLEAN)"),
+    ("try_to_date", 1, "TRY_CAST(ancho_local_time($1) AS DATE)"),
+    ("try_to_date", 2, "CAST(ancho_try_to_timestamp($1, $2) AS DATE)"),
+    ("try_to_double", 1, "TRY_CAST($1 AS DOUBLE PRECISION)"),
+    ("try_to_time", 1, "TRY_CAST($1 AS TIME)"),
+    ("try_to_time", 2, "CAST(ancho_try_to_timestamp($1, $2) AS TIME)"),
+    ("try_to_timestamp", 1, "TRY_CAST(ancho_local_time($1) AS TIMESTAMP(6))"),
+    ("try_to_timestamp", 2, "ancho_try_to_timestamp($1, $2)"),
+    ("try_to_timestamp_ntz", 1, "TRY_CAST(ancho_local_time($1) AS TIMESTAMP(6))"),
+    ("try_to_timestamp_ntz", 2, "ancho_try_to_timestamp($1, $2)"),
 ];
 
 /// The other functions that [`of_call`] looks at.

@@ -1,5 +1,5 @@
 //! Aggregate and window functions.
-use ancho_core::{error::Error, tree::Tree};
+use ancho_core::{dialect::NUMERIC_SCALE, error::Error, tree::Tree};
 use ancho_semantics::{
     exact::named_cast::named_cast,
     functions::postgresql::{self, Function, aggregate},
@@ -102,12 +102,19 @@ fn spread(call: &Expr, name: &str, own: &DataType) -> Result<Expr> {
         | DataType::Decimal128(digits, scale) => DataType::Decimal256(digits, scale),
         _ => DataType::Decimal256(20, 0),
     };
-    let squares = total(call, "sum", |value| cast(value.clone(), factor.clone()) * cast(value, factor))?;
+    let squares = match factor {
+        // In two parts, since twice its places would leave few digits before the point.
+        DataType::Decimal256(_, NUMERIC_SCALE) => vec![
+            total(call, "sum", |value| Function::MultiplyNumeric.call(vec![value.clone(), value]))?,
+            total(call, "sum", |value| Function::SquareRest.call(vec![value]))?,
+        ],
+        _ => vec![total(call, "sum", |value| cast(value.clone(), factor.clone()) * cast(value, factor))?],
+    };
     let (count, sum) = (total(call, "count", |value| value)?, total(call, "sum", |value| addend(value, own))?);
     let degrees = count.clone() - lit(i64::from(!name.ends_with("_pop")));
     let degrees = postgresql::call("nullif", vec![degrees, lit(0_i64)])?;
     let function = if name.starts_with("var") { Function::Variance } else { Function::Deviation };
-    Ok(function.call(vec![count, degrees, sum, squares]))
+    Ok(function.call([vec![count, degrees, sum], squares].concat()))
 }
 
 /// A sum or a count of the same rows.

@@ -90,11 +90,25 @@ fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
     if divides && (a.is_decimal() || b.is_decimal()) {
         return Function::DivideNumeric.call(vec![*binary.left, *binary.right]);
     }
+    if binary.op == Operator::Multiply && has_long_product(&binary, schema) {
+        return Function::MultiplyNumeric.call(vec![*binary.left, *binary.right]);
+    }
     let result = Expr::BinaryExpr(binary);
     match type_of(&result, schema) {
         DataType::Int64 if a == Date32 || b == Date32 => cast(result, DataType::Int32),
         own @ DataType::Decimal256(_, NUMERIC_SCALE..) if own != NUMERIC => cast(result, NUMERIC),
         _ => result,
+    }
+}
+
+/// Whether the operator's product would spend digits on places that a `NUMERIC` does not keep.
+fn has_long_product(binary: &BinaryExpr, schema: &DFSchema) -> bool {
+    use DataType::{Decimal128, Decimal256};
+    match (type_of(&binary.left, schema), type_of(&binary.right, schema)) {
+        (Decimal256(_, a), Decimal128(_, b) | Decimal256(_, b)) | (Decimal128(_, a), Decimal256(_, b)) => {
+            a.saturating_add(b) > NUMERIC_SCALE
+        }
+        _ => false,
     }
 }
 

@@ -32,8 +32,14 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         Expr::ScalarFunction(function) => {
             let name = function.name().to_owned();
             match (name.as_str(), function.args.as_mut_slice()) {
-                ("concat" | "octet_length", values) | ("concat_ws" | "format", [_, values @ ..]) => {
+                ("concat" | "octet_length", values) | ("concat_ws", [_, values @ ..]) => {
                     values.iter_mut().try_for_each(|value| pad(value, schema))?;
+                }
+                // Braces are ordinary text here.
+                ("format", arguments @ [_, ..]) => {
+                    arguments[1..].iter_mut().try_for_each(|value| pad(value, schema))?;
+                    let arguments = arguments.iter_mut().map(take).collect();
+                    *expr = call("ancho_percent_format", arguments)?;
                 }
                 (
                     "ancho_regexp_matches" | "regexp_like" | "regexp_match" | "regexp_split_to_array",

@@ -10,7 +10,7 @@ use crate::{
     values::postgres::{Base, PgType},
 };
 
-/// The scale of [`NUMERIC`]. A product of two such numbers still has room for 28 digits before the point.
+/// The scale of [`NUMERIC`].
 pub const NUMERIC_SCALE: i8 = 24;
 /// `NUMERIC` without a precision. Its text has no trailing zeros.
 pub const NUMERIC: DataType = DataType::Decimal256(76, NUMERIC_SCALE);

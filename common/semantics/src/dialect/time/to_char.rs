@@ -86,6 +86,9 @@ impl ScalarUDFImpl for ToChar {
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let [value, format] = take_function_args(self.name, &arguments.args)?;
+        if self.name != TO_CHAR {
+            format.to_array(1)?.as_string::<i32>().iter().flatten().try_for_each(refuse_mysql)?;
+        }
         let data_type = value.data_type();
         if data_type.is_numeric() {
             return on_arrays(&arguments.args, crate::dialect::number_template::to_char);
@@ -129,6 +132,20 @@ impl ScalarUDFImpl for ToChar {
             Ok(Arc::new(results.finish()))
         })
     }
+}
+
+/// Refuses a format that makes sense only as MySQL's or Trino's: with `%i`, or with a date and minutes but no hour.
+fn refuse_mysql(format: &str) -> Result<()> {
+    let has = |letters: &str| {
+        let mut specifiers = format.split("%%").flat_map(|part| part.split('%').skip(1));
+        specifiers.any(|rest| rest.trim_start_matches(['-', '_', '0']).starts_with(|c: char| letters.contains(c)))
+    };
+    if has("i") || (has("M") && has("deDYy") && !has("HIklS")) {
+        let message =
+            "date_format takes a strftime format, not MySQL's: %M is the minutes, %B the month's name, %S the seconds";
+        return Err(Error::unsupported(message).into());
+    }
+    Ok(())
 }
 
 /// Whether DataFusion gives the format a meaning.

@@ -34,13 +34,14 @@ use super::{
 };
 
 /// Functions whose result is near the date or timestamp that they are given.
-const NEARBY: [&str; 9] = [
+const NEARBY: [&str; 10] = [
     "ancho_cast",
     "ancho_round_time",
     "arrow_cast",
     "date_bin",
     "date_trunc",
     "nvl2",
+    "time_bucket",
     "to_date",
     "to_local_time",
     zones::NAME,

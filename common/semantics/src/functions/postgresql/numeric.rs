@@ -1,4 +1,4 @@
-//! Quotients and variances of exact numbers, with as many digits as PostgreSQL gives them.
+//! Products, quotients and variances of exact numbers, with as many digits as PostgreSQL gives them.
 use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
@@ -10,6 +10,7 @@ use arrow::{
     datatypes::{DataType, Decimal256Type, i256},
 };
 use datafusion::error::Result;
+use num_bigint::BigInt;
 
 use crate::functions::scalar::strict_cast;
 
@@ -88,6 +89,18 @@ impl Number {
         Some(Self { digits: self.digits.checked_mul(other.digits)?, scale: self.scale + other.scale })
     }
 
+    /// The product, with at most the places of a `NUMERIC`.
+    fn rounded_times(self, other: Self) -> Option<Self> {
+        let scale = (self.scale + other.scale).min(NUMERIC_SCALE.into());
+        if let Some(exact) = self.times(other) {
+            return Some(Self { digits: exact.digits_at(scale)?, scale });
+        }
+        let wide = |number: Self| BigInt::from_signed_bytes_le(&number.digits.to_le_bytes());
+        let dropped = u32::try_from(self.scale + other.scale - scale - 1).ok()?;
+        let tenfold = wide(self) * wide(other) / BigInt::from(10).pow(dropped);
+        Some(Self { digits: without_last_digit(i256::from_string(&tenfold.to_string())?)?, scale })
+    }
+
     fn divided(self, by: Self) -> Option<Self> {
         let (own, other) = (self.first_digit()?, by.first_digit()?);
         let position = own.0 - other.0 - i32::from(own.1 <= other.1);
@@ -147,6 +160,26 @@ pub(super) fn each<const N: usize>(
 
 pub(super) fn divide([dividend, divisor]: [Number; 2]) -> Result<Number> {
     if divisor.is_zero() { division_by_zero() } else { in_range(dividend.divided(divisor)) }
+}
+
+pub(super) fn multiply([left, right]: [Number; 2]) -> Result<Number> {
+    in_range(left.rounded_times(right))
+}
+
+/// What [`multiply`] rounds off a square, in units of its last place.
+pub(super) fn square_rest([value]: [Number; 1]) -> Result<Number> {
+    let rounded = multiply([value, value])?;
+    let scale = 2 * value.scale - rounded.scale;
+    let power = *in_range(POWERS.get(scale as usize))?;
+    // The difference is small, so it is right even if its operands wrap around.
+    let digits = value.digits.wrapping_mul(value.digits).wrapping_sub(rounded.digits.wrapping_mul(power));
+    Ok(Number { digits, scale })
+}
+
+/// The arguments of [`variance`], where the squares were summed in two parts: by [`multiply`] and by [`square_rest`].
+pub(super) fn joined([count, degrees, sum, squares, rest]: [Number; 5]) -> Result<[Number; 4]> {
+    let negated = Number { digits: rest.digits.wrapping_neg(), scale: rest.scale + i32::from(NUMERIC_SCALE) };
+    Ok([count, degrees, sum, in_range(squares.minus(negated.trimmed(0)))?.trimmed(0)])
 }
 
 /// `degrees` is the count for a population, and one less for a sample.

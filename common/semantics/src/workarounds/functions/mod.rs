@@ -33,7 +33,7 @@ use datafusion::{
 };
 
 use self::identity::Identity;
-pub(crate) use self::namesakes::{array_remove, array_replace};
+pub(crate) use self::namesakes::{array_remove, array_replace, upper_hex};
 pub(crate) use self::results::interpolate;
 #[doc(hidden)]
 pub use self::signed::{rank, row_number, window_functions};

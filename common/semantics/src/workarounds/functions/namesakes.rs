@@ -1,9 +1,9 @@
-//! Functions that have PostgreSQL's name and, in DataFusion, another meaning. No reports are known.
+//! Functions that have another system's name and, in DataFusion, another meaning. No reports are known.
 use std::sync::Arc;
 
-use ancho_core::error::beyond_nanoseconds;
+use ancho_core::{error::beyond_nanoseconds, limits::memory};
 use arrow::{
-    array::AsArray,
+    array::{AsArray, StringArray},
     compute::{
         cast, is_null,
         kernels::{length, zip::zip},
@@ -31,6 +31,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         BinaryLength::Bytes.on(unicode::character_length()),
         BinaryLength::Bytes.on(string::octet_length()),
         BinaryLength::Bits.on(string::bit_length()),
+        BinaryHex.on(string::to_hex()),
         FloatSeconds.on(datetime::to_timestamp(&in_utc)),
     ]
 }
@@ -103,11 +104,7 @@ impl Patch for BinaryLength {
     const COERCES: bool = true;
 
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
-        if matches!(types, [only] if only.is_binary()) {
-            return Ok(vec![DataType::Binary]);
-        }
-        let fields: Vec<_> = types.iter().map(|given| Arc::new(Field::new("", given.clone(), true))).collect();
-        Ok(fields_with_udf(&fields, builtin)?.iter().map(|field| field.data_type().clone()).collect())
+        binary_or_builtin(builtin, types)
     }
 
     fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
@@ -121,6 +118,44 @@ impl Patch for BinaryLength {
             ColumnarValue::Array(_) => ColumnarValue::Array(lengths),
         })
     }
+}
+
+fn binary_or_builtin(builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+    if matches!(types, [only] if only.is_binary()) {
+        return Ok(vec![DataType::Binary]);
+    }
+    let fields: Vec<_> = types.iter().map(|given| Arc::new(Field::new("", given.clone(), true))).collect();
+    Ok(fields_with_udf(&fields, builtin)?.iter().map(|field| field.data_type().clone()).collect())
+}
+
+/// `to_hex` refuses a binary string, which Trino and DuckDB write in capitals.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct BinaryHex;
+
+impl Patch for BinaryHex {
+    const COERCES: bool = true;
+
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        binary_or_builtin(builtin, types)
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let Some(values) = args.args.first().filter(|values| values.data_type().is_binary()) else {
+            return builtin.inner().invoke_with_args(args);
+        };
+        let values = values.to_array(args.number_rows)?;
+        let values = values.as_binary::<i32>();
+        let bytes: usize = values.iter().flatten().map(<[u8]>::len).sum();
+        memory::check_slice("to_hex", 2 * bytes as u64, args.number_rows)?;
+        let texts: StringArray = values.iter().map(|bytes| bytes.map(upper_hex)).collect();
+        Ok(ColumnarValue::Array(Arc::new(texts)))
+    }
+}
+
+/// Two hexadecimal digits for each byte, in capitals.
+pub(crate) fn upper_hex(bytes: &[u8]) -> String {
+    let digit = |nibble: u8| char::from(b"0123456789ABCDEF"[usize::from(nibble)]);
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 /// `to_timestamp` of a float stops at the ends of the range, takes NaN for 1970, and shows rounding errors as nanoseconds.
