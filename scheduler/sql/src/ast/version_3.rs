@@ -7,12 +7,14 @@ use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, TableFactor
 use super::{postgres_calls, set_functions, shorthands};
 use crate::syntax::function_name;
 
-const PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
+const PREFIXES: [&str; 6] = ["bitwise_", "has_", "jsonb_", "justify_", "pg_", "to_reg"];
 #[rustfmt::skip]
 const FUNCTIONS: &[&str] = &[
-    "age", "array_lower", "array_upper", "col_description", "current_schemas", "format", "format_type", "isfinite",
+    "age", "array_lower", "array_upper", "col_description", "current_schemas", "date_from_parts", "date_parse",
+    "epoch_ms", "epoch_ns", "epoch_us", "format", "format_type", "from_hex", "from_utf8", "hex", "isfinite",
     "make_interval", "make_timestamp", "obj_description", "parse_ident", "quote_ident", "regexp_split_to_array",
-    "regexp_substr", "set_config", "to_jsonb", "to_number", "width_bucket",
+    "regexp_substr", "set_config", "time_bucket", "timestamp_from_parts", "to_jsonb", "to_number", "to_utf8",
+    "try_to_number", "width_bucket",
 ];
 
 /// The first of them in SQL that the passes over queries have not rewritten yet.

@@ -141,8 +141,7 @@ fn refuse_mysql(format: &str) -> Result<()> {
         specifiers.any(|rest| rest.trim_start_matches(['-', '_', '0']).starts_with(|c: char| letters.contains(c)))
     };
     if has("i") || (has("M") && has("deDYy") && !has("HIklS")) {
-        let message =
-            "date_format takes a strftime format, not MySQL's: %M is the minutes, %B the month's name, %S the seconds";
+        let message = "date_format takes a strftime format, not MySQL's: %M is the minutes, %B the month";
         return Err(Error::unsupported(message).into());
     }
     Ok(())
