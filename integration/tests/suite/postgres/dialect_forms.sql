@@ -43,3 +43,11 @@ SELECT greatest(p, '3.333'), CASE WHEN p > 2 THEN p ELSE '0.001' END, coalesce(n
 SELECT 1 AS n UNION ALL SELECT '10' UNION ALL SELECT '9' ORDER BY 1
 SELECT sum(n) FROM (SELECT '0.001' AS n UNION SELECT 1.5) q
 SELECT percentile_disc(ARRAY[NULL, 0.5]) WITHIN GROUP (ORDER BY n) FROM (VALUES (1), (2), (3)) v(n)
+-- Large products, and braces in a format
+CREATE TABLE factors (k INT PRIMARY KEY, n NUMERIC, d NUMERIC(10,2))
+INSERT INTO factors VALUES (1, 1, 2.25), (2, 2e14, 0.75), (3, NULL, 1.01), (4, -0.000000000003, 1.01)
+SELECT n * n, n * n * n FROM factors WHERE k < 4 ORDER BY k
+SELECT n * n, n * d FROM factors WHERE k IN (1, 4) ORDER BY k
+SELECT stddev(n), stddev_pop(n), variance(n), sum(n * n) FROM factors WHERE k < 4
+SELECT variance(n / 3) = 0 FROM factors, generate_series(1, 3) WHERE k = 1
+SELECT format('{} {0}', k) FROM factors ORDER BY k
