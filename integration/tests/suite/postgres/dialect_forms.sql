@@ -46,3 +46,11 @@ SELECT percentile_disc(ARRAY[NULL, 0.5]) WITHIN GROUP (ORDER BY n) FROM (VALUES 
 CREATE TABLE doc_lists (k INT, j JSONB, js JSONB[])
 INSERT INTO doc_lists SELECT k, j, '{"[1,2]",NULL}' FROM UNNEST(('{1,2}'::int2[])::integer[], ('{"{}","{\"bb\":1,\"a\":2}"}'::jsonb[])::jsonb[]) AS u(k, j)
 SELECT k, j, js, '{"[1,2]"}'::jsonb[] AS cast_list, jsonb_path_query_first(j, '$') AS whole FROM doc_lists ORDER BY k
+-- Large products, and braces in a format
+CREATE TABLE factors (k INT PRIMARY KEY, n NUMERIC, d NUMERIC(10,2))
+INSERT INTO factors VALUES (1, 1, 2.25), (2, 2e14, 0.75), (3, NULL, 1.01), (4, -0.000000000003, 1.01)
+SELECT n * n, n * n * n FROM factors WHERE k < 4 ORDER BY k
+SELECT n * n, n * d FROM factors WHERE k IN (1, 4) ORDER BY k
+SELECT stddev(n), stddev_pop(n), variance(n), sum(n * n) FROM factors WHERE k < 4
+SELECT variance(n / 3) = 0 FROM factors, generate_series(1, 3) WHERE k = 1
+SELECT format('{} {0}', k) FROM factors ORDER BY k
