@@ -28,7 +28,7 @@ const QUERIES: &[(&str, &str, &str)] = &[
     ("SELECT id FROM m a, m b", "42702", "column id is ambiguous"),
     ("SELECT 1 FROM m, m", "42712", "called"),
     ("WITH a AS (SELECT 1), a AS (SELECT 2) SELECT * FROM a", "42712", "a"),
-    ("SELECT len('a')", "42883", "function len does not exist; did you mean length?"),
+    ("SELECT strlen('a')", "42883", "function strlen does not exist; did you mean length?"),
     ("SELECT lenght('a')", "42883", "function lenght does not exist; did you mean length?"),
     ("SELECT group_concat('a')", "42883", "function group_concat does not exist; did you mean string_agg?"),
     ("SELECT flor(1.5)", "42883", "function flor does not exist; did you mean floor?"),

@@ -221,7 +221,9 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Conversion) -> bool {
                 || results
         }
         Expr::ScalarFunction(call) if call.func.name() == "nvl" => choose(call.args.iter_mut().collect()),
-        Expr::ScalarFunction(call) if matches!(call.func.name(), "array_has" | "array_has_all" | "array_has_any") => {
+        Expr::ScalarFunction(call)
+            if matches!(call.func.name(), "array_has" | "array_has_all" | "array_has_any" | "contains") =>
+        {
             convert(call.args.iter_mut().collect(), Usage::Comparison)
         }
         Expr::ScalarFunction(call) if UNIFYING.contains(&call.func.name()) => {

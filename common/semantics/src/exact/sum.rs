@@ -5,7 +5,7 @@
 //! travel in that width, too, so only the total of all rows is held to the type: whether a sum succeeds depends neither
 //! on the order of rows nor on how many tasks add them. Intervals and decimals of 76 digits have no wider type and fail
 //! as soon as a partial total overflows. `Decimal32` and `Decimal64` arrive here as `Decimal128`.
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use ancho_core::error::{DECIMAL_ADVICE, Error};
 use arrow::{
@@ -18,12 +18,15 @@ use arrow::{
     },
 };
 use datafusion::{
-    common::ScalarValue,
+    common::{
+        ScalarValue,
+        types::{NativeType, logical_boolean, logical_int64},
+    },
     error::{DataFusionError, Result},
     functions_aggregate::sum::Sum,
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, GroupsAccumulator, Operator, ReversedUDAF,
-        SetMonotonicity, Signature, StatisticsArgs,
+        Accumulator, AggregateUDF, AggregateUDFImpl, Coercion, EmitTo, Expr, GroupsAccumulator, Operator, ReversedUDAF,
+        SetMonotonicity, Signature, StatisticsArgs, TypeSignature, TypeSignatureClass, Volatility,
         expr::AggregateFunction,
         function::{AccumulatorArgs, StateFieldsArgs},
         utils::{AggregateOrderSensitivity, format_state_name},
@@ -51,6 +54,18 @@ pub fn checked_sum() -> Arc<AggregateUDF> {
 pub struct CheckedSum {
     inner: Sum,
 }
+
+/// DataFusion's, and booleans as 1 and 0.
+static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| {
+    let mut forms = match Sum::new().signature().type_signature.clone() {
+        TypeSignature::OneOf(forms) => forms,
+        only => vec![only],
+    };
+    let (integer, boolean) =
+        (TypeSignatureClass::Native(logical_int64()), TypeSignatureClass::Native(logical_boolean()));
+    forms.push(TypeSignature::Coercible(vec![Coercion::new_implicit(integer, vec![boolean], NativeType::Int64)]));
+    Signature::one_of(forms, Volatility::Immutable)
+});
 
 /// Totals of this type are added here.
 fn can_overflow(total: &DataType) -> bool {
@@ -89,7 +104,7 @@ impl AggregateUDFImpl for CheckedSum {
     }
 
     fn signature(&self) -> &Signature {
-        self.inner.signature()
+        &SIGNATURE
     }
 
     fn return_type(&self, arg_types: &[DataType]) -> Result<DataType> {

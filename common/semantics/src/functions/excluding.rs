@@ -49,7 +49,7 @@ pub const AGGREGATES: &[&str] = &[
 ];
 
 /// Arguments before those of the aggregate.
-const OWN_ARGUMENTS: usize = 3;
+pub(crate) const OWN_ARGUMENTS: usize = 3;
 
 /// Most rows in all frames of one partition.
 const MAX_FRAME_ROWS: usize = 2_000_000_000;

@@ -1,23 +1,30 @@
-//! `array_lower`, `array_upper`, and `LIKE ANY` of a list.
+//! Functions of lists and maps that DataFusion lacks. Here are `array_lower`, `array_upper`, and `LIKE ANY` of a list.
+mod maps;
+mod pieces;
+mod sequence;
+
 use std::sync::Arc;
 
-use ancho_core::convert::type_name;
+use ancho_core::{
+    convert::type_name,
+    error::{Condition, Error},
+};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array},
+    array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray},
     compute::{
         kernels::comparison::{ilike, like},
         take,
     },
-    datatypes::DataType,
+    datatypes::{DataType, FieldRef},
 };
-use datafusion::{common::Result, logical_expr::ScalarUDF};
+use datafusion::{common::Result, error::DataFusionError, logical_expr::ScalarUDF};
 
 use super::{
     row::{Row, map_rows},
     scalar::{
         Scalar,
         Takes::{Any, Boolean, Integer, Text, Texts},
-        bad_argument,
+        bad_argument, strict_cast,
     },
 };
 
@@ -32,7 +39,27 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_like_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, false)),
         Scalar::new("ancho_ilike_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, true)),
     ];
-    all.into_iter().map(Scalar::function).collect()
+    let others = maps::functions().into_iter().chain(pieces::functions()).chain([sequence::function()]);
+    all.into_iter().map(Scalar::function).chain(others).collect()
+}
+
+/// The field of the elements, if this is a list.
+pub(crate) fn item_of(list: &DataType) -> Option<&FieldRef> {
+    match list {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item),
+        _ => None,
+    }
+}
+
+fn wrong_arguments(message: String) -> DataFusionError {
+    Error::invalid(message).with(Condition::UnknownFunction).into()
+}
+
+/// Lists of any kind as a `List`.
+fn plain_lists(lists: &ArrayRef) -> Result<ListArray> {
+    let item = item_of(lists.data_type())
+        .ok_or_else(|| wrong_arguments(format!("an array is needed, not {}", type_name(lists.data_type()))))?;
+    Ok(strict_cast(lists, &DataType::List(Arc::clone(item)))?.as_list::<i32>().clone())
 }
 
 fn elements(lists: &ArrayRef, row: usize) -> Option<ArrayRef> {

@@ -23,7 +23,7 @@ pub mod identity_value;
 pub mod json;
 #[doc(hidden)]
 pub mod like;
-mod lists;
+pub(crate) mod lists;
 mod make_time;
 pub mod marker;
 mod nested_order;

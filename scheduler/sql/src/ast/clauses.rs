@@ -286,11 +286,17 @@ static WINDOW_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
 });
 
 /// The functions that `IGNORE NULLS` and `RESPECT NULLS` apply to.
-const TREAT_NULLS: [&str; 7] = ["lag", "lead", "first_value", "last_value", "nth_value", "array_agg", "any_value"];
+const TREAT_NULLS: [&str; 10] =
+    ["lag", "lead", "first_value", "first", "last_value", "last", "nth_value", "array_agg", "list", "any_value"];
 
 /// With an `ORDER BY` among their arguments, the planner aggregates its key in place of the first argument.
-const PERCENTILES: [&str; 4] =
-    ["percentile_cont", "quantile_cont", "approx_percentile_cont", "approx_percentile_cont_with_weight"];
+const PERCENTILES: [&str; 5] = [
+    "percentile_cont",
+    "quantile_cont",
+    "approx_percentile",
+    "approx_percentile_cont",
+    "approx_percentile_cont_with_weight",
+];
 
 fn is_same(a: &Expr, b: &Expr) -> bool {
     match (a, b) {

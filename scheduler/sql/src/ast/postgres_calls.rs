@@ -19,17 +19,26 @@ use crate::syntax::{argument, check_copy, function, function_name, plain_argumen
 
 /// Other names of functions and aggregates.
 const NAMES: &[(&str, &str)] = &[
+    ("approx_count_distinct", "approx_distinct"),
+    ("approx_percentile", "approx_percentile_cont"),
     ("array_to_json", "ancho_to_json"),
     ("ceiling", "ceil"),
     ("every", "bool_and"),
+    ("first", "first_value"),
     ("json_strip_nulls", "ancho_json_strip_nulls"),
     ("jsonb_array_length", "json_array_length"),
     ("jsonb_concat", "ancho_json_concat"),
     ("jsonb_extract_path", "json_extract_path"),
     ("jsonb_extract_path_text", "json_extract_path_text"),
     ("jsonb_typeof", "json_typeof"),
+    ("last", "last_value"),
+    ("len", "character_length"),
+    ("list", "array_agg"),
+    ("list_min", "array_min"),
+    ("listagg", "string_agg"),
     ("row_to_json", "ancho_to_json"),
     ("statement_timestamp", "now"),
+    ("string_split", "split"),
     ("variance", "var_samp"),
 ];
 

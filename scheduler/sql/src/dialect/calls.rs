@@ -1,5 +1,9 @@
 //! Scalar functions.
-use ancho_core::{dialect::NUMERIC, limits::chain_sql};
+use ancho_core::{
+    dialect::NUMERIC,
+    error::{Condition, Error},
+    limits::chain_sql,
+};
 use ancho_semantics::functions::postgresql::{Function, call};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
@@ -29,6 +33,10 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
             DataType::Boolean => replace(value, |value| Function::Text.call(vec![value])),
             own => replace(value, |value| as_text(value, &own)),
         }),
+        ("character_length", [value]) if type_of(value, schema).is_nested() => {
+            let message = "length takes a string; for an array, write cardinality or array_length";
+            return Err(Error::invalid(message).with(Condition::UnknownFunction).into());
+        }
         // `MERGE` and `ON CONFLICT` assign by it.
         ("arrow_cast", [value, to]) => {
             if let Some(to) = text_of(to).and_then(|name| name.parse::<DataType>().ok()) {

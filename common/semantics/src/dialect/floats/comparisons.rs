@@ -68,7 +68,7 @@ fn canonicalize_arguments(call: &mut ScalarFunction, schema: &DFSchema) -> bool 
     let first_type = |args: &[Expr]| args.first().and_then(|first| first.get_type(schema).ok()).filter(has_floats);
     match call.func.name() {
         "array_has" | "array_has_all" | "array_has_any" | "array_position" | "array_positions" | "array_distinct"
-        | "array_union" | "array_intersect" | "array_except" | "ancho_pg_compare" => {
+        | "array_union" | "array_intersect" | "array_except" | "list_distinct" | "ancho_pg_compare" => {
             Form::Key.apply_all(&mut call.args, schema)
         }
         "greatest" | "least" => {

@@ -1,5 +1,5 @@
 //! Built-in aggregates with another choice of accumulator.
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use arrow::{
     array::{Array, ArrayRef},
@@ -22,6 +22,7 @@ use datafusion::{
     },
     logical_expr::{
         Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, GroupsAccumulator, ReversedUDAF, Signature,
+        TypeSignature, Volatility,
         function::{AccumulatorArgs, AggregateFunctionSimplification, StateFieldsArgs},
         utils::AggregateOrderSensitivity,
     },
@@ -29,6 +30,16 @@ use datafusion::{
 };
 
 use super::results::{Corrected, Correction};
+
+/// The signature of `string_agg`. A missing separator is [added](super::clauses::add_separator) before it runs.
+static OPTIONAL_SEPARATOR: LazyLock<Signature> = LazyLock::new(|| {
+    let mut forms = match string_agg_udaf().signature().type_signature.clone() {
+        TypeSignature::OneOf(forms) => forms,
+        only => vec![only],
+    };
+    forms.push(TypeSignature::Exact(vec![DataType::Utf8View]));
+    Signature::one_of(forms, Volatility::Immutable)
+});
 
 pub(super) fn aggregates() -> Vec<Arc<AggregateUDF>> {
     [
@@ -120,7 +131,7 @@ impl AggregateUDFImpl for Patched {
     }
 
     fn signature(&self) -> &Signature {
-        self.builtin.signature()
+        if self.name() == "string_agg" { &OPTIONAL_SEPARATOR } else { self.builtin.signature() }
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {

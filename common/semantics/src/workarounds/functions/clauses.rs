@@ -1,11 +1,13 @@
-//! `ORDER BY`, `DISTINCT` and `FILTER` in calls of aggregate functions.
+//! `ORDER BY`, `DISTINCT`, `FILTER` and default arguments in calls of aggregate functions.
 use ancho_core::{expressions::may_fail, tree::Tree};
 use datafusion::{
     common::{DFSchema, not_impl_err, tree_node::Transformed},
     error::Result,
     functions_aggregate::first_last::first_value_udaf,
-    logical_expr::{Case, Expr, expr::NullTreatment},
+    logical_expr::{Case, Expr, expr::NullTreatment, lit},
 };
+
+use crate::functions::excluding;
 
 /// Aggregates whose result does not depend on the order of rows, besides the `regr_` family.
 const UNORDERED: &[&str] = &[
@@ -30,6 +32,24 @@ const UNORDERED: &[&str] = &[
     "var",
     "var_pop",
 ];
+
+/// Gives `string_agg` a comma if it has no separator, as DuckDB does. Its accumulators need one.
+pub(super) fn add_separator(mut expr: Expr) -> Transformed<Expr> {
+    let (name, args) = match &mut expr {
+        Expr::AggregateFunction(call) => (call.func.name(), &mut call.params.args),
+        Expr::WindowFunction(call) => {
+            let call = call.as_mut();
+            (call.fun.name(), &mut call.params.args)
+        }
+        _ => return Transformed::no(expr),
+    };
+    let position = if name.starts_with(excluding::PREFIX) { excluding::OWN_ARGUMENTS + 1 } else { 1 };
+    let is_missing = name.ends_with("string_agg") && args.len() == position;
+    if is_missing {
+        args.push(lit(","));
+    }
+    Transformed::new_transformed(expr, is_missing)
+}
 
 /// `any_value` ignores its `ORDER BY`; with one it is the first value that is not NULL. No report is known.
 pub(super) fn order_any_value(mut expr: Expr) -> Transformed<Expr> {

@@ -24,12 +24,16 @@ use super::{local_series, patched::Patch};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Membership.on(array_has_udf()),
+        array_has(),
         NullLists.on(array_has_all_udf()),
         NullLists.on(array_has_any_udf()),
         DateSteps.on(gen_series_udf()),
         DateSteps.on(range_udf()),
     ]
+}
+
+pub(super) fn array_has() -> Arc<ScalarUDF> {
+    Membership.on(array_has_udf())
 }
 
 /// DataFusion turns `array_has` of a written-out list into `IN`, for which a NULL element makes a miss NULL instead of
@@ -121,7 +125,7 @@ fn becomes_in(list: &Expr, value: &Expr) -> bool {
 /// `value = ANY(list)`: unlike `array_has`, false for an empty list and NULL for a miss in a list with a NULL. No upstream
 /// report is known.
 fn equals_any(list: &Expr, value: &Expr) -> Expr {
-    let found = Membership.on(array_has_udf()).call(vec![list.clone(), value.clone()]);
+    let found = array_has().call(vec![list.clone(), value.clone()]);
     let has_null = array_position(list.clone(), lit(ScalarValue::Null), lit(1_i64)).is_not_null();
     let if_empty = vec![(Box::new(array_empty(list.clone())), Box::new(lit(false)))];
     let otherwise = found.or(has_null.and(lit(ScalarValue::Boolean(None))));

@@ -5,6 +5,8 @@ mod accumulators;
 mod clauses;
 mod conditional;
 mod identity;
+mod list_forms;
+mod list_namesakes;
 mod lists;
 #[doc(hidden)]
 pub mod local_series;
@@ -49,6 +51,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     [
         own,
         conditional::functions(),
+        list_forms::functions(),
+        list_namesakes::functions(),
         lists::functions(),
         namesakes::functions(),
         numeric::functions(),
@@ -73,11 +77,16 @@ pub(crate) fn fence_calls(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     let schema = columns_of(&node)?;
     let fence = |expr: Expr| match expr {
         Expr::ScalarFunction(_) => {
-            Ok(then(then(lists::patch_operator(expr), signed::patch_operator), numeric::type_digits))
+            let patched = then(then(lists::patch_operator(expr), signed::patch_operator), numeric::type_digits);
+            patched.transform_data(|expr| list_forms::resolve(expr, &schema))
         }
-        Expr::AggregateFunction(_) => Ok(then(clauses::order_any_value(expr), clauses::drop_needless_order)),
+        Expr::AggregateFunction(_) => {
+            let separated = clauses::add_separator(expr);
+            Ok(then(then(separated, clauses::order_any_value), clauses::drop_needless_order))
+        }
         Expr::WindowFunction(_) => {
-            let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
+            let separated = clauses::add_separator(expr);
+            let fenced = then(then(separated, windows::shift_by_null), windows::fence_direction);
             let widened = then(fenced, |expr| offsets::fit_default(expr, &schema));
             let framed = then(widened, |expr| windows::frame_by_peers(expr, &schema));
             framed.transform_data(|expr| offsets::fit_range(expr, &schema))

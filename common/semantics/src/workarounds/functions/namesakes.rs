@@ -8,7 +8,7 @@ use arrow::{
         cast, is_null,
         kernels::{length, zip::zip},
     },
-    datatypes::{DataType, Field, Float64Type, Int64Type},
+    datatypes::{DataType, Float64Type, Int64Type},
 };
 use datafusion::{
     common::{ScalarValue, utils::take_function_args},
@@ -16,10 +16,10 @@ use datafusion::{
     error::Result,
     functions::{datetime, encoding, string, unicode},
     functions_nested::{array_compact::array_compact_udf, remove, replace},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, type_coercion::functions::fields_with_udf},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
 
-use super::patched::Patch;
+use super::patched::{Patch, coerced};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let mut in_utc = ConfigOptions::default();
@@ -28,11 +28,15 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         array_remove(),
         array_replace(),
         Padded.on(encoding::encode()),
-        BinaryLength::Bytes.on(unicode::character_length()),
         BinaryLength::Bytes.on(string::octet_length()),
         BinaryLength::Bits.on(string::bit_length()),
         FloatSeconds.on(datetime::to_timestamp(&in_utc)),
     ]
+}
+
+/// It is registered with its [form for lists](super::list_forms).
+pub(super) fn character_length() -> Arc<ScalarUDF> {
+    BinaryLength::Bytes.on(unicode::character_length())
 }
 
 pub(crate) fn array_remove() -> Arc<ScalarUDF> {
@@ -106,8 +110,7 @@ impl Patch for BinaryLength {
         if matches!(types, [only] if only.is_binary()) {
             return Ok(vec![DataType::Binary]);
         }
-        let fields: Vec<_> = types.iter().map(|given| Arc::new(Field::new("", given.clone(), true))).collect();
-        Ok(fields_with_udf(&fields, builtin)?.iter().map(|field| field.data_type().clone()).collect())
+        coerced(builtin, types)
     }
 
     fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {

@@ -1,7 +1,7 @@
-//! A built-in scalar function with single methods replaced. It keeps the name and the aliases of the original.
+//! A built-in scalar function with single methods replaced. By default, it keeps the name and the aliases of the original.
 use std::{fmt::Debug, hash::Hash, sync::Arc};
 
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::{
     config::ConfigOptions,
     error::Result,
@@ -9,6 +9,7 @@ use datafusion::{
         ColumnarValue, Documentation, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
         preimage::PreimageResult,
         simplify::{ExprSimplifyResult, SimplifyContext},
+        type_coercion::functions::fields_with_udf,
     },
 };
 
@@ -21,6 +22,16 @@ pub(super) trait Patch: Debug + Eq + Hash + Send + Sync + Sized + 'static {
 
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         builtin.coerce_types(types)
+    }
+
+    /// The one name that the function has, where the built-in name and its aliases differ in meaning.
+    fn only_name(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The result type, if the built-in function is not the one to take arguments of these types.
+    fn overload_type(&self, _builtin: &ScalarUDF, _types: &[DataType]) -> Result<Option<DataType>> {
+        Ok(None)
     }
 
     /// A copy of the patch, if the built-in function depends on the options of its session.
@@ -68,15 +79,19 @@ struct Patched<P> {
 
 impl<P: Patch> ScalarUDFImpl for Patched<P> {
     fn name(&self) -> &str {
-        self.builtin.name()
+        self.patch.only_name().unwrap_or(self.builtin.name())
     }
 
     fn aliases(&self) -> &[String] {
-        self.builtin.aliases()
+        if self.patch.only_name().is_some() { &[] } else { self.builtin.aliases() }
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
-        self.builtin.schema_name(args)
+        if self.name() == self.builtin.name() {
+            return self.builtin.schema_name(args);
+        }
+        // As the planner names the call of an alias.
+        Ok(format!("{}({})", self.name(), args.iter().map(Expr::to_string).collect::<Vec<_>>().join(",")))
     }
 
     fn signature(&self) -> &Signature {
@@ -88,10 +103,17 @@ impl<P: Patch> ScalarUDFImpl for Patched<P> {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        Ok(self.patch.result_type(self.builtin.return_type(types)?))
+        match self.patch.overload_type(&self.builtin, types)? {
+            Some(data_type) => Ok(data_type),
+            None => Ok(self.patch.result_type(self.builtin.return_type(types)?)),
+        }
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        let types: Vec<DataType> = args.arg_fields.iter().map(|field| field.data_type().clone()).collect();
+        if let Some(data_type) = self.patch.overload_type(&self.builtin, &types)? {
+            return Ok(Arc::new(Field::new(self.name(), data_type, true)));
+        }
         let field = Arc::unwrap_or_clone(self.builtin.return_field_from_args(args)?);
         let data_type = self.patch.result_type(field.data_type().clone());
         Ok(Arc::new(field.with_data_type(data_type)))
@@ -129,6 +151,12 @@ impl<P: Patch> ScalarUDFImpl for Patched<P> {
     fn documentation(&self) -> Option<&Documentation> {
         self.builtin.documentation()
     }
+}
+
+/// The types that `function` takes arguments of these types in, whatever its kind of signature.
+pub(super) fn coerced(function: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+    let fields: Vec<_> = types.iter().map(|given| Arc::new(Field::new("", given.clone(), true))).collect();
+    Ok(fields_with_udf(&fields, function)?.iter().map(|field| field.data_type().clone()).collect())
 }
 
 /// Casts an argument of a call.

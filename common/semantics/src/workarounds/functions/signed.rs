@@ -38,6 +38,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     sizes.into_iter().chain([array_position_udf(), array_positions_udf()]).map(|builtin| Signed.on(builtin)).collect()
 }
 
+pub(super) fn array_length() -> Arc<ScalarUDF> {
+    Signed.on(array_length_udf())
+}
+
 /// Window functions that every session registers, in place of built-in ones of the same name.
 #[doc(hidden)]
 pub fn window_functions() -> Vec<Arc<WindowUDF>> {

@@ -4,9 +4,9 @@ use crate::runtime::error::{Condition, DECIMAL_ADVICE, Error, Refinement, beyond
 
 /// Functions, each with its names in other systems.
 const EQUIVALENTS: [(&str, &[&str]); 8] = [
-    ("length", &["len", "strlen"]),
-    ("string_agg", &["group_concat", "listagg"]),
-    ("array_agg", &["list", "collect_list"]),
+    ("length", &["strlen"]),
+    ("string_agg", &["group_concat"]),
+    ("array_agg", &["collect_list"]),
     ("now", &["getdate", "sysdate"]),
     ("random", &["rand"]),
     ("upper", &["ucase"]),
