@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use ancho_core::{
+    calendar::instants::on_arrays,
     convert::type_name,
     error::{Condition, Error},
-    instants::on_arrays,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Decimal128Array, ListArray, UInt64Array, make_comparator},
