@@ -1,14 +1,11 @@
 //! `sequence`, as in Trino. Unlike `generate_series`, it counts down by itself, and months do not drift after a short one.
 use std::sync::Arc;
 
-use ancho_core::{convert::type_name, limits::memory};
+use ancho_core::{calendar::offsets::add_in_zone, convert::type_name, limits::memory};
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array, ListArray, timezone::Tz},
     buffer::{NullBuffer, OffsetBuffer},
-    datatypes::{
-        DataType, Date32Type, Field, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit,
-        TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, TimestampSecondType,
-    },
+    datatypes::{DataType, Field, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
@@ -78,13 +75,7 @@ impl Scale {
                 if signs.contains(&1) && signs.contains(&-1) {
                     return Err(bad_argument("the parts of the step of sequence must have the same sign".to_owned()));
                 }
-                let unit = match self.element {
-                    DataType::Timestamp(TimeUnit::Second, _) => 1_000_000_000,
-                    DataType::Timestamp(TimeUnit::Millisecond, _) => 1_000_000,
-                    DataType::Timestamp(TimeUnit::Microsecond, _) => 1_000,
-                    DataType::Timestamp(TimeUnit::Nanosecond, _) => 1,
-                    _ => NANOS_PER_DAY,
-                };
+                let unit = self.unit();
                 let days = i128::from(step.months) * 28 + i128::from(step.days);
                 let nanoseconds = days * NANOS_PER_DAY + i128::from(step.nanoseconds);
                 if nanoseconds % unit != 0 {
@@ -99,27 +90,28 @@ impl Scale {
         if length == 0 { Err(bad_argument("the step of sequence cannot be 0".to_owned())) } else { Ok(length) }
     }
 
-    /// `start + count * step`, if the type has such a value.
-    fn advance(&self, start: i64, step: Step, count: i64) -> Option<i64> {
-        let step = match step {
-            Step::Number(step) => return (i128::from(start) + i128::from(step) * i128::from(count)).try_into().ok(),
-            Step::Interval(step) => step,
-        };
-        let times = |part: i32| i32::try_from(i64::from(part).checked_mul(count)?).ok();
-        let span =
-            IntervalMonthDayNano::new(times(step.months)?, times(step.days)?, step.nanoseconds.checked_mul(count)?);
-        let DataType::Timestamp(unit, _) = self.element else {
-            return Date32Type::add_month_day_nano_opt(start.try_into().ok()?, span).map(i64::from);
-        };
-        match unit {
-            TimeUnit::Second => TimestampSecondType::add_month_day_nano(start, span, self.zone),
-            TimeUnit::Millisecond => TimestampMillisecondType::add_month_day_nano(start, span, self.zone),
-            TimeUnit::Microsecond => TimestampMicrosecondType::add_month_day_nano(start, span, self.zone),
-            TimeUnit::Nanosecond => TimestampNanosecondType::add_month_day_nano(start, span, self.zone),
+    /// The nanoseconds in one unit of a date or timestamp.
+    fn unit(&self) -> i128 {
+        match self.element {
+            DataType::Timestamp(TimeUnit::Second, _) => 1_000_000_000,
+            DataType::Timestamp(TimeUnit::Millisecond, _) => 1_000_000,
+            DataType::Timestamp(TimeUnit::Microsecond, _) => 1_000,
+            DataType::Timestamp(TimeUnit::Nanosecond, _) => 1,
+            _ => NANOS_PER_DAY,
         }
     }
 
-    /// Appends one sequence to those of the earlier `rows`.
+    /// `start + count * step`.
+    fn advance(&self, start: i64, step: Step, count: i64) -> Result<i128> {
+        Ok(match step {
+            Step::Number(step) => i128::from(start) + i128::from(step) * i128::from(count),
+            Step::Interval(step) => {
+                add_in_zone(&self.zone, i128::from(start) * self.unit(), step, count)? / self.unit()
+            }
+        })
+    }
+
+    /// Appends one sequence to those of a batch of `rows`.
     fn extend(&self, values: &mut Vec<i64>, (start, stop): (i64, i64), step: Step, rows: usize) -> Result<()> {
         let (distance, length) = (i128::from(stop) - i128::from(start), self.length(step)?);
         if distance.signum() * length.signum() < 0 {
@@ -130,13 +122,8 @@ impl Scale {
         // A local day may be shorter than `length` assumes.
         let spare = i64::from(matches!(self.element, DataType::Timestamp(_, Some(_))));
         for count in 0..=steps + spare {
-            match self.advance(start, step, count) {
-                Some(value) if (start.min(stop)..=start.max(stop)).contains(&value) => values.push(value),
-                None if count <= steps => {
-                    let message =
-                        "sequence reaches a time that is out of range, or that its time zone skips or repeats";
-                    return Err(bad_argument(message.to_owned()));
-                }
+            match i64::try_from(self.advance(start, step, count)?) {
+                Ok(value) if (start.min(stop)..=start.max(stop)).contains(&value) => values.push(value),
                 _ => break,
             }
         }
