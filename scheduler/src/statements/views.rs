@@ -11,7 +11,7 @@ use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name, scope::Scope, time_zone, views::ViewQuery};
 use ancho_sql::{
-    ast::{file_calls, version_3},
+    ast::{file_calls, versions},
     parse::{as_of, statement::standard},
     redact::redacted,
 };
@@ -41,8 +41,8 @@ pub struct CreateView {
     columns: Vec<String>,
     /// The query as written. Printing a syntax tree does not always give the same query back.
     sql: String,
-    /// What it uses that needs cluster version 3.
-    new_form: Option<String>,
+    /// The cluster version that it needs, and for what.
+    new_form: Option<(ClusterVersion, String)>,
 }
 
 impl CreateView {
@@ -78,7 +78,7 @@ impl CreateView {
             if_not_exists: create.if_not_exists,
             columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
             sql,
-            new_form: version_3::first_use(&create.query),
+            new_form: versions::required(&create.query),
         })
     }
 
@@ -102,8 +102,8 @@ impl CreateView {
         if dialect.is_postgresql() {
             state.require(ClusterVersion::V3, "a view in the dialect postgresql")?;
         }
-        if let Some(form) = &self.new_form {
-            state.require(ClusterVersion::V3, &format!("a view with {form}"))?;
+        if let Some((version, form)) = &self.new_form {
+            state.require(*version, &format!("a view with {form}"))?;
         }
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
         let planning = futures::FutureExt::boxed(attempt.logical(self.query.statement.clone(), None));

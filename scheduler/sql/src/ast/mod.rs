@@ -36,5 +36,5 @@ pub mod time_forms;
 pub mod typed_operators;
 mod typed_parameters;
 #[doc(hidden)]
-pub mod version_3;
+pub mod versions;
 pub(crate) mod wildcards;

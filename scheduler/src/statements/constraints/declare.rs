@@ -263,12 +263,13 @@ fn stored(session: &SessionState, expr: &SqlExpr) -> Result<String> {
             expr,
             |part| if names_dialect(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
         );
-    let gated = match dialect.is_postgresql() || found.is_break() {
-        true => Some("in the dialect postgresql".to_owned()),
-        false => ancho_sql::ast::version_3::first_use(expr).map(|form| format!("with {form}")),
-    };
-    if let (Some(gated), Some(topology)) = (gated, session.config().get_extension::<Topology>()) {
-        topology.state.require(ClusterVersion::V3, &format!("a stored expression {gated}"))?;
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        if dialect.is_postgresql() || found.is_break() {
+            topology.state.require(ClusterVersion::V3, "a stored expression in the dialect postgresql")?;
+        }
+        if let Some((version, form)) = ancho_sql::ast::versions::required(expr) {
+            topology.state.require(version, &format!("a stored expression with {form}"))?;
+        }
     }
     Ok(if dialect.is_postgresql() && !names_dialect(expr) { dialect.expression(&sql) } else { sql })
 }
