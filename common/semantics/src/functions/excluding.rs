@@ -27,6 +27,8 @@ use datafusion::{
     },
 };
 
+use crate::workarounds::functions::EXCLUSION_ARGUMENTS as OWN_ARGUMENTS;
+
 /// What the name of such a function has before that of its aggregate.
 pub const PREFIX: &str = "ancho_excluding_";
 
@@ -47,9 +49,6 @@ pub const AGGREGATES: &[&str] = &[
     "max_by", "median", "min", "min_by", "mode", "nth_value", "stddev", "stddev_pop", "stddev_samp", "string_agg", "sum",
     "var_pop", "var_samp",
 ];
-
-/// Arguments before those of the aggregate.
-pub(crate) const OWN_ARGUMENTS: usize = 3;
 
 /// Most rows in all frames of one partition.
 const MAX_FRAME_ROWS: usize = 2_000_000_000;

@@ -15,7 +15,7 @@ use arrow::{
         kernels::comparison::{ilike, like},
         take,
     },
-    datatypes::{DataType, FieldRef},
+    datatypes::DataType,
 };
 use datafusion::{common::Result, error::DataFusionError, logical_expr::ScalarUDF};
 
@@ -27,6 +27,7 @@ use super::{
         bad_argument, strict_cast,
     },
 };
+use crate::workarounds::functions::item_of;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [
@@ -41,14 +42,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     ];
     let others = maps::functions().into_iter().chain(pieces::functions()).chain([sequence::function()]);
     all.into_iter().map(Scalar::function).chain(others).collect()
-}
-
-/// The field of the elements, if this is a list.
-pub(crate) fn item_of(list: &DataType) -> Option<&FieldRef> {
-    match list {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item),
-        _ => None,
-    }
 }
 
 fn wrong_arguments(message: String) -> DataFusionError {

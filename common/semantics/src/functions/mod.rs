@@ -29,7 +29,7 @@ pub mod identity_value;
 pub mod json;
 #[doc(hidden)]
 pub mod like;
-pub(crate) mod lists;
+mod lists;
 mod make_time;
 pub mod marker;
 mod nested_order;

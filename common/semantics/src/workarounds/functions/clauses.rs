@@ -7,7 +7,8 @@ use datafusion::{
     logical_expr::{Case, Expr, expr::NullTreatment, lit},
 };
 
-use crate::functions::excluding;
+/// The arguments that a window function with `EXCLUDE` takes before those of its aggregate.
+pub(crate) const EXCLUSION_ARGUMENTS: usize = 3;
 
 /// Aggregates whose result does not depend on the order of rows, besides the `regr_` family.
 const UNORDERED: &[&str] = &[
@@ -43,8 +44,11 @@ pub(super) fn add_separator(mut expr: Expr) -> Transformed<Expr> {
         }
         _ => return Transformed::no(expr),
     };
-    let position = if name.starts_with(excluding::PREFIX) { excluding::OWN_ARGUMENTS + 1 } else { 1 };
-    let is_missing = name.ends_with("string_agg") && args.len() == position;
+    let is_missing = match name {
+        "string_agg" => args.len() == 1,
+        "ancho_excluding_string_agg" => args.len() == EXCLUSION_ARGUMENTS + 1,
+        _ => false,
+    };
     if is_missing {
         args.push(lit(","));
     }

@@ -10,7 +10,7 @@ use ancho_core::{
     convert::type_name,
     error::{Condition, Error},
 };
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
     common::{DFSchema, tree_node::Transformed},
     error::{DataFusionError, Result},
@@ -27,7 +27,6 @@ use super::{
     patched::{Patch, coerced},
     signed,
 };
-use crate::functions::lists::item_of;
 
 static STRING_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
     let all = [string::functions(), unicode::functions(), regex::functions()].concat();
@@ -99,6 +98,14 @@ pub(super) fn resolve(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<E
     let Some(nested) = types.iter().find(|given| given.is_nested()) else { return Ok(Transformed::no(expr)) };
     call.func = list_form(call.name(), &types).ok_or_else(|| no_string(call.name(), nested))?;
     Ok(Transformed::yes(expr))
+}
+
+/// The field of the elements, if this is a list.
+pub(crate) fn item_of(list: &DataType) -> Option<&FieldRef> {
+    match list {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -22,8 +22,8 @@ use datafusion::{
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
 
+use super::item_of;
 use super::patched::{Patch, coerced};
-use crate::functions::lists::item_of;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
