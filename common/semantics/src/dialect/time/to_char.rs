@@ -134,13 +134,13 @@ impl ScalarUDFImpl for ToChar {
     }
 }
 
-/// Refuses a format that makes sense only as MySQL's or Trino's: with `%i`, or with a date and minutes but no hour.
+/// Refuses a format that makes sense only as MySQL's or Trino's: with `%i`, or with `%M` where a date lacks its month.
 fn refuse_mysql(format: &str) -> Result<()> {
     let has = |letters: &str| {
         let mut specifiers = format.split("%%").flat_map(|part| part.split('%').skip(1));
         specifiers.any(|rest| rest.trim_start_matches(['-', '_', '0']).starts_with(|c: char| letters.contains(c)))
     };
-    if has("i") || (has("M") && has("deDYy") && !has("HIklS")) {
+    if has("i") || (has("M") && has("deDYy") && !has("HIklSRXmbBF")) {
         let message = "date_format takes a strftime format, not MySQL's: %M is the minutes, %B the month";
         return Err(Error::unsupported(message).into());
     }
