@@ -125,13 +125,16 @@ fn timestamp(row: Row<'_>) -> Option<i64> {
 fn from_parts(row: Row<'_>) -> Result<NaiveDateTime> {
     let [year, month, day, hour, minute, second, fraction] =
         [0, 1, 2, 3, 4, 5, 6].map(|at| i128::from(row.integer(at, 0)));
-    let months = year * 12 + month - 1;
-    let first = i32::try_from(months.div_euclid(12))
-        .ok()
-        .and_then(|year| NaiveDate::from_ymd_opt(year, months.rem_euclid(12) as u32 + 1, 1)?.and_hms_opt(0, 0, 0));
-    let first = first.ok_or_else(|| Error::out_of_range("timestamp out of range"))?;
     let seconds = (((day - 1) * 24 + hour) * 60 + minute) * 60 + second;
-    datetime(nanoseconds_of(first) + seconds * i128::from(SECOND) + fraction)
+    datetime(start_of_month(year * 12 + month - 1)? + seconds * i128::from(SECOND) + fraction)
+}
+
+/// In nanoseconds since 1970, of a month that is counted from the year 0.
+pub(super) fn start_of_month(month: i128) -> Result<i128> {
+    let start = i32::try_from(month.div_euclid(12))
+        .ok()
+        .and_then(|year| NaiveDate::from_ymd_opt(year, month.rem_euclid(12) as u32 + 1, 1)?.and_hms_opt(0, 0, 0));
+    Ok(nanoseconds_of(start.ok_or_else(|| Error::out_of_range("timestamp out of range"))?))
 }
 
 /// The local time in each row.

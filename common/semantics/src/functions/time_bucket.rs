@@ -1,22 +1,20 @@
 //! `time_bucket`, with DuckDB's meaning. Unlike `date_bin`, it counts weeks from a Monday and keeps the type of a date.
 use std::sync::Arc;
 
-use ancho_core::{
-    calendar::{
-        infinity::is_infinite,
-        instants::{DAY, SECOND, datetime, nanoseconds, nanoseconds_of, ticks, to_ticks, zone_of},
-        offsets::{add_in_zone, offset_at, offset_at_local, parse_zone},
-    },
-    error::Error,
+use ancho_core::calendar::{
+    infinity::{self, is_infinite},
+    instants::{DAY, SECOND, datetime, nanoseconds, resolution, ticks, to_ticks, zone_of},
+    offsets::{add_in_zone, offset_at, offset_at_local, parse_zone},
 };
 use arrow::{
     array::{Array, ArrayRef, Int64Array, timezone::Tz},
-    datatypes::{DataType, IntervalMonthDayNano},
+    datatypes::{DataType, IntervalMonthDayNano, TimeUnit},
 };
-use chrono::{Datelike, NaiveDate};
+use chrono::Datelike;
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
+    make_time::start_of_month,
     row::{Row, map_rows},
     scalar::{
         Previous, Scalar,
@@ -31,22 +29,51 @@ const MONDAY: i128 = 10_959 * DAY as i128;
 
 pub(super) fn function() -> Arc<ScalarUDF> {
     const TAKES: &[Takes] = &[Interval, Time, OneOf(&[Text, Time, Interval], "an origin, an offset or a time zone")];
-    let of_time = |given: &[DataType]| -> Result<DataType> { Ok(given.get(1).cloned().unwrap_or(DataType::Null)) };
-    Scalar::new("time_bucket", TAKES, DataType::Null, buckets).optional(1).returning(of_time).function()
+    Scalar::new("time_bucket", TAKES, DataType::Null, buckets)
+        .optional(1)
+        .returning(|given| Ok(start_type(given)))
+        .function()
+}
+
+/// The type of the time, unless the origin has a time of day or a zone that it lacks.
+fn start_type(given: &[DataType]) -> DataType {
+    match given {
+        [_, DataType::Date32 | DataType::Date64, DataType::Timestamp(_, zone)]
+        | [_, DataType::Timestamp(_, None), DataType::Timestamp(_, zone @ Some(_))] => {
+            DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
+        }
+        _ => given.get(1).cloned().unwrap_or(DataType::Null),
+    }
+}
+
+fn instant_of(local: i128, zone: &Tz) -> Result<i128> {
+    Ok(local - nanoseconds(offset_at_local(zone, datetime(local)?).into(), SECOND))
 }
 
 fn buckets(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let (widths, time_type) = (to_intervals(&arguments[0])?, arguments[1].data_type());
-    let (times, resolution) = ticks(&arguments[1])?;
+    let (times, time_step) = ticks(&arguments[1])?;
+    let given: Vec<DataType> = arguments.iter().map(|argument| argument.data_type().clone()).collect();
+    let result_type = start_type(&given);
+    let result_step = resolution(&result_type).unwrap_or(time_step);
+    let result_zone = zone_of(&result_type).as_deref().map(parse_zone).transpose()?;
+    // Beside a value with a zone, one without is a local time there.
+    let aligned = |time: i128, own: &DataType| -> Result<i128> {
+        match &result_zone {
+            Some(zone) if !matches!(own, DataType::Timestamp(_, Some(_))) => instant_of(time, zone),
+            _ => Ok(time),
+        }
+    };
     let each = |start: &mut dyn FnMut(Row<'_>, Width, i128) -> Result<i128>| -> Result<ArrayRef> {
         let starts = map_rows::<Int64Array, i64>(arguments, rows, |row| {
             let (width, time) = (Width::new(widths.value(row.index))?, times.value(row.index));
             if is_infinite(time, time_type) {
-                return Ok(Some(time));
+                return Ok(infinity::of(&result_type).map(|end| time.signum() * end));
             }
-            to_ticks(start(row, width, nanoseconds(time, resolution))?, resolution).map(Some)
+            let time = aligned(nanoseconds(time, time_step), time_type)?;
+            to_ticks(start(row, width, time)?, result_step).map(Some)
         })?;
-        strict_cast(&starts, time_type)
+        strict_cast(&starts, &result_type)
     };
     let Some(third) = arguments.get(2) else { return each(&mut |_, width, time| width.floor(time, MONDAY)) };
     match third.data_type() {
@@ -73,7 +100,7 @@ fn buckets(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
                 origin if is_infinite(origin, origin_type) => {
                     Err(bad_argument("the origin of time_bucket must be finite".to_owned()))
                 }
-                origin => width.floor(time, nanoseconds(origin, step)),
+                origin => width.floor(time, aligned(nanoseconds(origin, step), origin_type)?),
             })
         }
     }
@@ -108,21 +135,14 @@ impl Width {
         };
         let month = |time: i128| datetime(time).map(|time| i64::from(time.year()) * 12 + i64::from(time.month0()));
         let own = month(time)?;
-        let first = own - (own - month(origin)?).rem_euclid(months);
-        let start = i32::try_from(first.div_euclid(12))
-            .ok()
-            .and_then(|year| NaiveDate::from_ymd_opt(year, first.rem_euclid(12) as u32 + 1, 1)?.and_hms_opt(0, 0, 0));
-        Ok(nanoseconds_of(start.ok_or_else(|| Error::out_of_range("timestamp out of range"))?))
+        start_of_month((own - (own - month(origin)?).rem_euclid(months)).into())
     }
 
     /// Days and months start at local midnight. Other widths keep their length when the zone's offset changes.
     fn floor_in_zone(self, time: i128, zone: &Tz) -> Result<i128> {
-        let instant = |local: i128| -> Result<i128> {
-            Ok(local - nanoseconds(offset_at_local(zone, datetime(local)?).into(), SECOND))
-        };
         if let Self::Nanoseconds(_) = self {
-            return self.floor(time, instant(MONDAY)?);
+            return self.floor(time, instant_of(MONDAY, zone)?);
         }
-        instant(self.floor(time + nanoseconds(offset_at(zone, datetime(time)?).into(), SECOND), MONDAY)?)
+        instant_of(self.floor(time + nanoseconds(offset_at(zone, datetime(time)?).into(), SECOND), MONDAY)?, zone)
     }
 }
