@@ -1,10 +1,13 @@
 //! Snowflake's conversions, such as `try_to_date` and `to_varchar`.
 //!
 //! Without a format they are casts. The functions here prepare the values that Snowflake converts in another way.
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use ancho_core::{
-    calendar::instants::{SECOND, datetime, nanoseconds, nanoseconds_of, to_ticks},
+    calendar::{
+        infinity::around,
+        instants::{SECOND, datetime, nanoseconds, nanoseconds_of, to_ticks},
+    },
     convert::type_name,
 };
 use arrow::{
@@ -14,7 +17,7 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
-    date_formats::{Format, read_all, write_all},
+    date_formats::{read_all, write_all},
     dates::moments,
     foreign_formats::{snowflake_reader, snowflake_writer},
     postgresql::{text_form, without_offset},
@@ -61,12 +64,12 @@ fn local_time(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
             let seconds = row.double(0);
             at(nanoseconds(if seconds.is_nan() { i64::MAX } else { (seconds * 1e6).round() as i64 }, MICROSECOND))
         }),
-        _ => {
-            let moments = moments(&arguments[0])?;
+        _ => around(&arguments[0], |finite: &ArrayRef| -> Result<ArrayRef> {
+            let moments = moments(finite)?;
             map_rows::<TimestampMicrosecondArray, i64>(arguments, rows, |row| {
                 moments[row.index].map_or(Ok(None), |moment| at(nanoseconds_of(moment.local)))
             })
-        }
+        }),
     }
 }
 
@@ -76,21 +79,13 @@ fn at(time: i128) -> Result<Option<i64>> {
     to_ticks(time, MICROSECOND).map(Some)
 }
 
-/// The ISO spelling of an integer, or of a date in a format that Snowflake detects and `TRY_CAST` does not.
+/// The ISO spelling of an integer that counts from 1970.
 fn respelled(text: &str) -> Option<String> {
     /// An integer counts the largest unit in which it is less than 1,000 years.
     const SECONDS_OF_1000_YEARS: i128 = 31_536_000_000;
-    static FORMATS: LazyLock<Vec<Format>> = LazyLock::new(|| {
-        let formats = ["MM/DD/YYYY", "MM/DD/YYYY HH24:MI:SS", "DD-MON-YYYY"];
-        formats.into_iter().flat_map(snowflake_reader).collect()
-    });
-    let time = match text.parse::<i64>() {
-        Ok(count) => {
-            let mut readings = [SECOND, 1_000_000, MICROSECOND, 1].into_iter().map(|unit| nanoseconds(count, unit));
-            readings.find(|time| *time < SECONDS_OF_1000_YEARS * i128::from(SECOND))?
-        }
-        Err(_) => nanoseconds(FORMATS.iter().find_map(|format| format.read(text))?, MICROSECOND),
-    };
+    let count = text.parse::<i64>().ok()?;
+    let mut readings = [SECOND, 1_000_000, MICROSECOND, 1].into_iter().map(|unit| nanoseconds(count, unit));
+    let time = readings.find(|time| *time < SECONDS_OF_1000_YEARS * i128::from(SECOND))?;
     datetime(time).ok().map(|time| time.to_string())
 }
 
@@ -120,7 +115,7 @@ fn to_varchar(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         (DataType::Timestamp(_, zone), 1) => {
             let format = if zone.is_some() { "YYYY-MM-DD HH24:MI:SS.FF3 TZHTZM" } else { "YYYY-MM-DD HH24:MI:SS.FF3" };
             let formats: ArrayRef = Arc::new(StringViewArray::from(vec![format; rows]));
-            write(&[Arc::clone(values), formats])
+            around(values, |finite: &ArrayRef| write(&[Arc::clone(finite), formats]))
         }
         (own, 1) if own.is_floating() => text_form(arguments, rows),
         (own, 1) if own.is_binary() => {

@@ -246,7 +246,7 @@ impl Format {
     }
 
     /// Microseconds since 1970.
-    pub(super) fn read(&self, text: &str) -> Option<i64> {
+    fn read(&self, text: &str) -> Option<i64> {
         let is_template = self.style == Style::Template;
         let (mut parsed, mut rest) = (Parsed::new(), text.trim());
         for (at, piece) in self.pieces.iter().enumerate() {

@@ -13,7 +13,7 @@ use ancho_core::{
     postgres::{Encoder, Format, PgType},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Float64Array},
+    array::{Array, ArrayRef, AsArray, Float64Array, timezone::Tz},
     compute::cast,
     datatypes::{DataType, Float64Type, Int64Type},
 };
@@ -152,10 +152,15 @@ fn missing(name: &str) -> DataFusionError {
     Error::internal(format!("function {name} is not registered")).into()
 }
 
-/// The text of a timestamp without its offset from UTC, which a cast to a local time ignores.
+/// The text of a timestamp without its offset from UTC or its zone, which a cast to a local time ignores.
 #[must_use]
 pub fn without_offset(text: &str) -> &str {
     let Some(time) = text.find(':') else { return text };
+    if let Some((clock, zone)) = text[time..].trim_end().rsplit_once(' ')
+        && zone.parse::<Tz>().is_ok()
+    {
+        return text[..time + clock.len()].trim_end();
+    }
     let Some(start) = text[time..].find(['+', '-']).map(|sign| time + sign) else { return text };
     let offset = text[start + 1..].trim_end();
     let is_offset = !offset.is_empty() && offset.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');

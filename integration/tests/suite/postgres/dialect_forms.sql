@@ -54,3 +54,6 @@ SELECT n * n, n * d FROM factors WHERE k IN (1, 4) ORDER BY k
 SELECT stddev(n), stddev_pop(n), variance(n), sum(n * n) FROM factors WHERE k < 4
 SELECT variance(n / 3) = 0 FROM factors, generate_series(1, 3) WHERE k = 1
 SELECT format('{} {0}', k) FROM factors ORDER BY k
+-- A local time ignores the name of a zone
+SELECT '2024-01-31 10:00:00 Europe/Berlin'::timestamp AS a, '2024-01-31 23:00:00 EST'::date AS b
+SELECT v::timestamp AS a FROM (VALUES ('2024-01-31 10:00:00 EST'), ('2024-01-31 11:00:00 +02')) t(v) ORDER BY 1
