@@ -1,11 +1,11 @@
 //! The templates of `format` that mark values with `{}`, as in DuckDB.
 use std::borrow::Cow;
 
-use ancho_core::{convert::quoted, error::Error, limits::memory};
+use ancho_core::{calendar::infinity, convert::quoted, error::Error, limits::memory};
 use arrow::{
     array::{Array, ArrayRef},
     datatypes::DataType,
-    util::display::{ArrayFormatter, FormatOptions},
+    util::display::FormatOptions,
 };
 use datafusion::common::Result;
 
@@ -32,8 +32,8 @@ pub(super) fn as_texts(values: &ArrayRef) -> Result<ArrayRef> {
         own if own.is_decimal() => strict_cast(&strict_cast(values, &DataType::Utf8View)?, &DataType::Float64)?,
         _ => ArrayRef::clone(values),
     };
-    let options = FormatOptions::default().with_null("NULL");
-    let formatter = ArrayFormatter::try_new(values.as_ref(), &options)?;
+    let options = FormatOptions::default().with_null("NULL").with_display_error(false);
+    let formatter = infinity::formatter(values.as_ref(), &options)?;
     text_column(values.len(), &mut |row| {
         Ok(values.is_valid(row).then(|| formatter.value(row).try_to_string()).transpose()?.map(Cow::Owned))
     })
