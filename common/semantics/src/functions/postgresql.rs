@@ -82,12 +82,12 @@ static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 22]> = LazyLock::new(|| {
         }),
         Scalar::new("ancho_numeric_variance", &[Takes::Any; 5], QUOTIENT, |all, _| match all.len() {
             4 => each(all, QUOTIENT, numeric::variance),
-            _ => each::<5>(all, QUOTIENT, |totals| numeric::variance(numeric::joined(totals)?)),
+            _ => each(all, QUOTIENT, powers::wide_variance),
         })
         .optional(1),
         Scalar::new("ancho_numeric_stddev", &[Takes::Any; 5], NUMERIC, |all, _| match all.len() {
-            4 => each(all, NUMERIC, powers::deviation),
-            _ => each::<5>(all, NUMERIC, |totals| powers::deviation(numeric::joined(totals)?)),
+            4 => each::<4>(all, NUMERIC, |totals| powers::deviation(numeric::variance(totals)?)),
+            _ => each::<5>(all, NUMERIC, |totals| powers::deviation(powers::wide_variance(totals)?)),
         })
         .optional(1),
         Scalar::new("ancho_numeric_sqrt", &[Takes::Any], NUMERIC, |all, _| each(all, NUMERIC, powers::sqrt)),

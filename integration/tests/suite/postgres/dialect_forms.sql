@@ -53,6 +53,10 @@ SELECT n * n, n * n * n FROM factors WHERE k < 4 ORDER BY k
 SELECT n * n, n * d FROM factors WHERE k IN (1, 4) ORDER BY k
 SELECT stddev(n), stddev_pop(n), variance(n), sum(n * n) FROM factors WHERE k < 4
 SELECT variance(n / 3) = 0 FROM factors, generate_series(1, 3) WHERE k = 1
+CREATE TABLE long_digits (k INT PRIMARY KEY, n NUMERIC)
+INSERT INTO long_digits VALUES (1, 0.5), (2, 1000000000000000), (3, 1000000000000003)
+SELECT round(variance(n + 0.123456789012345678901234), 4), round(stddev(n + 0.123456789012345678901234), 4) FROM long_digits GROUP BY k > 1 ORDER BY k > 1
+SELECT round(variance(n + 0.123456789012345678901234), 4), round(stddev(n + 0.123456789012345678901234), 4) FROM long_digits
 SELECT format('{} {0}', k) FROM factors ORDER BY k
 -- A local time ignores the name of a zone
 SELECT '2024-01-31 10:00:00 Europe/Berlin'::timestamp AS a, '2024-01-31 23:00:00 EST'::date AS b

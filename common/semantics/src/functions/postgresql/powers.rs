@@ -1,12 +1,15 @@
 //! Roots, logarithms and powers of exact numbers, with as many digits as PostgreSQL 15 gives them.
 use std::f64::consts::LOG10_E;
 
-use ancho_core::error::{Error, Refinement};
+use ancho_core::{
+    dialect::NUMERIC_SCALE,
+    error::{Error, Refinement},
+};
 use arrow::datatypes::i256;
 use datafusion::error::Result;
 use num_bigint::{BigInt, Sign};
 
-use super::numeric::{Number, SIGNIFICANT, division_by_zero, in_range, variance};
+use super::numeric::{Number, SIGNIFICANT, division_by_zero, in_range, joined, variance};
 
 /// The binary places of intermediate results.
 const BITS: usize = 384;
@@ -114,9 +117,21 @@ pub(super) fn sqrt([x]: [Number; 1]) -> Result<Number> {
     root(x, scale_for(2 * x.exponent().div_euclid(4) + 1, &[x]))
 }
 
-/// Takes the arguments of [`variance`].
-pub(super) fn deviation(totals: [Number; 4]) -> Result<Number> {
-    variance(totals).and_then(|square| root(square, square.scale))
+/// Takes the arguments of [`joined`], also where the squares have too many digits for that.
+pub(super) fn wide_variance(totals: [Number; 5]) -> Result<Number> {
+    joined(totals).and_then(variance).or_else(|_| {
+        let [count, degrees, sum, squares, rest] = totals;
+        let scale = i32::from(NUMERIC_SCALE);
+        let units = |x: Number| big(x) * ten_to(scale - x.scale);
+        let spread = big(count) * (units(squares) * ten_to(scale) + units(rest)) - units(sum) * units(sum);
+        let divisor = big(count) * big(degrees) * ten_to(2 * scale);
+        rounded(spread.clone(), divisor.clone(), 2 * scale).or_else(|_| rounded(spread, divisor, scale))
+    })
+}
+
+/// The root of a variance.
+pub(super) fn deviation(square: Number) -> Result<Number> {
+    root(square, square.scale)
 }
 
 pub(super) fn exp([x]: [Number; 1]) -> Result<Number> {
