@@ -6,7 +6,7 @@ const MAX_BYTES: usize = 256;
 
 /// The value of a string in any of the spellings.
 pub fn parse(text: &str) -> Option<IntervalMonthDayNano> {
-    let plain = text.replace('+', "");
+    let plain = text.trim_start_matches('+').replace(" +", " ");
     by_arrow(&interval_with_units(&plain).unwrap_or(plain)).or_else(|| read(text, by_arrow))
 }
 
@@ -154,7 +154,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), Some(IntervalMonthDayNano::new(months, days, nanos)), "{text}");
         }
-        for text in ["PT2562048H", "infinity", "-infinity", "P", "soon"] {
+        for text in ["PT2562048H", "infinity", "-infinity", "P", "soon", "1+1 days"] {
             assert_eq!(parse(text), None, "{text}");
         }
     }
