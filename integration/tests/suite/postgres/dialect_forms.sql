@@ -51,6 +51,7 @@ CREATE TABLE factors (k INT PRIMARY KEY, n NUMERIC, d NUMERIC(10,2))
 INSERT INTO factors VALUES (1, 1, 2.25), (2, 2e14, 0.75), (3, NULL, 1.01), (4, -0.000000000003, 1.01)
 SELECT n * n, n * n * n FROM factors WHERE k < 4 ORDER BY k
 SELECT n * n, n * d FROM factors WHERE k IN (1, 4) ORDER BY k
+SELECT n * n * n * 1000::numeric, n * n * n * k::numeric(10,0) FROM factors WHERE k < 4 ORDER BY k
 SELECT stddev(n), stddev_pop(n), variance(n), sum(n * n) FROM factors WHERE k < 4
 SELECT variance(n / 3) = 0 FROM factors, generate_series(1, 3) WHERE k = 1
 CREATE TABLE long_digits (k INT PRIMARY KEY, n NUMERIC)

@@ -106,7 +106,7 @@ fn has_long_product(binary: &BinaryExpr, schema: &DFSchema) -> bool {
     use DataType::{Decimal128, Decimal256};
     match (type_of(&binary.left, schema), type_of(&binary.right, schema)) {
         (Decimal256(_, a), Decimal128(_, b) | Decimal256(_, b)) | (Decimal128(_, a), Decimal256(_, b)) => {
-            a.saturating_add(b) > NUMERIC_SCALE
+            a.saturating_add(b) >= NUMERIC_SCALE
         }
         _ => false,
     }
