@@ -3,21 +3,20 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::instants::on_arrays,
-    convert::type_name,
     error::{Condition, Error},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Decimal128Array, ListArray, UInt64Array, make_comparator},
+    array::{Array, ArrayRef, AsArray, ListArray, UInt64Array, make_comparator},
     buffer::{NullBuffer, OffsetBuffer},
-    compute::{SortOptions, cast, take},
-    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, Field, Int64Type},
+    compute::{SortOptions, take},
+    datatypes::{DataType, Field, Int64Type},
 };
 use datafusion::{
     common::{ScalarValue, plan_err},
     error::Result,
     functions_nested::{
-        array_compact::array_compact_udf, array_sum::array_sum_udf, extract::array_element_udf,
-        map_extract::map_extract_udf, set_ops::array_distinct_udf, sort::array_sort_udf,
+        array_compact::array_compact_udf, extract::array_element_udf, map_extract::map_extract_udf,
+        set_ops::array_distinct_udf, sort::array_sort_udf,
     },
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
@@ -30,8 +29,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         NullIsLargest.on(array_sort_udf()),
         WithoutAliases("array_distinct").on(array_distinct_udf()),
         DropsNulls.on(array_distinct_udf()),
-        WithoutAliases("array_sum").on(array_sum_udf()),
-        ExactSum.on(array_sum_udf()),
         Lookup::MapExtract.on(map_extract_udf()),
         Lookup::ElementAt.on(map_extract_udf()),
     ]
@@ -79,69 +76,6 @@ impl Patch for DropsNulls {
         args.args = vec![builtin.inner().invoke_with_args(args.clone())?];
         array_compact_udf().inner().invoke_with_args(args)?.cast_to(&planned, None)
     }
-}
-
-/// `list_sum` adds integers and decimals as floats.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct ExactSum;
-
-/// The type of the total, if the argument is a list of exact numbers.
-fn exact_total(types: &[DataType]) -> Option<DataType> {
-    let [list] = types else { return None };
-    match item_of(list)?.data_type() {
-        DataType::UInt64 => Some(DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0)),
-        DataType::Decimal32(_, scale) | DataType::Decimal64(_, scale) | DataType::Decimal128(_, scale) => {
-            Some(DataType::Decimal128(DECIMAL128_MAX_PRECISION, *scale))
-        }
-        other => other.is_integer().then_some(DataType::Int64),
-    }
-}
-
-impl Patch for ExactSum {
-    const COERCES: bool = true;
-
-    fn only_name(&self) -> Option<&'static str> {
-        Some("list_sum")
-    }
-
-    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
-        exact_total(types)
-            .map_or_else(|| builtin.coerce_types(types), |total| Ok(vec![DataType::new_list(total, true)]))
-    }
-
-    fn overload_type(&self, _: &ScalarUDF, types: &[DataType]) -> Result<Option<DataType>> {
-        Ok(exact_total(types))
-    }
-
-    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if args.return_type().is_floating() {
-            return builtin.inner().invoke_with_args(args);
-        }
-        on_arrays(&args.args, |arrays| totals(arrays[0].as_list::<i32>(), args.return_type()))
-    }
-}
-
-fn totals(lists: &ListArray, result: &DataType) -> Result<ArrayRef> {
-    let (scale, range) = match result {
-        DataType::Decimal128(_, scale) => (*scale, 1 - 10_i128.pow(38)..=10_i128.pow(38) - 1),
-        _ => (0, i128::from(i64::MIN)..=i128::from(i64::MAX)),
-    };
-    let wide = DataType::Decimal128(DECIMAL128_MAX_PRECISION, scale);
-    let values = cast(lists.values(), &wide)?;
-    let (values, offsets) = (values.as_primitive::<Decimal128Type>(), lists.value_offsets());
-    let total = |row: usize| -> Result<Option<i128>> {
-        let positions = offsets[row] as usize..offsets[row + 1] as usize;
-        let mut known = positions.filter(|at| lists.is_valid(row) && values.is_valid(*at)).map(|at| values.value(at));
-        let Some(first) = known.next() else { return Ok(None) };
-        match known.try_fold(first, i128::checked_add).filter(|total| range.contains(total)) {
-            None => {
-                Err(Error::out_of_range(format!("list_sum: the total does not fit type {}", type_name(result))).into())
-            }
-            total => Ok(total),
-        }
-    };
-    let totals = Decimal128Array::from((0..lists.len()).map(total).collect::<Result<Vec<_>>>()?);
-    Ok(cast(&totals.with_data_type(wide), result)?)
 }
 
 /// A missing key and a NULL map both give `[NULL]`, like a NULL value. `element_at` of a list is an internal error.
@@ -215,7 +149,6 @@ mod tests {
         for (sql, right, wrong) in [
             ("SELECT list_sort([2, NULL, 1])[1]", "1", "NULL"),
             ("SELECT array_length(list_distinct([1, NULL]))", "1", "2"),
-            ("SELECT CAST(list_sum([9007199254740993]) AS BIGINT)", "9007199254740993", "9007199254740992"),
             ("SELECT array_length(element_at(map([1], [2]), 3))", "0", "1"),
         ] {
             still_wrong(&[sql], &[right], Rows(&[wrong])).await;
