@@ -196,6 +196,7 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Conversion) -> bool {
         let quoted = type_quoted_numbers(&mut operands);
         target(&mut operands, Usage::Common) || quoted
     };
+    let is_list = |operand: &Expr| operand.get_type(schema).is_ok_and(|own| own.is_list() || own.is_null());
     let adds = |function: &str| matches!(function, "sum" | "avg");
     match expr {
         Expr::BinaryExpr(binary) if compares(binary.op) => {
@@ -227,6 +228,10 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Conversion) -> bool {
             convert(call.args.iter_mut().collect(), Usage::Comparison)
         }
         Expr::ScalarFunction(call) if UNIFYING.contains(&call.func.name()) => {
+            convert(call.args.iter_mut().collect(), Usage::Common)
+        }
+        // Of lists it is `array_concat`.
+        Expr::ScalarFunction(call) if call.func.name() == "concat" && call.args.iter().all(is_list) => {
             convert(call.args.iter_mut().collect(), Usage::Common)
         }
         Expr::AggregateFunction(call) if adds(call.func.name()) => {

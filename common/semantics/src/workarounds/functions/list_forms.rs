@@ -1,6 +1,7 @@
 //! String functions that are given a list, a struct or a map, which DataFusion would turn into its text. No report is known.
 //!
-//! Those that other systems also define for lists get that meaning. The others refuse the call.
+//! Those that other systems also define for lists get that meaning. `concat` and `concat_ws` otherwise join the texts of
+//! any values. The others refuse the call.
 use std::{
     collections::HashSet,
     sync::{Arc, LazyLock},
@@ -15,7 +16,7 @@ use datafusion::{
     common::{DFSchema, tree_node::Transformed},
     error::{DataFusionError, Result},
     functions::{regex, string, unicode},
-    functions_nested::{concat::array_concat_udf, reverse::array_reverse_udf},
+    functions_nested::reverse::array_reverse_udf,
     logical_expr::{
         ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF,
         simplify::{ExprSimplifyResult, SimplifyContext},
@@ -46,7 +47,7 @@ fn list_form(name: &str, types: &[DataType]) -> Option<Arc<ScalarUDF>> {
         ("contains", [list, _]) if is_list(list) => Some(lists::array_has()),
         ("reverse", [list]) if is_list(list) => Some(array_reverse_udf()),
         ("concat", _) if types.iter().any(is_list) && types.iter().all(|given| is_list(given) || given.is_null()) => {
-            Some(array_concat_udf())
+            Some(lists::array_concat())
         }
         _ => None,
     }
@@ -66,7 +67,6 @@ impl Patch for AlsoOfLists {
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         match (list_form(builtin.name(), types), types.iter().find(|given| given.is_nested())) {
             (Some(function), _) => coerced(&function, types),
-            // The dialect `postgresql` has yet to convert the arguments of `concat`.
             (None, Some(nested)) if builtin.name() != "concat" => Err(no_string(builtin.name(), nested)),
             (None, _) => coerced(builtin, types),
         }
@@ -96,7 +96,11 @@ pub(super) fn resolve(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<E
     let types: Vec<DataType> =
         call.args.iter().map(|argument| argument.get_type(schema).unwrap_or(DataType::Null)).collect();
     let Some(nested) = types.iter().find(|given| given.is_nested()) else { return Ok(Transformed::no(expr)) };
-    call.func = list_form(call.name(), &types).ok_or_else(|| no_string(call.name(), nested))?;
+    call.func = match list_form(call.name(), &types) {
+        Some(function) => function,
+        None if matches!(call.name(), "concat" | "concat_ws") => return Ok(Transformed::no(expr)),
+        None => return Err(no_string(call.name(), nested)),
+    };
     Ok(Transformed::yes(expr))
 }
 

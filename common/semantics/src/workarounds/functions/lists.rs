@@ -11,19 +11,26 @@ use datafusion::{
     error::Result,
     functions_nested::{
         array_has::{ArrayHas, array_has_all_udf, array_has_any_udf, array_has_udf},
+        concat::array_concat_udf,
         expr_fn::{array_empty, array_position},
         range::{gen_series_udf, range_udf},
     },
     logical_expr::{
-        Case, ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, lit,
+        Case, ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF,
+        binary::binary_numeric_coercion,
+        lit,
         simplify::{ExprSimplifyResult, SimplifyContext},
     },
 };
 
-use super::{local_series, patched::Patch};
+use super::{
+    local_series,
+    patched::{Patch, coerced},
+};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
+        array_concat(),
         array_has(),
         NullLists.on(array_has_all_udf()),
         NullLists.on(array_has_any_udf()),
@@ -36,12 +43,41 @@ pub(super) fn array_has() -> Arc<ScalarUDF> {
     Membership.on(array_has_udf())
 }
 
+pub(super) fn array_concat() -> Arc<ScalarUDF> {
+    NullIsList.on(array_concat_udf())
+}
+
+/// `array_concat` gives an untyped NULL the type of the elements, and then refuses it. No report is known.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct NullIsList;
+
+impl Patch for NullIsList {
+    const COERCES: bool = true;
+
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        let list = types.iter().find(|given| given.is_list());
+        let typed: Vec<DataType> =
+            types.iter().map(|given| list.filter(|_| given.is_null()).unwrap_or(given).clone()).collect();
+        builtin.coerce_types(&typed)
+    }
+}
+
 /// DataFusion turns `array_has` of a written-out list into `IN`, for which a NULL element makes a miss NULL instead of
-/// false (apache/datafusion#24246).
+/// false (apache/datafusion#24246). It also refuses most pairs of a decimal and another number.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Membership;
 
 impl Patch for Membership {
+    const COERCES: bool = true;
+
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        coerced(builtin, types).or_else(|refusal| {
+            let [DataType::List(item), value] = types else { return Err(refusal) };
+            let common = binary_numeric_coercion(item.data_type(), value).ok_or(refusal)?;
+            Ok(vec![DataType::new_list(common.clone(), true), common])
+        })
+    }
+
     fn simplify(&self, builtin: &ScalarUDF, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
         let is_like_in = match args.first() {
             Some(Expr::Literal(ScalarValue::List(list), _)) => list.values().logical_null_count() == 0,
@@ -155,6 +191,11 @@ mod tests {
     #[tokio::test]
     async fn canary_array_has_becomes_in() {
         still_wrong_on_tables("SELECT array_has([k, 1], 2) FROM t WHERE id = 4", &["false"], Rows(&["NULL"])).await;
+    }
+
+    #[tokio::test]
+    async fn canary_array_concat_refuses_null() {
+        still_wrong(&["SELECT array_concat([1], NULL)"], &["[1]"], Fails("array_concat")).await;
     }
 
     #[tokio::test]
