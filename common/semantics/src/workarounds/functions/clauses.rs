@@ -1,10 +1,11 @@
 //! `ORDER BY`, `DISTINCT`, `FILTER` and default arguments in calls of aggregate functions.
 use ancho_core::{expressions::may_fail, tree::Tree};
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, not_impl_err, tree_node::Transformed},
     error::Result,
     functions_aggregate::first_last::first_value_udaf,
-    logical_expr::{Case, Expr, expr::NullTreatment, lit},
+    logical_expr::{Case, Expr, ExprSchemable, cast, expr::NullTreatment, lit},
 };
 
 /// The arguments that a window function with `EXCLUDE` takes before those of its aggregate.
@@ -34,16 +35,30 @@ const UNORDERED: &[&str] = &[
     "var_pop",
 ];
 
-/// Gives `string_agg` a comma if it has no separator, as DuckDB does. Its accumulators need one.
-pub(super) fn add_separator(mut expr: Expr) -> Transformed<Expr> {
-    let (name, args) = match &mut expr {
-        Expr::AggregateFunction(call) => (call.func.name(), &mut call.params.args),
+fn name_and_arguments(expr: &mut Expr) -> Option<(&str, &mut Vec<Expr>)> {
+    match expr {
+        Expr::AggregateFunction(call) => Some((call.func.name(), &mut call.params.args)),
         Expr::WindowFunction(call) => {
             let call = call.as_mut();
-            (call.fun.name(), &mut call.params.args)
+            Some((call.fun.name(), &mut call.params.args))
         }
-        _ => return Transformed::no(expr),
-    };
+        _ => None,
+    }
+}
+
+/// `approx_distinct` refuses floats, so it counts their texts. No report is known.
+pub(super) fn estimate_floats(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let Some(("approx_distinct", args)) = name_and_arguments(&mut expr) else { return Transformed::no(expr) };
+    let is_float = args.first().is_some_and(|value| value.get_type(schema).is_ok_and(|given| given.is_floating()));
+    if is_float {
+        args[0] = cast(std::mem::take(&mut args[0]), DataType::Utf8View);
+    }
+    Transformed::new_transformed(expr, is_float)
+}
+
+/// Gives `string_agg` a comma if it has no separator, as DuckDB does. Its accumulators need one.
+pub(super) fn add_separator(mut expr: Expr) -> Transformed<Expr> {
+    let Some((name, args)) = name_and_arguments(&mut expr) else { return Transformed::no(expr) };
     let is_missing = match name {
         "string_agg" => args.len() == 1,
         "ancho_excluding_string_agg" => args.len() == EXCLUSION_ARGUMENTS + 1,

@@ -8,7 +8,7 @@ use ancho_core::{
 use arrow::{
     array::{Array, ArrayRef, AsArray, ListArray, UInt64Array, make_comparator},
     buffer::{NullBuffer, OffsetBuffer},
-    compute::{SortOptions, take},
+    compute::{SortOptions, cast, concat, take},
     datatypes::{DataType, Field, Int64Type},
 };
 use datafusion::{
@@ -18,7 +18,7 @@ use datafusion::{
         array_compact::array_compact_udf, extract::array_element_udf, map_extract::map_extract_udf,
         set_ops::array_distinct_udf, sort::array_sort_udf,
     },
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, binary::binary_numeric_coercion},
 };
 
 use super::item_of;
@@ -44,12 +44,23 @@ impl Patch for WithoutAliases {
     }
 }
 
-/// `array_sort` puts NULLs first in both directions, where `ORDER BY` takes NULL for the largest value.
+/// `array_sort` puts NULLs first in both directions, where `ORDER BY` takes NULL for the largest value. It also sorts a
+/// whole batch by the options of its first row.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct NullIsLargest;
 
 impl Patch for NullIsLargest {
     fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if args.number_rows > 1 && args.args.iter().skip(1).any(|option| matches!(option, ColumnarValue::Array(_))) {
+            let (columns, mut sorted) = (ColumnarValue::values_to_arrays(&args.args)?, Vec::new());
+            for row in 0..args.number_rows {
+                let own = columns.iter().map(|column| ColumnarValue::Array(column.slice(row, 1))).collect();
+                let call = ScalarFunctionArgs { args: own, number_rows: 1, ..args.clone() };
+                sorted.push(self.invoke(builtin, call)?.into_array(1)?);
+            }
+            let sorted: Vec<&dyn Array> = sorted.iter().map(|list| &**list).collect();
+            return Ok(ColumnarValue::Array(concat(&sorted)?));
+        }
         let direction = args.args.get(1).map(|direction| direction.to_array(1)).transpose()?;
         let direction = direction.as_ref().and_then(|words| words.as_string_opt::<i32>()?.iter().next()?);
         let nulls =
@@ -94,7 +105,14 @@ impl Patch for Lookup {
 
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         match (self, types) {
-            (_, [DataType::Map(..) | DataType::Null, _]) => builtin.coerce_types(types),
+            (_, [DataType::Map(..) | DataType::Null, key]) => {
+                let mut taken = builtin.coerce_types(types)?;
+                // In the type of the map's keys, 1.4 would find 1.
+                if let Some(common) = binary_numeric_coercion(&taken[1], key).filter(|_| !taken[1].is_floating()) {
+                    taken[1] = if key.is_floating() { DataType::Float64 } else { common };
+                }
+                Ok(taken)
+            }
             (Self::ElementAt, [list, position])
                 if item_of(list).is_some() && (position.is_integer() || position.is_null()) =>
             {
@@ -127,7 +145,8 @@ impl Patch for Lookup {
 /// For each map, a list with the value of the key, or an empty one.
 fn values_of_keys(maps: &ArrayRef, keys: &ArrayRef) -> Result<ArrayRef> {
     let (maps, offsets) = (maps.as_map(), maps.as_map().value_offsets());
-    let compare = make_comparator(maps.keys(), keys, SortOptions::default())?;
+    let stored = cast(maps.keys(), keys.data_type())?;
+    let compare = make_comparator(&stored, keys, SortOptions::default())?;
     let nulls = NullBuffer::union(maps.nulls(), keys.logical_nulls().as_ref());
     let find = |row: usize| {
         let is_known = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));

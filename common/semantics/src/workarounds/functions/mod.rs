@@ -79,6 +79,7 @@ pub(crate) fn fence_calls(node: LogicalPlan) -> Result<Transformed<LogicalPlan>>
     let schema = columns_of(&node)?;
     let fence = |expr: Expr| match expr {
         Expr::ScalarFunction(_) => {
+            vectors::check_flat(&expr, &schema)?;
             let patched = then(then(lists::patch_operator(expr), signed::patch_operator), numeric::type_digits);
             patched.transform_data(|expr| list_forms::resolve(expr, &schema))
         }
@@ -108,7 +109,9 @@ pub(crate) fn fence_arguments(node: LogicalPlan) -> Result<Transformed<LogicalPl
         Expr::ScalarFunction(_) => {
             then(lists::fold_null_elements(expr, &schema), |expr| null_slots::clear_argument(expr, &schema))
         }
-        Expr::AggregateFunction(_) | Expr::WindowFunction(_) => clauses::guard_filtered_arguments(expr, &schema),
+        Expr::AggregateFunction(_) | Expr::WindowFunction(_) => {
+            then(clauses::guard_filtered_arguments(expr, &schema), |expr| clauses::estimate_floats(expr, &schema))
+        }
         _ => time_of_day::hide_cast(expr, &schema),
     })
 }

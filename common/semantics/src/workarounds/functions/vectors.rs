@@ -1,26 +1,51 @@
-//! `cosine_distance` and `array_normalize`.
+//! Functions of lists of numbers.
 //!
-//! Their sums of squares overflow or underflow for extreme elements (apache/datafusion#25289), although neither result
-//! depends on a vector's length. Rounding also makes the distance of equal vectors negative (#25744).
+//! In `cosine_distance` and `array_normalize`, sums of squares overflow or underflow for extreme elements
+//! (apache/datafusion#25289), although neither result depends on a vector's length. Rounding also makes the distance of
+//! equal vectors negative (#25744).
 use std::sync::Arc;
 
+use ancho_core::{
+    convert::type_name,
+    error::{Condition, Error},
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray, Float64Array, GenericListArray, OffsetSizeTrait},
     datatypes::{DataType, Float64Type},
 };
 use datafusion::{
+    common::DFSchema,
     error::Result,
     functions_nested::{array_normalize::array_normalize_udf, cosine_distance::cosine_distance_udf},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
+    logical_expr::{ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF},
 };
 
-use super::patched::Patch;
+use super::{item_of, patched::Patch};
 
 /// Magnitudes whose squares can be added up safely.
 const SAFE: std::ops::RangeInclusive<f64> = 1e-100..=1e100;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Direction.on(cosine_distance_udf()), Direction.on(array_normalize_udf())]
+}
+
+/// Refuses a list of lists, for which these functions give an internal error. No report is known.
+pub(super) fn check_flat(expr: &Expr, schema: &DFSchema) -> Result<()> {
+    #[rustfmt::skip]
+    const OF_NUMBERS: [&str; 9] = [
+        "array_add", "array_avg", "array_normalize", "array_product", "array_scale", "array_subtract", "array_sum",
+        "cosine_distance", "inner_product",
+    ];
+    let Expr::ScalarFunction(call) = expr else { return Ok(()) };
+    if !OF_NUMBERS.contains(&call.name()) {
+        return Ok(());
+    }
+    let mut types = call.args.iter().filter_map(|argument| argument.get_type(schema).ok());
+    let Some(nested) = types.find(|given| item_of(given).is_some_and(|item| item.data_type().is_nested())) else {
+        return Ok(());
+    };
+    let message = format!("{} takes an array of numbers, not {}", call.name(), type_name(&nested));
+    Err(Error::invalid(message).with(Condition::UnknownFunction).into())
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
