@@ -15,7 +15,7 @@ use arrow::{
         kernels::comparison::{ilike, like},
         take,
     },
-    datatypes::DataType,
+    datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::{common::Result, error::DataFusionError, logical_expr::ScalarUDF};
 
@@ -48,11 +48,16 @@ fn wrong_arguments(message: String) -> DataFusionError {
     Error::invalid(message).with(Condition::UnknownFunction).into()
 }
 
+/// Like [`item_of`], but an untyped NULL is a list of such.
+fn item_field(list: &DataType) -> Option<FieldRef> {
+    if list.is_null() { Some(Arc::new(Field::new_list_field(DataType::Null, true))) } else { item_of(list).cloned() }
+}
+
 /// Lists of any kind as a `List`.
 fn plain_lists(lists: &ArrayRef) -> Result<ListArray> {
-    let item = item_of(lists.data_type())
+    let item = item_field(lists.data_type())
         .ok_or_else(|| wrong_arguments(format!("an array is needed, not {}", type_name(lists.data_type()))))?;
-    Ok(strict_cast(lists, &DataType::List(Arc::clone(item)))?.as_list::<i32>().clone())
+    Ok(strict_cast(lists, &DataType::List(item))?.as_list::<i32>().clone())
 }
 
 fn elements(lists: &ArrayRef, row: usize) -> Option<ArrayRef> {

@@ -45,6 +45,8 @@ pub(super) enum Takes {
     Signed,
     /// The first of these that fits, and what an error calls them.
     OneOf(&'static [Takes], &'static str),
+    /// Any type, and an untyped NULL stays one.
+    AsGiven,
     /// Any type; strings as `Utf8View`.
     Any,
 }
@@ -69,9 +71,8 @@ impl Takes {
             (Self::Signed, _) if given.is_signed_integer() => Some(given.clone()),
             (Self::Signed, _) => Self::Integer.coerce(given),
             (Self::OneOf(kinds, _), _) => kinds.iter().find_map(|kind| kind.coerce(given)),
-            (Self::Time, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..)) | (Self::Any, _) => {
-                Some(given.clone())
-            }
+            (Self::Time, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..))
+            | (Self::Any | Self::AsGiven, _) => Some(given.clone()),
             _ => None,
         }
     }
@@ -88,7 +89,7 @@ impl Takes {
             Self::Interval => "an interval",
             Self::Bytes => "a binary string",
             Self::OneOf(_, name) => name,
-            Self::Any => "a value",
+            Self::Any | Self::AsGiven => "a value",
         }
     }
 }

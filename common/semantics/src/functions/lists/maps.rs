@@ -6,7 +6,7 @@ use std::{
 
 use ancho_core::{convert::type_name, limits::memory};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, MapArray, StructArray},
+    array::{Array, ArrayRef, AsArray, MapArray, StructArray, new_null_array},
     buffer::{NullBuffer, OffsetBuffer},
     compute::interleave,
     datatypes::{DataType, Field, FieldRef, Fields},
@@ -17,18 +17,18 @@ use datafusion::{
     logical_expr::{ScalarUDF, binary::type_union_resolution},
 };
 
-use super::{item_of, plain_lists, wrong_arguments};
+use super::{item_field, plain_lists, wrong_arguments};
 use crate::functions::{
     ordered::canonical,
-    scalar::{Scalar, Takes::Any, bad_argument, strict_cast},
+    scalar::{Scalar, Takes::AsGiven, bad_argument, strict_cast},
 };
 
 pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
     [
-        Scalar::new("map_concat", &[Any], DataType::Null, map_concat)
+        Scalar::new("map_concat", &[AsGiven], DataType::Null, map_concat)
             .variadic()
             .returning(|types| Ok(MapType::common(types)?.data_type())),
-        Scalar::new("map_from_entries", &[Any], DataType::Null, map_from_entries)
+        Scalar::new("map_from_entries", &[AsGiven], DataType::Null, map_from_entries)
             .returning(|types| Ok(MapType::of_entries(&types[0])?.data_type())),
     ]
     .map(Scalar::function)
@@ -43,14 +43,17 @@ struct MapType {
 type Entries = Vec<Option<Vec<(usize, usize)>>>;
 
 impl MapType {
-    fn of_pair(entry: &FieldRef) -> Option<Self> {
-        let DataType::Struct(fields) = entry.data_type() else { return None };
+    fn of_pair(entry: &DataType) -> Option<Self> {
+        if entry.is_null() {
+            return Some(Self { key: DataType::Null, value: DataType::Null });
+        }
+        let DataType::Struct(fields) = entry else { return None };
         let [key, value] = &fields[..] else { return None };
         Some(Self { key: key.data_type().clone(), value: value.data_type().clone() })
     }
 
     fn of_entries(list: &DataType) -> Result<Self> {
-        item_of(list).and_then(Self::of_pair).ok_or_else(|| {
+        item_field(list).and_then(|item| Self::of_pair(item.data_type())).ok_or_else(|| {
             wrong_arguments(format!("map_from_entries takes an array of key-value pairs, not {}", type_name(list)))
         })
     }
@@ -58,7 +61,11 @@ impl MapType {
     fn common(maps: &[DataType]) -> Result<Self> {
         let (mut keys, mut values) = (Vec::new(), Vec::new());
         for map in maps {
-            let own = if let DataType::Map(entry, _) = map { Self::of_pair(entry) } else { None };
+            let own = match map {
+                DataType::Map(entry, _) => Self::of_pair(entry.data_type()),
+                DataType::Null => Self::of_pair(map),
+                _ => None,
+            };
             let own = own.ok_or_else(|| wrong_arguments(format!("map_concat takes maps, not {}", type_name(map))))?;
             keys.push(own.key);
             values.push(own.value);
@@ -105,8 +112,12 @@ fn map_concat(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let types: Vec<DataType> = arguments.iter().map(|maps| maps.data_type().clone()).collect();
     let result = MapType::common(&types)?;
     let converter = result.key_converter()?;
+    let typed = |maps: &ArrayRef| {
+        if maps.data_type().is_null() { new_null_array(&result.data_type(), rows) } else { Arc::clone(maps) }
+    };
+    let arguments: Vec<ArrayRef> = arguments.iter().map(typed).collect();
     let (mut keys, mut values, mut encoded, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
-    for maps in arguments {
+    for maps in &arguments {
         // A slice of rows has the entries of the whole batch.
         let (maps, offsets) = (maps.as_map(), maps.as_map().value_offsets());
         let entries = maps.entries().slice(offsets[0] as usize, (offsets[rows] - offsets[0]) as usize);
@@ -141,7 +152,11 @@ fn map_concat(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 fn map_from_entries(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let result = MapType::of_entries(arguments[0].data_type())?;
     let lists = plain_lists(&arguments[0])?;
-    let (pairs, offsets) = (lists.values().as_struct(), lists.value_offsets());
+    let pairs = match lists.values().as_struct_opt() {
+        Some(pairs) => pairs.clone(),
+        None => StructArray::new_null(result.fields(), lists.values().len()),
+    };
+    let offsets = lists.value_offsets();
     let encoded = result.key_converter()?.convert_columns(&[canonical(pairs.column(0))])?;
     let missing = NullBuffer::union(pairs.nulls(), pairs.column(0).logical_nulls().as_ref());
     let entries_of = |row: usize| -> Result<Vec<(usize, usize)>> {

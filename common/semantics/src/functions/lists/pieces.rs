@@ -10,19 +10,20 @@ use arrow::{
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
-use super::{item_of, plain_lists, wrong_arguments};
+use super::{item_field, plain_lists, wrong_arguments};
 use crate::functions::{
     row::Row,
     scalar::{
         Scalar,
-        Takes::{Any, Integer, Text},
+        Takes::{AsGiven, Integer, Text},
         bad_argument, list_column, list_of_texts, text_at, texts,
     },
 };
 
 pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
     [
-        Scalar::new("slice", &[Any, Integer, Integer], DataType::Null, slice).returning(|types| slice_type(&types[0])),
+        Scalar::new("slice", &[AsGiven, Integer, Integer], DataType::Null, slice)
+            .returning(|types| slice_type(&types[0])),
         Scalar::new("split", &[Text, Text, Integer], list_of_texts(), split).optional(1),
     ]
     .map(Scalar::function)
@@ -30,15 +31,16 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
 
 fn slice_type(list: &DataType) -> Result<DataType> {
     let item =
-        item_of(list).ok_or_else(|| wrong_arguments(format!("slice takes an array, not {}", type_name(list))))?;
-    Ok(DataType::List(Arc::clone(item)))
+        item_field(list).ok_or_else(|| wrong_arguments(format!("slice takes an array, not {}", type_name(list))))?;
+    Ok(DataType::List(item))
 }
 
 fn slice(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let (field, offsets, values, _) = plain_lists(&arguments[0])?.into_parts();
+    let (field, offsets, values, nulls) = plain_lists(&arguments[0])?.into_parts();
     let (mut positions, mut lengths, mut valid) = (Vec::new(), Vec::new(), Vec::new());
     for index in 0..rows {
-        let (row, before) = (Row::new(arguments, index), positions.len());
+        let has_list = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(index));
+        let (row, before) = (Row::new(arguments, index).filter(|_| has_list), positions.len());
         if let Some(row) = row {
             let (first, end) = (i64::from(offsets[index]), i64::from(offsets[index + 1]));
             positions.extend(kept(first..end, row.integer(1, 1), row.integer(2, 0))?.map(i64::unsigned_abs));

@@ -34,7 +34,9 @@ fn element_type(types: &[DataType]) -> Result<DataType> {
         _ => None,
     });
     match widest {
-        Some(widest) if are_times && matches!(step, None | Some(DataType::Interval(_))) => Ok(widest.clone()),
+        Some(widest) if are_times && matches!(step, None | Some(DataType::Interval(_) | DataType::Duration(_))) => {
+            Ok(widest.clone())
+        }
         _ => {
             let given = types.iter().map(type_name).collect::<Vec<_>>().join(", ");
             Err(wrong_arguments(format!(
