@@ -3,23 +3,22 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::instants::on_arrays,
-    convert::type_name,
     error::{Condition, Error},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Decimal128Array, ListArray, UInt64Array, make_comparator},
+    array::{Array, ArrayRef, AsArray, ListArray, UInt64Array, make_comparator},
     buffer::{NullBuffer, OffsetBuffer},
-    compute::{SortOptions, cast, take},
-    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, Field, Int64Type},
+    compute::{SortOptions, cast, concat, take},
+    datatypes::{DataType, Field, Int64Type},
 };
 use datafusion::{
     common::{ScalarValue, plan_err},
     error::Result,
     functions_nested::{
-        array_compact::array_compact_udf, array_sum::array_sum_udf, extract::array_element_udf,
-        map_extract::map_extract_udf, set_ops::array_distinct_udf, sort::array_sort_udf,
+        array_compact::array_compact_udf, extract::array_element_udf, map_extract::map_extract_udf,
+        set_ops::array_distinct_udf, sort::array_sort_udf,
     },
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, binary::binary_numeric_coercion},
 };
 
 use super::item_of;
@@ -30,8 +29,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         NullIsLargest.on(array_sort_udf()),
         WithoutAliases("array_distinct").on(array_distinct_udf()),
         DropsNulls.on(array_distinct_udf()),
-        WithoutAliases("array_sum").on(array_sum_udf()),
-        ExactSum.on(array_sum_udf()),
         Lookup::MapExtract.on(map_extract_udf()),
         Lookup::ElementAt.on(map_extract_udf()),
     ]
@@ -47,12 +44,23 @@ impl Patch for WithoutAliases {
     }
 }
 
-/// `array_sort` puts NULLs first in both directions, where `ORDER BY` takes NULL for the largest value.
+/// `array_sort` puts NULLs first in both directions, where `ORDER BY` takes NULL for the largest value. It also sorts a
+/// whole batch by the options of its first row.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct NullIsLargest;
 
 impl Patch for NullIsLargest {
     fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if args.number_rows > 1 && args.args.iter().skip(1).any(|option| matches!(option, ColumnarValue::Array(_))) {
+            let (columns, mut sorted) = (ColumnarValue::values_to_arrays(&args.args)?, Vec::new());
+            for row in 0..args.number_rows {
+                let own = columns.iter().map(|column| ColumnarValue::Array(column.slice(row, 1))).collect();
+                let call = ScalarFunctionArgs { args: own, number_rows: 1, ..args.clone() };
+                sorted.push(self.invoke(builtin, call)?.into_array(1)?);
+            }
+            let sorted: Vec<&dyn Array> = sorted.iter().map(|list| &**list).collect();
+            return Ok(ColumnarValue::Array(concat(&sorted)?));
+        }
         let direction = args.args.get(1).map(|direction| direction.to_array(1)).transpose()?;
         let direction = direction.as_ref().and_then(|words| words.as_string_opt::<i32>()?.iter().next()?);
         let nulls =
@@ -81,69 +89,6 @@ impl Patch for DropsNulls {
     }
 }
 
-/// `list_sum` adds integers and decimals as floats.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct ExactSum;
-
-/// The type of the total, if the argument is a list of exact numbers.
-fn exact_total(types: &[DataType]) -> Option<DataType> {
-    let [list] = types else { return None };
-    match item_of(list)?.data_type() {
-        DataType::UInt64 => Some(DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0)),
-        DataType::Decimal32(_, scale) | DataType::Decimal64(_, scale) | DataType::Decimal128(_, scale) => {
-            Some(DataType::Decimal128(DECIMAL128_MAX_PRECISION, *scale))
-        }
-        other => other.is_integer().then_some(DataType::Int64),
-    }
-}
-
-impl Patch for ExactSum {
-    const COERCES: bool = true;
-
-    fn only_name(&self) -> Option<&'static str> {
-        Some("list_sum")
-    }
-
-    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
-        exact_total(types)
-            .map_or_else(|| builtin.coerce_types(types), |total| Ok(vec![DataType::new_list(total, true)]))
-    }
-
-    fn overload_type(&self, _: &ScalarUDF, types: &[DataType]) -> Result<Option<DataType>> {
-        Ok(exact_total(types))
-    }
-
-    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if args.return_type().is_floating() {
-            return builtin.inner().invoke_with_args(args);
-        }
-        on_arrays(&args.args, |arrays| totals(arrays[0].as_list::<i32>(), args.return_type()))
-    }
-}
-
-fn totals(lists: &ListArray, result: &DataType) -> Result<ArrayRef> {
-    let (scale, range) = match result {
-        DataType::Decimal128(_, scale) => (*scale, 1 - 10_i128.pow(38)..=10_i128.pow(38) - 1),
-        _ => (0, i128::from(i64::MIN)..=i128::from(i64::MAX)),
-    };
-    let wide = DataType::Decimal128(DECIMAL128_MAX_PRECISION, scale);
-    let values = cast(lists.values(), &wide)?;
-    let (values, offsets) = (values.as_primitive::<Decimal128Type>(), lists.value_offsets());
-    let total = |row: usize| -> Result<Option<i128>> {
-        let positions = offsets[row] as usize..offsets[row + 1] as usize;
-        let mut known = positions.filter(|at| lists.is_valid(row) && values.is_valid(*at)).map(|at| values.value(at));
-        let Some(first) = known.next() else { return Ok(None) };
-        match known.try_fold(first, i128::checked_add).filter(|total| range.contains(total)) {
-            None => {
-                Err(Error::out_of_range(format!("list_sum: the total does not fit type {}", type_name(result))).into())
-            }
-            total => Ok(total),
-        }
-    };
-    let totals = Decimal128Array::from((0..lists.len()).map(total).collect::<Result<Vec<_>>>()?);
-    Ok(cast(&totals.with_data_type(wide), result)?)
-}
-
 /// A missing key and a NULL map both give `[NULL]`, like a NULL value. `element_at` of a list is an internal error.
 #[derive(Debug, PartialEq, Eq, Hash)]
 enum Lookup {
@@ -160,7 +105,14 @@ impl Patch for Lookup {
 
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         match (self, types) {
-            (_, [DataType::Map(..) | DataType::Null, _]) => builtin.coerce_types(types),
+            (_, [DataType::Map(..) | DataType::Null, key]) => {
+                let mut taken = builtin.coerce_types(types)?;
+                // In the type of the map's keys, 1.4 would find 1.
+                if let Some(common) = binary_numeric_coercion(&taken[1], key).filter(|_| !taken[1].is_floating()) {
+                    taken[1] = if key.is_floating() { DataType::Float64 } else { common };
+                }
+                Ok(taken)
+            }
             (Self::ElementAt, [list, position])
                 if item_of(list).is_some() && (position.is_integer() || position.is_null()) =>
             {
@@ -193,7 +145,8 @@ impl Patch for Lookup {
 /// For each map, a list with the value of the key, or an empty one.
 fn values_of_keys(maps: &ArrayRef, keys: &ArrayRef) -> Result<ArrayRef> {
     let (maps, offsets) = (maps.as_map(), maps.as_map().value_offsets());
-    let compare = make_comparator(maps.keys(), keys, SortOptions::default())?;
+    let stored = cast(maps.keys(), keys.data_type())?;
+    let compare = make_comparator(&stored, keys, SortOptions::default())?;
     let nulls = NullBuffer::union(maps.nulls(), keys.logical_nulls().as_ref());
     let find = |row: usize| {
         let is_known = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
@@ -215,7 +168,6 @@ mod tests {
         for (sql, right, wrong) in [
             ("SELECT list_sort([2, NULL, 1])[1]", "1", "NULL"),
             ("SELECT array_length(list_distinct([1, NULL]))", "1", "2"),
-            ("SELECT CAST(list_sum([9007199254740993]) AS BIGINT)", "9007199254740993", "9007199254740992"),
             ("SELECT array_length(element_at(map([1], [2]), 3))", "0", "1"),
         ] {
             still_wrong(&[sql], &[right], Rows(&[wrong])).await;
