@@ -2,17 +2,22 @@
 //!
 //! The engine plans subqueries as conditions of a filter. In an `ON` it takes one that refers to the tables outside for a
 //! condition about nothing, and pushes it to a side of the join that lacks the columns. So it becomes a filter: of an inner
-//! join above it; of an outer join below it, on the side that may be missing, if it is about that side alone. One about a side whose
-//! rows are all kept becomes a column of that side.
+//! join above it; of an outer join below it, on the side that may be missing, if it is about that side alone. Otherwise
+//! each part that is about one side becomes a column of that side. If a subquery is left, the side that may be missing
+//! becomes a lateral subquery.
 use std::sync::Arc;
 
 use ancho_core::{
     error::Error,
     tree::{PlanTree, Tree},
 };
+use ancho_semantics::{
+    asof,
+    workarounds::correlated::{is_lateral, outer_references},
+};
 use datafusion::{
     common::{
-        Column, DFSchema, JoinType,
+        Column, DFSchema, JoinType, Spans,
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     error::Result,
@@ -25,7 +30,7 @@ use datafusion::{
 /// The plan with such conditions as filters.
 ///
 /// # Errors
-/// `Unsupported`: the condition of an outer join is about both sides.
+/// `Unsupported`: a subquery is about both sides of a full, semi, anti or ASOF join.
 pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     plan.transform_plans_up(|node| match node {
         LogicalPlan::Join(join) if join.filter.as_ref().is_some_and(has_subquery) => moved(join).map(Transformed::yes),
@@ -38,7 +43,7 @@ fn moved(mut join: Join) -> Result<LogicalPlan> {
     let conditions = join.filter.take().map(split_conjunction_owned).unwrap_or_default();
     let (with, mut stay): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(has_subquery);
     let mut above = Vec::new();
-    let mut below = Vec::new();
+    let (mut below, mut lateral) = (Vec::new(), Vec::new());
     let mut columns = [Vec::new(), Vec::new()];
     for condition in with {
         match join.join_type {
@@ -48,16 +53,8 @@ fn moved(mut join: Join) -> Result<LogicalPlan> {
             // Without an outer row it is a value that is computed first.
             _ if !refers_outside(&condition)? && !has_in(&condition)? => stay.push(condition),
             JoinType::Left | JoinType::Right | JoinType::Full => {
-                let side = if is_about(&condition, join.left.schema())? {
-                    0
-                } else if is_about(&condition, join.right.schema())? {
-                    1
-                } else {
-                    return Err(about_both_sides().into());
-                };
-                let name = format!("__ancho_on_{side}_{}", columns[side].len());
-                stay.push(Expr::Column(Column::from_name(&name)));
-                columns[side].push(condition.alias(name));
+                let condition = with_columns(condition, &join, &mut columns)?;
+                if has_subquery(&condition) { &mut lateral } else { &mut stay }.push(condition);
             }
             _ => return Err(about_both_sides().into()),
         }
@@ -74,9 +71,13 @@ fn moved(mut join: Join) -> Result<LogicalPlan> {
         let side = if join.join_type == JoinType::Left { &mut join.right } else { &mut join.left };
         *side = Arc::new(LogicalPlan::Filter(Filter::try_new(condition, Arc::clone(side))?));
     }
-    join.filter = conjunction(stay);
+    let has_lateral = !lateral.is_empty();
+    match has_lateral {
+        true => make_lateral(&mut join, [stay, lateral].concat())?,
+        false => join.filter = conjunction(stay),
+    }
     let mut plan = LogicalPlan::Join(join);
-    if has_columns {
+    if has_columns || has_lateral {
         let shown = shown.into_iter().map(Expr::Column);
         plan = LogicalPlanBuilder::from(plan.recompute_schema()?).project(shown)?.build()?;
     }
@@ -86,10 +87,52 @@ fn moved(mut join: Join) -> Result<LogicalPlan> {
     })
 }
 
+/// The condition with its largest parts that have a subquery and are about one side as new columns of that side.
+fn with_columns(condition: Expr, join: &Join, columns: &mut [Vec<Expr>; 2]) -> Result<Expr> {
+    let rewritten = condition.transform_down(|part| {
+        for (side, input) in [&join.left, &join.right].into_iter().enumerate() {
+            if has_subquery(&part) && is_about(&part, input.schema())? {
+                let name = format!("__ancho_on_{side}_{}", columns[side].len());
+                columns[side].push(part.alias(&name));
+                return Ok(Transformed::yes(Expr::Column(Column::from_name(name))));
+            }
+        }
+        Ok(Transformed::no(part))
+    });
+    rewritten.data()
+}
+
+/// Makes it a left join with the rows that the conditions keep of the other side, for each row of the preserved one.
+fn make_lateral(join: &mut Join, conditions: Vec<Expr>) -> Result<()> {
+    if join.join_type == JoinType::Right {
+        std::mem::swap(&mut join.left, &mut join.right);
+        join.on.iter_mut().for_each(|(left, right)| std::mem::swap(left, right));
+        join.join_type = JoinType::Left;
+    }
+    let is_asof = |part: &Expr| matches!(part, Expr::ScalarFunction(call) if call.name() == asof::NEAREST);
+    if join.join_type != JoinType::Left || conditions.iter().any(is_asof) || is_lateral(&join.right) {
+        return Err(about_both_sides().into());
+    }
+    let preserved = join.left.schema();
+    let condition = conjunction(conditions).unwrap_or_default().transform_up(|part| {
+        Ok(match part.try_as_col().and_then(|column| Some((preserved.maybe_index_of_column(column)?, column))) {
+            Some((at, column)) => {
+                Transformed::yes(Expr::OuterReferenceColumn(preserved.field(at).clone(), column.clone()))
+            }
+            None => Transformed::no(part),
+        })
+    })?;
+    let rows = LogicalPlan::Filter(Filter::try_new(condition.data, Arc::clone(&join.right))?);
+    let outer_ref_columns = outer_references(&rows)?;
+    join.right =
+        Arc::new(LogicalPlan::Subquery(Subquery { subquery: Arc::new(rows), outer_ref_columns, spans: Spans::new() }));
+    Ok(())
+}
+
 fn about_both_sides() -> Error {
     Error::unsupported(
-        "EXISTS, IN (SELECT …) and subqueries that refer to both sides of an outer join are not offered in its ON: join the \
-         sides by an inner join first, and the outer side with that",
+        "a subquery that refers to both sides is not supported in the ON of a FULL, SEMI, ANTI, ASOF or lateral outer join; \
+         join the sides by an inner join first, and the outer side with that",
     )
 }
 

@@ -1,5 +1,5 @@
-//! `pg_catalog.` before a type or a function with its own syntax, and `CHARACTER [VARYING]`, as the names that the parser
-//! and the planner know. Users may have such names of their own, so they are rewritten only where those cannot stand.
+//! `pg_catalog.` before a type or a function with its own syntax, `CHARACTER [VARYING]` and `ARRAY(type)`, as the
+//! parser and the planner know them. Users may have such names of their own, so they are rewritten only where those cannot stand.
 use ancho_core::{dialect::SqlDialect, postgres::PgType};
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
@@ -12,7 +12,7 @@ const BEFORE_TABLES: [&str; 11] =
     ["analyze", "copy", "exists", "insert", "into", "on", "only", "overwrite", "references", "table", "view"];
 
 pub(super) fn rewritten(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    if !tokens.iter().any(|t| is_catalog(&t.token) || is(&t.token, &["character", "varying"])) {
+    if !tokens.iter().any(|t| is_catalog(&t.token) || is(&t.token, &["array", "character", "varying"])) {
         return tokens;
     }
     let mut words: Vec<&mut Token> =
@@ -46,11 +46,32 @@ pub(super) fn rewritten(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             {
                 **name = Token::make_keyword("CHAR");
             }
+            [name, Token::LParen, ..] if is_type && is(name, &["array"]) => angle_brackets(&mut words[at + 1..]),
             [name, ..] if is_type && is(name, &["character"]) => **name = Token::make_keyword("CHAR"),
             _ => {}
         }
     }
     tokens
+}
+
+/// `ARRAY(type)` as `ARRAY<type>`, also inside of itself. The words begin with the parenthesis.
+fn angle_brackets(words: &mut [&mut Token]) {
+    let (mut open, mut follows_array) = (Vec::new(), true);
+    for word in words {
+        match **word {
+            Token::LParen if follows_array => {
+                open.push(Token::Gt);
+                **word = Token::Lt;
+            }
+            Token::LParen => open.push(Token::RParen),
+            Token::RParen => **word = open.pop().unwrap_or(Token::RParen),
+            _ => {}
+        }
+        follows_array = is(word, &["array"]);
+        if open.is_empty() {
+            return;
+        }
+    }
 }
 
 fn is_catalog(token: &Token) -> bool {

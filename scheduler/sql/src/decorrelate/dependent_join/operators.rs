@@ -1,7 +1,8 @@
 //! Each operator of a correlated subquery, made to keep the rows of different outer values apart.
 use std::sync::Arc;
 
-use ancho_semantics::workarounds::correlated::{is_lateral, outer_references};
+use ancho_semantics::workarounds::correlated::{has_subquery, is_lateral, outer_references};
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality, not_impl_err},
     error::Result,
@@ -9,7 +10,7 @@ use datafusion::{
     logical_expr::{
         Aggregate, Distinct, DistinctOn, EmptyRelation, Expr, FetchType, GroupingSet, Join, Limit, LogicalPlan,
         LogicalPlanBuilder, Operator, Projection, SkipType, Sort, SortExpr, SubqueryAlias, Union, Unnest, Window,
-        binary_expr,
+        binary_expr, cast,
         expr_rewriter::NamePreserver,
         lit,
         utils::{conjunction, enumerate_grouping_sets},
@@ -237,20 +238,34 @@ fn with_empty_groups(
     PerOuterRow { plan: null_safe_join(all, grouped.plan, on, None, JoinType::Left)?, keys }.project(values)
 }
 
+/// The numbers of the last row that a limit skips, and of the last one that it lets through.
+fn bounds(limit: &Limit) -> Result<(Expr, Option<Expr>)> {
+    if let (Ok(SkipType::Literal(skip)), Ok(FetchType::Literal(fetch))) =
+        (limit.get_skip_type(), limit.get_fetch_type())
+    {
+        let count = |rows: usize| lit(i64::try_from(rows).unwrap_or(i64::MAX));
+        return Ok((count(skip), fetch.map(|fetch| count(skip.saturating_add(fetch)))));
+    }
+    let mut counts = limit.skip.iter().chain(&limit.fetch);
+    if counts.any(|count| count.contains_outer() || count.is_volatile() || !matches!(has_subquery(count), Ok(false))) {
+        return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is neither a constant nor a parameter");
+    }
+    // NULL is no limit, and a negative count fails in the cast.
+    let count = |rows: &Expr, none: u64| coalesce(vec![cast(rows.clone(), DataType::UInt64), lit(none)]);
+    let skip = limit.skip.as_deref().map_or(lit(0_u64), |skip| count(skip, 0));
+    Ok((skip.clone(), limit.fetch.as_deref().map(|fetch| skip + count(fetch, i64::MAX.unsigned_abs()))))
+}
+
 fn of_limit(node: &LogicalPlan, limit: &Limit, domain: &Domain, names: &mut Names) -> Result<PerOuterRow> {
-    let (Ok(SkipType::Literal(skip)), Ok(FetchType::Literal(fetch))) = (limit.get_skip_type(), limit.get_fetch_type())
-    else {
-        return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is not a number");
-    };
+    let (skip, last) = bounds(limit)?;
     let Ordered { rows: input, order, above } = ordered(&limit.input);
     let rows = per_outer_row(input, domain, names)?;
     let name = names.next();
     let number = numbering(rows.key_values(), rows.bind_order(&order, node, domain)?)?.alias(&name);
     let numbered = LogicalPlan::Window(Window::try_new(vec![number], Arc::new(rows.plan))?);
     let position = || Expr::Column(Column::from_name(&name));
-    let count = |rows: usize| lit(i64::try_from(rows).unwrap_or(i64::MAX));
-    let last = fetch.map(|fetch| position().lt_eq(count(skip.saturating_add(fetch))));
-    let kept = filtered(Arc::new(numbered), last.into_iter().chain([position().gt(count(skip))]));
+    let last = last.map(|last| position().lt_eq(last));
+    let kept = filtered(Arc::new(numbered), last.into_iter().chain([position().gt(skip)]));
     let plan = select(kept, visible_columns(input).into_iter().chain(rows.keys.clone()))?;
     above.into_iter().rev().try_fold(PerOuterRow { plan, keys: rows.keys }, |rows, projection| {
         let values = rows.bind_named(&projection.expr, &LogicalPlan::Projection(projection.clone()), domain)?;
