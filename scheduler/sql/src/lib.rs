@@ -9,6 +9,8 @@
 //! * `dialect` – PostgreSQL's values, types and column names
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
+#[cfg(test)]
+mod bind;
 mod compat;
 pub mod decorrelate;
 #[doc(hidden)]

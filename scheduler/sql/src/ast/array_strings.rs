@@ -25,7 +25,7 @@ use crate::syntax::{binary, string};
 /// An operator that stands for its right operand, cast to a list of the left one's type.
 const LIST_OF: &str = "__ancho_list_of";
 /// Most bytes of array literals in one statement that become `IN` lists, which take far more memory.
-const LISTED_BYTES: usize = 256 << 10;
+pub(crate) const LISTED_BYTES: usize = 256 << 10;
 /// Most bytes of SQL in one statement that are copied for [`LIST_OF`], which nesting would double at each level.
 const COPIED_BYTES: usize = 64 << 10;
 
@@ -72,7 +72,7 @@ fn quantified(expr: &mut Expr, budget: &mut Budget) -> Result<()> {
 }
 
 /// The text of an array literal without a type. `UUID[]` counts as none: a string beside a UUID is cast to one anyway.
-fn array_text(expr: &Expr) -> Option<&str> {
+pub(crate) fn array_text(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Nested(inner) => array_text(inner),
         Expr::Cast { expr, data_type: SqlType::Array(ArrayElemTypeDef::SquareBracket(item, _)), .. } => {
@@ -91,7 +91,7 @@ pub(super) fn has_brace(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
-fn flatten(elements: Vec<Element>, values: &mut Vec<Expr>) {
+pub(crate) fn flatten(elements: Vec<Element>, values: &mut Vec<Expr>) {
     for element in elements {
         match element {
             Element::Null => values.push(Expr::value(Value::Null)),
@@ -116,7 +116,7 @@ pub(super) fn adapt(literal: &mut Planned, beside: &DataType) {
     *literal = cast(mem::take(literal), to);
 }
 
-fn list_of(item: &DataType) -> DataType {
+pub(crate) fn list_of(item: &DataType) -> DataType {
     match item {
         DataType::Dictionary(_, values) => list_of(values),
         DataType::Null => list_of(&DataType::Utf8),

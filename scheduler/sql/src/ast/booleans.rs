@@ -108,7 +108,7 @@ fn wrap(expr: &mut Expr, mark: &str) {
     *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(mark.to_owned()), right };
 }
 
-fn has_candidate(expr: &Expr) -> bool {
+pub(crate) fn has_candidate(expr: &Expr) -> bool {
     match expr {
         Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => {
             may_be_typed(a) || may_be_typed(b) || is_boolean(b)
@@ -180,7 +180,7 @@ fn is_tinyint(expr: &Planned, schema: &DFSchema) -> bool {
         && matches!(expr.get_type(schema), Ok(DataType::Int8 | DataType::UInt8))
 }
 
-fn condition(expr: Planned, schema: &DFSchema) -> Planned {
+pub(crate) fn condition(expr: Planned, schema: &DFSchema) -> Planned {
     if is_tinyint(&expr, schema) { expr.not_eq(lit(0_i8)) } else { expr }
 }
 
@@ -189,7 +189,7 @@ fn compared_with(expr: Planned, other: &Planned, schema: &DFSchema) -> Planned {
     if is_number { cast(expr, DataType::Int8) } else { expr }
 }
 
-fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {
+pub(crate) fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {
     match expr {
         Planned::BinaryExpr(pair) if compares(pair.op) => {
             *pair.right = compared_with(std::mem::take(pair.right.as_mut()), &pair.left, schema);

@@ -85,7 +85,7 @@ fn bad_escape(escape: &str) -> Error {
     Error::invalid(format!("ESCAPE takes one character, or '' for none; it is {escape}")).with(Condition::BadArgument)
 }
 
-fn with_backslashes(pattern: &mut Box<Expr>, escape: &str) -> Result<()> {
+pub(crate) fn with_backslashes(pattern: &mut Box<Expr>, escape: &str) -> Result<()> {
     let mut letters = escape.chars();
     let (escape, None) = (letters.next(), letters.next()) else { return Err(bad_escape(&format!("'{escape}'"))) };
     if escape == Some('\\') {
@@ -139,7 +139,7 @@ fn literal_with_backslashes(pattern: &str, escape: Option<char>) -> Result<Strin
 }
 
 /// `lag` and `lead` with a default that depends on the row.
-fn chosen_default(call: &Function) -> Option<Expr> {
+pub(crate) fn chosen_default(call: &Function) -> Option<Expr> {
     let name = call.name.to_string().to_lowercase();
     if !matches!(name.as_str(), "lag" | "lead") || call.over.is_none() {
         return None;

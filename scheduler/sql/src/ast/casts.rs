@@ -69,7 +69,7 @@ fn name_in_branches(body: &mut SetExpr) {
 }
 
 /// The casts in groups and calls of a SELECT that others differ from in casts only.
-fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
+pub(crate) fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
     let mut compared = Compared::default();
     if let GroupByExpr::Expressions(groups, _) = &select.group_by {
         groups.iter().for_each(|group| compared.add_group(group, &select.projection));
@@ -87,7 +87,7 @@ fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
 }
 
 /// The casts in columns without an alias that would be named like a part of a sort key.
-fn casts_of_sort_keys(select: &Select, by: &[OrderByExpr]) -> Vec<String> {
+pub(crate) fn casts_of_sort_keys(select: &Select, by: &[OrderByExpr]) -> Vec<String> {
     let mut parts = Vec::new();
     for key in by {
         let _: ControlFlow<()> = walk_expressions(&key.expr, |part| {

@@ -219,8 +219,14 @@ fn of_joins(from: &TableWithJoins) {
     ignore(&[(from.joins.iter().any(|join| join.global), "GLOBAL before JOIN")]);
 }
 
+/// Functions in `FROM` whose alias gives the types of their columns.
+pub(crate) const RECORD_FUNCTIONS: [&str; 4] =
+    ["json_to_record", "json_to_recordset", "jsonb_to_record", "jsonb_to_recordset"];
+
 fn of_table(table: &TableFactor) -> Result<()> {
-    let can_number = set_functions::called(table).is_some_and(|(name, _)| set_functions::returns_rows(&name));
+    let called = set_functions::called(table).map(|(name, _)| name).unwrap_or_default();
+    let of_alias = |alias| if RECORD_FUNCTIONS.contains(&called.as_str()) { Ok(()) } else { of_alias(alias) };
+    let can_number = set_functions::returns_rows(&called);
     match table {
         TableFactor::Table {
             alias,
@@ -247,7 +253,7 @@ fn of_table(table: &TableFactor) -> Result<()> {
             let is_named = args.iter().any(|argument| !matches!(argument, FunctionArg::Unnamed(_)));
             refuse(&[
                 (*with_ordinality && !can_number, "WITH ORDINALITY of this table"),
-                (is_named, "a named argument of a table function"),
+                (is_named && called != "flatten", "a named argument of a table function"),
             ])?;
             of_alias(alias.as_ref())
         }

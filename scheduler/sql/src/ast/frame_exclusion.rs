@@ -51,7 +51,7 @@ fn take_exclusion(call: &mut Function) -> Option<Expr> {
     Some(what)
 }
 
-fn of_call(call: &mut Function) -> Result<()> {
+pub(crate) fn of_call(call: &mut Function) -> Result<()> {
     let Some(what) = take_exclusion(call) else { return Ok(()) };
     let name = function_name(call).unwrap_or_default();
     if FRAMELESS.contains(&name.as_str()) {

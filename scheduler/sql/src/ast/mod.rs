@@ -30,7 +30,7 @@ pub mod sampling;
 pub(crate) mod set_functions;
 pub(crate) mod shorthands;
 pub(crate) mod subquery_names;
-mod templates;
+pub(crate) mod templates;
 pub mod time_forms;
 #[doc(hidden)]
 pub mod typed_operators;

@@ -43,10 +43,10 @@ impl VisitorMut for Resolve {
     }
 }
 
-type Windows = HashMap<String, WindowSpec>;
+pub(crate) type Windows = HashMap<String, WindowSpec>;
 
 /// A definition may build on an earlier one.
-fn defined(select: &Select) -> Result<Windows> {
+pub(crate) fn defined(select: &Select) -> Result<Windows> {
     let mut windows = Windows::new();
     for NamedWindowDefinition(name, definition) in &select.named_window {
         let whole = match definition {
@@ -71,7 +71,7 @@ fn write_out(part: &mut impl Walk, windows: &Windows) -> Result<()> {
     outcome.break_value().map_or(Ok(()), Err)
 }
 
-fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a WindowSpec> {
+pub(crate) fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a WindowSpec> {
     windows.get(&folded(name)).ok_or_else(|| {
         Error::invalid(format!("window {name} is not defined"))
             .with(Condition::Syntax)
@@ -80,7 +80,7 @@ fn named<'a>(name: &Ident, windows: &'a Windows) -> Result<&'a WindowSpec> {
 }
 
 /// A window with the `PARTITION BY` and `ORDER BY` of the one that it names.
-fn inherited(own: &WindowSpec, windows: &Windows) -> Result<WindowSpec> {
+pub(crate) fn inherited(own: &WindowSpec, windows: &Windows) -> Result<WindowSpec> {
     let Some(name) = &own.window_name else { return Ok(own.clone()) };
     let mut whole = named(name, windows)?.clone();
     let adds_clause = !own.order_by.is_empty() || own.window_frame.is_some();

@@ -216,7 +216,7 @@ fn exists(row: Vec<Expr>, rows: Box<Query>, or_unknown: bool) -> Result<Box<Quer
 }
 
 /// Takes an expression apart that compares rows; others stay.
-fn in_place(expr: &mut Expr) -> Result<()> {
+pub(crate) fn in_place(expr: &mut Expr) -> Result<()> {
     match expr {
         Expr::BinaryOp { left, op, right } => {
             let op = op.clone();
@@ -255,7 +255,7 @@ fn in_place(expr: &mut Expr) -> Result<()> {
     Ok(())
 }
 
-fn check_lengths(left: usize, right: usize) -> Result<()> {
+pub(crate) fn check_lengths(left: usize, right: usize) -> Result<()> {
     if left == right {
         return Ok(());
     }

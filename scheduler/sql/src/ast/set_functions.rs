@@ -28,7 +28,7 @@ use crate::syntax::{argument, contains, function, function_name, plain_arguments
 const SERIES: &str = "generate_series";
 const UNNEST: &str = "unnest";
 /// The column of `WITH ORDINALITY`.
-pub(super) const ORDINALITY: &str = "ordinality";
+pub(crate) const ORDINALITY: &str = "ordinality";
 
 /// Templates for a column's value, in which `$1` is an element of its list.
 const PLAIN: &str = "$1";
@@ -37,26 +37,26 @@ const JSON: &str = "ancho_json($1)";
 const JSONB: &str = "ancho_jsonb($1)";
 const JSON_TEXT: &str = "ancho_json_text($1)";
 
-struct Column {
+pub(crate) struct Column {
     /// Without one, it is named after the alias or the function.
-    name: Option<&'static str>,
-    list: Expr,
-    value: &'static str,
+    pub(crate) name: Option<&'static str>,
+    pub(crate) list: Expr,
+    pub(crate) value: &'static str,
 }
 
 #[rustfmt::skip]
-pub(super) const SET_FUNCTIONS: [&str; 17] = [
+pub(crate) const SET_FUNCTIONS: [&str; 17] = [
     "_pg_expandarray", "generate_subscripts", "json_array_elements", "json_array_elements_text", "json_each",
     "json_each_text", "json_object_keys", "jsonb_array_elements", "jsonb_array_elements_text", "jsonb_each",
     "jsonb_each_text", "jsonb_object_keys", "regexp_matches", "regexp_split_to_table", "string_to_table",
     "pg_partition_ancestors", "jsonb_path_query",
 ];
 
-pub(super) fn returns_rows(name: &str) -> bool {
+pub(crate) fn returns_rows(name: &str) -> bool {
     SET_FUNCTIONS.contains(&name) || [SERIES, UNNEST, "range"].contains(&name)
 }
 
-fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
+pub(crate) fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
     if let (Some(rest), [_]) = (name.strip_prefix("jsonb"), arguments) {
         let mut all = columns(&format!("json{rest}"), &[function("ancho_jsonb", arguments.to_vec())])?;
         all.iter_mut().filter(|column| column.value == JSON).for_each(|column| column.value = JSONB);
@@ -103,7 +103,7 @@ fn columns(name: &str, arguments: &[Expr]) -> Result<Vec<Column>> {
 }
 
 /// The function that a table calls, and its alias.
-pub(super) fn called(table: &TableFactor) -> Option<(String, Option<&TableAlias>)> {
+pub(crate) fn called(table: &TableFactor) -> Option<(String, Option<&TableAlias>)> {
     match table {
         TableFactor::UNNEST { alias, with_offset: false, .. } => Some((UNNEST.to_owned(), alias.as_ref())),
         TableFactor::Table { name, alias, args: Some(_), .. } | TableFactor::Function { name, alias, .. } => {
@@ -124,7 +124,7 @@ pub(super) fn clauses_of(table: &mut TableFactor) -> Option<(&mut bool, &mut Opt
     }
 }
 
-fn arguments_of(table: &TableFactor) -> Option<Vec<Expr>> {
+pub(crate) fn arguments_of(table: &TableFactor) -> Option<Vec<Expr>> {
     let plain = |argument: &FunctionArg| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
         _ => None,
@@ -352,7 +352,7 @@ fn is_int(expr: &Expr) -> bool {
 }
 
 /// Whether it is constant, and not written as a decimal.
-fn suits_table_function(argument: &Expr) -> bool {
+pub(crate) fn suits_table_function(argument: &Expr) -> bool {
     match argument {
         Expr::UnaryOp { expr, .. } | Expr::Nested(expr) => suits_table_function(expr),
         Expr::Cast { data_type: DataType::Numeric(_) | DataType::Decimal(_), .. } => false,
@@ -362,7 +362,7 @@ fn suits_table_function(argument: &Expr) -> bool {
 }
 
 /// The query that unnests the lists `$1`, `$2`, … side by side.
-fn template(columns: &[Column], is_numbered: bool) -> String {
+pub(crate) fn template(columns: &[Column], is_numbered: bool) -> String {
     let each = |item: &dyn Fn(usize) -> String| (1..=columns.len()).map(item).collect::<Vec<_>>().join(", ");
     let mut values = each(&|n| format!("{} AS c{n}", columns[n - 1].value.replace("$1", &format!("unnest(l{n})"))));
     if is_numbered {

@@ -89,11 +89,11 @@ impl VisitorMut for Expand {
     }
 }
 
-pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
+pub(crate) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     common(expr)?.map_or_else(|| postgres_calls::expanded(expr), |expanded| Ok(Some(expanded)))
 }
 
-pub(super) fn is_try(kind: &CastKind) -> bool {
+pub(crate) fn is_try(kind: &CastKind) -> bool {
     matches!(kind, CastKind::TryCast | CastKind::SafeCast)
 }
 
@@ -133,7 +133,7 @@ pub(super) fn common(expr: &Expr) -> Result<Option<Expr>> {
     })
 }
 
-pub(super) fn has_no_clauses(call: &Function) -> bool {
+pub(crate) fn has_no_clauses(call: &Function) -> bool {
     let FunctionArguments::List(list) = &call.args else { return false };
     let is_plain = list.clauses.is_empty() && list.duplicate_treatment.is_none() && call.null_treatment.is_none();
     is_plain && call.over.is_none() && call.filter.is_none() && call.within_group.is_empty()
@@ -259,7 +259,7 @@ fn takes(function: &str, arguments: &str) -> Error {
     Error::invalid(format!("{function} takes {arguments}")).with(Condition::UnknownFunction)
 }
 
-pub(super) fn literal(expr: &Expr) -> Option<&str> {
+pub(crate) fn literal(expr: &Expr) -> Option<&str> {
     let Expr::Value(value) = expr else { return None };
     if let Value::SingleQuotedString(text) = &value.value { Some(text) } else { None }
 }

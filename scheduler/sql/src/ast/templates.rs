@@ -10,7 +10,7 @@ use datafusion::logical_expr::sqlparser::ast::{Expr, Query, SelectItem, SetExpr,
 use crate::{parse::parse_query, syntax::check_copy};
 
 /// A query of Ancho's own, with the arguments in place of `$1`, `$2`, …
-pub(super) fn filled_query(template: &str, arguments: &[Expr]) -> Result<Box<Query>> {
+pub(crate) fn filled_query(template: &str, arguments: &[Expr]) -> Result<Box<Query>> {
     let (mut query, mut is_used) = (parse_query(template)?, vec![false; arguments.len()]);
     let outcome = walk_expressions_mut(&mut query, |part| {
         if let Expr::Value(value) = &*part
@@ -34,7 +34,7 @@ pub(super) fn filled_query(template: &str, arguments: &[Expr]) -> Result<Box<Que
 }
 
 /// The same for an expression.
-pub(super) fn filled(template: &str, arguments: &[Expr]) -> Result<Expr> {
+pub(crate) fn filled(template: &str, arguments: &[Expr]) -> Result<Expr> {
     if let SetExpr::Select(select) = filled_query(&format!("SELECT {template}"), arguments)?.body.as_mut()
         && let Some(SelectItem::UnnamedExpr(expr)) = select.projection.pop()
     {

@@ -20,7 +20,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 use crate::syntax::function;
 
 /// Functions whose arguments must have one type while the plan is built.
-const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"];
+pub(crate) const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"];
 
 /// Rewrites them.
 pub(crate) fn rewrite(query: &mut impl Walk) {
@@ -54,7 +54,7 @@ impl VisitorMut for Forms {
     }
 }
 
-fn respell(expr: &mut Expr) {
+pub(crate) fn respell(expr: &mut Expr) {
     let (data_type, literal) = match expr {
         Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
         Expr::Cast { expr: operand, data_type, .. } => match operand.as_mut() {
@@ -108,7 +108,7 @@ fn drop_fields(interval: &mut Interval) {
     }
 }
 
-fn rewrite_one(expr: &mut Expr) {
+pub(crate) fn rewrite_one(expr: &mut Expr) {
     let take = |expr: &mut Expr| mem::replace(expr, Expr::value(Value::Null));
     let quoted = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
     respell_written(expr);
@@ -164,7 +164,7 @@ fn rewrite_one(expr: &mut Expr) {
 }
 
 /// The planner takes no cast in a frame's bound.
-fn uncast_frame_offsets(call: &mut Function) {
+pub(crate) fn uncast_frame_offsets(call: &mut Function) {
     let Some(WindowType::WindowSpec(WindowSpec { window_frame: Some(frame), .. })) = &mut call.over else { return };
     for bound in std::iter::once(&mut frame.start_bound).chain(&mut frame.end_bound) {
         if let WindowFrameBound::Preceding(Some(offset)) | WindowFrameBound::Following(Some(offset)) = bound
@@ -206,7 +206,7 @@ fn string(expr: &Expr) -> Option<&str> {
 }
 
 /// Whether it is an interval literal with more than one unsigned number.
-fn has_several_fields(expr: &Expr) -> bool {
+pub(crate) fn has_several_fields(expr: &Expr) -> bool {
     let Expr::Interval(interval) = expr else { return false };
     string(&interval.value).is_some_and(|text| {
         let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').filter(|number| !number.is_empty());

@@ -108,7 +108,7 @@ fn may_be_number(part: &Expr) -> bool {
     }
 }
 
-fn has_outer_join(from: &TableWithJoins) -> bool {
+pub(crate) fn has_outer_join(from: &TableWithJoins) -> bool {
     use JoinOperator::{CrossJoin, Inner, Join};
     let is_nested = |table: &TableFactor| matches!(table, TableFactor::NestedJoin { table_with_joins, .. } if has_outer_join(table_with_joins));
     is_nested(&from.relation)
@@ -312,7 +312,7 @@ impl ExprPlanner for TypedOperators {
 }
 
 /// A decimal that holds the number and the elements, if their scales differ and the number's type is too small.
-fn common_decimal(number: &Planned, list: &Planned, schema: &DFSchema) -> Option<DataType> {
+pub(crate) fn common_decimal(number: &Planned, list: &Planned, schema: &DFSchema) -> Option<DataType> {
     use DataType::{Decimal128, Decimal256};
     let (DataType::List(element), own) = (list.get_type(schema).ok()?, number.get_type(schema).ok()?) else {
         return None;
@@ -328,7 +328,7 @@ fn common_decimal(number: &Planned, list: &Planned, schema: &DFSchema) -> Option
     (own.1 != other.1 && own != (whole, scale)).then_some(common)
 }
 
-fn is_span(data_type: &DataType) -> bool {
+pub(crate) fn is_span(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Interval(_) | DataType::Duration(_))
 }
 

@@ -98,7 +98,7 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
 }
 
 /// A call of `date_part` as a `NUMERIC`, with the fraction of a second.
-pub(super) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
+pub(crate) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
     let Expr::ScalarFunction(mut function) = expr else { return expr };
     let field = function.args.first().and_then(text_of).unwrap_or_default().to_lowercase();
     let scale = match field.trim_matches('\'').trim_end_matches('s') {

@@ -53,7 +53,7 @@ pub(super) fn prepare_list(value: &mut Expr, list: &mut [Expr], schema: &DFSchem
 }
 
 /// In a filter, a cast of a `VARCHAR` column to `TEXT` would only keep a scan from pruning.
-pub(super) fn without_text_casts(condition: Expr, schema: &DFSchema) -> Result<Expr> {
+pub(crate) fn without_text_casts(condition: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_varchar = |value: &Expr| matches!(declared(value, schema), Some(Declared::VarChar(_)));
     let plain = condition.transform_up(|part| {
         Ok(match part {

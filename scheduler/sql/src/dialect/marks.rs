@@ -267,14 +267,14 @@ impl VisitorMut for Marker<'_> {
 }
 
 /// The arguments of a call of [`SqlDialect::FUNCTION`].
-fn in_dialect(expr: &Expr) -> Option<(SqlDialect, Expr)> {
+pub(crate) fn in_dialect(expr: &Expr) -> Option<(SqlDialect, Expr)> {
     let Expr::Function(call) = expr else { return None };
     function_name(call).filter(|name| name == SqlDialect::FUNCTION)?;
     let [Expr::Value(name), value] = <[Expr; 2]>::try_from(plain_arguments(call)?).ok()? else { return None };
     Some((SqlDialect::named(&name.into_string()?)?, value))
 }
 
-fn is_number(expr: &Expr) -> bool {
+pub(crate) fn is_number(expr: &Expr) -> bool {
     match expr {
         Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_number(inner),
         other => matches!(other, Expr::Value(literal) if matches!(literal.value, Value::Number(..))),
@@ -288,7 +288,7 @@ fn is_difference(expr: &Expr) -> bool {
     }
 }
 
-fn is_string(expr: &Expr) -> bool {
+pub(crate) fn is_string(expr: &Expr) -> bool {
     matches!(expr, Expr::Value(literal) if matches!(literal.value, Value::SingleQuotedString(_)))
 }
 

@@ -7,10 +7,10 @@
 //! * `input_order` hands the order of a subquery to the aggregates above it.
 mod aggregates;
 mod arrays;
-mod calls;
+pub(crate) mod calls;
 mod casts;
 mod chains;
-mod comparisons;
+pub(crate) mod comparisons;
 mod guards;
 pub(crate) mod input_order;
 mod intervals;
@@ -18,16 +18,16 @@ mod jsonb;
 pub(crate) mod marks;
 mod math;
 pub(crate) mod names;
-mod numbers;
+pub(crate) mod numbers;
 mod operators;
 mod quoted_numbers;
 pub(crate) mod referred_names;
-mod refusals;
+pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;
 mod texts;
 mod times;
-mod typed;
+pub(crate) mod typed;
 
 pub use self::{
     casts::{assign_columns, assign_inserted, assigned},

@@ -184,7 +184,7 @@ fn of_item(item: &SelectItem) -> Option<String> {
     }
 }
 
-pub(super) fn of_expr(expr: &Expr) -> String {
+pub(crate) fn of_expr(expr: &Expr) -> String {
     own_name(expr).unwrap_or_else(|| match expr {
         Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => of_expr(inner),
         Expr::Cast { data_type, .. } => of_type(data_type),

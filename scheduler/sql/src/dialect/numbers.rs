@@ -11,7 +11,7 @@ pub(super) const WHOLE: DataType = DataType::Decimal128(20, 0);
 const MAX_DIGITS: usize = 38;
 
 /// `Null` where it is not known, which leaves the expression to DataFusion.
-pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+pub(crate) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
     match expr.get_type(schema) {
         Ok(DataType::Dictionary(_, values)) => *values,
         other => other.unwrap_or(DataType::Null),
@@ -22,7 +22,7 @@ pub(super) fn is_exact(data_type: &DataType) -> bool {
     data_type.is_integer() || data_type.is_decimal()
 }
 
-pub(super) fn text_of(expr: &Expr) -> Option<&str> {
+pub(crate) fn text_of(expr: &Expr) -> Option<&str> {
     expr.as_literal()?.try_as_str()?
 }
 
@@ -43,7 +43,7 @@ pub(super) fn cast_in_place(expr: &mut Expr, to: DataType) {
 }
 
 /// Makes an integer literal an `INT` if it fits.
-pub(super) fn narrow(expr: &mut Expr) {
+pub(crate) fn narrow(expr: &mut Expr) {
     match expr {
         Expr::Negative(inner) => narrow(inner),
         Expr::Literal(ScalarValue::Int64(Some(value)), _) => {
@@ -56,14 +56,14 @@ pub(super) fn narrow(expr: &mut Expr) {
     }
 }
 
-pub(super) fn widened(expr: Expr, schema: &DFSchema) -> Expr {
+pub(crate) fn widened(expr: Expr, schema: &DFSchema) -> Expr {
     match type_of(&expr, schema) {
         DataType::Int16 | DataType::Int32 => cast(expr, DataType::Int64),
         _ => expr,
     }
 }
 
-pub(super) fn negated(expr: Expr, schema: &DFSchema) -> Expr {
+pub(crate) fn negated(expr: Expr, schema: &DFSchema) -> Expr {
     match (type_of(&expr, schema), expr) {
         (DataType::Duration(_), Expr::BinaryExpr(pair)) if pair.op == Operator::Minus => *pair.right - *pair.left,
         (_, other) => Expr::Negative(Box::new(other)),
@@ -71,14 +71,14 @@ pub(super) fn negated(expr: Expr, schema: &DFSchema) -> Expr {
 }
 
 /// Whether it is an `INT` or a `SMALLINT`.
-pub(super) fn is_int(expr: &Expr, schema: &DFSchema) -> bool {
+pub(crate) fn is_int(expr: &Expr, schema: &DFSchema) -> bool {
     let mut expr = expr.clone();
     narrow(&mut expr);
     matches!(type_of(&expr, schema), DataType::Int16 | DataType::Int32)
 }
 
 /// A computed decimal in the first term of a recursion, whose later terms may need more digits.
-pub(super) fn unconstrained(expr: Expr, schema: &DFSchema) -> Expr {
+pub(crate) fn unconstrained(expr: Expr, schema: &DFSchema) -> Expr {
     if !matches!(expr, Expr::Column(_)) && type_of(&expr, schema).is_decimal() { cast(expr, NUMERIC) } else { expr }
 }
 
@@ -122,14 +122,14 @@ pub(super) fn unify(mut values: Vec<&mut Expr>, schema: &DFSchema) {
 }
 
 /// Whether a number would become an infinity or a zero as a double.
-pub(super) fn exceeds_double(text: &str) -> bool {
+pub(crate) fn exceeds_double(text: &str) -> bool {
     let is_zero = text.split(['e', 'E']).next().is_some_and(|digits| digits.trim_matches(['0', '.']).is_empty());
     text.starts_with(|first: char| first.is_ascii_digit() || first == '.')
         && text.parse::<f64>().is_ok_and(|value| value.is_infinite() || (value == 0.0 && !is_zero))
 }
 
 /// The digits of an unsigned number with a point and no exponent, if a decimal holds them.
-pub(super) fn without_exponent(text: &str) -> Option<String> {
+pub(crate) fn without_exponent(text: &str) -> Option<String> {
     let number =
         Numeral::parse(text).filter(|number| number.sign.is_empty() && i8::try_from(number.exponent).is_ok())?;
     let (whole, fraction) = number.shifted();

@@ -20,14 +20,14 @@ fn check_shown(value: &Expr) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn check_result(body: &SetExpr) -> Result<()> {
+pub(crate) fn check_result(body: &SetExpr) -> Result<()> {
     body.as_select().iter().flat_map(|select| &select.projection).try_for_each(|item| match item {
         SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => check_shown(expr),
         _ => Ok(()),
     })
 }
 
-pub(super) fn check_cast(expr: &Expr) -> Result<()> {
+pub(crate) fn check_cast(expr: &Expr) -> Result<()> {
     let Expr::Cast { expr: value, data_type, .. } = expr else { return Ok(()) };
     match data_type {
         DataType::Text | DataType::Varchar(_) => check_shown(value),
@@ -39,7 +39,7 @@ pub(super) fn check_cast(expr: &Expr) -> Result<()> {
 }
 
 /// The engine would take two aliases of one value for one key.
-pub(super) fn check_grouping_sets(select: &Select) -> Result<()> {
+pub(crate) fn check_grouping_sets(select: &Select) -> Result<()> {
     let GroupByExpr::Expressions(groups, _) = &select.group_by else { return Ok(()) };
     if !groups.iter().any(|group| matches!(group, Expr::GroupingSets(_) | Expr::Rollup(_) | Expr::Cube(_))) {
         return Ok(());

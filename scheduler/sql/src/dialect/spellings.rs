@@ -77,7 +77,7 @@ fn of_expr(expr: &mut Expr) {
     }
 }
 
-fn of_interval(interval: &mut Interval) {
+pub(crate) fn of_interval(interval: &mut Interval) {
     let Expr::Value(literal) = interval.value.as_mut() else { return };
     let Value::SingleQuotedString(text) = &mut literal.value else { return };
     let spelled = match (&interval.leading_field, &interval.last_field) {
@@ -125,7 +125,7 @@ fn of_column(data_type: &mut DataType) {
     }
 }
 
-fn of_type(data_type: &mut DataType) {
+pub(crate) fn of_type(data_type: &mut DataType) {
     match data_type {
         // `marks` takes a cast to `DOUBLE` for one that the pass `double_literals` has added.
         DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {

@@ -53,7 +53,7 @@ impl ExprPlanner for Marked {
     }
 }
 
-fn adapt(mut expr: Expr, schema: &DFSchema, zone: &str) -> Result<Expr> {
+pub(crate) fn adapt(mut expr: Expr, schema: &DFSchema, zone: &str) -> Result<Expr> {
     quoted_numbers::adapt(&mut expr, schema);
     for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
         rewrite(&mut expr, schema)?;

@@ -22,7 +22,7 @@ mod measure;
 mod partitioning;
 #[doc(hidden)]
 pub mod passes;
-mod size;
+pub(crate) mod size;
 mod text;
 
 use std::time::Duration;

@@ -40,7 +40,7 @@ pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
 }
 
 /// Checks the types of a node's columns.
-pub(super) fn check_columns(node: &LogicalPlan) -> Result<()> {
+pub(crate) fn check_columns(node: &LogicalPlan) -> Result<()> {
     Ok(types::check_row(node.schema().fields().iter().map(|field| field.data_type()))?)
 }
 

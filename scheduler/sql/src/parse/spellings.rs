@@ -42,7 +42,7 @@ fn may_start(token: &Token) -> bool {
     use Keyword::{DO, FOR, INTERVAL, MATCHED, MEMBER, ONLY, TRIM, USING};
     matches!(keyword(token), DO | FOR | INTERVAL | MATCHED | MEMBER | ONLY | TRIM | USING)
         || matches!(token, Token::Placeholder(text) if text == "?")
-        || keyword(token) == Keyword::ARRAY
+        || matches!(keyword(token), Keyword::ARRAY | Keyword::VARIADIC)
         || *token == Token::DoubleColon
         || matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.ends_with(['#', '@']))
 }
@@ -111,6 +111,15 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
                 && SqlDialect::parsing().is_postgresql() =>
         {
             (1, vec![Token::LBracket, Token::RBracket])
+        }
+        // As a named argument. Before anything else, the word may be a column.
+        ([Keyword::VARIADIC, ..], [_, list, after, _])
+            if matches!(before, LParen | Token::Comma)
+                && (matches!(list, SingleQuotedString(_) | Placeholder(_))
+                    || (is(list, &["array"]) && matches!(after, Token::LBracket | LParen))
+                    || (matches!(list, Token::Word(_)) && matches!(after, RParen) && is_postgresql)) =>
+        {
+            (1, vec![word("VARIADIC"), Token::RArrow])
         }
         ([FOR, NO, KEY, UPDATE], _) => (3, vec![word("FOR")]),
         ([FOR, KEY, SHARE, _], _) => (2, vec![word("FOR")]),

@@ -1,0 +1,340 @@
+//! Calls: which function a name means, its arguments, and the scalar functions with a syntax of their own.
+use std::{mem::replace, sync::Arc};
+
+use ancho_core::{
+    calendar::written_dates::abbreviated_zone,
+    dialect::folded,
+    error::{Condition, Error, Refinement, is_misspelling},
+    limits::{chain_sql, too_complex},
+};
+use ancho_semantics::{
+    dialect::time::{untyped, zones},
+    functions::{json, uuids},
+};
+use arrow::datatypes::DataType;
+use datafusion::{
+    functions::{core::overlay, datetime::date_part, unicode},
+    functions_nested::expr_fn::make_array,
+    logical_expr::{
+        Expr, ExprSchemable, ScalarUDF, Signature,
+        arguments::{ArgumentName, resolve_function_arguments},
+        lit,
+        sqlparser::ast::{self, CeilFloorKind, DateTimeField, FunctionArg, FunctionArgExpr, TrimWhereField},
+    },
+};
+
+use super::{
+    Binder, SqlFunction,
+    error::{Result, invalid, unsupported},
+    literals::Numbers,
+    scope::Scope,
+};
+use crate::{
+    ast::{shorthands, time_forms},
+    dialect::{calls::extract, marks},
+    syntax::contains,
+};
+
+/// Functions that approximate anyway, several of which take no decimals.
+#[rustfmt::skip]
+const APPROXIMATE: [&str; 12] = [
+    "approx_percentile_cont", "approx_percentile_cont_with_weight", "exp", "ln", "log", "log10", "log2", "percentile_cont",
+    "pow", "power", "quantile_cont", "sqrt",
+];
+/// Other systems' names, which an error translates.
+#[rustfmt::skip]
+const EQUIVALENTS: [(&str, &str); 10] = [
+    ("charindex", "strpos"), ("collect_list", "array_agg"), ("getdate", "now"), ("group_concat", "string_agg"),
+    ("lcase", "lower"), ("locate", "strpos"), ("rand", "random"), ("strlen", "length"), ("sysdate", "now"),
+    ("ucase", "upper"),
+];
+/// Most SQL functions inside each other.
+const MAX_CALL_DEPTH: usize = 32;
+
+pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
+    if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
+}
+
+pub(super) fn plain(argument: &FunctionArg) -> Option<&ast::Expr> {
+    if let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument { Some(value) } else { None }
+}
+
+impl Binder<'_> {
+    /// A scalar function that every session has.
+    pub(super) fn function(&self, name: &str) -> Result<Arc<ScalarUDF>> {
+        let found = self.session.scalar_functions().get(name).cloned();
+        found.ok_or_else(|| self.unknown_function(name).into())
+    }
+
+    pub(super) fn call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        if let Some((dialect, value)) = marks::in_dialect(written) {
+            let outer = replace(&mut self.dialect, dialect);
+            let bound = self.expr(&value, scope);
+            self.dialect = outer;
+            return bound;
+        }
+        let ast::Expr::Function(call) = written else { return self.expr(written, scope) };
+        let name = match call.name.0.as_slice() {
+            [ast::ObjectNamePart::Identifier(only)] => folded(only),
+            _ => call.name.to_string(),
+        };
+        if let Some(bound) = self.special_form(&name, call, scope)? {
+            return Ok(bound);
+        }
+        let bound = if let Some(function) = self.session.scalar_functions().get(&name) {
+            self.scalar(&name, function, call, scope)?
+        } else if let Some(bound) = self.over_rows(&name, call, scope)? {
+            bound
+        } else if let Some(function) = self.catalog.function(&name, arguments_of(call).len()) {
+            return self.sql_function(&name, &function, written, scope);
+        } else if call.args == ast::FunctionArguments::None {
+            return self.name(&[name], scope);
+        } else {
+            return Err(self.unknown_function(&name).into());
+        };
+        self.adapted(bound, scope)
+    }
+
+    fn scalar(&mut self, name: &str, function: &ScalarUDF, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+        self.has_text_types |= json::returns_json(name) || uuids::returns_uuid(name) || name == json::ARRAY_CAST;
+        let mut values = match name {
+            chain_sql::NAME => return self.chain(function, call, scope),
+            _ if json::is_constructor(name) => self.members(name, call, scope)?,
+            _ => self.arguments(name, function.signature(), call, scope)?,
+        };
+        let written = || arguments_of(call).iter().map(plain);
+        if time_forms::OF_ONE_TYPE.contains(&name) && written().flatten().any(|own| !matches!(own, ast::Expr::Value(_)))
+        {
+            for (value, written) in values.iter_mut().zip(written()) {
+                if written.and_then(shorthands::literal).is_some_and(untyped::may_be_timestamp) {
+                    *value = self.function(untyped::NAME)?.call(vec![value.clone()]);
+                }
+            }
+        }
+        let is_list = |value: &Expr| {
+            matches!(
+                value.get_type(scope.schema),
+                Ok(DataType::List(_) | DataType::LargeList(_) | DataType::FixedSizeList(..))
+            )
+        };
+        if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
+            return self.map_of_pairs(values);
+        }
+        let alias = self.called_as(name, function.name(), &values);
+        Ok(alias(function.call(values)))
+    }
+
+    /// Names a call after the name that was written, if that is not the function's own.
+    pub(super) fn called_as(&self, written: &str, own: &str, values: &[Expr]) -> impl FnOnce(Expr) -> Expr + use<> {
+        let name = (self.naming.is_on && !written.eq_ignore_ascii_case(own))
+            .then(|| format!("{written}({})", Vec::from_iter(values.iter().map(Expr::to_string)).join(",")));
+        move |call| match name {
+            Some(name) => call.alias(name),
+            None => call,
+        }
+    }
+
+    /// The arguments in the order of the function's parameters.
+    pub(super) fn arguments(
+        &mut self,
+        name: &str,
+        signature: &Signature,
+        call: &ast::Function,
+        scope: &Scope<'_>,
+    ) -> Result<Vec<Expr>> {
+        let numbers = if APPROXIMATE.contains(&name) { Numbers::All } else { Numbers::Exact };
+        let (mut values, mut names) = (Vec::new(), Vec::new());
+        for argument in arguments_of(call) {
+            let (own, value) = match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (None, value),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => (Some(name), value),
+                other => return invalid(Condition::UnknownFunction, format!("{name} does not take {other}")),
+            };
+            names.push(own.map(|own| ArgumentName { value: own.value.clone(), is_quoted: own.quote_style.is_some() }));
+            values.push(self.with_doubles(numbers, |binder| binder.expr(value, scope))?);
+        }
+        match &signature.parameter_names {
+            _ if names.iter().all(Option::is_none) => Ok(values),
+            Some(parameters) => Ok(resolve_function_arguments(parameters, values, names)?),
+            None => invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments")),
+        }
+    }
+
+    pub(super) fn map_of_pairs(&self, pairs: Vec<Expr>) -> Result<Expr> {
+        if !pairs.len().is_multiple_of(2) {
+            return Err(Error::invalid("a map takes a value for each key, so an even number of arguments").into());
+        }
+        let mut lists = [Vec::new(), Vec::new()];
+        pairs.into_iter().enumerate().for_each(|(at, part)| lists[at % 2].push(part));
+        Ok(self.function("map")?.call(lists.map(make_array).into()))
+    }
+
+    pub(super) fn unknown_function(&self, name: &str) -> Error {
+        let session = self.session;
+        let known = session.scalar_functions().keys().chain(session.aggregate_functions().keys());
+        let similar =
+            known.chain(session.window_functions().keys()).filter(|own| *own != name && is_misspelling(name, own));
+        let equivalent = EQUIVALENTS.iter().find(|(other, _)| *other == name).map(|(_, own)| *own);
+        let advice =
+            equivalent.or_else(|| similar.min().map(String::as_str)).map(|own| format!("; did you mean {own}?"));
+        let lacks_over = session.window_functions().contains_key(name);
+        let advice = if lacks_over { Some("; a window function needs OVER".to_owned()) } else { advice };
+        let message = format!("function {name} does not exist{}", advice.unwrap_or_default());
+        let error = Error::invalid(message).with(Condition::UnknownFunction);
+        if lacks_over { error.in_postgresql(Refinement::WrongObjectType) } else { error }
+    }
+
+    /// The body of a function, with the arguments in place of its parameters.
+    fn sql_function(
+        &mut self,
+        name: &str,
+        function: &SqlFunction,
+        written: &ast::Expr,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        let ast::Expr::Function(call) = written else { return self.expr(written, scope) };
+        let arguments = arguments_of(call).iter().map(plain).collect::<Option<Vec<_>>>();
+        let Some(arguments) = arguments.filter(|_| shorthands::has_no_clauses(call)) else {
+            return unsupported(format!("a named argument or a clause in a call of {name}"));
+        };
+        if self.calls_deep > MAX_CALL_DEPTH {
+            return Err(too_complex(format!("function {name} calls itself, or is nested too deep")).into());
+        }
+        if contains(&function.body, is_subquery) {
+            return unsupported(format!("a subquery in the body of function {name}"));
+        }
+        self.naming.is_as_written = true;
+        let values = self.exprs(arguments, scope)?;
+        let outer = (replace(&mut self.dialect, function.dialect), replace(&mut self.numbers, Numbers::Exact));
+        self.calls_deep += 1;
+        let bound = self.function_body(name, function, values, written, scope);
+        self.calls_deep -= 1;
+        (self.dialect, self.numbers) = outer;
+        bound
+    }
+
+    fn function_body(
+        &mut self,
+        name: &str,
+        function: &SqlFunction,
+        values: Vec<Expr>,
+        written: &ast::Expr,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        let (mut locals, mut nulls) = (Vec::new(), Vec::new());
+        for (at, (value, (own, data_type))) in values.into_iter().zip(&function.parameters).enumerate() {
+            // Each use of the parameter would get another value.
+            if value.is_volatile() {
+                return unsupported(format!("a volatile argument of function {name}"));
+            }
+            let value = self.cast_to(value, data_type, scope)?;
+            nulls.extend(function.is_strict.then(|| value.clone().is_null()));
+            locals.extend([(own.clone(), value.clone()), (format!("${}", at + 1), value)]);
+        }
+        let session = self.session;
+        let is_over_rows = |part: &ast::Expr| {
+            matches!(part, ast::Expr::Function(call) if call.over.is_some()
+                || session.aggregate_functions().contains_key(&call.name.to_string().to_lowercase()))
+        };
+        if contains(&function.body, is_over_rows) {
+            return unsupported(format!("an aggregate or window function in the body of function {name}"));
+        }
+        let inside = Scope { locals: &locals, ..Scope::new(&[], scope.schema, None) };
+        let value = self.in_place_of(written, &function.body, &inside).map_err(Error::from)?;
+        let value = self.cast_to(value, &function.returns, scope)?;
+        match nulls.into_iter().reduce(Expr::or) {
+            Some(has_null) => self.template("CASE WHEN NOT _1 THEN _2 END", vec![has_null, value], scope),
+            None => Ok(value),
+        }
+    }
+
+    /// The functions and constructors that have a syntax of their own.
+    pub(super) fn special_call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        use ast::Expr as Sql;
+        let whole = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        match written {
+            Sql::Extract { field, expr, .. } => {
+                let part = date_part().call(vec![lit(field.to_string()), self.expr(expr, scope)?]);
+                Ok(if self.is_postgresql() { extract(part, scope.schema) } else { part })
+            }
+            Sql::Ceil { expr, field } | Sql::Floor { expr, field } if *field == whole => {
+                let name = if matches!(written, Sql::Ceil { .. }) { "ceil" } else { "floor" };
+                let rounded = self.function(name)?.call(vec![self.expr(expr, scope)?]);
+                self.adapted(rounded, scope)
+            }
+            Sql::Position { expr, r#in } => Ok(unicode::strpos().call(self.exprs([&**r#in, expr], scope)?)),
+            Sql::Substring { substring_from: None, substring_for: None, .. } => {
+                invalid(Condition::Syntax, "substring needs a position: write substring(text FROM 2 FOR 3)")
+            }
+            Sql::Substring { expr, substring_from, substring_for, .. } => {
+                let mut values = self.exprs([&**expr].into_iter().chain(substring_from.as_deref()), scope)?;
+                values.resize(2, lit(1_i64));
+                values.extend(self.exprs(substring_for.as_deref(), scope)?);
+                Ok(unicode::substr().call(values))
+            }
+            Sql::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
+                let parts = [expr, overlay_what, overlay_from].into_iter().chain(overlay_for);
+                Ok(overlay().call(self.exprs(parts.map(AsRef::as_ref), scope)?))
+            }
+            Sql::Trim { expr, trim_where, trim_what, trim_characters } => {
+                let name = match trim_where {
+                    Some(TrimWhereField::Leading) => "ltrim",
+                    Some(TrimWhereField::Trailing) => "rtrim",
+                    Some(TrimWhereField::Both) | None => "btrim",
+                };
+                let parts = [&**expr].into_iter().chain(trim_what.as_deref()).chain(trim_characters.iter().flatten());
+                Ok(self.function(name)?.call(self.exprs(parts, scope)?))
+            }
+            Sql::AtTimeZone { timestamp, time_zone } => {
+                let zone = shorthands::literal(time_zone).and_then(abbreviated_zone);
+                let time = self.expr(timestamp, scope)?;
+                let zone = zone.map_or_else(|| self.expr(time_zone, scope), |known| Ok(lit(known)))?;
+                self.adapted(self.function(zones::NAME)?.call(vec![time, zone]), scope)
+            }
+            Sql::Array(array) => {
+                let elements = self.exprs(&array.elem, scope)?;
+                self.adapted(self.function("make_array")?.call(elements), scope)
+            }
+            Sql::Tuple(values) if !values.is_empty() => self.row(values, scope),
+            Sql::Struct { values, fields } if fields.is_empty() => self.row(values, scope),
+            Sql::Dictionary(fields) => {
+                let mut members = Vec::new();
+                for field in fields {
+                    members.extend([lit(&field.key.value), self.expr(&field.value, scope)?]);
+                }
+                Ok(self.function("named_struct")?.call(members))
+            }
+            Sql::Map(map) => {
+                let pairs = self.exprs(map.entries.iter().flat_map(|entry| [&*entry.key, &*entry.value]), scope)?;
+                self.map_of_pairs(pairs)
+            }
+            Sql::JsonAccess { value, path } => self.json_access(value, path, "json_extract_path", scope),
+            other => unsupported(format!("the expression {}", other.to_string().chars().take(80).collect::<String>())),
+        }
+    }
+
+    fn row(&mut self, values: &[ast::Expr], scope: &Scope<'_>) -> Result<Expr> {
+        if !values.iter().any(|value| matches!(value, ast::Expr::Named { .. })) {
+            return Ok(self.function("struct")?.call(self.exprs(values, scope)?));
+        }
+        let mut members = Vec::new();
+        for (at, value) in values.iter().enumerate() {
+            members.extend(match value {
+                ast::Expr::Named { expr, name } => [lit(&name.value), self.expr(expr, scope)?],
+                other => [lit(format!("c{at}")), self.expr(other, scope)?],
+            });
+        }
+        Ok(self.function("named_struct")?.call(members))
+    }
+}
+
+pub(super) fn is_subquery(written: &ast::Expr) -> bool {
+    use ast::Expr::{Exists, Function, InSubquery, Subquery};
+    matches!(
+        written,
+        Subquery(_)
+            | Exists { .. }
+            | InSubquery { .. }
+            | Function(ast::Function { args: ast::FunctionArguments::Subquery(_), .. })
+    )
+}

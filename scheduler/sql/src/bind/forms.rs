@@ -1,0 +1,413 @@
+//! Calls and operators that are no function of the session, or whose arguments are no plain values.
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error},
+    limits::{
+        chain_sql::{self, Link},
+        too_complex,
+    },
+    tree::Tree,
+};
+use ancho_semantics::functions::{dates::Unit, json, postgresql::Function, uuids};
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{TableReference, tree_node::Transformed},
+    logical_expr::{
+        Cast, Expr, ExprSchemable, GetFieldAccess, Operator, ScalarUDF, TryCast, cast,
+        expr::Unnest,
+        lit,
+        sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, JsonPathElem, UnaryOperator},
+        try_cast,
+        utils::disjunction,
+        when,
+    },
+};
+
+use super::{
+    Binder,
+    calls::{arguments_of, plain},
+    error::{Result, invalid, unsupported},
+    expr::{has, is_unnest},
+    literals::Numbers,
+    scope::{Scope, table_name},
+    unnest::check_unnested,
+};
+use crate::{
+    ast::{shorthands, typed_operators::is_span},
+    dialect::numbers::{text_of, type_of},
+    syntax::{argument, function, function_name, string},
+};
+
+/// The standard's definition, for periods from `_1` to `_2` and from `_3` to `_4` whose known or earlier bound is first.
+const OVERLAPS: &str = "CASE WHEN _1 > _3 THEN _1 < _4 OR _2 < _4 WHEN _3 > _1 THEN _3 < _2 OR _4 < _2 \
+                        WHEN _2 IS NOT NULL AND _4 IS NOT NULL THEN TRUE END";
+/// Functions whose first argument is a unit of time.
+const TAKE_UNIT: [&str; 7] = ["date_add", "date_diff", "date_part", "date_trunc", "dateadd", "datediff", "datepart"];
+/// Functions that no value makes fail, and that are NULL if an argument is.
+#[rustfmt::skip]
+const INFALLIBLE: [&str; 12] = [
+    "btrim", "character_length", "get_field", "lower", "ltrim", "replace", "reverse", "rtrim", "strpos", "upper",
+    "ancho_cast", "array_element",
+];
+/// Most operands in a chain of `||` over JSON, each of which is a level of the plan's expression.
+const MAX_MERGED: usize = 400;
+
+/// A row has JSON for its text.
+pub(super) fn check_shown(value: &Expr) -> Result<()> {
+    match value {
+        Expr::ScalarFunction(row) if row.name() == "named_struct" && has(value, is_unnest) => {
+            Err(Error::unsupported("the text of a row is not supported; select its fields, or use to_json").into())
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Binder<'_> {
+    /// The same expression in a spelling that has one meaning.
+    pub(super) fn respelled(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Option<ast::Expr>> {
+        Ok(match written {
+            ast::Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, right } if self.is_postgresql() => {
+                Some(function("power", vec![left.as_ref().clone(), right.as_ref().clone()]))
+            }
+            // A sign binds more than `^`.
+            ast::Expr::UnaryOp { op: op @ UnaryOperator::Minus, expr } if self.is_postgresql() => match &**expr {
+                ast::Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, right } => Some(function(
+                    "power",
+                    vec![ast::Expr::UnaryOp { op: *op, expr: left.clone() }, right.as_ref().clone()],
+                )),
+                _ => None,
+            },
+            ast::Expr::Function(call) => self.respelled_call(call, scope)?,
+            // The value of a field, and not its JSON, is cast.
+            ast::Expr::Cast { kind, expr, data_type, array, format }
+                if matches!(**expr, ast::Expr::JsonAccess { .. })
+                    && !matches!(data_type, ast::DataType::JSON | ast::DataType::JSONB) =>
+            {
+                let expr = Box::new(function(FIELD_VALUE, vec![expr.as_ref().clone()]));
+                let (kind, data_type, format) = (kind.clone(), data_type.clone(), format.clone());
+                Some(ast::Expr::Cast { kind, expr, data_type, array: *array, format })
+            }
+            _ => None,
+        })
+    }
+
+    fn respelled_call(&mut self, call: &ast::Function, scope: &Scope<'_>) -> Result<Option<ast::Expr>> {
+        let Some(name) = function_name(call) else { return Ok(None) };
+        let with = |first: ast::Expr, rest: &[FunctionArg]| {
+            with_arguments(call, [argument(first)].into_iter().chain(rest.iter().cloned()).collect())
+        };
+        Ok(match (name.as_str(), arguments_of(call)) {
+            (_, [first @ .., FunctionArg::Named { name: word, arg: FunctionArgExpr::Expr(list), .. }])
+                if word.quote_style.is_none() && folded(word) == "variadic" =>
+            {
+                Some(variadic(&name, call, first, list)?)
+            }
+            (name, [FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Identifier(unit))), rest @ ..])
+                if TAKE_UNIT.contains(&name)
+                    && unit.quote_style.is_none()
+                    && Unit::parse(&folded(unit)).is_ok()
+                    && (rest.len() == 2 && name != "date_trunc" || !scope.knows(&folded(unit))) =>
+            {
+                self.naming.is_as_written = true;
+                Some(with(string(&folded(unit)), rest))
+            }
+            // A literal is read as `JSONB`.
+            (name, [FunctionArg::Unnamed(FunctionArgExpr::Expr(document @ ast::Expr::Value(_))), rest @ ..])
+                if self.is_postgresql() && name.starts_with("jsonb_extract_path") =>
+            {
+                Some(with(function("ancho_jsonb", vec![document.clone()]), rest))
+            }
+            ("listagg" | "string_agg", [value]) => {
+                let separator = if name == "listagg" && !call.within_group.is_empty() { "" } else { return Ok(None) };
+                Some(with_arguments(call, vec![value.clone(), argument(string(separator))]))
+            }
+            _ => None,
+        })
+    }
+
+    /// `None` for an ordinary call.
+    pub(super) fn special_form(&mut self, name: &str, call: &ast::Function, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        let only = if let [only] = arguments_of(call) { plain(only) } else { None };
+        Ok(Some(match (name, only) {
+            ("localtimestamp" | "localtime", _) if call.args == ast::FunctionArguments::None && !scope.knows(name) => {
+                self.template(
+                    if name == "localtime" { "current_time" } else { "to_local_time(now())" },
+                    Vec::new(),
+                    scope,
+                )?
+            }
+            ("unnest" | "unnest_outer", Some(list)) => {
+                let list = self.expr(list, scope)?;
+                check_unnested(&list, scope)?;
+                Expr::Unnest(Unnest { expr: Box::new(list), outer: name == "unnest_outer" })
+            }
+            ("unnest" | "unnest_outer", None) => return Err(Error::invalid(format!("{name} takes one list")).into()),
+            ("make_map", _) => {
+                let pairs = self.arguments(name, self.function("map")?.signature(), call, scope)?;
+                self.map_of_pairs(pairs)?
+            }
+            ("try", Some(value)) => {
+                self.naming.is_as_written = true;
+                let value = self.unnamed(|binder| binder.expr(value, scope))?;
+                self.attempted(value, scope)?
+            }
+            (FIELD_VALUE, Some(ast::Expr::JsonAccess { value, path })) => {
+                self.json_access(value, path, "json_extract_path_text", scope)?
+            }
+            _ => {
+                let rows = self.set_call(name, call, scope)?;
+                return if rows.is_some() { Ok(rows) } else { self.with_lambda(name, call, scope) };
+            }
+        }))
+    }
+
+    /// `value:field.other[0]`
+    pub(super) fn json_access(
+        &mut self,
+        value: &ast::Expr,
+        path: &ast::JsonPath,
+        extract: &str,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        self.naming.is_as_written = true;
+        let mut values = vec![self.expr(value, scope)?];
+        for step in &path.path {
+            values.push(match step {
+                JsonPathElem::Dot { key, .. } => lit(key),
+                JsonPathElem::Bracket { key } | JsonPathElem::ColonBracket { key } => self.expr(key, scope)?,
+            });
+        }
+        if !type_of(&values[0], scope.schema).is_nested() {
+            let arguments = Vec::from_iter((1..=values.len()).map(|number| format!("_{number}"))).join(", ");
+            return self.template(&format!("{extract}({arguments})"), values, scope);
+        }
+        let first = values.remove(0);
+        values.into_iter().try_fold(first, |whole, step| match text_of(&step) {
+            Some(name) => self.part_of(whole, GetFieldAccess::NamedStructField { name: name.into() }, scope),
+            None => self.part_of(whole, GetFieldAccess::ListIndex { key: Box::new(step + lit(1_i64)) }, scope),
+        })
+    }
+
+    pub(super) fn overlaps(&mut self, left: &ast::Expr, right: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let mut bounds = Vec::new();
+        for period in [left, right] {
+            let [start, end] = (if let ast::Expr::Tuple(values) = period { values.as_slice() } else { &[] }) else {
+                return Err(Error::invalid("OVERLAPS takes two pairs of a start and an end or length").into());
+            };
+            let (start, mut end) = (self.expr(start, scope)?, self.expr(end, scope)?);
+            if is_span(&type_of(&end, scope.schema)) {
+                end = self.operation(start.clone(), &BinaryOperator::Plus, end, scope)?;
+            }
+            for bound in ["least(_1, _2)", "CASE WHEN _1 > _2 THEN _1 WHEN _1 <= _2 THEN _2 END"] {
+                bounds.push(self.template(bound, vec![start.clone(), end.clone()], scope)?);
+            }
+        }
+        self.template(OVERLAPS, bounds, scope)
+    }
+
+    /// A long chain of operators, which has come as one call.
+    pub(super) fn chain(&mut self, chain: &ScalarUDF, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+        let written = Vec::from_iter(arguments_of(call).iter().filter_map(plain));
+        let mut links =
+            written.first().copied().and_then(shorthands::literal).and_then(Link::decode).unwrap_or_default();
+        let is_concat = links.iter().all(|link| *link == Link::Concat);
+        let (mut is_divided, mut values) = (self.numbers == Numbers::Terms, Vec::new());
+        self.numbers = self.numbers.inside(&ast::Expr::Tuple(Vec::new()));
+        for operand in written.into_iter().rev() {
+            is_divided = match links.pop() {
+                Some(Link::Divide) => true,
+                Some(Link::Add | Link::Subtract | Link::Multiply) | None => is_divided,
+                Some(_) => false,
+            };
+            let numbers = if is_divided { Numbers::Terms } else { Numbers::Exact };
+            values.push(self.with_doubles(numbers, |binder| binder.expr(operand, scope))?);
+        }
+        values.reverse();
+        if !is_concat || !matches!(values.as_slice(), [_, first, second, ..] if self.are_json(first, second, scope)) {
+            return Ok(chain.call(values));
+        }
+        if values.len() > MAX_MERGED {
+            return Err(too_complex(format!("|| merges at most {MAX_MERGED} JSON values in one expression")).into());
+        }
+        let name = self.naming.is_on.then(|| chain.call(values.clone()).schema_name().to_string());
+        let is_jsonb =
+            self.is_postgresql() && values.iter().any(|own| self.type_of(own, scope) == super::SqlType::Jsonb);
+        let mut operands = values.into_iter().skip(1);
+        let first = operands.next().unwrap_or_default();
+        let merged = operands.fold(first, |left, right| match self.are_json(&left, &right, scope) {
+            true => json::concatenated(left, right),
+            false => chain.call(vec![lit(Link::Concat.letter().to_string()), left, right]),
+        });
+        let is_json = !matches!(&merged, Expr::ScalarFunction(last) if last.name() == chain_sql::NAME);
+        let merged = if is_jsonb && is_json { json::call(json::CANONICAL, vec![merged])? } else { merged };
+        Ok(name.into_iter().fold(merged, Expr::alias))
+    }
+
+    /// The arguments of a JSON constructor, among which the name of a table stands for its row.
+    pub(super) fn members(&mut self, name: &str, call: &ast::Function, scope: &Scope<'_>) -> Result<Vec<Expr>> {
+        let embeds_lists = self.is_postgresql() || json::JSONB_CONSTRUCTORS.contains(&name);
+        let member = |argument: &FunctionArg| match (self.whole_row(argument, scope)?, plain(argument)) {
+            (Some(row), _) => Ok(row),
+            (None, Some(ast::Expr::Function(inner))) if embeds_lists => self.inner_member(inner, scope),
+            (None, Some(value)) => self.expr(value, scope),
+            (None, None) => invalid(Condition::UnknownFunction, format!("{name} does not take {argument}")),
+        };
+        arguments_of(call).iter().map(member).collect()
+    }
+
+    fn inner_member(&mut self, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
+        match (function_name(call).as_deref(), arguments_of(call)) {
+            (Some("array_agg"), [element]) => {
+                let row = match (self.whole_row(element, scope)?, plain(element)) {
+                    (None, Some(ast::Expr::Function(inner))) => Some(self.inner_member(inner, scope)?),
+                    (row, _) => row,
+                };
+                if let Some(row) = row {
+                    let of_rows = with_arguments(call, vec![argument(super::expr::argument(1))]);
+                    let locals = [scope.locals, &super::expr::locals(vec![row])].concat();
+                    return self.expr(&of_rows, &Scope { locals: &locals, ..*scope });
+                }
+            }
+            // Its fields are `f1`, `f2`, … in JSON.
+            (Some("row"), fields) if !self.is_postgresql() => {
+                let mut members = Vec::new();
+                for (at, field) in fields.iter().filter_map(plain).enumerate() {
+                    members.extend([lit(format!("f{}", at + 1)), self.expr(field, scope)?]);
+                }
+                return Ok(self.function("jsonb_build_object")?.call(members));
+            }
+            _ => {}
+        }
+        self.expr(&ast::Expr::Function(call.clone()), scope)
+    }
+
+    /// A row that an outer join did not find cannot be told from one of NULLs, so both are NULL.
+    fn whole_row(&mut self, argument: &FunctionArg, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        let table = match argument {
+            FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => table_name(table)?,
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Identifier(name))) => {
+                let table = TableReference::bare(folded(name));
+                let is_alias = !self.is_postgresql() && scope.outputs.iter().any(|item| item.name == table.table());
+                let is_column = scope
+                    .columns
+                    .iter()
+                    .any(|own| own.name == table.table() || own.other_name.as_deref() == Some(table.table()));
+                if is_alias
+                    || is_column
+                    || scope.local(table.table()).is_some()
+                    || !scope.columns.iter().any(|own| own.is_of(&table))
+                {
+                    return Ok(None);
+                }
+                table
+            }
+            _ => return Ok(None),
+        };
+        let columns = self.columns_of_table(&table, scope)?;
+        let members = columns.iter().flat_map(|own| [lit(&own.name), own.value()]);
+        let object = json::call("jsonb_build_object", members.collect())?;
+        Ok(Some(match disjunction(columns.iter().map(|own| own.value().is_not_null())) {
+            Some(is_found) if scope.has_outer_join => when(is_found, object).end()?,
+            _ => object,
+        }))
+    }
+
+    /// `try(value)`: NULL where the value would fail. Every step of it must be NULL if an operand is.
+    fn attempted(&self, value: Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let attempt = value.transform_down_up(
+            |part| {
+                let is_input = matches!(part, Expr::AggregateFunction(_) | Expr::WindowFunction(_));
+                let next = datafusion::common::tree_node::TreeNodeRecursion::Jump;
+                Ok(if is_input { Transformed::new(part, false, next) } else { Transformed::no(part) })
+            },
+            |part| Ok(Transformed::yes(self.attempted_step(part, scope).map_err(Error::from)?)),
+        );
+        Ok(attempt?.data)
+    }
+
+    fn attempted_step(&self, step: Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let own = step.get_type(scope.schema)?;
+        let nonzero =
+            |divisor: Expr| Ok::<_, super::BindError>(when(divisor.clone().not_eq(lit(0_i8)), divisor).end()?);
+        let wide = |operand: Expr| cast(operand, DataType::Decimal256(20, 0));
+        Ok(match step {
+            Expr::Cast(Cast { expr, field }) => Expr::TryCast(TryCast { expr, field }),
+            Expr::BinaryExpr(mut pair) => match pair.op {
+                Operator::Divide | Operator::Modulo if own.is_numeric() => {
+                    *pair.right = nonzero(std::mem::take(&mut pair.right))?;
+                    Expr::BinaryExpr(pair)
+                }
+                Operator::Plus | Operator::Minus | Operator::Multiply if own.is_integer() => {
+                    (*pair.left, *pair.right) =
+                        (wide(std::mem::take(&mut pair.left)), wide(std::mem::take(&mut pair.right)));
+                    try_cast(Expr::BinaryExpr(pair), own)
+                }
+                op if ancho_core::expressions::compares(op) && op.returns_null_on_null() => Expr::BinaryExpr(pair),
+                _ if own.is_floating() || own.is_string() || matches!(own, DataType::Decimal128(..38, _)) => {
+                    Expr::BinaryExpr(pair)
+                }
+                op => return unsupported(format!("try of {op} with a result of type {own}")),
+            },
+            Expr::ScalarFunction(mut call) => {
+                let is = |known: &[Function]| known.iter().any(|known| known.name() == call.name());
+                let tolerant = match call.name() {
+                    json::CAST => json::TRY_CAST.to_owned(),
+                    uuids::CAST => uuids::TRY_CAST.to_owned(),
+                    "json_parse" => "try_parse_json".to_owned(),
+                    other => format!("try_{other}"),
+                };
+                if is(&[Function::DivideFloat, Function::DivideNumeric]) {
+                    call.args[1] = nonzero(std::mem::take(&mut call.args[1]))?;
+                } else if let Some(tolerant) = self.session.scalar_functions().get(&tolerant) {
+                    call.func = tolerant.clone();
+                } else if !is(&[Function::RoundEven, Function::Text, Function::WithoutOffset])
+                    && !INFALLIBLE.contains(&call.name())
+                {
+                    return unsupported(format!("try of the function {}", call.name()));
+                }
+                Expr::ScalarFunction(call)
+            }
+            Expr::Column(_)
+            | Expr::OuterReferenceColumn(..)
+            | Expr::Literal(..)
+            | Expr::Placeholder(_)
+            | Expr::LambdaVariable(_)
+            | Expr::TryCast(_)
+            | Expr::AggregateFunction(_)
+            | Expr::WindowFunction(_) => step,
+            _ => return unsupported("try of anything but casts, arithmetic, comparisons and conversions"),
+        })
+    }
+}
+
+/// Its argument is `value:field`, whose text is wanted.
+const FIELD_VALUE: &str = "__ancho_field_value";
+
+fn with_arguments(call: &ast::Function, arguments: Vec<FunctionArg>) -> ast::Expr {
+    let mut call = call.clone();
+    if let ast::FunctionArguments::List(list) = &mut call.args {
+        list.args = arguments;
+    }
+    ast::Expr::Function(call)
+}
+
+/// A call whose last arguments are the elements of a list.
+fn variadic(name: &str, call: &ast::Function, first: &[FunctionArg], mut list: &ast::Expr) -> Result<ast::Expr> {
+    while let ast::Expr::Cast { expr, .. } = list
+        && matches!(**expr, ast::Expr::Array(_))
+    {
+        list = expr;
+    }
+    let (before, of) = (Vec::from_iter(first.iter().filter_map(plain).cloned()), list.clone());
+    let path = |op| ast::Expr::BinaryOp { left: Box::new(before[0].clone()), op, right: Box::new(list.clone()) };
+    Ok(match (name.trim_start_matches("jsonb").trim_start_matches("json"), before.as_slice(), list) {
+        (.., ast::Expr::Array(array)) => {
+            with_arguments(call, first.iter().cloned().chain(array.elem.iter().cloned().map(argument)).collect())
+        }
+        ("_extract_path", [_], _) => path(BinaryOperator::HashArrow),
+        ("_extract_path_text", [_], _) => path(BinaryOperator::HashLongArrow),
+        ("concat", [], _) => function("array_to_string", vec![of, string("")]),
+        ("concat_ws", [separator], _) => function("array_to_string", vec![of, separator.clone()]),
+        _ => return unsupported(format!("VARIADIC in a call of {name}, unless the array is written out,")),
+    })
+}

@@ -1,0 +1,371 @@
+//! Operators, patterns, subscripts, and comparisons with the elements of an array.
+use std::sync::{Arc, LazyLock};
+
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error},
+    limits::chain_sql::Link,
+    literals::elements,
+    postgres::{Base, PgType},
+};
+use ancho_semantics::{dialect::time, functions::json};
+use arrow::datatypes::{DataType, Field};
+use datafusion::{
+    common::ScalarValue,
+    functions_nested::{
+        expr_fn::{array_has, array_max, array_min, array_position, cardinality},
+        planner::{FieldAccessPlanner, NestedFunctionPlanner},
+    },
+    logical_expr::{
+        Expr, ExprSchemable, GetFieldAccess, Like, Operator, binary_expr, cast, lit,
+        planner::{ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr},
+        sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript, UnaryOperator, Value},
+        type_coercion::binary::comparison_coercion,
+        when,
+    },
+};
+
+use super::{
+    Binder,
+    error::{Result, invalid_in_postgresql, unsupported},
+    expr::unnested,
+    literals::{Numbers, digits_of},
+    scope::Scope,
+};
+use crate::{
+    ast::{array_strings, booleans, calls, shorthands, typed_operators},
+    dialect::{marks, numbers},
+    syntax::{self, function},
+};
+
+/// The rules for operators in both dialects, in order. Each takes an operator over, or prepares its operands.
+static RULES: LazyLock<[Arc<dyn ExprPlanner>; 6]> = LazyLock::new(|| {
+    [
+        typed_operators::expr_planner(),
+        array_strings::expr_planner(),
+        Arc::new(NestedFunctionPlanner),
+        Arc::new(FieldAccessPlanner),
+        time::expr_planner(),
+        booleans::expr_planner(),
+    ]
+});
+
+pub(super) fn operator(op: &BinaryOperator) -> Result<Operator> {
+    use BinaryOperator as Sql;
+    Ok(match op {
+        Sql::Eq => Operator::Eq,
+        Sql::NotEq => Operator::NotEq,
+        Sql::Lt => Operator::Lt,
+        Sql::LtEq => Operator::LtEq,
+        Sql::Gt => Operator::Gt,
+        Sql::GtEq => Operator::GtEq,
+        Sql::Spaceship => Operator::IsNotDistinctFrom,
+        Sql::And => Operator::And,
+        Sql::Or => Operator::Or,
+        Sql::Plus => Operator::Plus,
+        Sql::Minus => Operator::Minus,
+        Sql::Multiply => Operator::Multiply,
+        Sql::Divide => Operator::Divide,
+        Sql::Modulo => Operator::Modulo,
+        Sql::DuckIntegerDivide | Sql::MyIntegerDivide => Operator::IntegerDivide,
+        Sql::StringConcat => Operator::StringConcat,
+        Sql::BitwiseAnd => Operator::BitwiseAnd,
+        Sql::BitwiseOr => Operator::BitwiseOr,
+        Sql::Xor | Sql::BitwiseXor | Sql::PGBitwiseXor => Operator::BitwiseXor,
+        Sql::PGBitwiseShiftLeft => Operator::BitwiseShiftLeft,
+        Sql::PGBitwiseShiftRight => Operator::BitwiseShiftRight,
+        Sql::PGRegexMatch => Operator::RegexMatch,
+        Sql::PGRegexIMatch => Operator::RegexIMatch,
+        Sql::PGRegexNotMatch => Operator::RegexNotMatch,
+        Sql::PGRegexNotIMatch => Operator::RegexNotIMatch,
+        Sql::PGLikeMatch => Operator::LikeMatch,
+        Sql::PGILikeMatch => Operator::ILikeMatch,
+        Sql::PGNotLikeMatch => Operator::NotLikeMatch,
+        Sql::PGNotILikeMatch => Operator::NotILikeMatch,
+        Sql::AtArrow => Operator::AtArrow,
+        Sql::ArrowAt => Operator::ArrowAt,
+        Sql::AtAt => Operator::AtAt,
+        other => return unsupported(format!("the operator {other}")),
+    })
+}
+
+/// Gives a parameter this type, unless it has one.
+fn type_parameter(value: &mut Expr, data_type: impl FnOnce() -> Option<DataType>) {
+    if let Expr::Placeholder(parameter) = value
+        && parameter.field.is_none()
+    {
+        parameter.field = data_type().map(|to| Arc::new(Field::new("", to, true)));
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn binary(
+        &mut self,
+        left: &ast::Expr,
+        op: &BinaryOperator,
+        right: &ast::Expr,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        if *op == BinaryOperator::Overlaps {
+            return self.overlaps(left, right, scope);
+        }
+        let numbers = if *op == BinaryOperator::Divide { Numbers::Terms } else { Numbers::Exact };
+        // A string is read as a value of the other operand's type.
+        let has_string = marks::is_string(left) || marks::is_string(right);
+        let is_typed = has_string && Link::of(op).is_some();
+        let mut operand = |written: &ast::Expr| {
+            self.with_doubles(numbers, |binder| match is_typed {
+                true => binder.output_value(written, scope),
+                false if matches!(op, BinaryOperator::And | BinaryOperator::Or) => binder.condition(written, scope),
+                false => binder.expr(written, scope),
+            })
+        };
+        let (left, right) = (operand(left)?, operand(right)?);
+        self.operation(left, op, right, scope)
+    }
+
+    /// An operator over bound operands.
+    pub(super) fn operation(
+        &mut self,
+        mut left: Expr,
+        op: &BinaryOperator,
+        mut right: Expr,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        // A parameter beside an array is an array, and not an element.
+        if *op == BinaryOperator::StringConcat && self.is_postgresql() {
+            let list = |of: &Expr| of.get_type(scope.schema).ok().filter(|own| matches!(own, DataType::List(_)));
+            type_parameter(&mut left, || list(&right));
+            type_parameter(&mut right, || list(&left));
+        }
+        let mut raw = RawBinaryExpr { op: op.clone(), left, right };
+        for rule in RULES.iter() {
+            match rule.plan_binary_op(raw, scope.schema)? {
+                PlannerResult::Planned(bound) => return self.adapted(bound, scope),
+                PlannerResult::Original(operands) => raw = operands,
+            }
+        }
+        self.adapted(binary_expr(raw.left, operator(&raw.op)?, raw.right), scope)
+    }
+
+    pub(super) fn unary(&mut self, op: UnaryOperator, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let operand = match (op, digits_of(written), written) {
+            (UnaryOperator::Minus, Some(digits), _) => return self.number(digits, true),
+            (UnaryOperator::Minus, _, ast::Expr::Interval(_)) => return self.interval(written, true, scope),
+            (UnaryOperator::Not, ..) => self.condition(written, scope)?,
+            (UnaryOperator::Minus | UnaryOperator::Plus, ..) => self.expr(written, scope)?,
+            _ => return unsupported(format!("the operator {op}")),
+        };
+        let own = operand.get_type(scope.schema)?;
+        let is_time = matches!(own, DataType::Interval(_) | DataType::Timestamp(..));
+        match op {
+            UnaryOperator::Not if comparison_coercion(&own, &DataType::Boolean).is_some() => Ok(not(operand)),
+            UnaryOperator::Not => {
+                invalid_in_postgresql(Condition::TypeMismatch, format!("NOT takes a boolean, not {own}"))
+            }
+            UnaryOperator::Plus if own.is_numeric() || is_time => Ok(operand),
+            UnaryOperator::Minus
+                if self.is_postgresql() && matches!(own, DataType::Duration(_)) && is_difference(written) =>
+            {
+                Ok(numbers::negated(operand, scope.schema))
+            }
+            UnaryOperator::Minus if own.is_null() || is_time || (own.is_numeric() && !own.is_unsigned_integer()) => {
+                Ok(-operand)
+            }
+            UnaryOperator::Minus => invalid_in_postgresql(
+                Condition::UnknownFunction,
+                format!("the sign - takes a signed number, an interval or a timestamp, not {own}"),
+            ),
+            _ => {
+                Err(Error::invalid(format!("the sign + takes a number, an interval or a timestamp, not {own}")).into())
+            }
+        }
+    }
+
+    pub(super) fn like(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let (ast::Expr::Like { negated, expr, pattern, escape_char, any: false }
+        | ast::Expr::ILike { negated, expr, pattern, escape_char, any: false }
+        | ast::Expr::SimilarTo { negated, expr, pattern, escape_char }) = written
+        else {
+            return unsupported("this form of LIKE ANY");
+        };
+        let is_similar = matches!(written, ast::Expr::SimilarTo { .. });
+        let (mut respelled, mut escape) = (None, None);
+        match escape_char.as_ref().map(|escape| &escape.value) {
+            None => {}
+            Some(Value::SingleQuotedString(text)) if !is_similar => {
+                self.naming.is_as_written = true;
+                calls::with_backslashes(respelled.insert(pattern.clone()), text)?;
+            }
+            // No escape character: the default one stands for itself.
+            Some(Value::SingleQuotedString(text)) if text.is_empty() => {
+                let arguments = vec![ast::Expr::clone(pattern), syntax::string("\\"), syntax::string("\\\\")];
+                respelled = Some(Box::new(function("replace", arguments)));
+            }
+            Some(Value::SingleQuotedString(text)) if text.len() == 1 => escape = text.chars().next(),
+            Some(other) => {
+                let error = Error::invalid(format!("ESCAPE takes one character, or '' for none; it is {other}"));
+                return Err(if is_similar { error } else { error.with(Condition::BadArgument) }.into());
+            }
+        }
+        let (value, pattern) = (self.expr(expr, scope)?, self.expr(respelled.as_ref().unwrap_or(pattern), scope)?);
+        let ignores_case = matches!(written, ast::Expr::ILike { .. });
+        let test = Like::new(*negated, Box::new(value), Box::new(pattern), escape, ignores_case);
+        self.adapted(if is_similar { Expr::SimilarTo(test) } else { Expr::Like(test) }, scope)
+    }
+
+    /// Subscripts and fields.
+    pub(super) fn access(&mut self, root: &ast::Expr, mut chain: &[AccessExpr], scope: &Scope<'_>) -> Result<Expr> {
+        let mut value = match root {
+            ast::Expr::Identifier(first) => {
+                let mut parts = vec![folded(first)];
+                while let [AccessExpr::Dot(ast::Expr::Identifier(part)), rest @ ..] = chain {
+                    parts.push(folded(part));
+                    chain = rest;
+                }
+                self.name(&parts, scope)?
+            }
+            other => self.expr(other, scope)?,
+        };
+        for step in chain {
+            let field_access = self.step_of(step, scope)?;
+            let is_jsonb =
+                matches!(field_access, GetFieldAccess::ListIndex { .. }) && self.is_jsonb_list(&value, scope);
+            value = self.part_of(value, field_access, scope)?;
+            if is_jsonb {
+                value = json::call(json::CANONICAL, vec![value])?;
+                self.has_text_types = true;
+            }
+        }
+        self.adapted(value, scope)
+    }
+
+    fn is_jsonb_list(&self, value: &Expr, scope: &Scope<'_>) -> bool {
+        match value {
+            Expr::ScalarFunction(call) => call.name() == json::JSONB_ARRAY_CAST,
+            Expr::Column(_) | Expr::OuterReferenceColumn(..) if self.is_postgresql() => value
+                .to_field(scope.schema)
+                .is_ok_and(|(_, field)| PgType::of(&field) == PgType { base: Base::Jsonb, array: true }),
+            _ => false,
+        }
+    }
+
+    fn step_of(&mut self, step: &AccessExpr, scope: &Scope<'_>) -> Result<GetFieldAccess> {
+        let field = |name: &str| GetFieldAccess::NamedStructField { name: name.into() };
+        let mut part = |written: &ast::Expr| self.expr(written, scope).map(Box::new);
+        Ok(match step {
+            AccessExpr::Dot(ast::Expr::Identifier(name)) => field(&folded(name)),
+            AccessExpr::Dot(key) | AccessExpr::Subscript(Subscript::Index { index: key }) => {
+                match (shorthands::literal(key), step) {
+                    (Some(name), _) => field(name),
+                    (None, AccessExpr::Dot(_)) => return unsupported(format!("the field {key}")),
+                    (None, _) => GetFieldAccess::ListIndex { key: part(key)? },
+                }
+            }
+            AccessExpr::Subscript(Subscript::Slice { lower_bound: Some(low), upper_bound: Some(high), stride }) => {
+                let (start, stop) = (part(low)?, part(high)?);
+                let stride = stride.as_ref().map(part).transpose()?.unwrap_or_else(|| Box::new(lit(1_i64)));
+                GetFieldAccess::ListRange { start, stop, stride }
+            }
+            AccessExpr::Subscript(_) => return unsupported("a slice without both bounds"),
+        })
+    }
+
+    pub(super) fn part_of(&self, expr: Expr, field_access: GetFieldAccess, scope: &Scope<'_>) -> Result<Expr> {
+        let mut raw = RawFieldAccessExpr { expr, field_access };
+        for rule in RULES.iter() {
+            match rule.plan_field_access(raw, scope.schema)? {
+                PlannerResult::Planned(part) => return Ok(part),
+                PlannerResult::Original(operands) => raw = operands,
+            }
+        }
+        unsupported("this subscript")
+    }
+
+    /// `left op ANY (right)` or `ALL`.
+    pub(super) fn quantified(
+        &mut self,
+        left: &ast::Expr,
+        op: &BinaryOperator,
+        right: &ast::Expr,
+        is_all: bool,
+        scope: &Scope<'_>,
+    ) -> Result<Expr> {
+        if let ast::Expr::Subquery(query)
+        | ast::Expr::Function(ast::Function { args: ast::FunctionArguments::Subquery(query), .. }) = right
+        {
+            self.naming.is_as_written |= matches!(right, ast::Expr::Function(_));
+            return self.compared_with_rows(left, operator(op)?, query, is_all, scope);
+        }
+        let is_membership = *op == if is_all { BinaryOperator::NotEq } else { BinaryOperator::Eq };
+        let text = array_strings::array_text(right);
+        if let Some(text) =
+            text.filter(|text| is_membership && self.budget.listed + text.len() <= array_strings::LISTED_BYTES)
+        {
+            self.budget.listed += text.len();
+            return self.among_listed(left, text, is_all, scope);
+        }
+        let mut value = self.expr(left, scope)?;
+        let mut list = match text {
+            Some(text) => cast(lit(text), array_strings::list_of(&value.get_type(scope.schema)?)),
+            None => self.expr(right, scope)?,
+        };
+        if !is_membership {
+            type_parameter(&mut list, || Some(DataType::new_list(value.get_type(scope.schema).ok()?, true)));
+        } else if let Some(common) = typed_operators::common_decimal(&value, &list, scope.schema) {
+            value = cast(value, common);
+        }
+        match (is_all, operator(op)?) {
+            (false, Operator::Eq) => Ok(array_has(list, value)),
+            (true, op) => self.holds_for_all(value, op, list),
+            (false, op) => Ok(not(self.holds_for_all(value, op.negate().unwrap_or(op), list)?)),
+        }
+    }
+
+    /// As `IN`, which can prune a scan.
+    fn among_listed(&mut self, left: &ast::Expr, text: &str, is_all: bool, scope: &Scope<'_>) -> Result<Expr> {
+        let mut list = Vec::new();
+        array_strings::flatten(elements(text)?, &mut list);
+        if list.is_empty() {
+            // The value stays, since it may have a parameter or an aggregate.
+            let is_null = self.expr(left, scope)?.is_null();
+            return Ok(if is_all { is_null.or(lit(true)) } else { is_null.and(lit(false)) });
+        }
+        self.expr(&ast::Expr::InList { expr: Box::new(left.clone()), list, negated: is_all }, scope)
+    }
+
+    fn holds_for_all(&mut self, value: Expr, op: Operator, list: Expr) -> Result<Expr> {
+        for _ in 0..4 {
+            self.copy(&value).and_then(|_| self.copy(&list))?;
+        }
+        let (least, greatest) = (array_min(list.clone()), array_max(list.clone()));
+        let fails = match op {
+            Operator::NotEq => array_has(list.clone(), value.clone()),
+            Operator::Eq => !least.eq(value.clone()).and(greatest.eq(value.clone())),
+            Operator::Gt | Operator::GtEq => !binary_expr(value.clone(), op, greatest),
+            Operator::Lt | Operator::LtEq => !binary_expr(value.clone(), op, least),
+            other => return Err(Error::invalid(format!("ANY and ALL take a comparison, not {other}")).into()),
+        };
+        let unknown = || lit(ScalarValue::Boolean(None));
+        let has_null = array_position(list.clone(), lit(ScalarValue::Null), lit(1_i64)).is_not_null();
+        let mut case = when(list.clone().is_null(), unknown());
+        for (condition, result) in [
+            (cardinality(list).eq(lit(0_u64)), lit(true)),
+            (value.is_null(), unknown()),
+            (fails, lit(false)),
+            (has_null, unknown()),
+        ] {
+            case = case.when(condition, result);
+        }
+        Ok(case.otherwise(lit(true))?)
+    }
+}
+
+/// Unlike `!`, it leaves its operand as it is, and so its name.
+pub(super) fn not(operand: Expr) -> Expr {
+    Expr::Not(Box::new(operand))
+}
+
+fn is_difference(written: &ast::Expr) -> bool {
+    matches!(unnested(written), ast::Expr::BinaryOp { op: BinaryOperator::Minus, .. })
+}

@@ -1,0 +1,158 @@
+//! The statements that have a query. DataFusion plans the others, and the definition in `CREATE TABLE`.
+use std::sync::Arc;
+
+use ancho_core::{
+    dialect::{folded, quoted},
+    error::{Condition, Error},
+};
+use arrow::datatypes::FieldRef;
+use datafusion::{
+    common::{DFSchema, ScalarValue, SchemaError, unqualified_field_not_found},
+    logical_expr::{
+        DdlStatement, DmlStatement, ExprSchemable, LogicalPlan, WriteOp, cast,
+        dml::InsertOp,
+        lit,
+        sqlparser::ast::{self, SetExpr, Spanned, Statement as Sql, Value},
+    },
+    sql::parser::Statement,
+};
+
+use super::{
+    Binder,
+    error::{At, Result, invalid, unsupported},
+    query::Role,
+    scope::{Relation, of_names, project, table_name},
+};
+use crate::{
+    dialect::{input_order, refusals},
+    logical::text_types,
+};
+
+impl Binder<'_> {
+    pub(super) async fn statement(&mut self, statement: Statement) -> Result<LogicalPlan> {
+        let sql = match statement {
+            Statement::Statement(sql) => sql,
+            other => return Ok(self.session.statement_to_plan(other).await?),
+        };
+        match *sql {
+            Sql::Query(query) => {
+                if self.is_postgresql() {
+                    refusals::check_result(&query.body).at(|| query.span())?;
+                }
+                Ok(self.rows(&query, Role::Result)?.plan)
+            }
+            Sql::Insert(insert) => self.insert(&insert).at(|| insert.span()),
+            Sql::CreateTable(create) if create.query.is_some() => self.create_table(create).await,
+            other => {
+                let plan = self.session.statement_to_plan(Statement::Statement(Box::new(other))).await?;
+                Ok(text_types::resolve(plan)?)
+            }
+        }
+    }
+
+    fn rows(&mut self, query: &ast::Query, role: Role<'_>) -> Result<Relation> {
+        let mut rows = self.query(query, role, None)?;
+        if self.is_postgresql() {
+            rows.plan = input_order::keep(rows.plan)?;
+        }
+        Ok(rows)
+    }
+
+    fn insert(&mut self, insert: &ast::Insert) -> Result<LogicalPlan> {
+        let (ast::TableObject::TableName(name), Some(source)) = (&insert.table, &insert.source) else {
+            return unsupported("this form of INSERT");
+        };
+        // The scheduler takes off the clauses that it runs itself.
+        let has_clause = insert.on.is_some() || insert.returning.is_some() || insert.or.is_some() || insert.ignore;
+        let is_foreign = insert.partitioned.is_some() || insert.priority.is_some() || insert.insert_alias.is_some();
+        let has_options = insert.settings.is_some() || insert.format_clause.is_some() || insert.output.is_some();
+        let is_multiple = insert.multi_table_insert_type.is_some() || !insert.after_columns.is_empty();
+        if has_clause
+            || is_foreign
+            || has_options
+            || is_multiple
+            || insert.replace_into
+            || !insert.assignments.is_empty()
+        {
+            return unsupported("this clause of INSERT");
+        }
+        let name = table_name(name)?;
+        let table = self.table(&name).at(|| insert.table.span())?;
+        let schema = DFSchema::try_from(table.schema())?;
+        let mut targets: Vec<FieldRef> = Vec::new();
+        for column in &insert.columns {
+            let [ast::ObjectNamePart::Identifier(column)] = column.0.as_slice() else {
+                return unsupported(format!("the qualified column {column} in INSERT")).at(|| column.span());
+            };
+            let name = folded(column);
+            let field = schema.fields().find(&name).ok_or_else(|| unqualified_field_not_found(&name, &schema));
+            let (_, field) = field.at(|| column.span)?;
+            if targets.iter().any(|known| Arc::ptr_eq(known, field)) {
+                return Err(of_names(SchemaError::DuplicateUnqualifiedField { name })).at(|| column.span);
+            }
+            targets.push(Arc::clone(field));
+        }
+        if insert.columns.is_empty() {
+            targets = schema.fields().to_vec();
+        }
+        self.type_parameters(source, &targets);
+        let rows = self.rows(source, Role::Rows(&targets))?;
+        if rows.columns.len() != targets.len() {
+            let (columns, values) = (targets.len(), rows.columns.len());
+            return invalid(Condition::Syntax, format!("INSERT has {columns} columns, but {values} values for them"));
+        }
+        let mut values = Vec::new();
+        for field in schema.fields() {
+            let value = match targets.iter().position(|target| Arc::ptr_eq(target, field)) {
+                Some(at) => rows.columns[at].value(),
+                None => table.get_column_default(field.name()).cloned().unwrap_or_else(|| lit(ScalarValue::Null)),
+            };
+            values.push(value.cast_to(field.data_type(), rows.plan.schema())?.alias(field.name()));
+        }
+        let op = WriteOp::Insert(if insert.overwrite { InsertOp::Overwrite } else { InsertOp::Append });
+        Ok(LogicalPlan::Dml(DmlStatement::new(name, table, op, Arc::new(project(rows.plan, values)?))))
+    }
+
+    /// A parameter that is a whole value has the type of its column.
+    fn type_parameters(&mut self, source: &ast::Query, targets: &[FieldRef]) {
+        let SetExpr::Values(list) = source.body.as_ref() else { return };
+        for (value, field) in list.rows.iter().flat_map(|row| row.content.iter().zip(targets)) {
+            if let ast::Expr::Value(ast::ValueWithSpan { value: Value::Placeholder(name), .. }) = value {
+                self.parameters.insert(name.clone(), Arc::clone(field));
+            }
+        }
+    }
+
+    async fn create_table(&mut self, mut create: ast::CreateTable) -> Result<LogicalPlan> {
+        let Some(query) = create.query.take() else { return unsupported("this form of CREATE TABLE") };
+        let mut rows = None;
+        if create.columns.is_empty() {
+            // For the constraints, which go by names alone.
+            let names = rows.insert(self.rows(&query, Role::Result)?).plan.schema().fields().iter();
+            let column =
+                |name: &str| ast::ColumnDef { name: quoted(name), data_type: ast::DataType::Text, options: vec![] };
+            create.columns = names.map(|field| column(field.name())).collect();
+        }
+        let definition = Statement::Statement(Box::new(Sql::CreateTable(create)));
+        let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(mut table)) =
+            self.session.statement_to_plan(definition).await?
+        else {
+            return unsupported("this form of CREATE TABLE");
+        };
+        table.input = Arc::new(match rows {
+            Some(rows) => rows.plan,
+            None => self.declared_rows(&query, table.input.schema().fields()).at(|| query.span())?,
+        });
+        Ok(LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(table)))
+    }
+
+    fn declared_rows(&mut self, query: &ast::Query, columns: &[FieldRef]) -> Result<LogicalPlan> {
+        let rows = self.rows(query, Role::Rows(columns))?;
+        if rows.columns.len() != columns.len() {
+            let message = format!("the table has {} columns, but its query {}", columns.len(), rows.columns.len());
+            return Err(Error::invalid(message).into());
+        }
+        let values = rows.columns.iter().zip(columns);
+        project(rows.plan, values.map(|(own, to)| cast(own.value(), to.data_type().clone()).alias(to.name())).collect())
+    }
+}

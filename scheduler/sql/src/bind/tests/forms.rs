@@ -1,0 +1,159 @@
+//! The SQL that only the binder has, and its limits.
+use std::sync::Arc;
+
+use ancho_core::{
+    dialect::SqlDialect,
+    error::{Condition, Culprit, Error},
+};
+use arrow::array::{Int64Array, RecordBatch};
+use datafusion::{
+    logical_expr::sqlparser::{ast::DataType, dialect::GenericDialect, parser::Parser},
+    physical_plan::collect,
+};
+use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
+
+use super::database::{Database, Planner, lines, on_large_stack};
+use crate::{
+    bind::{BindError, SqlFunction},
+    logical::parameters::bind,
+};
+
+const CASES: &str = include_str!("forms.txt");
+
+/// The header of each case, its statement and its result.
+fn cases() -> impl Iterator<Item = (&'static str, &'static str, Vec<&'static str>)> {
+    CASES.split("\n\n").filter_map(|case| {
+        let mut lines = case.lines().filter(|line| !line.starts_with('#'));
+        let (header, sql) = lines.next()?.split_once(": ")?;
+        Some((header, sql, lines.collect()))
+    })
+}
+
+async fn database(dialect: SqlDialect) -> Database {
+    let mut database = Database::new(dialect);
+    for (_, sql, _) in cases().filter(|(header, ..)| *header == "setup") {
+        database.change(sql).await.unwrap();
+    }
+    database.keys.insert("x".to_owned(), vec!["id".to_owned()]);
+    let (int, text) = (DataType::Int(None), DataType::Text);
+    for (name, parameter, returns, body) in [
+        ("half", Some("n"), &int, "n / 2"),
+        ("greet", Some("who"), &text, "concat('hi ', $1)"),
+        ("forever", Some("n"), &int, "forever(n)"),
+        ("peek", None, &int, "id"),
+    ] {
+        let function = SqlFunction {
+            parameters: Vec::from_iter(parameter.map(|name| (name.to_owned(), returns.clone()))),
+            returns: returns.clone(),
+            is_strict: name == "greet",
+            dialect: SqlDialect::PostgreSql,
+            body: Parser::new(&GenericDialect).try_with_sql(body).unwrap().parse_expr().unwrap(),
+        };
+        database.functions.insert(name.to_owned(), Arc::new(function));
+    }
+    database
+}
+
+async fn rows(database: &Database, sql: &str) -> Result<Vec<String>, BindError> {
+    Ok(lines(&database.run(&database.plan(sql, Planner::Binder).await?).await?))
+}
+
+#[test]
+fn each_form_has_the_rows_of_its_reference() {
+    on_large_stack(|| async {
+        let mut wrong = Vec::new();
+        for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
+            let database = database(dialect).await;
+            for (_, sql, expected) in
+                cases().filter(|(header, ..)| header.starts_with("both") || header.starts_with(dialect.name()))
+            {
+                let mut message = String::new();
+                let actual = rows(&database, sql).await.unwrap_or_else(|BindError { error, span }| {
+                    message.clone_from(&error.message);
+                    vec![format!(
+                        "error {} at {}:{}",
+                        dialect.reported(error).sqlstate(),
+                        span.start.line,
+                        span.start.column
+                    )]
+                });
+                if actual != expected {
+                    wrong.push(format!("{}: {sql}\n  {actual:?} {message}\n  instead of {expected:?}", dialect.name()));
+                }
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    });
+}
+
+#[tokio::test]
+async fn the_position_of_an_error_reaches_clients() {
+    let error = rows(&database(SqlDialect::Ancho).await, "SELECT id,\n  nme FROM x").await.unwrap_err().with_position();
+    assert!(error.has_condition(Condition::UnknownColumn));
+    assert!(matches!(error.culprit(), Some(Culprit::Token(2, 3, _))), "{error}");
+}
+
+#[test]
+fn json_is_merged_in_a_long_chain() {
+    on_large_stack(|| async {
+        for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
+            let members = String::from_iter((0..70).map(|n| format!(" || '{{\"k{}\": {n}}}'", n % 2)));
+            let sql = format!("SELECT m->>'k0', m->>'k1', m->>'a' FROM (SELECT j{members} AS m FROM x WHERE id = 1) q");
+            assert_eq!(rows(&database(dialect).await, &sql).await.unwrap(), ["68, 69, 1"]);
+        }
+    });
+}
+
+#[tokio::test]
+async fn the_limit_of_a_lateral_subquery_can_be_a_parameter() {
+    let database = database(SqlDialect::PostgreSql).await;
+    let sql = "SELECT a.id, l.id FROM x a LEFT JOIN LATERAL (SELECT id FROM x b WHERE b.boss = a.id ORDER BY id LIMIT $1) l \
+               ON true WHERE a.id < 3 ORDER BY 1, 2";
+    for planner in [Planner::Passes, Planner::Binder] {
+        for (count, expected) in [(Some(1), &["1, 2", "2, NULL"][..]), (None, &["1, 2", "1, 3", "2, NULL"])] {
+            let values = RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![count])) as _)]).unwrap();
+            let plan = bind(database.plan(sql, planner).await.unwrap(), Some(&values)).unwrap();
+            assert_eq!(lines(&database.run(&plan).await.unwrap()), expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_plan_with_lambdas_can_be_sent_to_an_executor() {
+    let database = database(SqlDialect::Ancho).await;
+    let sql = "SELECT transform(filter([1, 2, 3], v -> v <> id), v -> v * id) FROM x WHERE id = 2";
+    let plan =
+        database.session.create_physical_plan(&database.plan(sql, Planner::Binder).await.unwrap()).await.unwrap();
+    let task = database.session.task_ctx();
+    let received = physical_plan_from_bytes(&physical_plan_to_bytes(plan).unwrap(), &task).unwrap();
+    assert_eq!(lines(&collect(received, task).await.unwrap()), ["[2, 6]"]);
+}
+
+#[test]
+fn forms_that_repeat_their_arguments_cannot_grow_without_bound() {
+    on_large_stack(|| async {
+        let database = database(SqlDialect::Ancho).await;
+        let nested = |form: &str| (0..40).fold("id".to_owned(), |inner, _| form.replace('#', &inner));
+        let aliases = String::from_iter((0..40).map(|n| format!(", a{n} + a{n} AS a{}", n + 1)));
+        for items in [nested("date_trunc('decade', #)"), nested("(#) > ALL ([true])"), format!("id AS a0{aliases}")] {
+            let error =
+                Error::from(database.plan(&format!("SELECT {items} FROM x"), Planner::Binder).await.unwrap_err());
+            assert!(error.has_condition(Condition::TooComplex), "{error}");
+        }
+    });
+}
+
+/// Statements of few tokens are planned on a thread's own stack.
+#[tokio::test]
+async fn a_short_statement_of_many_levels_fits_a_small_stack() {
+    let database = database(SqlDialect::PostgreSql).await;
+    for sql in [
+        format!("SELECT id{} FROM x", "::int".repeat(100)),
+        format!("SELECT {}1{}", "(SELECT ".repeat(15), ")".repeat(15)),
+        format!("SELECT {}id{} FROM x", "abs(".repeat(90), ")".repeat(90)),
+        format!("SELECT * FROM {}x{}", "(SELECT * FROM ".repeat(60), ") q".repeat(60)),
+    ] {
+        let (statement, _) = database.parse(&sql, Planner::Binder).unwrap();
+        database.bound(statement, Planner::Binder).await.unwrap();
+    }
+}

@@ -1,0 +1,367 @@
+//! The SQL types that Arrow's do not tell apart, and what they mean to comparisons, choices and JSON constructors.
+use std::{mem::take, sync::Arc};
+
+use ancho_core::{dialect::Declared, error::Error, expressions::compares, text_types::TextType, tree::Tree};
+use ancho_semantics::{
+    exact::named_cast,
+    functions::{json, ordered::is_ordered, uuids},
+};
+use arrow::datatypes::{DataType, Field};
+use datafusion::{
+    common::tree_node::Transformed,
+    error::Result,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Subquery, lit},
+};
+
+use super::{Binder, scope::Scope};
+use crate::{
+    dialect::numbers::{self, text_of},
+    logical::text_types::{self, declared},
+};
+
+/// Aggregate and window functions that return a value of their first argument.
+const CHOOSERS: [&str; 8] = ["any_value", "first_value", "lag", "last_value", "lead", "max", "min", "nth_value"];
+/// Functions that return one of their arguments.
+const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
+
+/// The type of a value in SQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SqlType {
+    /// Its Arrow type says all.
+    Arrow,
+    /// A string literal, `NULL` or a parameter, which takes the type of the values that it meets.
+    Untyped,
+    Json,
+    Jsonb,
+    /// A list of either.
+    JsonList,
+    Uuid,
+    Char(u32),
+    VarChar(Option<u32>),
+}
+
+impl SqlType {
+    fn of(declared: Option<Declared>, text: Option<TextType>) -> Self {
+        match (declared, text) {
+            (Some(Declared::Jsonb), _) => Self::Jsonb,
+            (Some(Declared::Char(length)), _) => Self::Char(length),
+            (Some(Declared::VarChar(length)), _) => Self::VarChar(length),
+            (None, Some(TextType::Json)) => Self::Json,
+            (None, Some(TextType::Uuid)) => Self::Uuid,
+            (None, None) => Self::Arrow,
+        }
+    }
+
+    pub(super) fn of_field(field: &Field) -> Self {
+        Self::of(Declared::of(field), TextType::of(field))
+    }
+
+    /// The types of the columns of a view, which comes as a plan.
+    pub(super) fn of_view(plan: &LogicalPlan) -> Vec<Self> {
+        let types = declared::of_columns(plan).into_iter().zip(text_types::of_columns(plan));
+        types.map(|(declared, text)| Self::of(declared, text)).collect()
+    }
+
+    pub(super) fn mark(self, field: &Field) -> Field {
+        let field = field.clone();
+        match self {
+            _ if !field.data_type().is_string() => field,
+            Self::Arrow | Self::Untyped | Self::JsonList => field,
+            Self::Json => TextType::Json.mark(field),
+            Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
+            Self::Uuid => TextType::Uuid.mark(field),
+            Self::Char(length) => Declared::Char(length).mark(field),
+            Self::VarChar(length) => Declared::VarChar(length).mark(field),
+        }
+    }
+
+    pub(super) fn is_json(self) -> bool {
+        matches!(self, Self::Json | Self::Jsonb)
+    }
+
+    /// The type of a choice between values of two types.
+    pub(super) fn common(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Untyped, known) | (known, Self::Untyped) => known,
+            _ if self == other => self,
+            _ if self.is_json() && other.is_json() => Self::Json,
+            _ => Self::Arrow,
+        }
+    }
+
+    /// The stored form of a literal, if it is a value of this type.
+    pub(super) fn stored(self, text: &str) -> Option<String> {
+        let stored = match self {
+            Self::Json => TextType::Json.parse(text),
+            Self::Uuid => TextType::Uuid.parse(text),
+            Self::Jsonb => Declared::Jsonb.parse(text),
+            Self::Char(_) => Ok(text.trim_end_matches(' ').into()),
+            Self::VarChar(None) => Ok(text.into()),
+            _ => return None,
+        };
+        stored.ok().map(String::from)
+    }
+}
+
+impl Binder<'_> {
+    /// The SQL type of a bound expression.
+    pub(super) fn type_of(&self, expr: &Expr, scope: &Scope<'_>) -> SqlType {
+        let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
+        let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope).is_json() {
+            true => SqlType::JsonList,
+            false => SqlType::Arrow,
+        };
+        let chosen = |name: &str, values: &[Expr]| match first(values) {
+            _ if name.ends_with("array_agg") => list_of(values),
+            SqlType::VarChar(_) if matches!(name, "max" | "min") => SqlType::Arrow,
+            own if own != SqlType::Untyped && (CHOOSERS.contains(&name) || is_ordered(name)) => own,
+            _ => SqlType::Arrow,
+        };
+        match expr {
+            Expr::Placeholder(_) => SqlType::Untyped,
+            Expr::Literal(value, _) if value.is_null() || text_of(expr).is_some() => SqlType::Untyped,
+            _ if !self.has_text_types => SqlType::Arrow,
+            Expr::Column(column) => {
+                scope.columns.iter().find(|own| own.column == *column).map_or(SqlType::Arrow, |own| own.sql_type)
+            }
+            Expr::OuterReferenceColumn(field, column) => {
+                let mut columns = scope.levels().skip(1).flat_map(|level| level.columns);
+                columns.find(|own| own.column == *column).map_or_else(|| SqlType::of_field(field), |own| own.sql_type)
+            }
+            Expr::Alias(alias) => self.type_of(&alias.expr, scope),
+            Expr::ScalarSubquery(rows) => self.type_of_rows(rows),
+            Expr::Case(case) => {
+                let results = case.when_then_expr.iter().map(|(_, then)| then.as_ref());
+                self.common_type(results.chain(case.else_expr.as_deref()).collect(), scope)
+            }
+            Expr::BinaryExpr(pair) if pair.op == Operator::StringConcat => {
+                let is_merged = self.are_json(&pair.left, &pair.right, scope);
+                if is_merged { SqlType::Json } else { SqlType::Arrow }
+            }
+            Expr::AggregateFunction(call) => chosen(call.func.name(), &call.params.args),
+            // The third argument of `lag` and `lead` is another result.
+            Expr::WindowFunction(call) if call.params.args.len() < 3 => chosen(call.fun.name(), &call.params.args),
+            Expr::ScalarFunction(call) => match call.name() {
+                name if CHOICES.contains(&name) => self.common_type(call.args.iter().collect(), scope),
+                name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
+                json::ARRAY_CAST | json::JSONB_ARRAY_CAST => SqlType::JsonList,
+                name if json::returns_jsonb(name) => SqlType::Jsonb,
+                name if json::returns_json(name) => SqlType::Json,
+                name if uuids::returns_uuid(name) => SqlType::Uuid,
+                named_cast::NAME => SqlType::of(declared::of_cast(call), None),
+                "make_array" => list_of(&call.args),
+                // Such as `array_slice`.
+                _ if first(&call.args) == SqlType::JsonList && is_list(expr, scope) => SqlType::JsonList,
+                _ => SqlType::Arrow,
+            },
+            _ => SqlType::Arrow,
+        }
+    }
+
+    fn type_of_rows(&self, rows: &Subquery) -> SqlType {
+        let known = self.subquery_types.iter().find(|(plan, _)| Arc::ptr_eq(plan, &rows.subquery));
+        known.map_or(SqlType::Arrow, |(_, own)| *own)
+    }
+
+    /// The type of a choice among values: all have it, or are literals in its stored form.
+    pub(super) fn common_type(&self, values: Vec<&Expr>, scope: &Scope<'_>) -> SqlType {
+        let types = Vec::from_iter(values.iter().map(|value| self.type_of(value, scope)));
+        let common = types.iter().copied().fold(SqlType::Untyped, SqlType::common);
+        let fits = |value: &&Expr| match (text_of(value), common) {
+            (Some(_), SqlType::Char(_)) => false,
+            (Some(text), _) => common.stored(text).as_deref() == Some(text),
+            (None, _) => !matches!(value, Expr::Placeholder(_)),
+        };
+        match common {
+            _ if types.first() == Some(&SqlType::JsonList) => SqlType::JsonList,
+            SqlType::Arrow | SqlType::Untyped => SqlType::Arrow,
+            _ if values.iter().all(fits) => common,
+            _ => SqlType::Arrow,
+        }
+    }
+
+    /// Whether one operand is JSON, and the other is too, or is a parameter or a literal object or array.
+    pub(super) fn are_json(&self, left: &Expr, right: &Expr, scope: &Scope<'_>) -> bool {
+        let is_document = |text: &str| text.trim_start().starts_with(['{', '[']) && TextType::Json.parse(text).is_ok();
+        let may_be = |value: &Expr| matches!(value, Expr::Placeholder(_)) || text_of(value).is_some_and(is_document);
+        match self.type_of(right, scope).is_json() {
+            true => may_be(left) || self.type_of(left, scope).is_json(),
+            false => may_be(right) && self.type_of(left, scope).is_json(),
+        }
+    }
+
+    /// Applies what these types mean. It comes after naming, since no name shows it.
+    pub(super) fn with_text_types(&self, expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
+        let rewritten = expr.transform_up(|mut part| {
+            if self.is_postgresql() {
+                self.adapt_jsonb(&mut part, scope)?;
+            }
+            self.adapt_texts(&mut part, scope)?;
+            Ok(Transformed::yes(part))
+        });
+        Ok(rewritten?.data)
+    }
+
+    fn adapt_jsonb(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+        let is_jsonb = |value: &Expr| self.type_of(value, scope) == SqlType::Jsonb;
+        let is_untyped = |value: &Expr| matches!(value, Expr::Literal(..) | Expr::Placeholder(_));
+        let are_jsonb =
+            |a: &Expr, b: &Expr| (is_jsonb(b) && (is_untyped(a) || is_jsonb(a))) || (is_untyped(b) && is_jsonb(a));
+        let by_value = |keys: &mut [SortExpr]| {
+            wrap(json::ORDER, keys.iter_mut().map(|key| &mut key.expr).filter(|key| is_jsonb(key)).collect())
+        };
+        let canonical = |mut values: Vec<&mut Expr>| {
+            let has_jsonb = values.iter().any(|value| is_jsonb(value));
+            values.retain(|value| has_jsonb && is_untyped(value));
+            wrap(json::CANONICAL, values)
+        };
+        match expr {
+            Expr::BinaryExpr(pair) if pair.op == Operator::StringConcat && are_jsonb(&pair.left, &pair.right) => {
+                *expr = json::concatenated(take(&mut pair.left), take(&mut pair.right));
+                wrap(json::CANONICAL, vec![expr])
+            }
+            Expr::BinaryExpr(pair) if compares(pair.op) && are_jsonb(&pair.left, &pair.right) => {
+                wrap(json::ORDER, vec![&mut pair.left, &mut pair.right])
+            }
+            Expr::Between(range) if is_jsonb(&range.expr) => {
+                wrap(json::ORDER, vec![&mut range.expr, &mut range.low, &mut range.high])
+            }
+            Expr::InList(list) if is_jsonb(&list.expr) => {
+                wrap(json::ORDER, list.list.iter_mut().chain([list.expr.as_mut()]).collect())
+            }
+            Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "nullif") => {
+                canonical(call.args.iter_mut().collect())
+            }
+            Expr::Case(case) => {
+                let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
+                canonical(results.chain(case.else_expr.as_deref_mut()).collect())
+            }
+            Expr::AggregateFunction(call) if !call.params.distinct => by_value(&mut call.params.order_by),
+            Expr::WindowFunction(call) => by_value(&mut call.params.order_by),
+            _ => Ok(()),
+        }
+    }
+
+    fn adapt_texts(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+        match expr {
+            Expr::BinaryExpr(pair)
+                if pair.op == Operator::StringConcat && self.are_json(&pair.left, &pair.right, scope) =>
+            {
+                *expr = json::concatenated(take(&mut pair.left), take(&mut pair.right));
+            }
+            Expr::BinaryExpr(pair) if compares(pair.op) => match (pair.left.as_mut(), pair.right.as_mut()) {
+                // `ANY` and `ALL` compare with the least or greatest element.
+                (Expr::ScalarFunction(call), value) | (value, Expr::ScalarFunction(call))
+                    if matches!(call.name(), "array_min" | "array_max") && call.args.len() == 1 =>
+                {
+                    self.compare_with_elements(value, &mut call.args[0], scope)?;
+                }
+                (left, right) => self.compare(vec![left, right], scope),
+            },
+            Expr::Between(range) => self.compare(vec![&mut range.expr, &mut range.low, &mut range.high], scope),
+            Expr::InList(list) => self.compare(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), scope),
+            Expr::InSubquery(test) => self.compare_with_rows(&mut test.expr, &mut test.subquery, scope)?,
+            Expr::SetComparison(test) => self.compare_with_rows(&mut test.expr, &mut test.subquery, scope)?,
+            Expr::Case(case) => {
+                if let Some(operand) = case.expr.as_deref_mut() {
+                    let whens = case.when_then_expr.iter_mut().map(|(when, _)| when.as_mut());
+                    self.compare(whens.chain([operand]).collect(), scope);
+                }
+                let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
+                self.read_literals(results.chain(case.else_expr.as_deref_mut()).collect(), scope);
+            }
+            Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_mut_slice()) {
+                ("nullif", values) => self.compare(values.iter_mut().collect(), scope),
+                (name, values) if CHOICES.contains(&name) => self.read_literals(values.iter_mut().collect(), scope),
+                ("array_has", [array, value]) => self.compare_with_elements(value, array, scope)?,
+                (name, values) if json::is_constructor(name) => {
+                    for value in values {
+                        let own = self.type_of(value, scope);
+                        if own.is_json() || (own == SqlType::JsonList && json::JSONB_CONSTRUCTORS.contains(&name)) {
+                            *value = json::embedded(take(value));
+                        }
+                    }
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Gives the literals among values of the type `UUID` or `CHAR(n)` its stored form.
+    fn read_literals(&self, values: Vec<&mut Expr>, scope: &Scope<'_>) {
+        let common = values.iter().map(|value| self.type_of(value, scope)).fold(SqlType::Untyped, SqlType::common);
+        if self.reads_literals(common) {
+            for value in values {
+                if let Some(stored) = text_of(value).and_then(|text| common.stored(text)) {
+                    *value = lit(stored);
+                }
+            }
+        }
+    }
+
+    pub(super) fn reads_literals(&self, beside: SqlType) -> bool {
+        beside == SqlType::Uuid || (self.is_postgresql() && matches!(beside, SqlType::Char(_) | SqlType::Jsonb))
+    }
+
+    fn compare(&self, operands: Vec<&mut Expr>, scope: &Scope<'_>) {
+        if operands.iter().all(|operand| self.type_of(operand, scope) != SqlType::Uuid) {
+            return self.read_literals(operands, scope);
+        }
+        operands.into_iter().filter(|operand| self.is_other_string(operand, scope)).for_each(to_uuid);
+    }
+
+    fn is_other_string(&self, value: &Expr, scope: &Scope<'_>) -> bool {
+        self.type_of(value, scope) != SqlType::Uuid && numbers::type_of(value, scope.schema).is_string()
+    }
+
+    fn compare_with_elements(&self, value: &Expr, array: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+        let is_null = |expr: &Expr| expr.as_literal().is_some_and(|literal| literal.is_null());
+        match array {
+            _ if self.type_of(value, scope) != SqlType::Uuid || is_null(array) => {}
+            Expr::ScalarFunction(call) if call.name() == "make_array" => {
+                let is_other = |element: &&mut Expr| !is_null(element) && self.type_of(element, scope) != SqlType::Uuid;
+                call.args.iter_mut().filter(is_other).for_each(to_uuid);
+            }
+            Expr::ScalarFunction(call) if call.name() == uuids::ARRAY_CAST => {}
+            Expr::Placeholder(_) => *array = uuids::cast_to_uuid_array(take(array)),
+            _ => {
+                return Err(Error::unsupported(
+                    "comparing a UUID with the elements of an array that is not written out is not supported; \
+                     write IN (SELECT unnest(array)), or cast the UUID to VARCHAR to compare text",
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+
+    fn compare_with_rows(&self, value: &mut Expr, rows: &mut Subquery, scope: &Scope<'_>) -> Result<()> {
+        let (own, schema) = (self.type_of_rows(rows), rows.subquery.schema());
+        if own == SqlType::Uuid && self.is_other_string(value, scope) {
+            to_uuid(value);
+        } else if let Some(stored) = text_of(value).filter(|_| self.reads_literals(own)).and_then(|t| own.stored(t)) {
+            *value = lit(stored);
+        } else if own != SqlType::Uuid
+            && self.type_of(value, scope) == SqlType::Uuid
+            && schema.field(0).data_type().is_string()
+        {
+            let uuid = uuids::cast_to_uuid(schema.qualified_field(0).into());
+            rows.subquery = Arc::new(LogicalPlanBuilder::from(Arc::clone(&rows.subquery)).project([uuid])?.build()?);
+        }
+        Ok(())
+    }
+}
+
+fn is_list(value: &Expr, scope: &Scope<'_>) -> bool {
+    matches!(numbers::type_of(value, scope.schema), DataType::List(_))
+}
+
+fn to_uuid(value: &mut Expr) {
+    *value = uuids::cast_to_uuid(take(value));
+}
+
+fn wrap(function: &str, values: Vec<&mut Expr>) -> Result<()> {
+    values.into_iter().try_for_each(|value| json::call(function, vec![take(value)]).map(|call| *value = call))
+}

@@ -1,0 +1,82 @@
+//! `unnest` in expressions. The lists of one level are unnested side by side.
+use ancho_core::{error::Error, tree::Tree};
+use ancho_semantics::workarounds::correlated::{outer_column, outer_references, subquery_of};
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{Column, NullHandling, RecursionUnnestOption, UnnestOptions, tree_node::TreeNodeRecursion},
+    logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder},
+};
+
+use super::{
+    Binder,
+    error::{Result, unsupported},
+    expr::{has, is_unnest},
+    scope::{Scope, project},
+    select::rebase,
+};
+
+pub(super) fn check_unnested(value: &Expr, scope: &Scope<'_>) -> Result<()> {
+    use DataType::{FixedSizeList, LargeList, LargeListView, List, ListView, Null, Struct};
+    match value.get_type(scope.schema)? {
+        List(_) | LargeList(_) | FixedSizeList(..) | ListView(_) | LargeListView(_) | Struct(_) => Ok(()),
+        Null => unsupported("unnest of an untyped NULL or parameter"),
+        other => Err(Error::invalid(format!("unnest takes a list or a struct, not {other}")).into()),
+    }
+}
+
+/// The list below calls that directly follow each other, and their number.
+fn list_of(mut call: &Expr) -> (&Expr, usize) {
+    let mut depth = 0;
+    while let Expr::Unnest(inner) = call {
+        (call, depth) = (&inner.expr, depth + 1);
+    }
+    (call, depth)
+}
+
+impl Binder<'_> {
+    /// Replaces the calls by columns. The plan keeps only the columns that the expressions need.
+    pub(super) fn unnest(&mut self, mut plan: LogicalPlan, mut exprs: Vec<&mut Expr>) -> Result<LogicalPlan> {
+        while exprs.iter().any(|expr| has(expr, is_unnest)) {
+            let (mut calls, mut values) = (Vec::<Expr>::new(), Vec::new());
+            for expr in &exprs {
+                expr.apply(|part| {
+                    if is_unnest(part) && !has(list_of(part).0, is_unnest) {
+                        calls.extend((!calls.contains(part)).then(|| part.clone()));
+                        return Ok(TreeNodeRecursion::Jump);
+                    }
+                    let references = subquery_of(part).map(|rows| outer_references(&rows.subquery)).transpose()?;
+                    for column in references.iter().flatten().filter_map(outer_column).chain(part.try_as_col()) {
+                        let value = Expr::Column(column.clone());
+                        values.extend((plan.schema().has_column(column) && !values.contains(&value)).then_some(value));
+                    }
+                    Ok(TreeNodeRecursion::Continue)
+                })?;
+            }
+            let is_outer = |call: &Expr| matches!(call, Expr::Unnest(own) if own.outer);
+            let nulls = match (calls.iter().all(is_outer), calls.iter().any(is_outer)) {
+                (true, _) => NullHandling::PreserveAndExpandEmpty,
+                (_, false) => NullHandling::Drop,
+                _ => return Err(Error::invalid("one SELECT cannot have both unnest and unnest_outer").into()),
+            };
+            let (mut options, mut lists, mut computed) =
+                (UnnestOptions::new().with_null_handling(nulls), Vec::new(), Vec::new());
+            for call in calls {
+                let (list, depth) = list_of(&call);
+                if matches!(list.get_type(plan.schema())?, DataType::Struct(_)) {
+                    return unsupported("unnest of a struct inside of an expression");
+                }
+                let [input_column, output_column] =
+                    ["list", "element"].map(|kind| Column::from_name(self.hidden_name(kind)));
+                values.push(list.clone().alias(&input_column.name));
+                lists.push(input_column.clone());
+                computed.push((call.clone(), Expr::Column(output_column.clone())));
+                options = options.with_recursions(RecursionUnnestOption { input_column, output_column, depth });
+            }
+            plan = LogicalPlanBuilder::from(project(plan, values)?)
+                .unnest_columns_with_options(lists, options)?
+                .build()?;
+            exprs.iter_mut().try_for_each(|expr| rebase(expr, &computed))?;
+        }
+        Ok(plan)
+    }
+}

@@ -1,0 +1,89 @@
+//! `VALUES`.
+use std::collections::HashMap;
+
+use ancho_core::{
+    error::{Condition, Error},
+    tree::Tree,
+};
+use datafusion::{
+    common::{DFSchema, tree_node::Transformed},
+    logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, cast, sqlparser::ast},
+};
+
+use super::{
+    Binder,
+    error::{Result, invalid},
+    expr::has,
+    literals::{Numbers, is_float},
+    query::Role,
+    scope::{Relation, Scope},
+};
+use crate::dialect::numbers::{text_of, type_of, unconstrained};
+
+impl Binder<'_> {
+    pub(super) fn values(&mut self, list: &ast::Values, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
+        if list.value_keyword {
+            let error = Error::unsupported("VALUE is not supported; write VALUES");
+            return Err(error.in_postgresql(Condition::Syntax).into());
+        }
+        let targets = if let Role::Rows(targets) = role { Some(targets) } else { None };
+        let width = targets.map_or_else(|| list.rows.first().map_or(0, |row| row.content.len()), <[_]>::len);
+        // Beside a float, a decimal would decide on the column's type.
+        let has_float = |at: usize| list.rows.iter().filter_map(|row| row.content.get(at)).any(is_float);
+        let numbers =
+            (0..width).map(|at| if targets.is_none() && has_float(at) { Numbers::Terms } else { Numbers::Exact });
+        let (numbers, none) = (Vec::from_iter(numbers), DFSchema::empty());
+        let scope = &Scope::new(&[], &none, outer);
+        let mut rows = Vec::with_capacity(list.rows.len());
+        for (number, row) in list.rows.iter().enumerate() {
+            if row.content.len() != width {
+                let message = format!("row {} of VALUES has {} values, not {width}", number + 1, row.content.len());
+                return invalid(Condition::Syntax, message);
+            }
+            let cells = row.content.iter().zip(&numbers).map(|(cell, numbers)| {
+                let value = self.with_doubles(*numbers, |binder| binder.output_value(cell, scope))?;
+                let value = self.finish(value, cell, scope)?.of_row("VALUES")?;
+                let value = self.with_typed_cases(value)?;
+                Ok(if role == Role::Start && self.is_postgresql() { unconstrained(value, &none) } else { value })
+            });
+            rows.push(cells.collect::<Result<Vec<_>>>()?);
+        }
+        let types =
+            Vec::from_iter((0..width).map(|at| self.common_type(rows.iter().map(|row| &row[at]).collect(), scope)));
+        let plan = match targets {
+            Some(fields) => {
+                let schema = DFSchema::from_unqualified_fields(fields.into(), HashMap::new())?;
+                LogicalPlanBuilder::values_with_schema(rows, &schema.into())?
+            }
+            None => LogicalPlanBuilder::values(rows)?,
+        };
+        let mut list = Relation::new(plan.build()?);
+        list.columns.iter_mut().zip(types).for_each(|(own, sql_type)| own.sql_type = sql_type);
+        Ok(list)
+    }
+
+    /// The columns are typed before coercion, when a `CASE` would still have the type of its first branch.
+    fn with_typed_cases(&self, value: Expr) -> Result<Expr> {
+        if !has(&value, |part| matches!(part, Expr::Case(_))) {
+            return Ok(value);
+        }
+        let (none, coalesce) = (DFSchema::empty(), self.function("coalesce")?);
+        let typed = value.transform_up(|mut part| {
+            if let Expr::Case(case) = &mut part {
+                let thens = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
+                let results = Vec::from_iter(thens.chain(case.else_expr.as_deref_mut()));
+                let known = results.iter().filter(|result| text_of(result).is_none());
+                let known = known.map(|result| type_of(result, &none)).filter(|own| !own.is_null());
+                let nulls = Vec::from_iter(known.map(|own| cast(Expr::default(), own)));
+                if nulls.len() > 1 {
+                    let common = coalesce.call(nulls).get_type(&none)?;
+                    for result in results.into_iter().filter(|result| type_of(result, &none) != common) {
+                        *result = cast(std::mem::take(result), common.clone());
+                    }
+                }
+            }
+            Ok(Transformed::yes(part))
+        });
+        Ok(typed?.data)
+    }
+}
