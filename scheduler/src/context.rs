@@ -484,6 +484,7 @@ impl StatementContext {
         self.register_set_config(&mut session)?;
         if let Some(held) = &self.held {
             held.register(&mut session)?;
+            session.config_mut().set_extension(Arc::new(ancho_sql::passes::Unlocated));
         }
         scope.apply(&mut session, state)?;
         self.guard(&mut session, state)?;

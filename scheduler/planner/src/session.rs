@@ -21,10 +21,11 @@ use ancho_common::{
     workarounds,
 };
 use ancho_control::state::ClusterState;
+use ancho_sql::passes::Catalog;
 use arrow::ipc::CompressionType;
 use datafusion::{
     catalog::{CatalogProviderList, MemoryCatalogProviderList},
-    execution::{FunctionRegistry, SessionState, SessionStateBuilder, SessionStateDefaults},
+    execution::{FunctionRegistry, SessionState, SessionStateBuilder},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExt, LocalWorkerContext, SessionStateBuilderExt};
@@ -40,6 +41,7 @@ use crate::{
     catalog::{
         aggregates::PlannedAggregates,
         federation::{DatasetSources, Federation},
+        keys::Definitions,
         loads::RunningLoads,
         time_travel::{AtSnapshot, TimeTravel},
     },
@@ -115,6 +117,7 @@ impl Sessions {
         config.set_extension(Arc::clone(&suspects));
         config.set_extension(Arc::new(parts.running.clone()));
         config.set_extension(Arc::<PlannedAggregates>::default());
+        config.set_extension(Arc::<Box<dyn Catalog>>::new(Box::new(Definitions)));
         let base = |colocate: bool| Self::base(config.clone(), parts, local(), colocate);
         Ok(Self {
             base: Arc::new(base(true)?),
@@ -169,16 +172,10 @@ impl Sessions {
         local: LocalWorkerContext,
         colocate: bool,
     ) -> Result<SessionState> {
-        let mut planners = SessionStateDefaults::default_expr_planners();
-        planners.insert(0, ancho_sql::ast::array_strings::expr_planner());
-        planners.insert(0, ancho_sql::ast::outer_tables::expr_planner());
-        planners.insert(0, ancho_sql::dialect::expr_planner());
-        planners.insert(0, ancho_sql::ast::typed_operators::expr_planner());
         let mut base = rules::session_builder(colocate)
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
-            .with_expr_planners(planners)
             .with_type_planner(Arc::new(ancho_sql::ast::catalog_forms::CatalogTypes(
                 workarounds::float_precision::FloatPrecision,
             )))
@@ -205,10 +202,6 @@ impl Sessions {
         for function in [TimeTravel::Version, TimeTravel::Time] {
             base.register_udtf(function.name(), Arc::new(function));
         }
-        base.register_expr_planner(workarounds::time::expr_planner())?;
-        base.register_expr_planner(workarounds::sort_keys::expr_planner())?;
-        base.register_expr_planner(ancho_sql::ast::booleans::expr_planner())?;
-        base.register_relation_planner(ancho_sql::dialect::relation_planner())?;
         for aggregate in aggregates() {
             base.register_udaf(aggregate)?;
         }

@@ -9,7 +9,6 @@
 //! * `dialect` – PostgreSQL's values, types and column names
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
-#[cfg(test)]
 mod bind;
 mod compat;
 pub mod decorrelate;

@@ -11,11 +11,7 @@ use ancho_common::{
 };
 use ancho_control::state::ClusterState;
 use ancho_planner::attempt::Attempt;
-use ancho_sql::{
-    logical::parameters::without_aliased,
-    parse::parse_query,
-    passes::{of_query, run_on_query},
-};
+use ancho_sql::{logical::parameters::without_aliased, parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::{
     logical_expr::sqlparser::ast::{DescribeAlias, Query, SetExpr, Statement as Sql, TableFactor},
@@ -139,8 +135,6 @@ fn summary(query: &Query, columns: &Schema, described: &str) -> Result<DfStateme
          FROM (SELECT count(*) AS total{aggregates} FROM (SELECT 1) AS summarized ({aliases})) AS totals \
          CROSS JOIN {described} ORDER BY place"
     ))?;
-    // Before the subject goes in, which has had these passes.
-    run_on_query(&mut summary)?;
     let subject = first_subquery(&mut summary).and_then(first_subquery);
     subject.ok_or_else(|| Error::internal("a summary has no place for its query"))?.clone_from(query);
     Ok(DfStatement::Statement(Box::new(Sql::Query(summary))))

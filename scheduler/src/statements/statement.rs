@@ -219,12 +219,6 @@ impl Statement {
                 super::ddl::ignore_fillfactor(&mut create);
                 // For the notices. A wrong definition is refused when the statement runs.
                 let _ = super::constraints::options::check(&create.columns);
-                if let Some(query) = &mut create.query {
-                    if create.columns.is_empty() {
-                        passes::run_on_result(query);
-                    }
-                    passes::run_on_table_query(query)?;
-                }
                 Ok(Self::CreateTable(Box::new(create)))
             }
             Sql::Drop { object_type: ast::ObjectType::Table, if_exists, names, .. } => {
@@ -235,12 +229,8 @@ impl Statement {
                 if let Some(with) = &with {
                     dml::insert::define_in_clauses(&mut insert, with)?;
                 }
-                if let Some(mut query) = insert.source.take() {
-                    if let Some(with) = with {
-                        query = with_tables(with, query)?;
-                    }
-                    passes::run_on_query(&mut query)?;
-                    insert.source = Some(query);
+                if let Some(with) = with {
+                    insert.source = insert.source.take().map(|query| with_tables(with, query)).transpose()?;
                 }
                 Ok(Self::Insert(DfStatement::Statement(Box::new(Sql::Insert(insert)))))
             }
@@ -310,8 +300,7 @@ impl Statement {
             query.body.as_ref(),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
         ) {
-            passes::run_on_result(&mut query);
-            return Ok(Self::Query(of_query(query)?));
+            return Ok(Self::Query(DfStatement::Statement(Box::new(Sql::Query(query)))));
         }
         let with = query.with.take();
         match *query.body {

@@ -1,15 +1,13 @@
-//! A predicate from a spec, planned with the rewrites that a `WHERE` clause gets.
+//! A predicate from a spec, bound like a `WHERE` clause.
 use std::sync::Arc;
 
 use ancho_common::{
     convert::type_name,
+    dialect::SqlDialect,
     error::{Error, Result},
     tree::Tree,
 };
-use ancho_sql::{
-    parse::parse_query,
-    passes::{self, PASSES, Pass},
-};
+use ancho_sql::passes;
 use arrow::datatypes::{DataType, Schema};
 use chrono::{DateTime, Utc};
 use datafusion::{
@@ -18,7 +16,6 @@ use datafusion::{
     logical_expr::{
         EmptyRelation, Expr, ExprSchemable, Filter, LogicalPlan, Volatility,
         simplify::{ExprSimplifyResult, SimplifyContext},
-        sqlparser::ast::{ExprWithAlias, SetExpr, Statement},
     },
 };
 
@@ -38,25 +35,14 @@ impl Predicate {
     /// `Invalid`: it names an unknown column or function, or is not well typed.
     pub fn plan(session: &SessionState, sql: &str, schema: &Schema, now: DateTime<Utc>) -> Result<Self> {
         let no_condition = || Error::invalid(format!("`{sql}` is not a condition on rows"));
-        let mut query = parse_query(&format!("SELECT 1 WHERE {sql}")).map_err(|error| Error::invalid(error.message))?;
-        passes::run_on_query(&mut query)?;
-        let mut statement = Statement::Query(query);
-        for (_, pass) in PASSES {
-            if let Pass::Bound(run) = pass {
-                run(&mut statement, session)?;
-            }
-        }
-        let Statement::Query(query) = statement else { return Err(no_condition()) };
-        let SetExpr::Select(select) = *query.body else { return Err(no_condition()) };
-        let written = ExprWithAlias { expr: select.selection.ok_or_else(no_condition)?, alias: None };
         let schema = Arc::new(DFSchema::try_from(schema.clone())?);
-        let expr = session.create_logical_expr_from_sql_expr(written, &schema)?;
+        let rows = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(&schema) });
+        let expr = passes::condition(session, SqlDialect::of(session.config()), sql, &rows)?;
         let data_type = expr.get_type(schema.as_ref())?;
         if !matches!(data_type, DataType::Boolean | DataType::Null) {
             return Err(Error::invalid(format!("`{sql}` is {}, and must be BOOLEAN", type_name(&data_type))));
         }
 
-        let rows = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(&schema) });
         let plan = passes::run_on_plan(LogicalPlan::Filter(Filter::try_new(expr, Arc::new(rows))?))?;
         // Coercion and constant folding find the remaining type errors.
         session.optimize(&plan)?;

@@ -58,7 +58,8 @@ impl IntoResponse for ErrorBody {
 
 /// The answer to a request whose `sql` has failed, with the error's position if that is known.
 pub(super) fn located(error: Error, sql: &str) -> Response {
-    let Some(position) = error.culprit().and_then(|culprit| position_in(sql, culprit)) else {
+    let by_name = || position_in(sql, Culprit::Name(error.unresolved_name()?));
+    let Some(position) = error.culprit().and_then(|culprit| position_in(sql, culprit)).or_else(by_name) else {
         return HttpError(error).into_response();
     };
     let body = ErrorBody::from(error);

@@ -8,6 +8,7 @@ use std::{
 };
 
 use ancho_common::{
+    dialect::SqlDialect,
     error::{Error, Result},
     ids::TableId,
     plan::aggregate_scan::Candidate,
@@ -16,17 +17,14 @@ use ancho_common::{
     workarounds::floats::canonicalize_keys,
 };
 use ancho_control::state::Table;
-use ancho_sql::{parse::parse_query, passes};
+use ancho_sql::passes;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     execution::SessionState,
     logical_expr::{
         Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableSource, Volatility,
-        expr_rewriter::unnormalize_cols,
-        lit,
-        sqlparser::ast::{ExprWithAlias, SetExpr},
-        utils::split_conjunction,
+        expr_rewriter::unnormalize_cols, lit, utils::split_conjunction,
     },
 };
 use parking_lot::Mutex;
@@ -108,20 +106,14 @@ pub fn check_filters(session: &SessionState, schema: &SchemaRef, params: &BTreeM
 
 /// The filters that a scan gets for this `WHERE`; `None` if no row can pass it.
 fn conjuncts(session: &SessionState, sql: &str, schema: &SchemaRef) -> Result<Option<Vec<Expr>>> {
-    let mut query = parse_query(&format!("SELECT 1 FROM t WHERE {sql}"))?;
-    passes::run_on_query(&mut query)?;
-    let expr = match query.body.as_mut() {
-        SetExpr::Select(select) => select.selection.take(),
-        _ => None,
-    };
-    let expr = expr.ok_or_else(|| Error::invalid("it is not a condition"))?;
     let scan = LogicalPlanBuilder::scan("t", Arc::new(Columns(Arc::clone(schema))), None)?;
-    let filter = session.create_logical_expr_from_sql_expr(ExprWithAlias { expr, alias: None }, scan.schema())?;
+    // Sessions of both dialects share the result.
+    let filter = passes::condition(session, SqlDialect::Ancho, sql, scan.plan())?;
     if let Some(other) = filter.get_type(scan.schema().as_ref()).ok().filter(|found| *found != DataType::Boolean) {
         return Err(Error::invalid(format!("it must be boolean, and is of type {other}")));
     }
     if filter.exists(|part| Ok(!is_fixed(part)))? {
-        return Err(Error::invalid("it must depend only on the row: now(), random() and aggregates are not supported"));
+        return Err(Error::invalid("it must depend only on the row: now() and random() are not supported"));
     }
     let plan = passes::run_on_plan(scan.filter(filter)?.project([lit(1_i64)])?.build()?)?;
     let mut found = None;
@@ -135,11 +127,7 @@ fn conjuncts(session: &SessionState, sql: &str, schema: &SchemaRef) -> Result<Op
 }
 
 fn is_fixed(part: &Expr) -> bool {
-    match part {
-        Expr::ScalarFunction(call) => call.func.signature().volatility == Volatility::Immutable,
-        Expr::AggregateFunction(_) | Expr::WindowFunction(_) | Expr::Unnest(_) => false,
-        _ => true,
-    }
+    !matches!(part, Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable)
 }
 
 /// Stands in for a table, which may not exist yet.

@@ -21,7 +21,7 @@ use datafusion::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{columns, keys, postgres, time_zone, views};
+use super::{columns, postgres, time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -79,7 +79,6 @@ pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<Lo
 pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement, tag: &str) -> Result<LogicalPlan> {
     let calls = match &mut statement {
         Statement::Statement(sql) => {
-            keys::extend_groups(session, sql);
             let calls = file_calls::take(sql)?;
             if !calls.is_empty() && !tag.is_empty() {
                 let _: ControlFlow<()> = sql.walk_mut(&mut Tag(tag));

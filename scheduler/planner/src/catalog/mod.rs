@@ -15,7 +15,7 @@ pub mod federation;
 pub mod files;
 mod grants;
 pub mod guard;
-mod keys;
+pub(crate) mod keys;
 mod live;
 pub mod loads;
 pub mod names;

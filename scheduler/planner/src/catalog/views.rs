@@ -18,7 +18,11 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, TableName, View};
 use ancho_macros::async_trait;
-use ancho_sql::{ast::duplicate_columns, parse::parse_with, passes};
+use ancho_sql::{
+    ast::{clauses, duplicate_columns},
+    parse::parse_unlocated,
+    passes,
+};
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     catalog::Session,
@@ -76,12 +80,15 @@ impl ViewQuery {
 
     fn parse_in_dialect(sql: &str, names: &Names<'_>) -> Result<Self> {
         let no_query = || Error::invalid("a view must be a query that changes nothing");
-        let Statement::Statement(mut sql) = parse_with(sql, |parser| Ok(parser.parse_statement()?))? else {
+        let Statement::Statement(mut sql) = parse_unlocated(sql, |parser| Ok(parser.parse_statement()?))? else {
             return Err(no_query());
         };
         passes::run_on_statement(&mut sql)?;
+        if matches!(names, Names::View(_)) {
+            clauses::restore_cross_joins(&mut sql);
+        }
         let Relations { counts, bindings } = names.qualify(&mut sql)?;
-        let Sql::Query(mut query) = *sql else { return Err(no_query()) };
+        let Sql::Query(query) = &*sql else { return Err(no_query()) };
         let mut first = query.body.as_ref();
         let has_wildcard = loop {
             first = match first {
@@ -94,8 +101,7 @@ impl ViewQuery {
                 _ => return Err(no_query()),
             };
         };
-        passes::run_on_result(&mut query);
-        Ok(Self { statement: passes::of_query(query)?, reads: counts.into_keys().collect(), bindings, has_wildcard })
+        Ok(Self { statement: Statement::Statement(sql), reads: counts.into_keys().collect(), bindings, has_wildcard })
     }
 }
 

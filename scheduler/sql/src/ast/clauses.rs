@@ -1,4 +1,4 @@
-//! Clauses that the parser accepts and DataFusion's planner ignores: each is rewritten to what it means, or refused.
+//! Clauses that the parser accepts and the binder does not read: each is rewritten to what it means, or refused.
 //!
 //! Those that are harmless, such as hints, get a notice instead. `fields` lists what becomes of every clause.
 mod fields;
@@ -19,9 +19,9 @@ use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{
         BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-        FunctionArguments, GroupByExpr, GroupByWithModifier, JoinOperator, NullTreatment, ObjectName, PipeOperator,
-        Query, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins,
-        TypedString, VisitorMut, WildcardAdditionalOptions,
+        FunctionArguments, GroupByExpr, GroupByWithModifier, Join, JoinConstraint, JoinOperator, NullTreatment,
+        ObjectName, PipeOperator, Query, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor,
+        TableWithJoins, TypedString, VisitorMut, WildcardAdditionalOptions,
     },
 };
 
@@ -38,6 +38,45 @@ const OPTIMIZER_HINT: &str = "an optimizer hint inside a statement";
 /// `Unsupported` names the clause; `Invalid` for a clause of aggregates on another function.
 pub(crate) fn resolve(statement: &mut impl Walk) -> Result<()> {
     statement.walk_mut(&mut Resolve).break_value().map_or(Ok(()), Err)
+}
+
+/// Makes each inner join without a condition a cross join, as it was in the releases that could store one in a view.
+#[doc(hidden)]
+pub fn restore_cross_joins(statement: &mut Statement) {
+    let _: ControlFlow<()> = statement.walk_mut(&mut CrossJoins);
+}
+
+struct CrossJoins;
+
+fn cross_unless_constrained(join: &mut Join) {
+    if let JoinOperator::Join(JoinConstraint::None) | JoinOperator::Inner(JoinConstraint::None) = join.join_operator {
+        join.join_operator = JoinOperator::CrossJoin(JoinConstraint::None);
+    }
+}
+
+impl VisitorMut for CrossJoins {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        for step in &mut query.pipe_operators {
+            if let PipeOperator::Join(join) = step {
+                cross_unless_constrained(join);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        select.from.iter_mut().flat_map(|from| &mut from.joins).for_each(cross_unless_constrained);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::NestedJoin { table_with_joins, .. } = table {
+            table_with_joins.joins.iter_mut().for_each(cross_unless_constrained);
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 struct Resolve;
@@ -104,8 +143,15 @@ fn of_query(query: &mut Query) -> Result<()> {
         (query.for_clause.is_some(), "FOR JSON, FOR XML or FOR BROWSE"),
         (query.settings.is_some(), "SETTINGS"),
         (query.format_clause.is_some(), "FORMAT"),
+        (query.fetch.as_ref().is_some_and(|fetch| fetch.percent), "FETCH with PERCENT"),
         (query.pipe_operators.iter().any(is_ordered), "ASC or DESC in |> AGGREGATE"),
     ])?;
+    // A serializable transaction validates its reads instead of locking them. The scheduler refuses other levels.
+    if query.locks.iter().any(|lock| lock.nonblock.is_some()) {
+        return Err(Error::unsupported(
+            "FOR UPDATE with SKIP LOCKED or NOWAIT is not supported: no row is ever locked",
+        ));
+    }
     let Some(with) = &mut query.with else { return Ok(()) };
     for cte in &mut with.cte_tables {
         of_alias(Some(&cte.alias))?;

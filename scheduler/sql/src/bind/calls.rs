@@ -85,7 +85,7 @@ impl Binder<'_> {
             self.scalar(&name, function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {
             bound
-        } else if let Some(function) = self.catalog.function(&name, arguments_of(call).len()) {
+        } else if let Some(function) = self.defined_function(&name, arguments_of(call).len()) {
             return self.sql_function(&name, &function, written, scope);
         } else if call.args == ast::FunctionArguments::None {
             return self.name(&[name], scope);

@@ -1,7 +1,7 @@
 //! Errors with the part of the statement that they are about.
 use std::fmt::Display;
 
-use ancho_core::error::{Condition, Error};
+use ancho_core::error::{Condition, Error, ErrorKind};
 use arrow::error::ArrowError;
 use datafusion::{error::DataFusionError, logical_expr::sqlparser::tokenizer::Span};
 
@@ -16,9 +16,12 @@ pub(crate) struct BindError {
 pub(super) type Result<T> = std::result::Result<T, BindError>;
 
 impl BindError {
-    /// The error with its position, for a statement that a client wrote. A view's text has other positions.
+    /// The error with its position. Only a client's own text has positions: Ancho's SQL and stored SQL are parsed without.
+    ///
+    /// A missing table gets none, since it must read like one that authorization hides. Its name locates it.
     pub(crate) fn with_position(mut self) -> Error {
-        if self.span != Span::empty() {
+        let is_in_text = matches!(self.error.kind, ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange);
+        if is_in_text && self.span != Span::empty() {
             self.error.message.push_str(&self.span.start.to_string());
         }
         self.error

@@ -146,15 +146,13 @@ impl Binder<'_> {
             return Ok(rows.clone());
         }
         let mut rows = Relation::new(LogicalPlanBuilder::scan(name.clone(), self.table(name)?, None)?.build()?);
-        if matches!(rows.plan, LogicalPlan::TableScan(_)) {
-            let key = self.catalog.primary_key(name);
-            let key = key.map(|key| key.into_iter().map(|part| Column::new(Some(name.clone()), part)).collect());
-            rows.columns.iter_mut().for_each(|own| own.key.clone_from(&key));
-        } else {
-            rows.columns
-                .iter_mut()
-                .zip(SqlType::of_view(&rows.plan))
-                .for_each(|(own, sql_type)| own.sql_type = sql_type);
+        let key = self.catalog.as_ref().and_then(|catalog| catalog.primary_key(self.session, name));
+        let key = key.map(|key| key.into_iter().map(|part| Column::new(Some(name.clone()), part)).collect());
+        rows.columns.iter_mut().for_each(|own| own.key.clone_from(&key));
+        // A view, or a table in the session's time zone.
+        if !matches!(rows.plan, LogicalPlan::TableScan(_)) {
+            let types = SqlType::of_view(&rows.plan);
+            rows.columns.iter_mut().zip(types).for_each(|(own, sql_type)| own.sql_type = sql_type);
         }
         Ok(rows)
     }

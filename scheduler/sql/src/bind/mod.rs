@@ -1,4 +1,4 @@
-//! The binder: one pass from a syntax tree to a logical plan, which resolves names and types. Only tests use it so far.
+//! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
 //! * `scope` says what a name means, `types` which SQL type a value has, and `error` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `set_ops` and `values` bind whole queries.
@@ -46,49 +46,51 @@ use datafusion::{
     common::{ResolvedTableReference, TableReference},
     datasource::provider_as_source,
     execution::SessionState,
-    logical_expr::{LogicalPlan, TableSource, sqlparser::ast},
+    logical_expr::{Expr, LogicalPlan, TableSource, sqlparser::ast},
     sql::parser::Statement,
 };
 
 pub(crate) use self::error::BindError;
-use self::{error::Result, expr::Budget, items::Naming, literals::Numbers, scope::Relation, types::SqlType};
-use crate::ast::clauses;
+use self::{
+    error::Result,
+    expr::Budget,
+    items::Naming,
+    literals::Numbers,
+    scope::{Relation, Scope},
+    types::SqlType,
+};
 
-/// What the binder asks of the catalog besides the session's tables and functions.
-pub(crate) trait Catalog: Sync {
+/// What the binder asks of the catalog besides the session's tables and functions. A session has one as the extension
+/// `Box<dyn Catalog>`, or else has no keys and no SQL functions.
+pub trait Catalog: Send + Sync {
     /// The columns in which no two rows of the table are the same.
-    fn primary_key(&self, table: &TableReference) -> Option<Vec<String>>;
+    fn primary_key(&self, session: &SessionState, table: &TableReference) -> Option<Vec<String>>;
 
     /// The function in the language SQL that has this name and so many parameters.
-    fn function(&self, name: &str, arguments: usize) -> Option<Arc<SqlFunction>>;
+    fn function(&self, session: &SessionState, name: &str, arguments: usize) -> Option<Arc<SqlFunction>>;
 }
 
 /// A function whose body is an expression.
 #[derive(Debug)]
-pub(crate) struct SqlFunction {
+pub struct SqlFunction {
     /// The body refers to one by its name or as `$1`, `$2`, ….
-    pub(crate) parameters: Vec<(String, ast::DataType)>,
-    pub(crate) returns: ast::DataType,
+    pub parameters: Vec<(String, ast::DataType)>,
+    /// The type that the body is cast to.
+    pub returns: ast::DataType,
     /// The result is NULL if an argument is.
-    pub(crate) is_strict: bool,
-    pub(crate) dialect: SqlDialect,
-    pub(crate) body: ast::Expr,
+    pub is_strict: bool,
+    /// That of the body.
+    pub dialect: SqlDialect,
+    /// The result.
+    pub body: ast::Expr,
 }
 
 /// The logical plan of a statement, before its parameters have values. Only looking up its tables may wait.
 ///
 /// # Errors
 /// The statement is wrong, or beyond a limit.
-pub(crate) async fn plan(
-    session: &SessionState,
-    mut statement: Statement,
-    catalog: &dyn Catalog,
-) -> Result<LogicalPlan> {
-    if let Statement::Statement(sql) = &mut statement {
-        // SQL that Ancho writes itself has not been checked yet.
-        clauses::resolve(sql)?;
-    }
-    let mut binder = Binder::new(session, catalog);
+pub(crate) async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    let mut binder = Binder::new(session);
     for name in session.resolve_table_references(&statement)? {
         let name = binder.resolved(name);
         if !binder.tables.contains_key(&name)
@@ -101,10 +103,26 @@ pub(crate) async fn plan(
     binder.statement(statement).await
 }
 
+/// A condition on the rows of a plan, which reads no table.
+///
+/// # Errors
+/// It is wrong, or beyond a limit.
+pub(crate) fn condition(
+    session: &SessionState,
+    dialect: SqlDialect,
+    written: &ast::Expr,
+    rows: &LogicalPlan,
+) -> Result<Expr> {
+    let rows = Relation::new(rows.clone());
+    let has_text_types = rows.columns.iter().any(|own| own.sql_type != SqlType::Arrow);
+    let mut binder = Binder { dialect, has_text_types, ..Binder::new(session) };
+    binder.row_condition(written, &Scope::new(&rows.columns, rows.plan.schema(), None))
+}
+
 /// The state of binding one statement.
 struct Binder<'a> {
     session: &'a SessionState,
-    catalog: &'a dyn Catalog,
+    catalog: Option<Arc<Box<dyn Catalog>>>,
     tables: HashMap<ResolvedTableReference, Arc<dyn TableSource>>,
     /// That of the session, or of the innermost `in_dialect` or SQL function.
     dialect: SqlDialect,
@@ -136,10 +154,10 @@ struct Binder<'a> {
 }
 
 impl<'a> Binder<'a> {
-    fn new(session: &'a SessionState, catalog: &'a dyn Catalog) -> Self {
+    fn new(session: &'a SessionState) -> Self {
         Self {
             session,
-            catalog,
+            catalog: session.config().get_extension(),
             tables: HashMap::new(),
             dialect: SqlDialect::of(session.config()),
             ctes: Vec::new(),
@@ -162,6 +180,10 @@ impl<'a> Binder<'a> {
 
     fn is_postgresql(&self) -> bool {
         self.dialect.is_postgresql()
+    }
+
+    fn defined_function(&self, name: &str, arguments: usize) -> Option<Arc<SqlFunction>> {
+        self.catalog.as_ref()?.function(self.session, name, arguments)
     }
 
     fn resolved(&self, table: TableReference) -> ResolvedTableReference {

@@ -122,11 +122,6 @@ impl Binder<'_> {
         top: Option<&ast::Top>,
         outer: Option<&Scope<'_>>,
     ) -> Result<Ordering<'q>> {
-        // A serializable transaction validates its reads instead of locking them. The scheduler refuses other levels.
-        if query.locks.iter().any(|lock| lock.nonblock.is_some()) {
-            let message = "FOR UPDATE with SKIP LOCKED or NOWAIT is not supported: no row is ever locked";
-            return Err(Error::unsupported(message).into());
-        }
         let keys = match &query.order_by {
             None => &[][..],
             Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), interpolate: None }) => keys,
@@ -141,8 +136,8 @@ impl Binder<'_> {
             }
         };
         let fetch = query.fetch.as_ref();
-        if fetch.is_some_and(|fetch| fetch.percent) || top.is_some_and(|top| top.percent) {
-            return unsupported("a limit in PERCENT");
+        if top.is_some_and(|top| top.percent) {
+            return unsupported("TOP with PERCENT");
         }
         let mut counts = Vec::from_iter(self.count(limit, outer)?);
         if let Some(fetch) = fetch {

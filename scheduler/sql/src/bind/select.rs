@@ -182,7 +182,8 @@ impl Binder<'_> {
         let mut items = self.items(clauses, &scope)?;
         let scope = Scope { outputs: &items, ..scope };
         if let Some(condition) = clauses.filter {
-            plan = self.kept(plan, condition, &Scope { aggregates: None, ..scope })?;
+            let bound = self.row_condition(condition, &Scope { aggregates: None, ..scope })?;
+            plan = filtered(plan, bound).at(|| condition.span())?;
         }
         let scope = Scope { precedence: Outputs::AfterInput, ..scope };
         let mut grouping = self.grouping(clauses.group_by, &Scope { aggregates: None, ..scope })?;
@@ -213,12 +214,12 @@ impl Binder<'_> {
     }
 
     /// `WHERE`.
-    fn kept(&mut self, input: LogicalPlan, written: &ast::Expr, scope: &Scope<'_>) -> Result<LogicalPlan> {
+    pub(super) fn row_condition(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         let mut condition = self.unnamed(|binder| binder.filter(written, false, scope))?;
         if self.is_postgresql() {
             condition = without_text_casts(condition, scope.schema)?;
         }
-        filtered(input, self.finish(condition, written, scope)?.of_row("WHERE")?).at(|| written.span())
+        self.finish(condition, written, scope)?.of_row("WHERE")
     }
 
     /// `HAVING`, `QUALIFY` or a sort key. A name is the input's column, unless the groups have no value for that.

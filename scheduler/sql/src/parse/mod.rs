@@ -31,7 +31,7 @@ use datafusion::{
         ast::{self, Statement as Sql},
         dialect::Dialect,
         keywords::Keyword,
-        tokenizer::{Token, TokenWithSpan},
+        tokenizer::{Span, Token, TokenWithSpan},
     },
     sql::parser::{DFParser, DFParserBuilder, Statement as DfStatement},
 };
@@ -45,12 +45,11 @@ use crate::limits;
 pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
     let wrong =
         |why: String| Error::internal(format!("a statement was turned into a query that cannot be read: {why}"));
-    match parse_with(sql, |parser| parser.parse_statement().map_err(|e| wrong(e.to_string())))? {
+    match parse_unlocated(sql, |parser| parser.parse_statement().map_err(|e| wrong(e.to_string())))? {
         DfStatement::Statement(statement) => match *statement {
             Sql::Query(mut query) => {
                 limits::admit_query(&mut query)?;
                 precedence::restore(&mut Shared(&mut query));
-                positions::resolve(&mut Shared(&mut query))?;
                 Ok(query)
             }
             other => Err(wrong(other.to_string())),
@@ -67,10 +66,30 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
     limits::with_dialect(sql.len(), |dialect| parse(&mut parser_of(dialect, tokens(dialect, sql)?)?))
 }
 
+/// As [`parse_with`], for a text that is not the client's statement, so that no error may point into it.
+///
+/// # Errors
+/// Those of `parse`; a limit was reached.
+#[doc(hidden)]
+pub fn parse_unlocated<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
+    limits::with_dialect(sql.len(), |dialect| {
+        let mut tokens = rewritten(tokens(dialect, sql)?)?;
+        tokens.iter_mut().for_each(|token| token.span = Span::empty());
+        parse(&mut parser_over(dialect, tokens)?)
+    })
+}
+
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
+    parser_over(dialect, rewritten(tokens)?)
+}
+
+fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let tokens = builtin_names::rewritten(tokens);
     let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
-    let tokens = quantified_values::wrapped(spellings::rewritten(tokens));
+    Ok(quantified_values::wrapped(spellings::rewritten(tokens)))
+}
+
+fn parser_over(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
     Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
 }
 

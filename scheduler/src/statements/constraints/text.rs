@@ -6,8 +6,8 @@ use ancho_common::{
     error::{Error, Result},
     walk::walk_expressions_mut,
 };
-use ancho_sql::{parse::parse_query, passes::run_on_query};
-use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, Query, SetExpr};
+use ancho_sql::parse::parse_query;
+use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, SetExpr};
 
 /// Text that parses as the same expression.
 pub(crate) fn to_sql(expr: &Expr) -> String {
@@ -21,18 +21,7 @@ pub(crate) fn isolated(sql: &str) -> String {
 
 /// Reads what [`to_sql`] wrote.
 pub(crate) fn parse(sql: &str) -> Result<Expr> {
-    only_value(parse_query(&format!("VALUES ({sql})"))?)
-}
-
-/// The same for a list of values that has been through the rewrites of a query already.
-pub(crate) fn parse_rewritten(sql: &str) -> Result<Expr> {
-    let mut query = parse_query(&format!("VALUES ({sql})"))?;
-    run_on_query(&mut query)?;
-    only_value(query)
-}
-
-fn only_value(mut query: Box<Query>) -> Result<Expr> {
-    let value = match query.body.as_mut() {
+    let value = match parse_query(&format!("VALUES ({sql})"))?.body.as_mut() {
         SetExpr::Values(values) => values.rows.pop().and_then(|mut row| row.content.pop()),
         _ => None,
     };

@@ -358,7 +358,7 @@ fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
 fn listed_defaults(table: &Table, columns: &[ObjectName]) -> Result<Vec<SqlExpr>> {
     let declared = table.constraints()?.defaults;
     let default = |name: String| match declared.get(&name) {
-        Some(sql) => text::parse_rewritten(&defaults::for_keyword(table.schema.0.field_with_name(&name)?, sql)),
+        Some(sql) => text::parse(&defaults::for_keyword(table.schema.0.field_with_name(&name)?, sql)),
         None => Ok(SqlExpr::value(Value::Null)),
     };
     given_columns(table, columns).into_iter().map(default).collect()

@@ -1,7 +1,7 @@
 //! `RETURNING`: a query over the rows that a statement writes or deletes.
 use ancho_common::error::{Condition, Error, Result};
 use ancho_planner::attempt::Attempt;
-use ancho_sql::{parse::parse_query, passes::run_on_result};
+use ancho_sql::parse::parse_query;
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::{
     LogicalPlan,
@@ -16,7 +16,6 @@ pub(super) fn query(target: &Target<'_>, items: Vec<SelectItem>) -> Result<Box<Q
     let mut query = parse_query(&format!("SELECT 1 FROM {INPUT} AS {}", target.alias))?;
     select_of(&mut query)?.projection = items;
     target.unqualify(&mut query);
-    run_on_result(&mut query);
     Ok(query)
 }
 

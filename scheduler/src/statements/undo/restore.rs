@@ -23,6 +23,7 @@ use ancho_planner::{
     },
     options::PlanOptions,
 };
+use ancho_sql::passes::Unlocated;
 use arrow::datatypes::SchemaRef;
 use futures::FutureExt;
 use uuid::Uuid;
@@ -78,7 +79,7 @@ async fn evaluate(engine: &StatementContext, source: &Source) -> Result<Moment> 
     };
     let unknown = || Error::invalid(format!("the version or time must be a constant; {sql} is not"));
     let Statement::Query(query) = Statement::parse(&format!("SELECT {sql} AS moment"))? else { return Err(unknown()) };
-    let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+    let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?.with_extension(Arc::new(Unlocated));
     let plan = attempt.logical(query, None).await?;
     let value = attempt.session().optimize(&plan)?.expressions().pop().ok_or_else(unknown)?;
     match kind.moment(attempt.session(), &value.unalias())? {

@@ -129,7 +129,7 @@ classified! {
     OrderByExpr { used: expr options; refused: with_fill; }
     OrderByOptions { used: asc nulls_first; }
     LimitClause::LimitOffset { used: limit offset; refused: limit_by; }
-    Fetch { used: quantity; refused: with_ties percent; }
+    Fetch { used: quantity with_ties; refused: percent; }
     TableFactor::Table {
         used: name alias args sample with_ordinality;
         refused: version partitions json_path;
