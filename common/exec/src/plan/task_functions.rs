@@ -116,6 +116,7 @@ pub(super) fn session(mut builder: SessionStateBuilder, in_keys: Option<Vec<Stri
     *bare.runtime_env() = builder.runtime_env().take();
     // They are few.
     *bare.higher_order_functions() = builder.higher_order_functions().take();
+    bare.higher_order_functions().get_or_insert_default().push(functions::attempt::function());
     if !names.is_empty() {
         let is_called = |function: &&Arc<ScalarUDF>| {
             names.iter().any(|name| function.name() == name.as_str() || function.aliases().contains(name))
@@ -136,6 +137,7 @@ fn with_all(mut builder: SessionStateBuilder) -> SessionState {
     builder.scalar_functions().get_or_insert_default().extend_from_slice(&SCALARS);
     builder.aggregate_functions().get_or_insert_default().extend_from_slice(&AGGREGATES);
     builder.window_functions().get_or_insert_default().extend_from_slice(&WINDOWS);
+    builder.higher_order_functions().get_or_insert_default().push(functions::attempt::function());
     builder.build()
 }
 

@@ -22,7 +22,6 @@
 //! * `sign` is exact for exact numbers.
 //! * [`floats`] makes a decimal a double where it meets one.
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
-//! * [`literals`] decides which numbers of a statement are decimals.
 #[doc(hidden)]
 pub mod average;
 pub mod case;
@@ -40,7 +39,6 @@ pub mod interval_length;
 #[cfg(test)]
 mod kernel_tests;
 mod kernels;
-pub mod literals;
 pub mod named_cast;
 pub(crate) mod narrow_decimals;
 pub mod not_in;
@@ -54,6 +52,8 @@ pub(crate) mod sign;
 pub mod steps;
 pub mod sum;
 pub mod year_bounds;
+
+pub use crate::compat::literals;
 
 use datafusion::{error::Result, logical_expr::LogicalPlan};
 

@@ -27,10 +27,10 @@ use datafusion::{
     },
 };
 
-use crate::workarounds::functions::EXCLUSION_ARGUMENTS as OWN_ARGUMENTS;
+use crate::workarounds::functions::{EXCLUSION_ARGUMENTS as OWN_ARGUMENTS, EXCLUSION_PREFIX};
 
 /// What the name of such a function has before that of its aggregate.
-pub const PREFIX: &str = "ancho_excluding_";
+pub const PREFIX: &str = EXCLUSION_PREFIX;
 
 /// The first argument for `EXCLUDE CURRENT ROW`.
 pub const CURRENT_ROW: &str = "current row";

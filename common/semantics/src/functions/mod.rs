@@ -9,6 +9,8 @@
 //!   DataFusion lacks.
 #[doc(hidden)]
 pub mod analyzer;
+#[doc(hidden)]
+pub mod attempt;
 mod bitwise;
 mod braces;
 pub mod broadcast;

@@ -7,7 +7,7 @@ use datafusion::{
     prelude::SessionConfig,
 };
 
-use super::{aggregates, analyzer_rules, configure, functions};
+use super::{aggregates, analyzer_rules, attempt, configure, functions};
 
 /// Has the functions and analyzer rules of every other session.
 pub(super) static SESSION: LazyLock<SessionState> = LazyLock::new(|| {
@@ -18,6 +18,7 @@ pub(super) static SESSION: LazyLock<SessionState> = LazyLock::new(|| {
     let functions = partition::functions::all().into_iter().chain(functions());
     builder.scalar_functions().get_or_insert_default().extend(functions);
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
+    builder.higher_order_functions().get_or_insert_default().push(attempt::function());
     let mut session = builder.build();
     let options = Arc::clone(session.config_options());
     session.execution_props_mut().mark_start_execution(options);

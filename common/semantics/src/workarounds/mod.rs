@@ -3,8 +3,6 @@
 //! Each file names its upstream report and has a canary: a test that runs a query on unmodified DataFusion and passes
 //! only on the failure that it names. When an upgrade fails a canary, remove that workaround. The right answers are
 //! held by the SQL corpus (`integration/sql/`).
-pub mod any_of_list;
-pub mod array_literal;
 pub mod barrier;
 #[cfg(test)]
 pub(crate) mod canary;
@@ -23,4 +21,5 @@ pub mod table_calls;
 pub(crate) mod time_units;
 pub mod unread_probe;
 pub mod volatile_ctes;
-mod wildcard_keys;
+
+pub use crate::compat::{any_of_list, array_literal};

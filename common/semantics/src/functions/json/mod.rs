@@ -134,7 +134,14 @@ pub fn embedded(value: Expr) -> Expr {
 #[doc(hidden)]
 #[must_use]
 pub fn concatenated(left: Expr, right: Expr) -> Expr {
-    concat::function().call(vec![left, right])
+    all_concatenated(vec![left, right])
+}
+
+/// `a || b || …` of two or more `JSON` values.
+#[doc(hidden)]
+#[must_use]
+pub fn all_concatenated(values: Vec<Expr>) -> Expr {
+    concat::function().call(values)
 }
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -10,6 +10,8 @@ use datafusion::{
 
 /// The arguments that a window function with `EXCLUDE` takes before those of its aggregate.
 pub(crate) const EXCLUSION_ARGUMENTS: usize = 3;
+/// What its name has before that of its aggregate.
+pub(crate) const EXCLUSION_PREFIX: &str = "ancho_excluding_";
 
 /// Aggregates whose result does not depend on the order of rows, besides the `regr_` family.
 const UNORDERED: &[&str] = &[
@@ -59,11 +61,8 @@ pub(super) fn estimate_floats(mut expr: Expr, schema: &DFSchema) -> Transformed<
 /// Gives `string_agg` a comma if it has no separator, as DuckDB does. Its accumulators need one.
 pub(super) fn add_separator(mut expr: Expr) -> Transformed<Expr> {
     let Some((name, args)) = name_and_arguments(&mut expr) else { return Transformed::no(expr) };
-    let is_missing = match name {
-        "string_agg" => args.len() == 1,
-        "ancho_excluding_string_agg" => args.len() == EXCLUSION_ARGUMENTS + 1,
-        _ => false,
-    };
+    let (aggregate, before) = name.strip_prefix(EXCLUSION_PREFIX).map_or((name, 0), |own| (own, EXCLUSION_ARGUMENTS));
+    let is_missing = aggregate == "string_agg" && args.len() == before + 1;
     if is_missing {
         args.push(lit(","));
     }

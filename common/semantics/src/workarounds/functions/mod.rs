@@ -34,7 +34,7 @@ use datafusion::{
     logical_expr::{AggregateUDF, Expr, LogicalPlan, ScalarUDF},
 };
 
-pub(crate) use self::clauses::EXCLUSION_ARGUMENTS;
+pub(crate) use self::clauses::{EXCLUSION_ARGUMENTS, EXCLUSION_PREFIX};
 use self::identity::Identity;
 pub(crate) use self::list_forms::item_of;
 pub(crate) use self::namesakes::{array_remove, array_replace, upper_hex};

@@ -1,10 +1,8 @@
 //! PostgreSQL's SQLSTATEs for the libraries' errors. Ancho's own get theirs where they are raised.
 //!
 //! The suite's comparisons with PostgreSQL provoke them.
-use datafusion::functions_window::all_default_window_functions;
-
 use crate::runtime::error::{
-    Condition::{BadArgument, BadCast, BadDateTime, BadPosition, Grouping, Syntax, TypeMismatch, UnknownFunction},
+    Condition::{BadArgument, BadCast, BadDateTime, TypeMismatch, UnknownFunction},
     Error,
     Refinement::{self, Of},
 };
@@ -15,11 +13,8 @@ const STARTS: &[(&str, Refinement)] = &[
     ("cannot infer common argument type for comparison ", Of(UnknownFunction)),
     ("there isn't a common type to coerce ", Of(UnknownFunction)),
     ("can not find compatible types to compare ", Of(UnknownFunction)),
-    ("unary operator '-' ", Of(UnknownFunction)),
-    ("table function '", Of(UnknownFunction)),
     ("cannot create filter with non-boolean ", Of(TypeMismatch)),
     ("incompatible inputs for Union", Of(TypeMismatch)),
-    ("unary operator 'NOT' ", Of(TypeMismatch)),
     ("types don't match ", Of(TypeMismatch)),
     ("there is no function coalesce(", Of(TypeMismatch)),
     ("there is no function array_element(", Of(TypeMismatch)),
@@ -27,16 +22,9 @@ const STARTS: &[(&str, Refinement)] = &[
     ("cannot automatically convert ", Of(TypeMismatch)),
     ("invalid Unicode scalar value", Of(BadArgument)),
     ("step cannot be zero", Of(BadArgument)),
-    ("aggregate function calls cannot be nested", Of(Grouping)),
-    ("for SELECT DISTINCT, ", Of(BadPosition)),
-    ("SELECT DISTINCT ON expressions ", Of(BadPosition)),
-    ("source table contains ", Of(BadPosition)),
-    ("SELECT * with no tables ", Of(Syntax)),
-    ("not supported: `VALUE` keyword ", Of(Syntax)),
     ("negative count not allowed", Refinement::BadSubstring),
     ("month value '", Refinement::DateTimeOverflow),
     ("OFFSET must be", Refinement::BadOffset),
-    ("invalid qualifier ", Refinement::UnknownTable),
     ("invalid window frame: ", Refinement::Windowing),
     ("NTILE requires a positive ", Refinement::BadNtile),
 ];
@@ -50,17 +38,11 @@ pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
             Some(Refinement::NumberOutOfRange)
         }
         (Some(BadDateTime), Some((text, _))) if has_only_fields(text) => Some(Refinement::DateTimeOverflow),
-        (Some(UnknownFunction), _) if lacks_over(error) => Some(Refinement::WrongObjectType),
         (None, _) if message.starts_with('\'') && message.ends_with("can be viewed with 'SHOW'") => {
             Some(Refinement::UnknownObject)
         }
         _ => STARTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, state)| *state),
     }
-}
-
-/// Without `OVER`, DataFusion does not know a window function.
-fn lacks_over(error: &Error) -> bool {
-    all_default_window_functions().iter().any(|function| Some(function.name()) == error.unresolved_name())
 }
 
 /// Whether a text has the form of a date or time, so that only the value of a field can be wrong.

@@ -227,11 +227,6 @@ pub(crate) fn not_implemented(message: &str) -> String {
         }
         name.extend(letter.to_uppercase());
     }
-    let instead = match word {
-        "Pivot" => "; write an aggregate with FILTER (WHERE …) for each value, and GROUP BY the rest",
-        "Unpivot" => "; write a SELECT for each column, with UNION ALL between them",
-        _ => "",
-    };
     let what = if name.is_empty() { "this form of SQL" } else { &name };
-    format!("{what} is not supported{instead}")
+    format!("{what} is not supported")
 }
