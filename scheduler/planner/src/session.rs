@@ -202,6 +202,7 @@ impl Sessions {
         for function in [TimeTravel::Version, TimeTravel::Time] {
             base.register_udtf(function.name(), Arc::new(function));
         }
+        base.register_higher_order_function(ancho_semantics::functions::attempt::function())?;
         for aggregate in aggregates() {
             base.register_udaf(aggregate)?;
         }

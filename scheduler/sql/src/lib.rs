@@ -1,9 +1,10 @@
 //! SQL text to logical plans that DataFusion answers correctly. Nothing here knows of a cluster.
 //!
-//! [`passes`] lists every rewrite in the order in which it runs. The rewrites are in:
+//! [`passes`] lists the steps in the order in which they run. They are in:
 //!
 //! * [`parse`] – text to syntax trees
 //! * [`ast`] – syntax trees
+//! * `bind` – syntax trees to logical plans, with names and types resolved
 //! * [`logical`] – logical plans
 //! * [`decorrelate`] – correlated subqueries
 //! * `dialect` – PostgreSQL's values, types and column names

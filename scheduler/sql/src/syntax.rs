@@ -1,15 +1,13 @@
-//! Builds nodes of syntax trees.
-use std::{collections::HashSet, ops::ControlFlow};
+//! Builds and recognizes nodes of syntax trees.
+use std::ops::ControlFlow;
 
 use ancho_core::{
-    dialect::folded,
-    error::Result,
-    limits::too_complex,
+    dialect::{SqlDialect, folded},
     walk::{Walk, walk_expressions},
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
-    JoinConstraint, JoinOperator, ObjectName, Select, Statement, Value, Visitor,
+    ObjectName, Value,
 };
 
 pub(crate) fn argument(expr: Expr) -> FunctionArg {
@@ -64,59 +62,32 @@ pub(crate) fn contains(node: &impl Walk, is_wanted: impl Fn(&Expr) -> bool) -> b
         .is_break()
 }
 
-/// Those of the names that the statement uses for a column.
-pub(crate) fn used_as_columns(statement: &Statement, names: HashSet<String>) -> HashSet<String> {
-    let mut uses = Uses { unused: names, used: HashSet::new() };
-    if !uses.unused.is_empty() {
-        let _ = statement.walk(&mut uses);
-    }
-    uses.used
+/// The arguments of a call of [`SqlDialect::FUNCTION`].
+pub(crate) fn in_dialect(expr: &Expr) -> Option<(SqlDialect, Expr)> {
+    let Expr::Function(call) = expr else { return None };
+    function_name(call).filter(|name| name == SqlDialect::FUNCTION)?;
+    let [Expr::Value(name), value] = <[Expr; 2]>::try_from(plain_arguments(call)?).ok()? else { return None };
+    Some((SqlDialect::named(&name.into_string()?)?, value))
 }
 
-struct Uses {
-    unused: HashSet<String>,
-    used: HashSet<String>,
-}
-
-impl Uses {
-    fn add(&mut self, name: Option<&Ident>) {
-        self.used.extend(name.and_then(|name| self.unused.take(&folded(name))));
+pub(crate) fn is_number(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_number(inner),
+        other => matches!(other, Expr::Value(literal) if matches!(literal.value, Value::Number(..))),
     }
 }
 
-impl Visitor for Uses {
-    type Break = ();
-
-    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-        use JoinOperator::{FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
-        for join in select.from.iter().flat_map(|from| &from.joins) {
-            if let Join(by) | Inner(by) | Left(by) | LeftOuter(by) | Right(by) | RightOuter(by) | FullOuter(by) =
-                &join.join_operator
-                && let JoinConstraint::Using(keys) = by
-            {
-                keys.iter().flat_map(|key| &key.0).for_each(|part| self.add(part.as_ident()));
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-        match expr {
-            Expr::Identifier(name) => self.add(Some(name)),
-            Expr::CompoundIdentifier(names) => self.add(names.last()),
-            _ => {}
-        }
-        ControlFlow::Continue(())
-    }
+pub(crate) fn is_string(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(literal) if matches!(literal.value, Value::SingleQuotedString(_)))
 }
 
-/// Refuses to repeat a long expression, which nesting would double at each level.
-pub(crate) fn check_copy(expr: &Expr) -> Result<()> {
-    const MAX_BYTES: usize = 4096;
-    if expr.to_string().len() > MAX_BYTES {
-        return Err(too_complex(format!(
-            "an argument that is evaluated several times has over {MAX_BYTES} bytes; compute it in a subquery"
-        )));
-    }
-    Ok(())
+pub(crate) fn is_subquery(written: &Expr) -> bool {
+    use Expr::{Exists, InSubquery, Subquery};
+    matches!(
+        written,
+        Subquery(_)
+            | Exists { .. }
+            | InSubquery { .. }
+            | Expr::Function(Function { args: FunctionArguments::Subquery(_), .. })
+    )
 }

@@ -16,7 +16,7 @@ use ancho_common::{
 };
 use ancho_control::state::ClusterState;
 use ancho_planner::{attempt::Attempt, catalog::postgres::with_origins, reuse::ReusablePlan};
-use ancho_sql::ast::duplicate_columns::marks_subquery;
+use ancho_sql::ast::duplicate_columns::has_unnamed_subqueries;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::{common::ScalarValue, sql::parser::Statement as DfStatement};
 use futures::future::BoxFuture;
@@ -119,7 +119,7 @@ impl StatementContext {
         }
         let text = Text::new(&shape.parameterized(&varying));
         let Ok(Statement::Query(statement)) = self.parse(&text, state) else { return None };
-        if matches!(&statement, DfStatement::Statement(sql) if marks_subquery(sql)) {
+        if matches!(&statement, DfStatement::Statement(sql) if has_unnamed_subqueries(sql)) {
             return None;
         }
         let plan = Box::pin(attempt.logical(statement.clone(), None)).await.ok()?;

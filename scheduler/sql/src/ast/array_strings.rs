@@ -1,13 +1,7 @@
 //! A string literal such as `'{1,2}'` is an array where it meets one, and after `ANY` and `ALL`.
-//!
-//! DataFusion checks types while it plans, so the casts that read such strings are added before or during that.
 use std::{mem, sync::Arc};
 
-use ancho_core::{
-    error::Result,
-    literals::{Element, elements},
-    walk::{Walk, walk_expressions_mut},
-};
+use ancho_core::literals::{Element, elements};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue},
@@ -19,57 +13,10 @@ use datafusion::{
     },
 };
 
-use super::clauses::flow;
-use crate::syntax::{binary, string};
+use crate::syntax::string;
 
-/// An operator that stands for its right operand, cast to a list of the left one's type.
-const LIST_OF: &str = "__ancho_list_of";
 /// Most bytes of array literals in one statement that become `IN` lists, which take far more memory.
 pub(crate) const LISTED_BYTES: usize = 256 << 10;
-/// Most bytes of SQL in one statement that are copied for [`LIST_OF`], which nesting would double at each level.
-const COPIED_BYTES: usize = 64 << 10;
-
-/// Gives the literals after `ANY` and `ALL` the type of the value that they are compared with.
-///
-/// # Errors
-/// A literal is malformed.
-pub(crate) fn rewrite(query: &mut impl Walk) -> Result<()> {
-    let mut budget = Budget { listed: LISTED_BYTES, copied: COPIED_BYTES };
-    walk_expressions_mut(query, |expr| flow(quantified(expr, &mut budget))).break_value().map_or(Ok(()), Err)
-}
-
-struct Budget {
-    listed: usize,
-    copied: usize,
-}
-
-fn quantified(expr: &mut Expr, budget: &mut Budget) -> Result<()> {
-    let (left, right, is_all, is_membership) = match expr {
-        Expr::AnyOp { left, compare_op, right, .. } => (left, right, false, *compare_op == BinaryOperator::Eq),
-        Expr::AllOp { left, compare_op, right } => (left, right, true, *compare_op == BinaryOperator::NotEq),
-        _ => return Ok(()),
-    };
-    let Some(text) = array_text(right) else { return Ok(()) };
-    if !is_membership || text.len() > budget.listed {
-        budget.copied = budget.copied.saturating_sub(left.to_string().len());
-        if budget.copied > 0 {
-            **right = binary(left.as_ref().clone(), BinaryOperator::Custom(LIST_OF.to_owned()), string(text));
-        }
-        return Ok(());
-    }
-    budget.listed -= text.len();
-    let mut list = Vec::new();
-    flatten(elements(text)?, &mut list);
-    let value = Box::new(Expr::Nested(mem::replace(left, Box::new(Expr::value(Value::Null)))));
-    *expr = if list.is_empty() {
-        // The value stays, since it may have a parameter or an aggregate.
-        let op = if is_all { BinaryOperator::Or } else { BinaryOperator::And };
-        binary(Expr::IsNull(value), op, Expr::value(Value::Boolean(is_all)))
-    } else {
-        Expr::InList { expr: value, list, negated: is_all }
-    };
-    Ok(())
-}
 
 /// The text of an array literal without a type. `UUID[]` counts as none: a string beside a UUID is cast to one anyway.
 pub(crate) fn array_text(expr: &Expr) -> Option<&str> {
@@ -129,8 +76,7 @@ pub(crate) fn list_of(item: &DataType) -> DataType {
 }
 
 /// Plans the operands of array operators. It must come before DataFusion's planners.
-#[must_use]
-pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+pub(crate) fn expr_planner() -> Arc<dyn ExprPlanner> {
     Arc::new(ArrayStrings)
 }
 
@@ -139,15 +85,9 @@ struct ArrayStrings;
 
 impl ExprPlanner for ArrayStrings {
     fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
-        match &raw.op {
-            BinaryOperator::Custom(name) if name == LIST_OF => {
-                return Ok(PlannerResult::Planned(cast(raw.right, list_of(&raw.left.get_type(schema)?))));
-            }
-            BinaryOperator::StringConcat | BinaryOperator::AtArrow | BinaryOperator::ArrowAt => {
-                adapt_operand(&mut raw.left, &raw.right, schema);
-                adapt_operand(&mut raw.right, &raw.left, schema);
-            }
-            _ => {}
+        if matches!(raw.op, BinaryOperator::StringConcat | BinaryOperator::AtArrow | BinaryOperator::ArrowAt) {
+            adapt_operand(&mut raw.left, &raw.right, schema);
+            adapt_operand(&mut raw.right, &raw.left, schema);
         }
         Ok(PlannerResult::Original(raw))
     }

@@ -6,14 +6,14 @@ use ancho_core::{
 };
 use ancho_semantics::workarounds::sort_keys::is_volatile;
 use datafusion::logical_expr::sqlparser::ast::{
-    Distinct, Expr, FunctionArguments, GroupByExpr, Ident, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query,
-    Select, SelectItem, SetExpr, TableFactor, Value,
+    Distinct, Expr, GroupByExpr, Ident, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem,
+    SetExpr, TableFactor, Value,
 };
 
 use super::{clauses::SCALAR_FUNCTIONS, set_functions};
 use crate::{
     parse::parse_query,
-    syntax::{check_copy, contains, function_name},
+    syntax::{contains, function_name},
 };
 
 /// Most bytes of SQL in all copies of a row's subquery.
@@ -40,7 +40,6 @@ pub(super) fn array(query: &Query) -> Result<Expr> {
         if let SetExpr::Select(select) = query.body.as_mut()
             && !is_output(&key.expr, select)
         {
-            check_copy(&key.expr)?;
             width += 1;
             column = width;
             select.projection.push(SelectItem::ExprWithAlias { expr: key.expr, alias: quoted(&name(column)) });
@@ -52,16 +51,6 @@ pub(super) fn array(query: &Query) -> Result<Expr> {
     }
     let order = if order.is_empty() { String::new() } else { format!(" ORDER BY {}", order.join(", ")) };
     select_from(&format!("coalesce(array_agg({}{order}), make_array()) AS \"array\"", name(1)), query, width)
-}
-
-/// `ANY (ARRAY(query))` is `ANY (query)`. The planner would take the scalar subquery of [`array()`] for rows of arrays.
-pub(super) fn unwrap_quantified(expr: &mut Expr) {
-    if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr
-        && let Expr::Function(call) = &**right
-        && let FunctionArguments::Subquery(query) = &call.args
-    {
-        **right = Expr::Subquery(query.clone());
-    }
 }
 
 /// A scalar subquery for each of the query's `width` columns.

@@ -1,111 +1,34 @@
 //! A string literal that meets a boolean is a boolean, as in `flag = 'true'` or `flag IN ('t', 'no')`.
 //! A `TINYINT`, which is MySQL's `BOOLEAN`, is a condition that holds unless it is 0, and compares with `true` as with 1.
 //!
-//! DataFusion refuses such operands while it plans, and offers a hook only for binary operators. So [`mark`] makes each other
-//! form the operand of an operator, which the hook takes away again. The literals of [`array_strings`] are found in the
-//! same way.
-use std::{
-    ops::ControlFlow,
-    sync::{Arc, LazyLock},
-};
+//! The literals of `array_strings` are found in the same way.
+use std::sync::Arc;
 
 use ancho_core::{
     error::{Condition, Error},
     expressions::compares,
-    walk::Walk,
 };
 use arrow::{compute::kernels::cast::cast_single_string_to_boolean_default as read_boolean, datatypes::DataType};
 use datafusion::{
     common::DFSchema,
     error::Result,
-    execution::SessionState,
     logical_expr::{
         Expr as Planned, ExprSchemable, cast, lit,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
-        sqlparser::ast::{
-            BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, Select, UnaryOperator, Value,
-            VisitorMut,
-        },
+        sqlparser::ast::{BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value},
     },
 };
 
 use super::array_strings;
 use crate::syntax::function_name;
 
-const MARK: &str = "__ancho_booleans";
-const CONDITION: &str = "__ancho_condition";
 /// Functions whose arguments have one type.
 const CHOICES: [&str; 7] = ["array_cat", "coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
 
-static PLANNER: LazyLock<Arc<dyn ExprPlanner>> = LazyLock::new(|| Arc::new(Booleans));
-
-/// Marks the forms in queries that have a literal which may be a boolean, an array or a binary string.
-pub(crate) fn mark(statement: &mut impl Walk, session: &SessionState) {
-    // A caller's own session would not know the marks.
-    if session.expr_planners().iter().any(|planner| Arc::ptr_eq(planner, &PLANNER)) {
-        let _ = statement.walk_mut(&mut Marker { queries: 0 });
-    }
-}
-
-/// Plans comparisons of booleans with strings, and the marked forms.
+/// Plans comparisons of booleans with strings.
 #[must_use]
 pub fn expr_planner() -> Arc<dyn ExprPlanner> {
-    Arc::clone(&PLANNER)
-}
-
-struct Marker {
-    /// Around the expression. Those outside, such as defaults, are stored as text.
-    queries: usize,
-}
-
-impl VisitorMut for Marker {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
-        self.queries += 1;
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
-        self.queries -= 1;
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        select.selection.iter_mut().chain(&mut select.having).for_each(mark_condition);
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        match expr {
-            _ if self.queries == 0 => return ControlFlow::Continue(()),
-            Expr::UnaryOp { op: UnaryOperator::Not, expr: operand }
-            | Expr::IsTrue(operand)
-            | Expr::IsNotTrue(operand)
-            | Expr::IsFalse(operand)
-            | Expr::IsNotFalse(operand) => mark_condition(operand),
-            Expr::Function(call) => call.filter.as_deref_mut().into_iter().for_each(mark_condition),
-            _ => {}
-        }
-        if has_candidate(expr) {
-            wrap(expr, MARK);
-        }
-        ControlFlow::Continue(())
-    }
-}
-
-fn mark_condition(expr: &mut Expr) {
-    match expr {
-        Expr::Nested(inner) => mark_condition(inner),
-        Expr::Identifier(_) | Expr::CompoundIdentifier(_) => wrap(expr, CONDITION),
-        _ => {}
-    }
-}
-
-fn wrap(expr: &mut Expr, mark: &str) {
-    let left = Box::new(std::mem::replace(expr, Expr::value(Value::Null)));
-    let right = Box::new(Expr::value(Value::Null));
-    *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(mark.to_owned()), right };
+    Arc::new(Booleans)
 }
 
 pub(crate) fn has_candidate(expr: &Expr) -> bool {
@@ -151,13 +74,8 @@ struct Booleans;
 
 impl ExprPlanner for Booleans {
     fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
-        use BinaryOperator::{And, Custom, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or, Spaceship};
+        use BinaryOperator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or, Spaceship};
         match &raw.op {
-            Custom(name) if name == MARK => {
-                adapt(&mut raw.left, schema)?;
-                return Ok(PlannerResult::Planned(raw.left));
-            }
-            Custom(name) if name == CONDITION => return Ok(PlannerResult::Planned(condition(raw.left, schema))),
             And | Or => {
                 raw.left = condition(raw.left, schema);
                 raw.right = condition(raw.right, schema);

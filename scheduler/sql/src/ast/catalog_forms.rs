@@ -2,7 +2,7 @@
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
 use ancho_core::{
-    dialect::{SqlDialect, folded},
+    dialect::{SqlDialect, folded, quoted},
     postgres::{Base, PgType},
     walk::Walk,
 };
@@ -19,7 +19,11 @@ use datafusion::{
     },
 };
 
-use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
+use super::shorthands::cast;
+use crate::{
+    dialect::names,
+    syntax::{argument, binary, contains, function, function_name, plain_arguments, string},
+};
 
 const PG_CATALOG: &str = "pg_catalog";
 /// The columns of `pg_index` whose subscripts start at 0.
@@ -191,6 +195,18 @@ fn number(value: u8) -> Expr {
 impl VisitorMut for Vectors {
     type Break = ();
 
+    /// A column keeps the name of what was written.
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for item in select.projection.iter_mut().filter(|_| self.shifts) {
+            if let SelectItem::UnnamedExpr(expr @ (Expr::Cast { .. } | Expr::Function(_))) = &*item
+                && contains(expr, |part| self.is_vector(part))
+            {
+                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: quoted(&names::of_expr(expr)) };
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         for item in &select.projection {
             if let SelectItem::ExprWithAlias { expr, alias } = item
@@ -274,38 +290,37 @@ fn catalog_type(data_type: &DataType) -> Option<PgType> {
 fn is_regtype_array(expr: &Expr) -> bool {
     match expr {
         Expr::Nested(inner) => is_regtype_array(inner),
-        Expr::Function(call) => match function_name(call).as_deref() {
-            Some("coalesce") => plain_arguments(call).unwrap_or_default().iter().any(is_regtype_array),
-            name => name == Some("ancho_regtypes"),
-        },
+        Expr::Cast { data_type, .. } => catalog_type(data_type) == PgType::from(Base::RegType).array_type(),
+        Expr::Function(call) if function_name(call).as_deref() == Some("coalesce") => {
+            plain_arguments(call).unwrap_or_default().iter().any(is_regtype_array)
+        }
         _ => false,
     }
 }
 
-/// Turns `x::regclass` into `regclass(x)`, and its cast to text into `regclassout(…)`; likewise for their kin.
-pub fn cast_as_call(expr: &mut Expr) {
+/// The function that a cast stands for, and its argument: `regclass(x)` for `x::regclass`, and `regclassout(…)` for the
+/// cast of that to text; likewise for their kin.
+#[must_use]
+pub fn cast_as_call(expr: &Expr) -> Option<(String, Expr)> {
     let Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr: operand, data_type, .. } = expr else {
-        return;
+        return None;
     };
     let texts = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(DataType::Text), None));
     if catalog_type(data_type) == PgType::from(Base::RegType).array_type() {
-        *data_type = texts;
-        *expr = function("ancho_regtypes", vec![std::mem::replace(expr, number(0))]);
-        return;
-    } else if *data_type == texts && is_regtype_array(operand) {
-        *expr = function("ancho_regtype_names", vec![std::mem::replace(&mut **operand, number(0))]);
-        return;
+        return Some(("ancho_regtypes".to_owned(), cast(Expr::clone(operand), texts)));
     }
     let is_reg = |pg_type: &PgType| pg_type.base.is_reg() && !pg_type.array;
-    let name = match (&*data_type, &**operand) {
+    let name = match (data_type, &**operand) {
+        _ if *data_type == texts && is_regtype_array(operand) => "ancho_regtype_names".to_owned(),
         (DataType::Text | DataType::Varchar(None), Expr::Function(call)) => {
-            function_name(call).and_then(|name| PgType::from_name(&name)).filter(is_reg).map(|reg| reg.function("out"))
+            PgType::from_name(&function_name(call)?).filter(is_reg)?.function("out")
         }
-        (other, _) => catalog_type(other).filter(is_reg).map(|reg| reg.name().into_owned()),
+        (DataType::Text | DataType::Varchar(None), Expr::Cast { data_type: inner, .. }) => {
+            catalog_type(inner).filter(is_reg)?.function("out")
+        }
+        (other, _) => catalog_type(other).filter(is_reg)?.name().into_owned(),
     };
-    if let Some(name) = name {
-        *expr = function(&name, vec![std::mem::replace(&mut **operand, number(0))]);
-    }
+    Some((name, Expr::clone(operand)))
 }
 
 /// Plans `oid`, `name` and the like, and leaves other types to the planner that it wraps.

@@ -82,7 +82,7 @@ impl VisitorMut for CrossJoins {
 struct Resolve;
 
 /// A result as the outcome of a visit.
-pub(super) fn flow(result: Result<()>) -> ControlFlow<Error> {
+fn flow(result: Result<()>) -> ControlFlow<Error> {
     result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
 }
 

@@ -1,10 +1,7 @@
 //! Calls over a frame with `EXCLUDE`, as calls of the window functions that leave those rows out.
-use std::ops::ControlFlow;
-
 use ancho_core::{
     dialect::folded,
     error::{Error, Result},
-    walk::{Walk, walk_expressions_mut},
 };
 use ancho_semantics::functions::excluding::{AGGREGATES, PREFIX};
 use datafusion::logical_expr::sqlparser::ast::{
@@ -12,7 +9,6 @@ use datafusion::logical_expr::sqlparser::ast::{
     FunctionArguments, Ident, NullTreatment, ObjectName, Value, WindowFrameBound, WindowType,
 };
 
-use super::clauses::flow;
 use crate::{
     parse::frame_exclusion::MARK,
     syntax::{argument, binary, function_name, plain_arguments},
@@ -20,18 +16,6 @@ use crate::{
 
 /// The window functions that do not look at the frame.
 const FRAMELESS: [&str; 8] = ["cume_dist", "dense_rank", "lag", "lead", "ntile", "percent_rank", "rank", "row_number"];
-
-/// Rewrites them. Named windows must have been written out.
-///
-/// # Errors
-/// `Unsupported` for an aggregate that has no such function.
-pub(crate) fn rewrite(query: &mut impl Walk) -> Result<()> {
-    let walked = walk_expressions_mut(query, |expr| match expr {
-        Expr::Function(call) => flow(of_call(call)),
-        _ => ControlFlow::Continue(()),
-    });
-    walked.break_value().map_or(Ok(()), Err)
-}
 
 /// Restores the start of the call's frame, and returns what the frame excludes.
 fn take_exclusion(call: &mut Function) -> Option<Expr> {
@@ -51,6 +35,7 @@ fn take_exclusion(call: &mut Function) -> Option<Expr> {
     Some(what)
 }
 
+/// Rewrites a call whose named window has been written out.
 pub(crate) fn of_call(call: &mut Function) -> Result<()> {
     let Some(what) = take_exclusion(call) else { return Ok(()) };
     let name = function_name(call).unwrap_or_default();
@@ -87,7 +72,7 @@ pub(crate) fn of_call(call: &mut Function) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parse::parse_query;
+    use crate::ast::templates::filled;
 
     #[test]
     fn the_frame_stays_and_the_exclusion_becomes_an_argument() {
@@ -103,9 +88,9 @@ mod tests {
             ("sum(a) OVER (ROWS 2 PRECEDING EXCLUDE NO OTHERS)", "sum(a) OVER (ROWS 2 PRECEDING)"),
             ("rank() OVER (ROWS (1 + 1) PRECEDING EXCLUDE GROUP)", "rank() OVER (ROWS (1 + 1) PRECEDING)"),
         ] {
-            let mut query = parse_query(&format!("SELECT {call}")).unwrap();
-            rewrite(&mut query).unwrap();
-            assert_eq!(query.to_string(), format!("SELECT {expected}"));
+            let Expr::Function(mut call) = filled(call, &[]).unwrap() else { panic!("{call}") };
+            of_call(&mut call).unwrap();
+            assert_eq!(call.to_string(), expected);
         }
     }
 }

@@ -5,16 +5,14 @@
 use std::ops::ControlFlow;
 
 use ancho_core::walk::{Walk, walk_expressions_mut};
-use ancho_semantics::exact::literals::mark_double_columns;
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, VisitorMut,
+        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, Values, VisitorMut,
     },
     sql::parser::Statement,
 };
 
-use super::case_in_values::each_list;
 use crate::syntax::function;
 
 /// Casts each such parameter to the type of its value, and tells whether there was one. Strings and NULLs stay: they take
@@ -41,20 +39,28 @@ fn cast_in_lists(sql: &mut impl Walk, parameters: &RecordBatch) -> bool {
             ControlFlow::<()>::Continue(())
         });
     });
-    if changed {
-        let _ = sql.walk_mut(&mut DoubleColumns);
-    }
     changed
 }
 
-/// Decimals become doubles beside a parameter that is one, as they do beside a written one.
-struct DoubleColumns;
+/// Calls `visit` with each `VALUES` of a statement, outer ones last.
+pub(crate) fn each_list(statement: &mut impl Walk, visit: impl FnMut(&mut Values)) {
+    let _ = statement.walk_mut(&mut Lists(visit));
+}
 
-impl VisitorMut for DoubleColumns {
+struct Lists<F>(F);
+
+impl<F: FnMut(&mut Values)> VisitorMut for Lists<F> {
     type Break = ();
 
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        mark_double_columns(query);
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        let mut bodies = vec![query.body.as_mut()];
+        while let Some(body) = bodies.pop() {
+            match body {
+                SetExpr::Values(values) => self.0(values),
+                SetExpr::SetOperation { left, right, .. } => bodies.extend([left.as_mut(), right.as_mut()]),
+                _ => {}
+            }
+        }
         ControlFlow::Continue(())
     }
 }

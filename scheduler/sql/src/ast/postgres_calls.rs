@@ -4,10 +4,11 @@ use std::slice::from_ref;
 use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
+    limits::too_complex,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
-    ObjectName, Subscript, TypedString, UnaryOperator, Value,
+    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
+    TypedString, UnaryOperator, Value,
 };
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
     shorthands::{cast, has_no_clauses, literal},
     templates::filled,
 };
-use crate::syntax::{argument, check_copy, function, function_name, plain_arguments, string};
+use crate::syntax::{argument, function, function_name, plain_arguments};
 
 /// Other names of functions and aggregates.
 const NAMES: &[(&str, &str)] = &[
@@ -91,6 +92,9 @@ const CALLS: &[&str] = &[
     "percentile_disc",
 ];
 
+/// Most bytes of SQL in the copies of a call that has a list of fractions.
+const MAX_PERCENTILE_BYTES: usize = 8 << 20;
+
 pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     match expr {
         Expr::Function(call) => of_call(call),
@@ -110,16 +114,6 @@ pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
         },
         Expr::Cast { expr, data_type, .. } => literal(expr).map_or(Ok(None), |text| relative_time(text, data_type)),
         _ => Ok(None),
-    }
-}
-
-/// `(value).field`, where the planner takes only a string for the field.
-pub(super) fn quote_fields(expr: &mut Expr) {
-    let Expr::CompoundFieldAccess { root, access_chain } = expr else { return };
-    for access in access_chain.iter_mut().filter(|_| matches!(**root, Expr::Nested(_))) {
-        if let AccessExpr::Dot(Expr::Identifier(name)) = access {
-            *access = AccessExpr::Subscript(Subscript::Index { index: string(&folded(name)) });
-        }
     }
 }
 
@@ -191,7 +185,9 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
 
 /// An aggregate for each fraction. Without rows, the whole list is NULL.
 fn percentiles(call: &Function, name: &str, fractions: &[Expr]) -> Result<Option<Expr>> {
-    check_copy(&Expr::Function(call.clone()))?;
+    if call.to_string().len().saturating_mul(fractions.len()) > MAX_PERCENTILE_BYTES {
+        return Err(too_complex(format!("{name} has too many fractions for the length of its call")));
+    }
     let mut values = Vec::new();
     for fraction in fractions {
         let value = with_argument(call, name, fraction.clone());

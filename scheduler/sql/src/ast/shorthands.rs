@@ -1,10 +1,7 @@
 //! Functions, operators and casts of other systems that are short for something the engine has.
-use std::ops::ControlFlow;
-
 use ancho_core::{
     error::{Condition, Error, Result},
     text_types::TextType,
-    walk::{Walk, walk_expressions},
 };
 use ancho_semantics::functions::{
     date_formats::{PARSE_TEMPLATE, template_has_offset},
@@ -15,10 +12,10 @@ use ancho_semantics::functions::{
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, CaseWhen, CastKind, DataType, Expr, Function, FunctionArguments, Ident, Interval, ObjectName,
-    Select, SelectItem, TimezoneInfo, Value, VisitorMut, helpers::attached_token::AttachedToken,
+    TimezoneInfo, Value, helpers::attached_token::AttachedToken,
 };
 
-use super::{clauses::flow, postgres_calls};
+use super::postgres_calls;
 use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
 
 /// Functions that are `date_part` of a field. `year`, `month`, `day` and `hour` are partition functions.
@@ -44,51 +41,7 @@ const SCALARS: [&str; 14] = [
     "to_timestamp", "try_strptime", "json_extract", "json_extract_string",
 ];
 
-/// Writes them out.
-///
-/// # Errors
-/// `Invalid` for a call with wrong arguments.
-pub(crate) fn expand(query: &mut impl Walk) -> Result<()> {
-    query.walk_mut(&mut Expand).break_value().map_or(Ok(()), Err)
-}
-
-struct Expand;
-
-impl VisitorMut for Expand {
-    type Break = Error;
-
-    /// Clients see the text that they wrote.
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
-        let find = |part: &Expr| match expanded(part) {
-            Ok(None) => ControlFlow::Continue(()),
-            _ => ControlFlow::Break(()),
-        };
-        for item in &mut select.projection {
-            if let SelectItem::UnnamedExpr(expr) = &*item
-                && walk_expressions(expr, find).is_break()
-            {
-                let alias = Ident::with_quote('"', expr.to_string());
-                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        super::array_subqueries::unwrap_quantified(expr);
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        postgres_calls::quote_fields(expr);
-        flow(expanded(expr).map(|expanded| {
-            if let Some(expanded) = expanded {
-                *expr = expanded;
-            }
-        }))
-    }
-}
-
+/// What the outermost node is short for, if anything.
 pub(crate) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     common(expr)?.map_or_else(|| postgres_calls::expanded(expr), |expanded| Ok(Some(expanded)))
 }
@@ -295,20 +248,21 @@ fn interval(unit: Unit) -> Expr {
 
 #[cfg(test)]
 mod tests {
+    use datafusion::logical_expr::sqlparser::{dialect::GenericDialect, parser::Parser};
+
     use super::*;
-    use crate::parse::parse_query;
 
     #[test]
-    fn shorthands_are_written_out_and_keep_their_names() {
+    fn shorthands_are_written_out() {
         for (sql, expected) in [
-            ("SELECT date(a)", r#"SELECT CAST(a AS DATE) AS "date(a)""#),
-            ("SELECT j->'a'->>0 = 'x' AS c", "SELECT json_extract_string(json_extract(j, 'a'), 0) = 'x' AS c"),
-            ("SELECT $1::UUID AS c", "SELECT ancho_uuid(CAST($1 AS VARCHAR)) AS c"),
-            ("SELECT to_date(a, '%Y'), mode(a)", "SELECT to_date(a, '%Y'), mode(a)"),
+            ("date(a)", Some("CAST(a AS DATE)")),
+            ("j->'a'->>0", Some("json_extract_string(j -> 'a', 0)")),
+            ("$1::UUID", Some("ancho_uuid(CAST($1 AS VARCHAR))")),
+            ("to_date(a, '%Y')", None),
+            ("mode(a)", None),
         ] {
-            let mut query = parse_query(sql).unwrap();
-            expand(&mut query).unwrap();
-            assert_eq!(query.to_string(), expected);
+            let written = Parser::new(&GenericDialect).try_with_sql(sql).unwrap().parse_expr().unwrap();
+            assert_eq!(expanded(&written).unwrap().map(|long| long.to_string()).as_deref(), expected);
         }
     }
 }

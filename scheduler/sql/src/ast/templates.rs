@@ -7,30 +7,24 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Value};
 
-use crate::{parse::parse_query, syntax::check_copy};
+use crate::parse::parse_query;
 
 /// A query of Ancho's own, with the arguments in place of `$1`, `$2`, …
 pub(crate) fn filled_query(template: &str, arguments: &[Expr]) -> Result<Box<Query>> {
-    let (mut query, mut is_used) = (parse_query(template)?, vec![false; arguments.len()]);
-    let outcome = walk_expressions_mut(&mut query, |part| {
+    let mut query = parse_query(template)?;
+    let _: ControlFlow<()> = walk_expressions_mut(&mut query, |part| {
         if let Expr::Value(value) = &*part
             && let Value::Placeholder(name) = &value.value
             && let Ok(number) = name[1..].parse::<usize>()
         {
-            let argument = &arguments[number - 1];
-            if std::mem::replace(&mut is_used[number - 1], true)
-                && let Err(error) = check_copy(argument)
-            {
-                return ControlFlow::Break(error);
-            }
-            *part = match argument {
-                Expr::Value(_) | Expr::Function(_) => argument.clone(),
-                _ => Expr::Nested(Box::new(argument.clone())),
+            *part = match &arguments[number - 1] {
+                argument @ (Expr::Value(_) | Expr::Function(_)) => argument.clone(),
+                argument => Expr::Nested(Box::new(argument.clone())),
             };
         }
         ControlFlow::Continue(())
     });
-    outcome.break_value().map_or(Ok(query), Err)
+    Ok(query)
 }
 
 /// The same for an expression.

@@ -1,58 +1,23 @@
-//! Forms of dates, times and patterns that DataFusion's planner misreads or refuses, as others that it plans correctly.
-use std::{mem, ops::ControlFlow};
+//! Literals of dates, times and intervals, respelled as Arrow reads them.
+use std::mem;
 
-use ancho_core::{
-    calendar::written_dates,
-    dialect::folded,
-    walk::{Walk, walk_expressions_mut},
-};
+use ancho_core::calendar::written_dates;
 use ancho_semantics::dialect::{
     spellings::{interval_with_time, respell_time},
-    time::{distant::is_distant, untyped, written_intervals, zones},
+    time::{distant::is_distant, written_intervals},
 };
 use arrow::{compute::kernels::cast_utils::Parser, datatypes::Date32Type};
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,
-    TableFactor, TimezoneInfo, TypedString, UnaryOperator, Value, ValueWithSpan, VisitorMut, WindowFrameBound,
-    WindowSpec, WindowType,
+    BinaryOperator, DataType, DateTimeField, Expr, Function, Interval, TimezoneInfo, TypedString, Value, ValueWithSpan,
+    WindowFrameBound, WindowSpec, WindowType,
 };
 
-use crate::syntax::function;
+/// Functions whose first argument is a unit of time.
+pub(crate) const TAKE_UNIT: [&str; 7] =
+    ["date_add", "date_diff", "date_part", "date_trunc", "dateadd", "datediff", "datepart"];
 
 /// Functions whose arguments must have one type while the plan is built.
 pub(crate) const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"];
-
-/// Rewrites them.
-pub(crate) fn rewrite(query: &mut impl Walk) {
-    let _ = query.walk_mut(&mut Forms);
-}
-
-struct Forms;
-
-impl VisitorMut for Forms {
-    type Break = ();
-
-    /// The arguments of a table function are folded before the analyzer can respell them.
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        let arguments = match factor {
-            TableFactor::Table { args: Some(list), .. } => &mut list.args,
-            TableFactor::Function { args, .. } => args,
-            _ => return ControlFlow::Continue(()),
-        };
-        arguments.iter_mut().try_for_each(|argument| match argument {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => walk_expressions_mut(expr, |part| {
-                respell(part);
-                ControlFlow::Continue(())
-            }),
-            _ => ControlFlow::Continue(()),
-        })
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        rewrite_one(expr);
-        ControlFlow::Continue(())
-    }
-}
 
 pub(crate) fn respell(expr: &mut Expr) {
     let (data_type, literal) = match expr {
@@ -113,12 +78,6 @@ pub(crate) fn rewrite_one(expr: &mut Expr) {
     let quoted = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
     respell_written(expr);
     match expr {
-        Expr::AtTimeZone { timestamp, time_zone } => {
-            if let Some(zone) = string(time_zone).and_then(written_dates::abbreviated_zone) {
-                **time_zone = quoted(zone);
-            }
-            *expr = function(zones::NAME, vec![take(timestamp), take(time_zone)]);
-        }
         Expr::Interval(Interval { value, leading_field: None, .. }) => {
             if let Some(spelled) =
                 string(value).and_then(|text| written_intervals::respell(text).or_else(|| interval_with_time(text)))
@@ -138,27 +97,9 @@ pub(crate) fn rewrite_one(expr: &mut Expr) {
             let right = Box::new(take(expr));
             *expr = Expr::Nested(Box::new(Expr::BinaryOp { left, op: BinaryOperator::Multiply, right }));
         }
-        // The planner would put the sign before the first field only.
-        Expr::UnaryOp { op: UnaryOperator::Minus, expr: operand } if has_several_fields(operand) => {
-            **operand = Expr::Nested(Box::new(take(operand)));
-        }
-        // No escape character: the default one stands for itself.
-        Expr::SimilarTo { pattern, escape_char, .. } if escape_char.as_ref().and_then(string_of) == Some("") => {
-            *escape_char = None;
-            **pattern = function("replace", vec![take(pattern), quoted("\\"), quoted("\\\\")]);
-        }
         // As the plan's widening would, but before a recursive query fixes its types.
         Expr::TypedString(literal) => widen(&mut literal.data_type, string_of(&literal.value)),
         Expr::Cast { expr: operand, data_type, .. } => widen(data_type, string(operand)),
-        Expr::Function(call) => {
-            uncast_frame_offsets(call);
-            let mut arguments = of_one_type(call);
-            if arguments.iter().any(|argument| !matches!(argument, Expr::Value(_))) {
-                for argument in arguments.iter_mut().filter(|a| string(a).is_some_and(untyped::may_be_timestamp)) {
-                    **argument = function(untyped::NAME, vec![take(argument)]);
-                }
-            }
-        }
         _ => {}
     }
 }
@@ -214,37 +155,23 @@ pub(crate) fn has_several_fields(expr: &Expr) -> bool {
     })
 }
 
-/// The arguments of a call of one of [`OF_ONE_TYPE`]; none for other calls.
-fn of_one_type(call: &mut Function) -> Vec<&mut Expr> {
-    let name = call.name.0.last().and_then(|part| part.as_ident()).map(folded);
-    let FunctionArguments::List(list) = &mut call.args else { return Vec::new() };
-    if !name.is_some_and(|name| OF_ONE_TYPE.contains(&name.as_str())) {
-        return Vec::new();
-    }
-    let arguments = list.args.iter_mut().filter_map(|argument| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    });
-    arguments.collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parse::parse_query;
+    use crate::ast::templates::filled;
 
     #[test]
     fn intervals_become_literals_with_units() {
         for (written, expected) in [
             ("INTERVAL (n + 1) DAY", "((n + 1) * INTERVAL '1' DAY)"),
             ("INTERVAL (2) QUARTER", "((2) * INTERVAL '3' MONTH)"),
-            ("-INTERVAL '1 day 01:02'", "-(INTERVAL '1 day 01 hours 02 minutes')"),
+            ("INTERVAL '1 day 01:02'", "INTERVAL '1 day 01 hours 02 minutes'"),
             ("INTERVAL '01:02' MINUTE", "INTERVAL '01:02' MINUTE"),
             ("INTERVAL 2 DAY", "INTERVAL 2 DAY"),
         ] {
-            let mut query = parse_query(&format!("SELECT {written}")).unwrap();
-            rewrite(&mut query);
-            assert_eq!(query.to_string(), format!("SELECT {expected}"));
+            let mut interval = filled(written, &[]).unwrap();
+            rewrite_one(&mut interval);
+            assert_eq!(interval.to_string(), expected);
         }
     }
 }

@@ -31,8 +31,8 @@ use super::{
 };
 use crate::{
     ast::{shorthands, time_forms},
-    dialect::{calls::extract, marks},
-    syntax::contains,
+    dialect::calls::extract,
+    syntax::{self, contains, is_subquery},
 };
 
 /// Functions that approximate anyway, several of which take no decimals.
@@ -67,7 +67,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        if let Some((dialect, value)) = marks::in_dialect(written) {
+        if let Some((dialect, value)) = syntax::in_dialect(written) {
             let outer = replace(&mut self.dialect, dialect);
             let bound = self.expr(&value, scope);
             self.dialect = outer;
@@ -326,15 +326,4 @@ impl Binder<'_> {
         }
         Ok(self.function("named_struct")?.call(members))
     }
-}
-
-pub(super) fn is_subquery(written: &ast::Expr) -> bool {
-    use ast::Expr::{Exists, Function, InSubquery, Subquery};
-    matches!(
-        written,
-        Subquery(_)
-            | Exists { .. }
-            | InSubquery { .. }
-            | Function(ast::Function { args: ast::FunctionArguments::Subquery(_), .. })
-    )
 }

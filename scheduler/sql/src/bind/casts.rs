@@ -13,12 +13,15 @@ use arrow::datatypes::{
 use datafusion::logical_expr::{
     Cast, Expr, ExprSchemable, TryCast, cast, lit,
     planner::TypePlanner,
-    sqlparser::ast::{self, ArrayElemTypeDef, CastKind, ExactNumberInfo, TimezoneInfo, Value},
+    sqlparser::{
+        ast::{self, ArrayElemTypeDef, CastKind, ExactNumberInfo, Spanned, TimezoneInfo, Value},
+        tokenizer::Span,
+    },
 };
 
 use super::{
     Binder,
-    error::{Result, unsupported},
+    error::{At, Result, unsupported},
     expr::argument,
     forms::check_shown,
     scope::Scope,
@@ -193,7 +196,8 @@ impl Binder<'_> {
                 let message = format!("type {written} does not exist, or is not supported");
                 let error = Error::invalid(message).with(Condition::UnknownType);
                 let is_interval = matches!(written, Sql::Interval { .. });
-                return Err(if is_interval { error.in_postgresql(Refinement::NotSupported) } else { error }.into());
+                let error = if is_interval { error.in_postgresql(Refinement::NotSupported) } else { error };
+                return Err(error).at(|| if let Sql::Custom(name, _) = written { name.span() } else { Span::empty() });
             }
         };
         Ok(Arc::new(Field::new("", data_type, true)))

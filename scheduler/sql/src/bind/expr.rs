@@ -30,8 +30,8 @@ use super::{
 };
 use crate::{
     ast::{booleans, calls, row_values, shorthands, templates::filled},
-    dialect::{marks, numbers, typed},
-    syntax::function_name,
+    dialect::{numbers, typed},
+    syntax::{self, function_name},
 };
 
 /// Most nodes in all copies of expressions, such as those that aliases stand for.
@@ -210,7 +210,7 @@ impl Binder<'_> {
     /// A value that is no position or count, so that a number has its own type.
     pub(super) fn output_value(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         let value = self.expr(written, scope)?;
-        if marks::is_number(written) { self.adapted(value, scope) } else { Ok(value) }
+        if syntax::is_number(written) { self.adapted(value, scope) } else { Ok(value) }
     }
 
     /// A value that must be a boolean.
@@ -274,7 +274,7 @@ impl Binder<'_> {
                 let is_negated = matches!(written, ast::Expr::IsNotDistinctFrom(..));
                 let op = if is_negated { Operator::IsNotDistinctFrom } else { Operator::IsDistinctFrom };
                 let test = binary_expr(*part(left)?, op, *part(right)?);
-                if !marks::is_string(left) && !marks::is_string(right) {
+                if !syntax::is_string(left) && !syntax::is_string(right) {
                     return Ok(test);
                 }
                 test

@@ -2,22 +2,19 @@
 use ancho_core::{
     dialect::folded,
     error::{Condition, Error},
-    limits::{
-        chain_sql::{self, Link},
-        too_complex,
-    },
-    tree::Tree,
+    limits::chain_sql::Link,
 };
-use ancho_semantics::functions::{dates::Unit, json, postgresql::Function, uuids};
-use arrow::datatypes::DataType;
+use ancho_semantics::{
+    functions::{attempt, dates::Unit, json},
+    workarounds::{correlated::has_subquery, sort_keys::COLUMN_OR},
+};
 use datafusion::{
-    common::{TableReference, tree_node::Transformed},
+    common::TableReference,
     logical_expr::{
-        Cast, Expr, ExprSchemable, GetFieldAccess, Operator, ScalarUDF, TryCast, cast,
+        Cast, Expr, GetFieldAccess, ScalarUDF, TryCast,
         expr::Unnest,
         lit,
         sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, JsonPathElem, UnaryOperator},
-        try_cast,
         utils::disjunction,
         when,
     },
@@ -29,11 +26,11 @@ use super::{
     error::{Result, invalid, unsupported},
     expr::{has, is_unnest},
     literals::Numbers,
-    scope::{Scope, table_name},
+    scope::{HIDDEN, Scope, table_name},
     unnest::check_unnested,
 };
 use crate::{
-    ast::{shorthands, typed_operators::is_span},
+    ast::{catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span},
     dialect::numbers::{text_of, type_of},
     syntax::{argument, function, function_name, string},
 };
@@ -41,16 +38,6 @@ use crate::{
 /// The standard's definition, for periods from `_1` to `_2` and from `_3` to `_4` whose known or earlier bound is first.
 const OVERLAPS: &str = "CASE WHEN _1 > _3 THEN _1 < _4 OR _2 < _4 WHEN _3 > _1 THEN _3 < _2 OR _4 < _2 \
                         WHEN _2 IS NOT NULL AND _4 IS NOT NULL THEN TRUE END";
-/// Functions whose first argument is a unit of time.
-const TAKE_UNIT: [&str; 7] = ["date_add", "date_diff", "date_part", "date_trunc", "dateadd", "datediff", "datepart"];
-/// Functions that no value makes fail, and that are NULL if an argument is.
-#[rustfmt::skip]
-const INFALLIBLE: [&str; 12] = [
-    "btrim", "character_length", "get_field", "lower", "ltrim", "replace", "reverse", "rtrim", "strpos", "upper",
-    "ancho_cast", "array_element",
-];
-/// Most operands in a chain of `||` over JSON, each of which is a level of the plan's expression.
-const MAX_MERGED: usize = 400;
 
 /// A row has JSON for its text.
 pub(super) fn check_shown(value: &Expr) -> Result<()> {
@@ -86,6 +73,15 @@ impl Binder<'_> {
                 let expr = Box::new(function(FIELD_VALUE, vec![expr.as_ref().clone()]));
                 let (kind, data_type, format) = (kind.clone(), data_type.clone(), format.clone());
                 Some(ast::Expr::Cast { kind, expr, data_type, array: *array, format })
+            }
+            // Only a session with PostgreSQL's catalog has these functions.
+            ast::Expr::Cast { .. } => cast_as_call(written)
+                .filter(|(name, _)| self.session.scalar_functions().contains_key(name))
+                .map(|(name, operand)| function(&name, vec![operand])),
+            ast::Expr::BinaryOp { left, op: BinaryOperator::Custom(name), right } if name == COLUMN_OR => {
+                let is_input = |name: &ast::Ident| scope.columns.iter().any(|own| own.name == folded(name));
+                let is_column = matches!(&**left, ast::Expr::Identifier(name) if is_input(name));
+                Some(ast::Expr::clone(if is_column { left } else { right }))
             }
             _ => None,
         })
@@ -148,7 +144,6 @@ impl Binder<'_> {
             }
             ("try", Some(value)) => {
                 self.naming.is_as_written = true;
-                let value = self.unnamed(|binder| binder.expr(value, scope))?;
                 self.attempted(value, scope)?
             }
             (FIELD_VALUE, Some(ast::Expr::JsonAccess { value, path })) => {
@@ -159,6 +154,27 @@ impl Binder<'_> {
                 return if rows.is_some() { Ok(rows) } else { self.with_lambda(name, call, scope) };
             }
         }))
+    }
+
+    /// `try(value)`: NULL where the value would fail.
+    fn attempted(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
+        self.lambdas_deep += 1;
+        let parameter = format!("{HIDDEN}_tried_{}", self.lambdas_deep);
+        let value = self.unnamed(|binder| binder.expr(written, scope));
+        self.lambdas_deep -= 1;
+        let value = value?;
+        if has(&value, is_unnest) || has_subquery(&value)? {
+            return unsupported("try of a subquery, or of a function that returns rows,");
+        }
+        Ok(match value {
+            // It needs no retry of single rows.
+            Expr::Cast(Cast { expr, field })
+                if matches!(*expr, Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_)) =>
+            {
+                Expr::TryCast(TryCast { expr, field })
+            }
+            other => attempt::call(other, parameter)?,
+        })
     }
 
     /// `value:field.other[0]`
@@ -226,20 +242,21 @@ impl Binder<'_> {
         if !is_concat || !matches!(values.as_slice(), [_, first, second, ..] if self.are_json(first, second, scope)) {
             return Ok(chain.call(values));
         }
-        if values.len() > MAX_MERGED {
-            return Err(too_complex(format!("|| merges at most {MAX_MERGED} JSON values in one expression")).into());
-        }
         let name = self.naming.is_on.then(|| chain.call(values.clone()).schema_name().to_string());
         let is_jsonb =
             self.is_postgresql() && values.iter().any(|own| self.type_of(own, scope) == super::SqlType::Jsonb);
-        let mut operands = values.into_iter().skip(1);
-        let first = operands.next().unwrap_or_default();
-        let merged = operands.fold(first, |left, right| match self.are_json(&left, &right, scope) {
-            true => json::concatenated(left, right),
-            false => chain.call(vec![lit(Link::Concat.letter().to_string()), left, right]),
-        });
-        let is_json = !matches!(&merged, Expr::ScalarFunction(last) if last.name() == chain_sql::NAME);
-        let merged = if is_jsonb && is_json { json::call(json::CANONICAL, vec![merged])? } else { merged };
+        // From the first operand that is no JSON on, strings are joined.
+        let first = json::concatenated(values[1].clone(), values[2].clone());
+        let count = 3 + values[3..].iter().take_while(|next| self.are_json(&first, next, scope)).count();
+        let (strings, merged) = (values.split_off(count), json::all_concatenated(values.split_off(1)));
+        let merged = match strings.len() {
+            0 if is_jsonb => json::call(json::CANONICAL, vec![merged])?,
+            0 => merged,
+            links => {
+                let letters = String::from_iter(std::iter::repeat_n(Link::Concat.letter(), links));
+                chain.call([vec![lit(letters), merged], strings].concat())
+            }
+        };
         Ok(name.into_iter().fold(merged, Expr::alias))
     }
 
@@ -310,73 +327,6 @@ impl Binder<'_> {
             Some(is_found) if scope.has_outer_join => when(is_found, object).end()?,
             _ => object,
         }))
-    }
-
-    /// `try(value)`: NULL where the value would fail. Every step of it must be NULL if an operand is.
-    fn attempted(&self, value: Expr, scope: &Scope<'_>) -> Result<Expr> {
-        let attempt = value.transform_down_up(
-            |part| {
-                let is_input = matches!(part, Expr::AggregateFunction(_) | Expr::WindowFunction(_));
-                let next = datafusion::common::tree_node::TreeNodeRecursion::Jump;
-                Ok(if is_input { Transformed::new(part, false, next) } else { Transformed::no(part) })
-            },
-            |part| Ok(Transformed::yes(self.attempted_step(part, scope).map_err(Error::from)?)),
-        );
-        Ok(attempt?.data)
-    }
-
-    fn attempted_step(&self, step: Expr, scope: &Scope<'_>) -> Result<Expr> {
-        let own = step.get_type(scope.schema)?;
-        let nonzero =
-            |divisor: Expr| Ok::<_, super::BindError>(when(divisor.clone().not_eq(lit(0_i8)), divisor).end()?);
-        let wide = |operand: Expr| cast(operand, DataType::Decimal256(20, 0));
-        Ok(match step {
-            Expr::Cast(Cast { expr, field }) => Expr::TryCast(TryCast { expr, field }),
-            Expr::BinaryExpr(mut pair) => match pair.op {
-                Operator::Divide | Operator::Modulo if own.is_numeric() => {
-                    *pair.right = nonzero(std::mem::take(&mut pair.right))?;
-                    Expr::BinaryExpr(pair)
-                }
-                Operator::Plus | Operator::Minus | Operator::Multiply if own.is_integer() => {
-                    (*pair.left, *pair.right) =
-                        (wide(std::mem::take(&mut pair.left)), wide(std::mem::take(&mut pair.right)));
-                    try_cast(Expr::BinaryExpr(pair), own)
-                }
-                op if ancho_core::expressions::compares(op) && op.returns_null_on_null() => Expr::BinaryExpr(pair),
-                _ if own.is_floating() || own.is_string() || matches!(own, DataType::Decimal128(..38, _)) => {
-                    Expr::BinaryExpr(pair)
-                }
-                op => return unsupported(format!("try of {op} with a result of type {own}")),
-            },
-            Expr::ScalarFunction(mut call) => {
-                let is = |known: &[Function]| known.iter().any(|known| known.name() == call.name());
-                let tolerant = match call.name() {
-                    json::CAST => json::TRY_CAST.to_owned(),
-                    uuids::CAST => uuids::TRY_CAST.to_owned(),
-                    "json_parse" => "try_parse_json".to_owned(),
-                    other => format!("try_{other}"),
-                };
-                if is(&[Function::DivideFloat, Function::DivideNumeric]) {
-                    call.args[1] = nonzero(std::mem::take(&mut call.args[1]))?;
-                } else if let Some(tolerant) = self.session.scalar_functions().get(&tolerant) {
-                    call.func = tolerant.clone();
-                } else if !is(&[Function::RoundEven, Function::Text, Function::WithoutOffset])
-                    && !INFALLIBLE.contains(&call.name())
-                {
-                    return unsupported(format!("try of the function {}", call.name()));
-                }
-                Expr::ScalarFunction(call)
-            }
-            Expr::Column(_)
-            | Expr::OuterReferenceColumn(..)
-            | Expr::Literal(..)
-            | Expr::Placeholder(_)
-            | Expr::LambdaVariable(_)
-            | Expr::TryCast(_)
-            | Expr::AggregateFunction(_)
-            | Expr::WindowFunction(_) => step,
-            _ => return unsupported("try of anything but casts, arithmetic, comparisons and conversions"),
-        })
     }
 }
 

@@ -38,6 +38,16 @@ pub(super) fn joined(left: Relation, right: Relation, kind: JoinType, on: Option
     Ok(Relation { plan: LogicalPlan::Join(join), columns })
 }
 
+pub(super) fn has_outer_join(from: &ast::TableWithJoins) -> bool {
+    use JoinOperator::{CrossJoin, Inner, Join};
+    let is_nested = |table: &ast::TableFactor| matches!(table, ast::TableFactor::NestedJoin { table_with_joins, .. } if has_outer_join(table_with_joins));
+    is_nested(&from.relation)
+        || from
+            .joins
+            .iter()
+            .any(|j| !matches!(j.join_operator, CrossJoin(_) | Inner(_) | Join(_)) || is_nested(&j.relation))
+}
+
 /// Marks a table that refers to others, for decorrelation.
 pub(super) fn lateral(mut rows: Relation) -> Result<Relation> {
     if !outer_references(&rows.plan)?.is_empty() {

@@ -16,12 +16,12 @@ use datafusion::{
 
 use super::{
     Binder,
-    calls::{arguments_of, is_subquery, plain},
+    calls::{arguments_of, plain},
     error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_unnest, is_window, unnested},
     scope::Scope,
 };
-use crate::syntax::contains;
+use crate::syntax::{contains, is_subquery};
 
 const TRANSFORM: &str = "array_transform";
 const TRANSFORM_VALUES: &str = "transform_values";

@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     ast::{array_strings, booleans, calls, shorthands, typed_operators},
-    dialect::{marks, numbers},
+    dialect::numbers,
     syntax::{self, function},
 };
 
@@ -111,7 +111,7 @@ impl Binder<'_> {
         }
         let numbers = if *op == BinaryOperator::Divide { Numbers::Terms } else { Numbers::Exact };
         // A string is read as a value of the other operand's type.
-        let has_string = marks::is_string(left) || marks::is_string(right);
+        let has_string = syntax::is_string(left) || syntax::is_string(right);
         let is_typed = has_string && Link::of(op).is_some();
         let mut operand = |written: &ast::Expr| {
             self.with_doubles(numbers, |binder| match is_typed {

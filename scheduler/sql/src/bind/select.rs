@@ -19,12 +19,13 @@ use super::{
     expr::{Bound, has, is_aggregate, is_unnest, is_window, misplaced_window},
     group::{Grouping, computed_keys},
     items::Item,
+    join::has_outer_join,
     order::Key,
     query::{Ordering, Role},
     scope::{Outputs, Relation, Scope},
 };
 use crate::{
-    ast::{casts, named_windows, typed_operators::has_outer_join},
+    ast::{casts, named_windows},
     dialect::{comparisons::without_text_casts, refusals},
     syntax::contains,
 };

@@ -45,7 +45,7 @@ impl Binder<'_> {
             Sql::CreateTable(create) if create.query.is_some() => self.create_table(create).await,
             other => {
                 let plan = self.session.statement_to_plan(Statement::Statement(Box::new(other))).await?;
-                Ok(text_types::resolve(plan)?)
+                Ok(text_types::described(plan)?)
             }
         }
     }

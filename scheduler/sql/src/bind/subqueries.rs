@@ -22,7 +22,7 @@ use super::{
     scope::Scope,
     types::SqlType,
 };
-use crate::{ast::row_values, dialect::marks, limits::balanced};
+use crate::{ast::row_values, limits::balanced, syntax};
 
 pub(super) fn subquery_of(plan: LogicalPlan) -> Subquery {
     Subquery { outer_ref_columns: plan.all_out_ref_exprs(), subquery: Arc::new(plan), spans: Spans::new() }
@@ -60,7 +60,7 @@ impl Binder<'_> {
             ast::Expr::InSubquery { expr, subquery, negated } => {
                 let value = Box::new(self.expr(expr, scope)?);
                 let test = Expr::InSubquery(InSubquery::new(value, self.one_column(subquery, scope)?, *negated));
-                if marks::is_string(expr) { self.adapted(test, scope) } else { Ok(test) }
+                if syntax::is_string(expr) { self.adapted(test, scope) } else { Ok(test) }
             }
             ast::Expr::Subquery(query) => Ok(Expr::ScalarSubquery(self.one_column(query, scope)?)),
             other => self.expr(other, scope),
@@ -78,7 +78,7 @@ impl Binder<'_> {
         let rows = self.one_column(query, scope)?;
         let quantifier = if is_all { SetQuantifier::All } else { SetQuantifier::Any };
         let test = Expr::SetComparison(SetComparison::new(Box::new(self.expr(value, scope)?), rows, op, quantifier));
-        if marks::is_string(value) { self.adapted(test, scope) } else { Ok(test) }
+        if syntax::is_string(value) { self.adapted(test, scope) } else { Ok(test) }
     }
 
     fn one_column(&mut self, query: &ast::Query, scope: &Scope<'_>) -> Result<Subquery> {

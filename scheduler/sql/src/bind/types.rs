@@ -1,10 +1,12 @@
 //! The SQL types that Arrow's do not tell apart, and what they mean to comparisons, choices and JSON constructors.
 use std::{mem::take, sync::Arc};
 
-use ancho_core::{dialect::Declared, error::Error, expressions::compares, text_types::TextType, tree::Tree};
+use ancho_core::{
+    dialect::Declared, error::Error, expressions::compares, postgres::Base, text_types::TextType, tree::Tree,
+};
 use ancho_semantics::{
     exact::named_cast,
-    functions::{json, ordered::is_ordered, uuids},
+    functions::{attempt, json, ordered::is_ordered, uuids},
 };
 use arrow::datatypes::{DataType, Field};
 use datafusion::{
@@ -16,11 +18,9 @@ use datafusion::{
 use super::{Binder, scope::Scope};
 use crate::{
     dialect::numbers::{self, text_of},
-    logical::text_types::{self, declared},
+    logical::text_types::{self, CHOOSERS, declared},
 };
 
-/// Aggregate and window functions that return a value of their first argument.
-const CHOOSERS: [&str; 8] = ["any_value", "first_value", "lag", "last_value", "lead", "max", "min", "nth_value"];
 /// Functions that return one of their arguments.
 const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
 
@@ -59,7 +59,14 @@ impl SqlType {
     /// The types of the columns of a view, which comes as a plan.
     pub(super) fn of_view(plan: &LogicalPlan) -> Vec<Self> {
         let types = declared::of_columns(plan).into_iter().zip(text_types::of_columns(plan));
-        types.map(|(declared, text)| Self::of(declared, text)).collect()
+        let has_json = |at: usize| {
+            matches!(plan.schema().field(at).data_type(), DataType::List(_))
+                && matches!(declared::of_elements(plan, at), Some(Base::Json | Base::Jsonb))
+        };
+        types
+            .enumerate()
+            .map(|(at, (own, text))| if has_json(at) { Self::JsonList } else { Self::of(own, text) })
+            .collect()
     }
 
     pub(super) fn mark(self, field: &Field) -> Field {
@@ -130,6 +137,9 @@ impl Binder<'_> {
             }
             Expr::Alias(alias) => self.type_of(&alias.expr, scope),
             Expr::ScalarSubquery(rows) => self.type_of_rows(rows),
+            Expr::HigherOrderFunction(call) => {
+                attempt::value_of(call).map_or(SqlType::Arrow, |own| self.type_of(own, scope))
+            }
             Expr::Case(case) => {
                 let results = case.when_then_expr.iter().map(|(_, then)| then.as_ref());
                 self.common_type(results.chain(case.else_expr.as_deref()).collect(), scope)

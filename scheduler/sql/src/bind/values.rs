@@ -37,7 +37,8 @@ impl Binder<'_> {
         let mut rows = Vec::with_capacity(list.rows.len());
         for (number, row) in list.rows.iter().enumerate() {
             if row.content.len() != width {
-                let message = format!("row {} of VALUES has {} values, not {width}", number + 1, row.content.len());
+                let message =
+                    format!("row {} of VALUES has {} values; expected {width}", number + 1, row.content.len());
                 return invalid(Condition::Syntax, message);
             }
             let cells = row.content.iter().zip(&numbers).map(|(cell, numbers)| {

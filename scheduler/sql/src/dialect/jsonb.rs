@@ -61,7 +61,7 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
             as_asked(call("ancho_pg_json_child", vec![take(document), take(step)])?)?
         }
         ("json_extract_path" | "json_extract_path_text", [document, steps @ ..]) if !steps.is_empty() => {
-            // Of a chain of subscripts, only the last is marked.
+            // Of a chain of subscripts, only the last is adapted.
             if matches!(&*document, Expr::ScalarFunction(inner) if inner.name() == "json_extract_path") {
                 adapt(document, schema)?;
             }

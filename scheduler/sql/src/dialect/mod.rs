@@ -1,9 +1,9 @@
 //! PostgreSQL's dialect. It ends in the binder: a plan has only ordinary casts and calls.
 //!
-//! * `spellings` and `names` rewrite a statement that was just parsed.
-//! * `marks` finds the expressions whose meaning depends on types, and `typed` hands them to `operators`, `calls`, `aggregates` and `casts`.
+//! * `spellings` has the operators and types that mean something else, and `names` the names of result columns.
+//! * `typed` hands each bound node to `operators`, `calls`, `aggregates` and `casts`.
 //!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `times` and `arrays`.
-//! * `relations` makes those types right.
+//! * `relations` types set operations and `VALUES`.
 //! * `input_order` hands the order of a subquery to the aggregates above it.
 mod aggregates;
 mod arrays;
@@ -15,13 +15,11 @@ mod guards;
 pub(crate) mod input_order;
 mod intervals;
 mod jsonb;
-pub(crate) mod marks;
 mod math;
 pub(crate) mod names;
 pub(crate) mod numbers;
 mod operators;
 mod quoted_numbers;
-pub(crate) mod referred_names;
 pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod spellings;
@@ -29,8 +27,4 @@ mod texts;
 mod times;
 pub(crate) mod typed;
 
-pub use self::{
-    casts::{assign_columns, assign_inserted, assigned},
-    relations::relation_planner,
-    typed::expr_planner,
-};
+pub use self::casts::{assign_columns, assign_inserted, assigned};

@@ -1,102 +1,21 @@
-//! Gives the columns of relations their final types before anything is bound to them.
+//! Gives set operations and `VALUES` their final types before anything is bound to their columns.
 //!
-//! Until the whole statement is planned, DataFusion takes those of the first branch for a set operation.
+//! Until type coercion, DataFusion takes those of the first branch.
 use std::sync::Arc;
 
-use ancho_core::{
-    dialect::{Declared, folded},
-    tree::Tree,
-};
-use ancho_semantics::{exact::unify_numbers, functions::postgresql::Function};
+use ancho_core::{dialect::Declared, tree::Tree};
+use ancho_semantics::functions::postgresql::Function;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, NullEquality, tree_node::Transformed},
     error::Result,
-    logical_expr::{
-        Distinct, Expr as Planned, LogicalPlan, LogicalPlanBuilder, Projection, Union, Values, cast,
-        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
-        sqlparser::ast::{
-            Expr, FunctionArg, FunctionArgExpr, Ident, SetExpr, TableAlias, TableFactor, TableWithJoins, Value,
-        },
-    },
+    logical_expr::{Distinct, Expr as Planned, LogicalPlan, LogicalPlanBuilder, Projection, Union, Values, cast},
 };
 
 use super::{
-    numbers::{is_int, promotion, replace, type_of},
+    numbers::{promotion, replace, type_of},
     quoted_numbers,
 };
-use crate::parse::parse_query;
-
-const MARK: &str = "__ancho_typed_relation";
-
-/// Marks a subquery, a call, or a name that may be that of a view or a `WITH` query.
-pub(super) fn mark(factor: &mut TableFactor) {
-    // Under the mark it would no longer count as lateral.
-    if let TableFactor::Derived { lateral: true, subquery, .. } = factor
-        && matches!(*subquery.body, SetExpr::SetOperation { .. })
-        && let Ok(mut outer) = parse_query("SELECT * FROM t")
-        && let SetExpr::Select(select) = outer.body.as_mut()
-    {
-        select.from[0].relation =
-            TableFactor::Derived { lateral: false, subquery: subquery.clone(), alias: None, sample: None };
-        mark(&mut select.from[0].relation);
-        *subquery = outer;
-    }
-    if matches!(factor, TableFactor::Table { .. } | TableFactor::Derived { lateral: false, .. }) {
-        let relation =
-            std::mem::replace(factor, TableFactor::TableFunction { expr: Expr::value(Value::Null), alias: None });
-        *factor = TableFactor::NestedJoin {
-            table_with_joins: Box::new(TableWithJoins { relation, joins: Vec::new() }),
-            alias: Some(TableAlias { explicit: true, name: Ident::new(MARK), columns: Vec::new(), at: None }),
-        };
-    }
-}
-
-/// Plans the marked relations.
-#[must_use]
-pub fn relation_planner() -> Arc<dyn RelationPlanner> {
-    Arc::new(Relations)
-}
-
-#[derive(Debug)]
-struct Relations;
-
-impl RelationPlanner for Relations {
-    fn plan_relation(&self, factor: TableFactor, context: &mut dyn RelationPlannerContext) -> Result<RelationPlanning> {
-        let mut factor = match factor {
-            TableFactor::NestedJoin { table_with_joins, alias: Some(alias) } if alias.name.value == MARK => {
-                table_with_joins.relation
-            }
-            other => return Ok(RelationPlanning::Original(Box::new(other))),
-        };
-        // Names for the columns would hide a set operation below a projection.
-        let alias = match &mut factor {
-            TableFactor::Derived { alias, .. } => alias.take_if(|alias| !alias.columns.is_empty()),
-            _ => None,
-        };
-        let counts = is_series_of_ints(&factor, context);
-        let mut plan = type_set_operations(context.plan(factor)?)?.data;
-        if counts {
-            plan = with_columns(plan, &|_, column| Some(cast(column, DataType::Int32)))?.data;
-        } else if plan.exists(|node| Ok(matches!(node, LogicalPlan::Union(_))))? {
-            plan = unify_numbers(plan)?;
-        }
-        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias))))
-    }
-}
-
-fn is_series_of_ints(factor: &TableFactor, context: &mut dyn RelationPlannerContext) -> bool {
-    let TableFactor::Table { name, args: Some(list), .. } = factor else { return false };
-    let none = DFSchema::empty();
-    name.0.last().and_then(|part| part.as_ident()).is_some_and(|name| folded(name) == "generate_series")
-        && list.args.iter().all(|argument| match argument {
-            // Inside of the mark that widens it.
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::BinaryOp { left, .. })) => {
-                context.sql_to_expr(Expr::clone(left), &none).is_ok_and(|value| is_int(&value, &none))
-            }
-            _ => false,
-        })
-}
 
 /// Types the set operations and `VALUES` at the top of a plan. A view ends in a projection, so it keeps its own types.
 pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

@@ -3,50 +3,64 @@ use std::ops::ControlFlow;
 
 use ancho_core::{
     dialect::{NUMERIC_SCALE, SqlDialect},
-    postgres::Base,
-    walk::walk_expressions_mut,
+    walk::{Walk, walk_expressions_mut},
 };
-use ancho_semantics::{dialect::time::written_intervals::spread_fractions, functions::json};
+use ancho_semantics::dialect::time::written_intervals::spread_fractions;
 use datafusion::logical_expr::sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, DateTimeField,
-    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, Statement, TypedString,
+    AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
+    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TypedString,
     UnaryOperator, Value,
 };
 
-use super::{jsonb::CANONICAL, marks::take, names};
+use super::jsonb::CANONICAL;
 use crate::syntax::{function, function_name};
 
-/// The pass over a statement that was just parsed.
+/// Prepares the statements whose expressions become text again: definitions, and those that change rows.
 pub(crate) fn rewrite(statement: &mut Statement) {
     if !SqlDialect::parsing().is_postgresql() {
         return;
     }
-    names::name_all(statement);
     match statement {
-        Statement::CreateTable(create) => create.columns.iter_mut().for_each(|column| of_column(&mut column.data_type)),
-        Statement::AlterTable(alter) => alter.operations.iter_mut().for_each(|operation| match operation {
-            AlterTableOperation::AddColumn { column_def, .. } => of_column(&mut column_def.data_type),
-            AlterTableOperation::AlterColumn { op: AlterColumnOperation::SetDataType { data_type, .. }, .. } => {
-                of_column(data_type);
+        Statement::Query(query)
+            if !matches!(*query.body, SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Merge(_)) => {}
+        Statement::Query(_) | Statement::Insert(_) | Statement::Update(_) | Statement::Merge(_) => {
+            each_expr(statement, parenthesize);
+        }
+        Statement::CreateTable(create) => {
+            create.columns.iter_mut().for_each(|column| of_column(&mut column.data_type));
+            let query = create.query.take();
+            each_expr(statement, of_stored);
+            if let Statement::CreateTable(create) = statement {
+                create.query = query;
             }
-            _ => {}
-        }),
+        }
+        Statement::AlterTable(alter) => {
+            alter.operations.iter_mut().for_each(|operation| match operation {
+                AlterTableOperation::AddColumn { column_def, .. } => of_column(&mut column_def.data_type),
+                AlterTableOperation::AlterColumn {
+                    op: AlterColumnOperation::SetDataType { data_type, .. }, ..
+                } => {
+                    of_column(data_type);
+                }
+                _ => {}
+            });
+            each_expr(statement, of_stored);
+        }
         _ => {}
     }
-    // A column normalizes its default itself, and tools compare the default's text.
-    let with_literals = match &*statement {
-        Statement::CreateTable(create) => create.query.is_some(),
-        other => !matches!(other, Statement::AlterTable(_)),
-    };
-    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
-        sign_before_power(expr);
-        ControlFlow::Continue(())
-    });
-    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
-        of_expr(expr);
-        of_jsonb(expr, with_literals);
-        ControlFlow::Continue(())
-    });
+}
+
+fn each_expr(node: &mut impl Walk, rewrite: fn(&mut Expr)) {
+    for step in [sign_before_power, rewrite] {
+        let _: ControlFlow<()> = walk_expressions_mut(node, |expr| {
+            step(expr);
+            ControlFlow::Continue(())
+        });
+    }
+}
+
+fn take(expr: &mut Expr) -> Expr {
+    std::mem::replace(expr, Expr::value(Value::Null))
 }
 
 /// A sign binds more than `^`, so `-2 ^ 2` is 4.
@@ -60,21 +74,30 @@ fn sign_before_power(expr: &mut Expr) {
     }
 }
 
-fn of_expr(expr: &mut Expr) {
-    use BinaryOperator::{BitwiseAnd, BitwiseOr, PGBitwiseShiftLeft, PGBitwiseShiftRight, Xor};
+/// The text will be parsed with Ancho's precedence.
+fn parenthesize(expr: &mut Expr) {
+    use BinaryOperator::{BitwiseAnd, BitwiseOr, BitwiseXor, PGBitwiseShiftLeft, PGBitwiseShiftRight, Xor};
+    if let Expr::BinaryOp {
+        op: BitwiseAnd | BitwiseOr | BitwiseXor | PGBitwiseShiftLeft | PGBitwiseShiftRight | Xor,
+        ..
+    } = expr
+    {
+        *expr = Expr::Nested(Box::new(take(expr)));
+    }
+}
+
+/// Schedulers of earlier releases read a stored expression too.
+fn of_stored(expr: &mut Expr) {
     match expr {
-        // Stored text is parsed with Ancho's precedence.
-        Expr::BinaryOp { op: BitwiseAnd | BitwiseOr | PGBitwiseShiftLeft | PGBitwiseShiftRight | Xor, .. } => {
-            *expr = Expr::Nested(Box::new(take(expr)));
-        }
         Expr::BinaryOp { left, op: BinaryOperator::BitwiseXor, right } => {
             *expr = function("power", vec![take(left), take(right)])
         }
         Expr::Interval(interval) => of_interval(interval),
         Expr::Cast { data_type, .. } => of_type(data_type),
         Expr::TypedString(literal) => of_type(&mut literal.data_type),
-        _ => {}
+        _ => parenthesize(expr),
     }
+    of_jsonb(expr);
 }
 
 pub(crate) fn of_interval(interval: &mut Interval) {
@@ -91,18 +114,13 @@ pub(crate) fn of_interval(interval: &mut Interval) {
     }
 }
 
-fn of_jsonb(expr: &mut Expr, with_literals: bool) {
+fn of_jsonb(expr: &mut Expr) {
     match expr {
-        Expr::Cast { expr: operand, data_type: DataType::JSONB, .. }
-            if !with_literals && matches!(**operand, Expr::Value(_)) => {}
+        // A column normalizes its default itself, and tools compare the default's text.
+        Expr::Cast { expr: operand, data_type: DataType::JSONB, .. } if matches!(**operand, Expr::Value(_)) => {}
         Expr::Cast { data_type: DataType::JSONB, .. }
         | Expr::TypedString(TypedString { data_type: DataType::JSONB, .. }) => {
             *expr = function(CANONICAL, vec![take(expr)]);
-        }
-        Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr: operand, data_type, .. }
-            if with_literals && json::element_type(data_type) == Some(Base::Jsonb) =>
-        {
-            *expr = function(json::JSONB_ARRAY_CAST, vec![take(operand)]);
         }
         // Later they have the names of their kin for `JSON`.
         Expr::Function(call) if function_name(call).is_some_and(|name| name.starts_with("jsonb_extract_path")) => {
@@ -127,7 +145,6 @@ fn of_column(data_type: &mut DataType) {
 
 pub(crate) fn of_type(data_type: &mut DataType) {
     match data_type {
-        // `marks` takes a cast to `DOUBLE` for one that the pass `double_literals` has added.
         DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {
             *data_type = DataType::DoublePrecision;
         }

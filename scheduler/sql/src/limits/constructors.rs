@@ -1,18 +1,16 @@
 //! Checks the type of each struct and map as it is built.
 //!
-//! `struct(a, a)` doubles a type, and the planner has no hook between the steps of a pipe. So while a statement is
+//! `struct(a, a)` doubles a type at each level. So while a statement is
 //! planned, the functions that build these types are wrapped; the optimizer gets the originals back.
 use std::sync::Arc;
 
-use ancho_core::limits::{types, watch::checkpoint};
+use ancho_core::limits::types;
 use datafusion::{
     arrow::datatypes::{DataType, FieldRef},
-    common::DFSchema,
     error::Result,
     execution::SessionState,
     logical_expr::{
         ColumnarValue, Documentation, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-        planner::{ExprPlanner, PlannerResult, RawDictionaryExpr},
         simplify::{ExprSimplifyResult, SimplifyContext},
     },
 };
@@ -23,57 +21,8 @@ pub(super) fn functions(session: &SessionState) -> Vec<Arc<ScalarUDF>> {
     found.map(|function| Arc::new(ScalarUDF::from(Constructor(Arc::clone(function))))).collect()
 }
 
-/// The session's planners of expressions, after one that adds the check to literals, which look up no function.
-pub(super) fn planners(session: &SessionState) -> Vec<Arc<dyn ExprPlanner>> {
-    let mut planners = session.expr_planners().to_vec();
-    planners.insert(0, Arc::new(Literals(session.expr_planners().to_vec())));
-    planners
-}
-
-#[derive(Debug)]
-struct Literals(Vec<Arc<dyn ExprPlanner>>);
-
-impl Literals {
-    fn plan<T>(
-        &self,
-        mut literal: T,
-        plan: impl Fn(&dyn ExprPlanner, T) -> Result<PlannerResult<T>>,
-    ) -> Result<PlannerResult<T>> {
-        // DataFusion plans the arguments of `map` twice, at each level.
-        checkpoint()?;
-        for planner in &self.0 {
-            match plan(planner.as_ref(), literal)? {
-                PlannerResult::Original(original) => literal = original,
-                PlannerResult::Planned(Expr::ScalarFunction(call)) => {
-                    return Ok(PlannerResult::Planned(ScalarUDF::from(Constructor(call.func)).call(call.args)));
-                }
-                planned => return Ok(planned),
-            }
-        }
-        Ok(PlannerResult::Original(literal))
-    }
-}
-
-impl ExprPlanner for Literals {
-    fn plan_dictionary_literal(
-        &self,
-        expr: RawDictionaryExpr,
-        schema: &DFSchema,
-    ) -> Result<PlannerResult<RawDictionaryExpr>> {
-        self.plan(expr, |planner, expr| planner.plan_dictionary_literal(expr, schema))
-    }
-
-    fn plan_struct_literal(&self, args: Vec<Expr>, is_named: bool) -> Result<PlannerResult<Vec<Expr>>> {
-        self.plan(args, |planner, args| planner.plan_struct_literal(args, is_named))
-    }
-
-    fn plan_make_map(&self, args: Vec<Expr>) -> Result<PlannerResult<Vec<Expr>>> {
-        self.plan(args, |planner, args| planner.plan_make_map(args))
-    }
-}
-
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Constructor(Arc<ScalarUDF>);
+pub(crate) struct Constructor(pub(crate) Arc<ScalarUDF>);
 
 impl ScalarUDFImpl for Constructor {
     fn name(&self) -> &str {

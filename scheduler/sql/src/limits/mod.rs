@@ -15,7 +15,7 @@
 //! Limits on values, and the functions that these rewrites use, are in [`ancho_core::limits`].
 mod aliases;
 mod conjuncts;
-mod constructors;
+pub(crate) mod constructors;
 mod fence;
 mod flatten;
 mod measure;
@@ -102,7 +102,7 @@ pub fn admit_query(query: &mut Query) -> Result<()> {
     measure::check(&*query)
 }
 
-/// Prepares a plan that comes from the SQL planner for all later passes.
+/// Prepares a plan that comes from the binder for all later passes.
 ///
 /// # Errors
 /// It is beyond a limit.

@@ -1,21 +1,14 @@
-//! Checks time, cancellation and size between the steps of DataFusion's planner and optimizers.
-use std::{cell::Cell, sync::Arc};
+//! Checks time, cancellation and size between the steps of DataFusion's analyzer and optimizers.
+use std::sync::Arc;
 
 use ancho_core::limits::{sketches, unnest, watch::checkpoint};
-use ancho_semantics::{
-    functions::{broadcast, weight::Weight},
-    workarounds::table_calls,
-};
+use ancho_semantics::functions::{broadcast, weight::Weight};
 use datafusion::{
     common::tree_node::Transformed,
     config::ConfigOptions,
     error::Result,
     execution::{FunctionRegistry, SessionState, SessionStateBuilder},
-    logical_expr::{
-        LogicalPlan,
-        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
-        sqlparser::ast::TableFactor,
-    },
+    logical_expr::LogicalPlan,
     optimizer::{AnalyzerRule, ApplyOrder, OptimizerConfig, OptimizerRule},
     physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizerRule},
     physical_plan::ExecutionPlan,
@@ -42,7 +35,7 @@ pub const CHECK_SKETCHES: EachNode = EachNode("check_sketches", sketches::check)
 /// Bounds what `unnest` makes of a row.
 pub const CHECK_UNNEST: EachNode = EachNode("check_unnest", unnest::guard);
 
-/// The session with a checkpoint before each rule and relation.
+/// The session with a checkpoint before each rule, and with checked constructors.
 ///
 /// # Errors
 /// Never; the library's signature allows it.
@@ -52,9 +45,8 @@ pub fn with_checkpoints(session: SessionState) -> Result<SessionState> {
     let logical = session.optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Logical).collect();
     let physical =
         session.physical_optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Physical).collect();
-    let (functions, planners) = (constructors::functions(&session), constructors::planners(&session));
+    let functions = constructors::functions(&session);
     let mut session = SessionStateBuilder::new_from_existing(session)
-        .with_expr_planners(planners)
         .with_analyzer_rules(analyzer)
         .with_optimizer_rules(logical)
         .with_physical_optimizer_rules(physical)
@@ -62,42 +54,12 @@ pub fn with_checkpoints(session: SessionState) -> Result<SessionState> {
     for function in functions {
         session.register_udf(function)?;
     }
-    session.register_relation_planner(Arc::new(Checked(())))?;
     Ok(session)
 }
 
 /// A step of planning that begins with a [`checkpoint`].
 #[derive(Debug)]
 struct Checked<T>(T);
-
-thread_local! {
-    /// Set while a relation is handed back to the planner, which asks every extension again.
-    static HANDED_BACK: Cell<bool> = const { Cell::new(false) };
-}
-
-impl RelationPlanner for Checked<()> {
-    /// Checks each relation before the next one builds on it: a struct of two copies of a column doubles its type.
-    fn plan_relation(
-        &self,
-        relation: TableFactor,
-        context: &mut dyn RelationPlannerContext,
-    ) -> Result<RelationPlanning> {
-        if HANDED_BACK.take() {
-            return Ok(RelationPlanning::Original(Box::new(relation)));
-        }
-        checkpoint()?;
-        let arguments = table_calls::arguments_of(&relation);
-        HANDED_BACK.set(true);
-        let plan = context.plan(relation);
-        HANDED_BACK.set(false);
-        let plan = match arguments {
-            Some(arguments) => table_calls::named_after(plan?, &arguments)?,
-            None => plan?,
-        };
-        size::check_columns(&plan)?;
-        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
-    }
-}
 
 impl AnalyzerRule for Checked<Analyzing> {
     fn name(&self) -> &str {

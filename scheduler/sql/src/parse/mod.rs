@@ -10,7 +10,6 @@ pub(crate) mod frame_exclusion;
 pub mod identity;
 #[doc(hidden)]
 pub mod like;
-pub mod positions;
 pub mod precedence;
 mod quantified_values;
 #[doc(hidden)]
@@ -36,6 +35,7 @@ use datafusion::{
     sql::parser::{DFParser, DFParserBuilder, Statement as DfStatement},
 };
 
+pub use crate::compat::positions;
 use crate::limits;
 
 /// A query that a statement of another kind was turned into.

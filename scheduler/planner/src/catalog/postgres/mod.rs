@@ -31,7 +31,9 @@ use datafusion::{
     execution::{FunctionRegistry, SessionState},
     logical_expr::{
         DdlStatement, Expr, LogicalPlan, TableScan,
-        sqlparser::ast::{Expr as SqlExpr, ObjectName, ObjectNamePart, Statement as Sql, TableFactor, VisitorMut},
+        sqlparser::ast::{
+            Expr as SqlExpr, Ident, ObjectName, ObjectNamePart, Statement as Sql, TableFactor, VisitorMut,
+        },
     },
     physical_expr::{PhysicalExpr, ScalarFunctionExpr},
     sql::parser::Statement,
@@ -170,7 +172,7 @@ fn extended(session: &SessionState, catalog: &Arc<Catalog>, uses: &Uses) -> Resu
     Ok(extended)
 }
 
-/// Finds what a statement names of this catalog, and turns casts to `regclass` and its kin into calls.
+/// Finds what a statement names of this catalog, also through casts to `regclass` and its kin.
 struct Uses {
     dialect: SqlDialect,
     tables: bool,
@@ -229,8 +231,9 @@ impl VisitorMut for Uses {
 
     fn post_visit_expr(&mut self, expr: &mut SqlExpr) -> ControlFlow<()> {
         self.stored_depth -= usize::from(is_stored(expr));
-        catalog_forms::cast_as_call(expr);
-        if let SqlExpr::Function(call) = expr {
+        if let Some((name, _)) = catalog_forms::cast_as_call(expr) {
+            self.call(&ObjectName::from(vec![Ident::new(name)]));
+        } else if let SqlExpr::Function(call) = expr {
             self.call(&call.name);
         }
         ControlFlow::Continue(())

@@ -1,22 +1,10 @@
 //! Traces `JSONB`, `CHAR(n)` and `VARCHAR(n)` through a plan in PostgreSQL's dialect.
-use std::mem::take;
-
-use ancho_core::{
-    dialect::Declared,
-    expressions::{compares, try_changed},
-    postgres::Base,
-    text_types::TextType,
-    tree::PlanTree,
-};
+use ancho_core::{dialect::Declared, postgres::Base, text_types::TextType};
 use ancho_semantics::{exact::named_cast, functions::json};
 use arrow::datatypes::Field;
-use datafusion::{
-    common::tree_node::{Transformed, TransformedResult},
-    error::Result,
-    logical_expr::{Expr, LogicalPlan, Operator, SortExpr, expr::ScalarFunction},
-};
+use datafusion::logical_expr::{LogicalPlan, expr::ScalarFunction};
 
-use super::{Scope, Traced, has_text_types, json_lists, traced_columns};
+use super::{Scope, Traced, json_lists, traced_columns};
 
 impl Traced for Declared {
     const SKIPS_NULL: bool = true;
@@ -71,74 +59,4 @@ pub(crate) fn of_cast(call: &ScalarFunction) -> Option<Declared> {
     let (name, length) = label.split_once(':')?;
     let length = length.parse::<u32>().ok().filter(|length| (1..=Declared::MAX_LENGTH).contains(length));
     if name == "char" { length.map(Declared::Char) } else { Some(Declared::VarChar(length)) }
-}
-
-/// Sorts `JSONB` by value, and adapts the operators whose operands the binder could not tell to be `JSONB`.
-pub(crate) fn resolve_jsonb(plan: LogicalPlan) -> Result<LogicalPlan> {
-    if !has_text_types(&plan)? {
-        return Ok(plan);
-    }
-    plan.transform_plans_up(|mut node| {
-        let scope = Scope::<Declared>::of(&node);
-        let mut is_sorted = false;
-        if let LogicalPlan::Sort(sort) = &mut node {
-            is_sorted = sort_by_value(&mut sort.expr, &scope)?;
-        }
-        let adapted = try_changed(node, |mut expr| {
-            let is_changed = adapt(&mut expr, &scope)?;
-            Ok(Transformed::new_transformed(expr, is_changed))
-        })?;
-        Ok(Transformed::new_transformed(adapted.data, adapted.transformed || is_sorted))
-    })
-    .data()
-}
-
-fn sort_by_value(keys: &mut [SortExpr], scope: &Scope<Declared>) -> Result<bool> {
-    let keys = keys.iter_mut().map(|key| &mut key.expr).filter(|key| scope.type_of(key) == Some(Declared::Jsonb));
-    wrap(json::ORDER, keys.collect())
-}
-
-/// Returns whether there was a value.
-fn wrap(function: &str, mut values: Vec<&mut Expr>) -> Result<bool> {
-    for value in &mut values {
-        **value = json::call(function, vec![take(&mut **value)])?;
-    }
-    Ok(!values.is_empty())
-}
-
-fn adapt(expr: &mut Expr, scope: &Scope<Declared>) -> Result<bool> {
-    let is_jsonb = |value: &Expr| scope.type_of(value) == Some(Declared::Jsonb);
-    let is_untyped = |value: &Expr| matches!(value, Expr::Literal(..) | Expr::Placeholder(_));
-    let are_jsonb =
-        |a: &Expr, b: &Expr| (is_jsonb(a) && (is_jsonb(b) || is_untyped(b))) || (is_untyped(a) && is_jsonb(b));
-    match expr {
-        Expr::BinaryExpr(pair) if pair.op == Operator::StringConcat && are_jsonb(&pair.left, &pair.right) => {
-            *expr = json::concatenated(take(pair.left.as_mut()), take(pair.right.as_mut()));
-            wrap(json::CANONICAL, vec![expr])
-        }
-        Expr::BinaryExpr(pair) if compares(pair.op) && are_jsonb(&pair.left, &pair.right) => {
-            wrap(json::ORDER, vec![pair.left.as_mut(), pair.right.as_mut()])
-        }
-        Expr::Between(range) if is_jsonb(&range.expr) => {
-            wrap(json::ORDER, vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()])
-        }
-        Expr::InList(list) if is_jsonb(&list.expr) => {
-            wrap(json::ORDER, list.list.iter_mut().chain([list.expr.as_mut()]).collect())
-        }
-        Expr::ScalarFunction(call)
-            if matches!(call.name(), "coalesce" | "nullif") && call.args.iter().any(is_jsonb) =>
-        {
-            wrap(json::CANONICAL, call.args.iter_mut().filter(|value| is_untyped(value)).collect())
-        }
-        Expr::Case(case) => {
-            let thens = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
-            let mut results: Vec<&mut Expr> = thens.chain(case.else_expr.as_deref_mut()).collect();
-            let has_jsonb = results.iter().any(|value| is_jsonb(value));
-            results.retain(|value| has_jsonb && is_untyped(value));
-            wrap(json::CANONICAL, results)
-        }
-        Expr::AggregateFunction(call) if !call.params.distinct => sort_by_value(&mut call.params.order_by, scope),
-        Expr::WindowFunction(call) => sort_by_value(&mut call.params.order_by, scope),
-        _ => Ok(false),
-    }
 }

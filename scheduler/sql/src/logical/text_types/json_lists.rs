@@ -4,7 +4,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use super::{Scope, Traced};
 
 /// Whether an expression of `node` is such a list.
-pub(super) fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T) -> bool {
+fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T) -> bool {
     let are_json = |values: &[Expr]| Scope::<T>::of(node).common(values.iter().collect()) == Some(of);
     match expr {
         Expr::Alias(alias) => is_list(&alias.expr, node, of),

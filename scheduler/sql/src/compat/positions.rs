@@ -171,7 +171,13 @@ fn item<'a>(expr: &Expr, projection: &'a [SelectItem], clause: &str) -> Result<O
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::parse::parse_query;
+
+    fn resolved(sql: &str) -> Result<String> {
+        let mut query = parse_query(sql).unwrap();
+        resolve(&mut query).map(|()| query.to_string())
+    }
 
     #[test]
     fn positions_are_columns_wherever_groups_are_listed() {
@@ -184,7 +190,7 @@ mod tests {
             ("SELECT a FROM t GROUP BY CUBE (1, '1')", "CUBE (a, '1')"),
             ("SELECT 1 FROM (SELECT a FROM t GROUP BY ROLLUP (1)) UNION ALL SELECT 1", "ROLLUP (a)"),
         ] {
-            let query = parse_query(sql).unwrap().to_string();
+            let query = resolved(sql).unwrap();
             assert!(query.contains(expected), "{query}");
         }
         for sql in [
@@ -193,7 +199,7 @@ mod tests {
             "SELECT *, a FROM t GROUP BY CUBE (2)",
             "SELECT * FROM t GROUP BY CUBE (1)",
         ] {
-            let error = parse_query(sql).unwrap_err();
+            let error = resolved(sql).unwrap_err();
             assert!(error.message.starts_with("position "), "{sql}: {error}");
         }
     }

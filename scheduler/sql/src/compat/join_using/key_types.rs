@@ -11,7 +11,7 @@ impl Separate<'_> {
         if !self.is_postgresql() || asof_marker(by).is_some() {
             return false;
         }
-        let Some((left, right)) = self.schema(left, self.bind).zip(self.schema(right, self.bind)) else { return false };
+        let Some((left, right)) = self.schema(left).zip(self.schema(right)) else { return false };
         let is_key = |name: &str| match by {
             JoinConstraint::Using(keys) => {
                 keys.iter().filter_map(|key| key.0.first()?.as_ident()).any(|key| folded(key) == name)

@@ -4,7 +4,7 @@
 //! one whose table comes first in the alphabet, which is NULL in rows of an outer join that it has nothing for. So before
 //! planning the join gets an `ON`, and the column of the right side a name of its own:
 //! `a LEFT JOIN b USING (x)` becomes `a LEFT JOIN b AS b (x′, y) ON x = b.x′`, `b.x` becomes `b.x′`, and `*` leaves `x′` out.
-//! Then `x` is one column. The mark in `x′` is that of [`names`](super::duplicate_columns), and is not shown.
+//! Then `x` is one column. The mark in `x′` is that of [`names`](crate::ast::duplicate_columns), and is not shown.
 //!
 //! In a `RIGHT` or `FULL` join the left side may be NULL, too: with all joins before it, it becomes a subquery, which has the
 //! merged column, those of both sides under names of their own, and all others. A right side that is a join itself becomes a
@@ -38,26 +38,17 @@ use self::{
     refer::{Merged, Refer, Renamed, columns},
     walk::{InExpressions, expressions},
 };
-use super::duplicate_columns::MARK;
-use crate::{parse::parse_query, syntax::function};
+use crate::{ast::duplicate_columns::MARK, parse::parse_query, syntax::function};
 
 /// The statement without merged columns, as far as there are any.
 ///
 /// # Errors
 /// `Unsupported` where the columns of a side cannot be told and the engine's way would be wrong.
 pub fn separate(sql: &mut Sql, session: &SessionState) -> Result<()> {
-    separate_typed(sql, session, |_, _| Ok(()))
-}
-
-/// A pass after which a statement is planned with the types of its dialect.
-type Bind = fn(&mut Sql, &SessionState) -> Result<()>;
-
-/// The same in any dialect.
-pub(crate) fn separate_typed(sql: &mut Sql, session: &SessionState, bind: Bind) -> Result<()> {
     if !merges(sql) {
         return Ok(());
     }
-    let mut separate = Separate { session, bind, scope: Vec::new(), marks: 0 };
+    let mut separate = Separate { session, scope: Vec::new(), marks: 0 };
     match sql {
         Sql::Query(query) => separate.query(query, true)?,
         Sql::Insert(insert) => {
@@ -139,7 +130,6 @@ fn compared(left: Expr, right: Expr, marker: Option<&str>) -> Expr {
 
 struct Separate<'a> {
     session: &'a SessionState,
-    bind: Bind,
     /// Tables of the WITH clauses around.
     scope: Vec<Cte>,
     marks: usize,
@@ -344,17 +334,17 @@ impl Separate<'_> {
 
     /// The same, each with its table.
     fn qualified(&self, from: &TableWithJoins) -> Option<Vec<(Option<String>, String)>> {
-        let schema = self.schema(from, |_, _| Ok(()))?;
+        let schema = self.schema(from)?;
         let columns = schema.iter();
         Some(columns.map(|(table, field)| (table.map(|t| t.table().to_owned()), field.name().clone())).collect())
     }
 
-    fn schema(&self, from: &TableWithJoins, bind: Bind) -> Option<DFSchemaRef> {
+    fn schema(&self, from: &TableWithJoins) -> Option<DFSchemaRef> {
         // Under RECURSIVE the engine takes every union for a recursion, and loses a WITH inside it.
-        self.planned(from, false, bind).or_else(|| self.planned(from, true, bind))
+        self.planned(from, false).or_else(|| self.planned(from, true))
     }
 
-    fn planned(&self, from: &TableWithJoins, recursive: bool, bind: Bind) -> Option<DFSchemaRef> {
+    fn planned(&self, from: &TableWithJoins, recursive: bool) -> Option<DFSchemaRef> {
         let mut query = parse_query("SELECT * FROM t").ok()?;
         if let SetExpr::Select(select) = query.body.as_mut() {
             select.from = vec![from.clone()];
@@ -371,9 +361,7 @@ impl Separate<'_> {
             with.recursive = recursive;
             query.with = Some(with);
         }
-        let mut sql = Sql::Query(query);
-        bind(&mut sql, self.session).ok()?;
-        let statement = DfStatement::Statement(Box::new(sql));
+        let statement = DfStatement::Statement(Box::new(Sql::Query(query)));
         // The catalog is in memory: planning waits for nothing.
         let plan = self.session.statement_to_plan(statement).now_or_never()?.ok()?;
         Some(plan.schema().clone())

@@ -6,9 +6,9 @@
 use std::ops::ControlFlow;
 
 use ancho_core::walk::{Walk, walk_expressions_mut};
-use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Query, SetExpr, Value, Values, VisitorMut};
+use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Value};
 
-use crate::syntax::function;
+use crate::{ast::parameters_in_values::each_list, syntax::function};
 
 /// Types the `CASE`s of all `VALUES` in a statement.
 pub fn rewrite(statement: &mut impl Walk) {
@@ -26,29 +26,6 @@ pub fn rewrite(statement: &mut impl Walk) {
             ControlFlow::<()>::Continue(())
         });
     });
-}
-
-/// Calls `visit` with each `VALUES` of a statement, outer ones last.
-pub(super) fn each_list(statement: &mut impl Walk, visit: impl FnMut(&mut Values)) {
-    let _ = statement.walk_mut(&mut Lists(visit));
-}
-
-struct Lists<F>(F);
-
-impl<F: FnMut(&mut Values)> VisitorMut for Lists<F> {
-    type Break = ();
-
-    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        let mut bodies = vec![query.body.as_mut()];
-        while let Some(body) = bodies.pop() {
-            match body {
-                SetExpr::Values(values) => self.0(values),
-                SetExpr::SetOperation { left, right, .. } => bodies.extend([left.as_mut(), right.as_mut()]),
-                _ => {}
-            }
-        }
-        ControlFlow::Continue(())
-    }
 }
 
 /// Strings, NULLs and parameters take their type from the other branches.
