@@ -1,11 +1,14 @@
 //! The cluster version that stored SQL needs: a scheduler of an older one must not find what it cannot plan.
 use std::ops::ControlFlow;
 
-use ancho_core::{release::ClusterVersion, walk::Walk};
-use ancho_semantics::functions::json;
-use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, TableFactor, Visitor};
+use ancho_core::{dialect::folded, release::ClusterVersion, walk::Walk};
+use ancho_semantics::functions::{dates::Unit, json};
+use datafusion::logical_expr::sqlparser::ast::{
+    ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, Query, Select, TableFactor, Visitor,
+};
 
-use super::{postgres_calls, set_functions, shorthands};
+use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands, time_forms::TAKE_UNIT};
 use crate::syntax::function_name;
 
 const V3_PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
@@ -27,7 +30,16 @@ const V4_FUNCTIONS: &[&str] = &[
     "try_parse_json", "unhex",
 ];
 
-/// The newest version that any form needs, with the first such form. No pass over queries may have rewritten `node` yet.
+/// Those whose argument is a lambda, or is evaluated like one.
+#[rustfmt::skip]
+const V4_WITH_LAMBDA: &[&str] = &[
+    "any_match", "array_any_match", "array_filter", "array_first", "array_transform", "filter", "list_any_match",
+    "list_filter", "list_first", "list_transform", "transform", "transform_values", "try",
+];
+
+/// The newest version that any form needs, with the first such form.
+///
+/// Calls of functions in the language SQL are not among them: creating one needs version 4.
 #[must_use]
 pub fn required(node: &impl Walk) -> Option<(ClusterVersion, String)> {
     let newest = node.walk(&mut SinceV4).break_value().map(|form| (ClusterVersion::V4, form));
@@ -41,7 +53,41 @@ fn is_since_v3(function: &str) -> bool {
 }
 
 fn is_since_v4(function: &str) -> bool {
-    V4_FUNCTIONS.contains(&function) || V4_PREFIXES.iter().any(|prefix| function.starts_with(prefix))
+    [V4_FUNCTIONS, V4_WITH_LAMBDA, RECORD_FUNCTIONS.as_slice()].iter().any(|names| names.contains(&function))
+        || V4_PREFIXES.iter().any(|prefix| function.starts_with(prefix))
+}
+
+fn v4_form_of_call(call: &Function) -> Option<String> {
+    let name = function_name(call)?;
+    if is_since_v4(&name) {
+        return Some(call.name.to_string());
+    }
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let is_ordered = list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::OrderBy(_)));
+    let form = match list.args.as_slice() {
+        [.., FunctionArg::Named { name: word, .. }] if folded(word) == "variadic" => "VARIADIC",
+        [FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(unit))), ..]
+            if TAKE_UNIT.contains(&name.as_str()) && Unit::parse(&folded(unit)).is_ok() =>
+        {
+            "a unit without quotes"
+        }
+        _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
+        _ if is_ordered && call.over.is_some() => "ORDER BY and OVER",
+        _ => return None,
+    };
+    Some(format!("{form} in {name}"))
+}
+
+/// `ARRAY(INT)` cannot be told from `ARRAY<INT>`.
+fn is_v4_type(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Blob(_) | DataType::Array(ArrayElemTypeDef::AngleBracket(_)) => true,
+        other => json::element_type(other).is_some(),
+    }
+}
+
+fn found(form: Option<impl Into<String>>) -> ControlFlow<String> {
+    form.map_or(ControlFlow::Continue(()), |form| ControlFlow::Break(form.into()))
 }
 
 struct SinceV4;
@@ -49,23 +95,33 @@ struct SinceV4;
 impl Visitor for SinceV4 {
     type Break = String;
 
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<String> {
+        found(query.fetch.as_ref().filter(|fetch| fetch.with_ties).map(|_| "WITH TIES"))
+    }
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<String> {
+        found(select.top.as_ref().filter(|top| top.with_ties).map(|_| "WITH TIES"))
+    }
+
     fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<String> {
-        match set_functions::called(table) {
-            Some((name, _)) if is_since_v4(&name) => ControlFlow::Break(name),
-            _ => ControlFlow::Continue(()),
+        match table {
+            TableFactor::Pivot { .. } => found(Some("PIVOT")),
+            TableFactor::Unpivot { .. } => found(Some("UNPIVOT")),
+            _ => found(
+                set_functions::called(table)
+                    .map(|(name, _)| name)
+                    .filter(|name| name == "flatten" || is_since_v4(name)),
+            ),
         }
     }
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<String> {
-        match expr {
-            Expr::Function(call) if function_name(call).is_some_and(|name| is_since_v4(&name)) => {
-                ControlFlow::Break(call.name.to_string())
-            }
-            Expr::Cast { data_type, .. } if json::element_type(data_type).is_some() => {
-                ControlFlow::Break(data_type.to_string())
-            }
-            _ => ControlFlow::Continue(()),
-        }
+        found(match expr {
+            Expr::Function(call) => v4_form_of_call(call),
+            Expr::Cast { data_type, .. } if is_v4_type(data_type) => Some(data_type.to_string()),
+            Expr::JsonAccess { .. } => Some(expr.to_string()),
+            _ => None,
+        })
     }
 }
 
@@ -104,9 +160,42 @@ impl Visitor for SinceV3 {
 
 #[cfg(test)]
 mod tests {
-    use datafusion::logical_expr::sqlparser::{dialect::GenericDialect, parser::Parser};
+    use ancho_semantics::functions;
+    use datafusion::execution::SessionStateBuilder;
 
     use super::*;
+    use crate::parse::parse_query;
+
+    /// The functions that Ancho has added to DataFusion's, and that need no version. No name is ever added.
+    #[rustfmt::skip]
+    const UNVERSIONED: &[&str] = &[
+        "any_value", "arg_max", "arg_min", "argmax", "argmin", "date_add", "date_diff", "date_sub", "dateadd", "datediff",
+        "datesub", "gen_random_uuid", "json", "json_array", "json_array_length", "json_build_array", "json_build_object",
+        "json_exists", "json_extract", "json_extract_path", "json_extract_path_text", "json_extract_string", "json_keys",
+        "json_object", "json_type", "json_typeof", "json_valid", "last_day", "max_by", "min_by", "mode", "only_value",
+        "quantile_disc", "regexp_extract", "regexp_extract_all", "strftime", "strptime", "to_json", "try_strptime", "uuidv4",
+        "uuidv7",
+    ];
+
+    #[test]
+    fn each_function_of_the_registry_has_its_version() {
+        let engine = SessionStateBuilder::new().with_default_features().build();
+        let mut names = Vec::from_iter(engine.higher_order_functions().keys().cloned());
+        let mut add = |name: &str, aliases: &[String]| names.extend([&[name.to_owned()][..], aliases].concat());
+        functions::functions().iter().for_each(|own| add(own.name(), own.aliases()));
+        functions::aggregates().iter().for_each(|own| add(own.name(), own.aliases()));
+        functions::window_functions().iter().for_each(|own| add(own.name(), own.aliases()));
+        names.retain(|name| {
+            !(["ancho_", "__", "checked_"].iter().any(|internal| name.starts_with(internal))
+                || engine.scalar_functions().contains_key(name)
+                || engine.aggregate_functions().contains_key(name)
+                || engine.window_functions().contains_key(name)
+                || UNVERSIONED.contains(&name.as_str())
+                || is_since_v3(name)
+                || is_since_v4(name))
+        });
+        assert!(names.is_empty(), "add these to the functions of the newest cluster version: {names:?}");
+    }
 
     #[test]
     fn the_newest_form_decides() {
@@ -117,9 +206,21 @@ mod tests {
             ("iff(a, 1, 2)", Some((ClusterVersion::V4, "iff"))),
             ("(SELECT 1 FROM jsonb_path_query(a, '$'))", Some((ClusterVersion::V4, "jsonb_path_query"))),
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
+            ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
+            ("try(a / b)", Some((ClusterVersion::V4, "try"))),
+            ("j:field", Some((ClusterVersion::V4, "j:field"))),
+            ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY<INT>"))),
+            ("concat(VARIADIC a)", Some((ClusterVersion::V4, "VARIADIC in concat"))),
+            ("dateadd(day, 1, d)", Some((ClusterVersion::V4, "a unit without quotes in dateadd"))),
+            ("string_agg(a, ',') WITHIN GROUP (ORDER BY a)", Some((ClusterVersion::V4, "WITHIN GROUP in string_agg"))),
+            ("array_agg(a ORDER BY b) OVER ()", Some((ClusterVersion::V4, "ORDER BY and OVER in array_agg"))),
+            ("1 FROM t PIVOT (sum(a) FOR b IN (1))", Some((ClusterVersion::V4, "PIVOT"))),
+            ("1 FROM t, LATERAL FLATTEN(input => j)", Some((ClusterVersion::V4, "flatten"))),
+            ("a FROM t ORDER BY a FETCH FIRST 1 ROW WITH TIES", Some((ClusterVersion::V4, "WITH TIES"))),
+            ("date_part('day', d), array_agg(a ORDER BY b) FROM t FETCH FIRST 1 ROW ONLY", None),
         ] {
-            let expr = Parser::new(&GenericDialect).try_with_sql(sql).unwrap().parse_expr().unwrap();
-            assert_eq!(required(&expr), expected.map(|(version, form)| (version, form.to_owned())), "{sql}");
+            let query = parse_query(&format!("SELECT {sql}")).unwrap();
+            assert_eq!(required(&query), expected.map(|(version, form)| (version, form.to_owned())), "{sql}");
         }
     }
 }

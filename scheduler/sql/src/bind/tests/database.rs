@@ -1,4 +1,4 @@
-//! Tables in memory, and both ways from a statement's text to its plan.
+//! Tables in memory, and the way from a statement's text to its plan.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_core::{
@@ -20,9 +20,7 @@ use arrow::{
 use datafusion::{
     common::TableReference,
     datasource::MemTable,
-    execution::{
-        FunctionRegistry, SessionState, SessionStateBuilder, SessionStateDefaults, runtime_env::RuntimeEnvBuilder,
-    },
+    execution::{FunctionRegistry, SessionState, SessionStateBuilder, runtime_env::RuntimeEnvBuilder},
     logical_expr::{
         DdlStatement, LogicalPlan,
         sqlparser::ast::{self, Statement as Sql},
@@ -32,41 +30,34 @@ use datafusion::{
     prelude::{SessionConfig, SessionContext},
     sql::parser::Statement,
 };
-use futures::FutureExt;
 
 use crate::{
-    ast::{array_strings, booleans, catalog_forms::CatalogTypes, duplicate_columns, outer_tables, typed_operators},
+    ast::{catalog_forms::CatalogTypes, duplicate_columns},
     bind::{self, BindError, Catalog, SqlFunction},
     dialect, limits,
     logical::{client_types, parameters, result_types},
     parse::statement::standard,
-    passes::{self, PASSES, Pass},
+    passes,
 };
-
-/// The passes whose work the binder does, besides all those over queries.
-const REPLACED: [&str; 3] = ["dialect_spellings", "positions", "text_types"];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Planner {
-    /// DataFusion's, between the passes.
-    Passes,
-    Binder,
-}
 
 pub(super) struct Database {
     pub(super) dialect: SqlDialect,
     pub(super) session: SessionState,
-    pub(super) keys: BTreeMap<String, Vec<String>>,
-    pub(super) functions: BTreeMap<String, Arc<SqlFunction>>,
     rows: BTreeMap<String, Vec<RecordBatch>>,
 }
 
-impl Catalog for Database {
-    fn primary_key(&self, table: &TableReference) -> Option<Vec<String>> {
+#[derive(Default)]
+pub(super) struct Definitions {
+    pub(super) keys: BTreeMap<String, Vec<String>>,
+    pub(super) functions: BTreeMap<String, Arc<SqlFunction>>,
+}
+
+impl Catalog for Definitions {
+    fn primary_key(&self, _: &SessionState, table: &TableReference) -> Option<Vec<String>> {
         self.keys.get(table.table()).cloned()
     }
 
-    fn function(&self, name: &str, arguments: usize) -> Option<Arc<SqlFunction>> {
+    fn function(&self, _: &SessionState, name: &str, arguments: usize) -> Option<Arc<SqlFunction>> {
         self.functions.get(name).filter(|own| own.parameters.len() == arguments).cloned()
     }
 }
@@ -78,31 +69,19 @@ fn session(dialect: SqlDialect) -> SessionState {
     // Without the physical rules of the scheduler, this panics for a statement of the corpus.
     config.options_mut().optimizer.enable_topk_aggregation = false;
     config.set_extension(Arc::new(dialect));
-    let own = [
-        typed_operators::expr_planner(),
-        dialect::expr_planner(),
-        outer_tables::expr_planner(),
-        array_strings::expr_planner(),
-    ];
-    let last = [
-        ancho_semantics::dialect::time::expr_planner(),
-        workarounds::sort_keys::expr_planner(),
-        booleans::expr_planner(),
-    ];
     let mut session = SessionStateBuilder::new()
         .with_config(config.with_information_schema(true))
         .with_runtime_env(RuntimeEnvBuilder::new().with_memory_limit(256 << 20, 1.0).build_arc().unwrap())
         .with_default_features()
         .with_analyzer_rules(functions::analyzer_rules())
         .with_optimizer_rules(Optimizer::new().rules.into_iter().map(workarounds::logical::fenced).collect())
-        .with_expr_planners([own.to_vec(), SessionStateDefaults::default_expr_planners(), last.to_vec()].concat())
         .with_type_planner(Arc::new(CatalogTypes(workarounds::float_precision::FloatPrecision)))
         .build();
     for function in partition::functions::all().into_iter().chain(functions::functions()) {
         session.register_udf(function).unwrap();
     }
     workarounds::functions::local_series::register(&mut session);
-    session.register_relation_planner(dialect::relation_planner()).unwrap();
+    session.register_higher_order_function(functions::attempt::function()).unwrap();
     functions::aggregates().into_iter().for_each(|function| _ = session.register_udaf(function).unwrap());
     functions::window_functions().into_iter().for_each(|function| _ = session.register_udwf(function).unwrap());
     let mut session = limits::passes::with_checkpoints(session).unwrap();
@@ -113,61 +92,33 @@ fn session(dialect: SqlDialect) -> SessionState {
 
 impl Database {
     pub(super) fn new(dialect: SqlDialect) -> Self {
-        Self {
-            dialect,
-            session: session(dialect),
-            keys: BTreeMap::new(),
-            functions: BTreeMap::new(),
-            rows: BTreeMap::new(),
-        }
+        Self { dialect, session: session(dialect), rows: BTreeMap::new() }
     }
 
-    /// The statement as the scheduler hands it to a planner, and the types of the columns that it declares.
-    pub(super) fn parse(&self, sql: &str, planner: Planner) -> Result<(Statement, Vec<ast::DataType>), Error> {
+    pub(super) fn define(&mut self, definitions: Definitions) {
+        self.session.config_mut().set_extension(Arc::new(Box::new(definitions) as Box<dyn Catalog>));
+    }
+
+    /// The statement as the scheduler hands it to the binder, and the types of the columns that it declares.
+    pub(super) fn parse(&self, sql: &str) -> Result<(Statement, Vec<ast::DataType>), Error> {
         self.dialect.parse(|| {
             let Statement::Statement(mut sql) = standard(sql, |parser| Ok(parser.parse_statement()?))? else {
                 return Err(Error::unsupported("a statement of DataFusion's own"));
             };
-            let is_definition = matches!(&*sql, Sql::CreateTable(create) if !create.columns.is_empty());
-            for (name, pass) in PASSES {
-                if let Pass::Statement(run) = pass
-                    && (planner == Planner::Passes || is_definition || !REPLACED.contains(name))
-                {
-                    run(&mut sql)?;
-                }
-            }
+            passes::run_on_statement(&mut sql)?;
             let declared =
                 if let Sql::CreateTable(create) = sql.as_mut() { without_storage(create) } else { Vec::new() };
-            match sql.as_mut() {
-                _ if planner == Planner::Binder => {}
-                Sql::Query(query) => {
-                    passes::run_on_result(query);
-                    passes::run_on_query(query)?;
-                }
-                Sql::Insert(ast::Insert { source: Some(query), .. }) => passes::run_on_query(query)?,
-                Sql::CreateTable(ast::CreateTable { query: Some(query), .. }) => {
-                    if declared.is_empty() {
-                        passes::run_on_result(query);
-                    }
-                    passes::run_on_table_query(query)?;
-                }
-                _ => {}
-            }
             Ok((Statement::Statement(sql), declared))
         })
     }
 
-    pub(super) async fn bound(&self, statement: Statement, planner: Planner) -> Result<LogicalPlan, BindError> {
-        match planner {
-            Planner::Passes => Ok(passes::plan(&self.session, statement).await?),
-            // The scheduler needs a future that it can send.
-            Planner::Binder => bind::plan(&self.session, statement, self).boxed().await,
-        }
+    pub(super) async fn bound(&self, statement: Statement) -> Result<LogicalPlan, BindError> {
+        bind::plan(&self.session, statement).await
     }
 
     /// The plan of the rows that a statement returns or writes, after the passes over plans.
-    pub(super) async fn plan(&self, sql: &str, planner: Planner) -> Result<LogicalPlan, BindError> {
-        let rows = match self.bound(self.parse(sql, planner)?.0, planner).await? {
+    pub(super) async fn plan(&self, sql: &str) -> Result<LogicalPlan, BindError> {
+        let rows = match self.bound(self.parse(sql)?.0).await? {
             LogicalPlan::Dml(insert) if self.dialect.is_postgresql() => {
                 dialect::assign_inserted(Arc::unwrap_or_clone(insert.input))?
             }
@@ -175,10 +126,7 @@ impl Database {
             LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Arc::unwrap_or_clone(create.input),
             other => other,
         };
-        Ok(PASSES.iter().try_fold(rows, |plan, (name, pass)| match pass {
-            Pass::Plan(run) if planner == Planner::Passes || !REPLACED.contains(name) => run(plan),
-            _ => Ok(plan),
-        })?)
+        Ok(passes::run_on_plan(rows)?)
     }
 
     /// What a client is told about a plan's columns and parameters.
@@ -206,8 +154,8 @@ impl Database {
 
     /// Runs a `CREATE TABLE` or `INSERT`. Keys and constraints have no effect on the rows.
     pub(super) async fn change(&mut self, sql: &str) -> Result<(), BindError> {
-        let (statement, declared) = self.parse(sql, Planner::Binder)?;
-        let (name, schema) = match self.bound(statement, Planner::Binder).await? {
+        let (statement, declared) = self.parse(sql)?;
+        let (name, schema) = match self.bound(statement).await? {
             LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => {
                 self.rows.remove(create.name.table());
                 (
@@ -219,7 +167,7 @@ impl Database {
             _ => return Ok(()),
         };
         let mut all = self.rows.get(name.table()).cloned().unwrap_or_default();
-        for rows in self.run(&self.plan(sql, Planner::Binder).await?).await? {
+        for rows in self.run(&self.plan(sql).await?).await? {
             let columns =
                 rows.columns().iter().zip(schema.fields()).map(|(own, to)| arrow::compute::cast(own, to.data_type()));
             let rows = RecordBatch::try_new(Arc::clone(&schema), columns.collect::<Result<_, _>>()?)?;

@@ -1,4 +1,4 @@
-//! The SQL that only the binder has, and its limits.
+//! The SQL that DataFusion's planner lacks, and its limits.
 use std::sync::Arc;
 
 use ancho_core::{
@@ -7,15 +7,22 @@ use ancho_core::{
 };
 use arrow::array::{Int64Array, RecordBatch};
 use datafusion::{
-    logical_expr::sqlparser::{ast::DataType, dialect::GenericDialect, parser::Parser},
+    logical_expr::sqlparser::{
+        ast::{DataType, Statement as Sql},
+        dialect::GenericDialect,
+        parser::Parser,
+    },
     physical_plan::collect,
 };
 use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
 
-use super::database::{Database, Planner, lines, on_large_stack};
+use super::database::{Database, Definitions, lines, on_large_stack};
 use crate::{
+    ast::clauses::restore_cross_joins,
     bind::{BindError, SqlFunction},
     logical::parameters::bind,
+    parse::parse_query,
+    passes,
 };
 
 const CASES: &str = include_str!("forms.txt");
@@ -29,12 +36,13 @@ fn cases() -> impl Iterator<Item = (&'static str, &'static str, Vec<&'static str
     })
 }
 
-async fn database(dialect: SqlDialect) -> Database {
+pub(super) async fn database(dialect: SqlDialect) -> Database {
     let mut database = Database::new(dialect);
     for (_, sql, _) in cases().filter(|(header, ..)| *header == "setup") {
         database.change(sql).await.unwrap();
     }
-    database.keys.insert("x".to_owned(), vec!["id".to_owned()]);
+    let mut definitions = Definitions::default();
+    definitions.keys.insert("x".to_owned(), vec!["id".to_owned()]);
     let (int, text) = (DataType::Int(None), DataType::Text);
     for (name, parameter, returns, body) in [
         ("half", Some("n"), &int, "n / 2"),
@@ -49,13 +57,14 @@ async fn database(dialect: SqlDialect) -> Database {
             dialect: SqlDialect::PostgreSql,
             body: Parser::new(&GenericDialect).try_with_sql(body).unwrap().parse_expr().unwrap(),
         };
-        database.functions.insert(name.to_owned(), Arc::new(function));
+        definitions.functions.insert(name.to_owned(), Arc::new(function));
     }
+    database.define(definitions);
     database
 }
 
-async fn rows(database: &Database, sql: &str) -> Result<Vec<String>, BindError> {
-    Ok(lines(&database.run(&database.plan(sql, Planner::Binder).await?).await?))
+pub(super) async fn rows(database: &Database, sql: &str) -> Result<Vec<String>, BindError> {
+    Ok(lines(&database.run(&database.plan(sql).await?).await?))
 }
 
 #[test]
@@ -93,13 +102,30 @@ async fn the_position_of_an_error_reaches_clients() {
     assert!(matches!(error.culprit(), Some(Culprit::Token(2, 3, _))), "{error}");
 }
 
+#[tokio::test]
+async fn sql_that_ancho_wrote_has_no_position() {
+    let session = database(SqlDialect::Ancho).await.session;
+    let statement = passes::of_query(parse_query("SELECT nme FROM x").unwrap()).unwrap();
+    let error = passes::plan(&session, statement).await.unwrap_err();
+    assert!(error.has_condition(Condition::UnknownColumn));
+    assert!(!matches!(error.culprit(), Some(Culprit::Token(..))), "{error}");
+}
+
+#[tokio::test]
+async fn a_stored_join_without_a_condition_stays_a_cross_join() {
+    let database = database(SqlDialect::Ancho).await;
+    let mut view = Sql::Query(parse_query("SELECT count(*) FROM x JOIN sales").unwrap());
+    restore_cross_joins(&mut view);
+    assert_eq!(rows(&database, &view.to_string()).await.unwrap(), ["20"]);
+}
+
 #[test]
 fn json_is_merged_in_a_long_chain() {
     on_large_stack(|| async {
         for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
-            let members = String::from_iter((0..70).map(|n| format!(" || '{{\"k{}\": {n}}}'", n % 2)));
+            let members = String::from_iter((0..1000).map(|n| format!(" || '{{\"k{}\": {n}}}'", n % 2)));
             let sql = format!("SELECT m->>'k0', m->>'k1', m->>'a' FROM (SELECT j{members} AS m FROM x WHERE id = 1) q");
-            assert_eq!(rows(&database(dialect).await, &sql).await.unwrap(), ["68, 69, 1"]);
+            assert_eq!(rows(&database(dialect).await, &sql).await.unwrap(), ["998, 999, 1"]);
         }
     });
 }
@@ -109,12 +135,10 @@ async fn the_limit_of_a_lateral_subquery_can_be_a_parameter() {
     let database = database(SqlDialect::PostgreSql).await;
     let sql = "SELECT a.id, l.id FROM x a LEFT JOIN LATERAL (SELECT id FROM x b WHERE b.boss = a.id ORDER BY id LIMIT $1) l \
                ON true WHERE a.id < 3 ORDER BY 1, 2";
-    for planner in [Planner::Passes, Planner::Binder] {
-        for (count, expected) in [(Some(1), &["1, 2", "2, NULL"][..]), (None, &["1, 2", "1, 3", "2, NULL"])] {
-            let values = RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![count])) as _)]).unwrap();
-            let plan = bind(database.plan(sql, planner).await.unwrap(), Some(&values)).unwrap();
-            assert_eq!(lines(&database.run(&plan).await.unwrap()), expected);
-        }
+    for (count, expected) in [(Some(1), &["1, 2", "2, NULL"][..]), (None, &["1, 2", "1, 3", "2, NULL"])] {
+        let values = RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![count])) as _)]).unwrap();
+        let plan = bind(database.plan(sql).await.unwrap(), Some(&values)).unwrap();
+        assert_eq!(lines(&database.run(&plan).await.unwrap()), expected);
     }
 }
 
@@ -122,8 +146,7 @@ async fn the_limit_of_a_lateral_subquery_can_be_a_parameter() {
 async fn a_plan_with_lambdas_can_be_sent_to_an_executor() {
     let database = database(SqlDialect::Ancho).await;
     let sql = "SELECT transform(filter([1, 2, 3], v -> v <> id), v -> v * id) FROM x WHERE id = 2";
-    let plan =
-        database.session.create_physical_plan(&database.plan(sql, Planner::Binder).await.unwrap()).await.unwrap();
+    let plan = database.session.create_physical_plan(&database.plan(sql).await.unwrap()).await.unwrap();
     let task = database.session.task_ctx();
     let received = physical_plan_from_bytes(&physical_plan_to_bytes(plan).unwrap(), &task).unwrap();
     assert_eq!(lines(&collect(received, task).await.unwrap()), ["[2, 6]"]);
@@ -136,8 +159,7 @@ fn forms_that_repeat_their_arguments_cannot_grow_without_bound() {
         let nested = |form: &str| (0..40).fold("id".to_owned(), |inner, _| form.replace('#', &inner));
         let aliases = String::from_iter((0..40).map(|n| format!(", a{n} + a{n} AS a{}", n + 1)));
         for items in [nested("date_trunc('decade', #)"), nested("(#) > ALL ([true])"), format!("id AS a0{aliases}")] {
-            let error =
-                Error::from(database.plan(&format!("SELECT {items} FROM x"), Planner::Binder).await.unwrap_err());
+            let error = Error::from(database.plan(&format!("SELECT {items} FROM x")).await.unwrap_err());
             assert!(error.has_condition(Condition::TooComplex), "{error}");
         }
     });
@@ -153,7 +175,7 @@ async fn a_short_statement_of_many_levels_fits_a_small_stack() {
         format!("SELECT {}id{} FROM x", "abs(".repeat(90), ")".repeat(90)),
         format!("SELECT * FROM {}x{}", "(SELECT * FROM ".repeat(60), ") q".repeat(60)),
     ] {
-        let (statement, _) = database.parse(&sql, Planner::Binder).unwrap();
-        database.bound(statement, Planner::Binder).await.unwrap();
+        let (statement, _) = database.parse(&sql).unwrap();
+        database.bound(statement).await.unwrap();
     }
 }

@@ -1,4 +1,6 @@
-//! Tests of the binder: `recorded` compares it with DataFusion's planner, and `forms` has the SQL that only it binds.
+//! Tests of the binder: `recorded` pins names and types, `forms` has rows for the SQL that DataFusion's planner lacks, and
+//! `released` has what the released passes write.
 mod database;
 mod forms;
 mod recorded;
+mod released;
