@@ -36,7 +36,7 @@ const WILDCARDS: Steps = &[
     ("SELECT q.n FROM (SELECT t.* FROM s.t) q JOIN t USING (id)", Ok("10")),
     ("SELECT t.* EXCLUDE (n) FROM public.t", Ok("1")),
     ("SELECT t.* FROM public.t, s.t", Err("ambiguous")),
-    ("SELECT s.t.* FROM t", Err("qualifier")),
+    ("SELECT s.t.* FROM t", Err("s.t is no table of this FROM")),
     ("SET search_path = s", Ok("")),
     ("CREATE VIEW v AS SELECT t.* FROM t WHERE id = 2", Ok("")),
     ("SELECT v.* FROM v", Ok("2,20")),

@@ -59,7 +59,7 @@ const LARGE_STACK: usize = 256 << 20;
 /// The query of a view, ready to be planned.
 #[derive(Debug, Clone)]
 pub struct ViewQuery {
-    /// With qualified names, after the passes over syntax trees.
+    /// With qualified names, ready for the binder.
     pub statement: Statement,
     /// The tables and views that it names.
     pub reads: BTreeSet<TableName>,

@@ -34,7 +34,7 @@ pub(crate) fn of_expr(expr: &Expr) -> String {
     })
 }
 
-/// What was written, where an earlier pass has put a call around it.
+/// What was written, where a released pass has put a call around it.
 fn wrapped(expr: &Expr) -> Option<Expr> {
     let Expr::Function(call) = expr else { return None };
     let is_wrapper = [named_cast::NAME, Marker::Case.name()].contains(&call.name.to_string().as_str());

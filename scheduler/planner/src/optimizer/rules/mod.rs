@@ -119,7 +119,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     rules.collect()
 }
 
-/// Runs the SQL rewrites over a plan of the SQL planner.
+/// Runs the SQL rewrites over a plan of the binder.
 ///
 /// # Errors
 /// It is beyond a limit, or has a form that is not supported.
