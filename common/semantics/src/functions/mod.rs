@@ -33,6 +33,7 @@ mod lists;
 mod make_time;
 pub mod marker;
 mod nested_order;
+mod numeric_rules;
 mod operator_checks;
 pub mod ordered;
 pub mod parse_time;

@@ -26,7 +26,10 @@ use self::{
     numeric::each,
     powers::{not_negative, positive},
 };
-use super::scalar::{Scalar, Takes, text_at, text_column, texts, written_column};
+use super::{
+    numeric_rules::division_by_zero,
+    scalar::{Scalar, Takes, text_at, text_column, texts, written_column},
+};
 
 /// One of them.
 #[derive(Debug, Clone, Copy)]
@@ -188,7 +191,7 @@ fn of_text(arguments: &[ArrayRef], each: fn(&str) -> Result<Cow<'_, str>>) -> Re
 }
 
 fn divide_float(a: f64, b: f64) -> Result<f64> {
-    if b == 0.0 && !a.is_nan() { numeric::division_by_zero() } else { Ok(a / b) }
+    if b == 0.0 && !a.is_nan() { division_by_zero() } else { Ok(a / b) }
 }
 
 fn power(base: f64, exponent: f64) -> Result<f64> {

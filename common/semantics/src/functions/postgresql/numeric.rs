@@ -3,7 +3,7 @@ use std::sync::{Arc, LazyLock};
 
 use ancho_core::{
     dialect::{NUMERIC_SCALE, QUOTIENT, quotient_scale},
-    error::{Condition, Error},
+    error::Error,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Decimal256Array},
@@ -12,10 +12,10 @@ use arrow::{
 use datafusion::error::Result;
 use num_bigint::BigInt;
 
-use crate::functions::scalar::strict_cast;
-
-/// The significant digits that an inexact result should have.
-pub(super) const SIGNIFICANT: i32 = 16;
+use crate::functions::{
+    numeric_rules::{division_by_zero, quotient_places, ten_to},
+    scalar::strict_cast,
+};
 
 static POWERS: LazyLock<Vec<i256>> = LazyLock::new(|| (0..=76).map(|n| i256::from_i128(10).wrapping_pow(n)).collect());
 
@@ -31,10 +31,6 @@ fn without_last_digit(tenfold: i256) -> Option<i256> {
 
 pub(super) fn in_range<T>(result: Option<T>) -> Result<T> {
     result.ok_or_else(|| Error::out_of_range("a result does not fit type NUMERIC; cast the values to FLOAT").into())
-}
-
-pub(super) fn division_by_zero<T>() -> Result<T> {
-    Err(Error::invalid("division by zero").with(Condition::DivisionByZero).into())
 }
 
 /// `digits / 10^scale`.
@@ -96,15 +92,13 @@ impl Number {
             return Some(Self { digits: exact.digits_at(scale)?, scale });
         }
         let wide = |number: Self| BigInt::from_signed_bytes_le(&number.digits.to_le_bytes());
-        let dropped = u32::try_from(self.scale + other.scale - scale - 1).ok()?;
-        let tenfold = wide(self) * wide(other) / BigInt::from(10).pow(dropped);
+        let dropped = Some(self.scale + other.scale - scale - 1).filter(|dropped| *dropped >= 0)?;
+        let tenfold = wide(self) * wide(other) / ten_to(dropped);
         Some(Self { digits: without_last_digit(i256::from_string(&tenfold.to_string())?)?, scale })
     }
 
     fn divided(self, by: Self) -> Option<Self> {
-        let (own, other) = (self.first_digit()?, by.first_digit()?);
-        let position = own.0 - other.0 - i32::from(own.1 <= other.1);
-        let scale = (SIGNIFICANT - 4 * position).max(self.scale).max(by.scale);
+        let scale = quotient_places(self.first_digit()?, by.first_digit()?).max(self.scale).max(by.scale);
         let tenfold = shifted(self.digits, scale + 1 - self.scale + by.scale)?.checked_div(by.digits)?;
         Some(Self { digits: without_last_digit(tenfold)?, scale })
     }

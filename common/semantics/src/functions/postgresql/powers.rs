@@ -9,7 +9,8 @@ use arrow::datatypes::i256;
 use datafusion::error::Result;
 use num_bigint::{BigInt, Sign};
 
-use super::numeric::{Number, SIGNIFICANT, division_by_zero, in_range, joined, variance};
+use super::numeric::{Number, in_range, joined, variance};
+use crate::functions::numeric_rules::{SIGNIFICANT, division_by_zero, ten_to};
 
 /// The binary places of intermediate results.
 const BITS: usize = 384;
@@ -41,10 +42,6 @@ fn big(x: Number) -> BigInt {
 
 fn double(x: Number) -> f64 {
     format!("{}e{}", x.digits, -x.scale).parse().unwrap_or(f64::NAN)
-}
-
-fn ten_to(power: i32) -> BigInt {
-    BigInt::from(10_u32).pow(power.unsigned_abs())
 }
 
 fn one() -> BigInt {
