@@ -15,6 +15,7 @@ use crate::{
     values::{
         convert::{quoted, type_name},
         limits::memory,
+        schema::item_of,
     },
 };
 
@@ -36,14 +37,7 @@ pub type Respell = fn(&str, &DataType) -> Option<String>;
 /// Whether [`read`] reads values of this type.
 #[must_use]
 pub fn has_text_form(data_type: &DataType) -> bool {
-    data_type.is_binary() || element_type(data_type).is_some()
-}
-
-fn element_type(list: &DataType) -> Option<&DataType> {
-    match list {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item.data_type()),
-        _ => None,
-    }
+    data_type.is_binary() || item_of(data_type).is_some()
 }
 
 /// Strings as values of a list or binary type.
@@ -119,7 +113,7 @@ fn list(text: &str, to: &DataType, respell: Respell) -> Result<ArrayRef> {
 
 fn column(values: Vec<Element>, to: &DataType, respell: Respell) -> Result<ArrayRef> {
     let mismatch = |found: &str| bad(format!("an array literal has {found} where {} is expected", type_name(to)));
-    let Some(item) = element_type(to) else {
+    let Some(item) = item_of(to).map(|item| item.data_type()) else {
         let text = |value: Element| match value {
             Element::Null => Ok(None),
             Element::Text(text) => Ok(Some(respell(&text, to).unwrap_or(text))),

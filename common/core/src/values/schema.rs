@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
     ipc::writer::{IpcDataGenerator, IpcWriteOptions},
 };
 
@@ -42,6 +42,16 @@ pub fn from_hex(text: &str) -> Result<Vec<u8>> {
         hex::FromHexError::OddLength => Error::corrupt("hexadecimal text has an odd length"),
         _ => Error::corrupt("hexadecimal text has a character that is not a digit"),
     })
+}
+
+/// The field of the elements, if this is a list.
+#[doc(hidden)]
+#[must_use]
+pub fn item_of(list: &DataType) -> Option<&FieldRef> {
+    match list {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item),
+        _ => None,
+    }
 }
 
 /// The type with `List` for each `LargeList` in it: the same to SQL. Between the nodes the library announces both as

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ancho_core::{
     convert::type_name,
     error::{Condition, Error},
+    schema::item_of,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray},
@@ -27,7 +28,6 @@ use super::{
         bad_argument, strict_cast,
     },
 };
-use crate::workarounds::functions::item_of;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [

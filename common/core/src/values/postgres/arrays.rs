@@ -14,7 +14,10 @@ use super::{
 };
 use crate::{
     runtime::error::{Condition, Error, Refinement, Result},
-    values::literals::{Element, elements},
+    values::{
+        literals::{Element, elements},
+        schema::item_of,
+    },
 };
 
 const MAX_DIMENSIONS: u32 = 6;
@@ -51,13 +54,6 @@ pub(super) fn as_bad_text(error: Error) -> Error {
     if error.condition == Some(Condition::BadCast) { error.refined(Refinement::BadText) } else { error }
 }
 
-fn item_type(list: &DataType) -> Option<&DataType> {
-    match list {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item.data_type()),
-        _ => None,
-    }
-}
-
 fn lists(decoder: Decoder<'_>, nodes: Vec<Node<'_>>) -> Result<ArrayRef> {
     let mismatch = || Error::invalid("the array has the wrong number of dimensions").refined(Refinement::BadText);
     let valid: NullBuffer = nodes.iter().map(|node| matches!(node, Node::Array(_))).collect();
@@ -71,9 +67,9 @@ fn lists(decoder: Decoder<'_>, nodes: Vec<Node<'_>>) -> Result<ArrayRef> {
         lengths.push(inner.len());
         items.extend(inner);
     }
-    let decoder = Decoder { to: decoder.to.and_then(item_type), ..decoder };
+    let decoder = Decoder { to: decoder.to.and_then(item_of).map(|item| item.data_type()), ..decoder };
     let is_nested = match decoder.to {
-        Some(to) => item_type(to).is_some(),
+        Some(to) => item_of(to).is_some(),
         None => items.iter().any(|item| matches!(item, Node::Array(_))),
     };
     let items = if is_nested {

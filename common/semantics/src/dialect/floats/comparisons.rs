@@ -1,7 +1,10 @@
 //! Gives canonical operands to the expressions that compare floats.
 use std::sync::Arc;
 
-use ancho_core::expressions::{changed, columns_of, compares};
+use ancho_core::{
+    expressions::{changed, columns_of, compares},
+    schema::item_of,
+};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, DFSchema, Result, tree_node::Transformed},
@@ -84,8 +87,5 @@ fn canonicalize_arguments(call: &mut ScalarFunction, schema: &DFSchema) -> bool 
 }
 
 fn item_type(list: &DataType) -> &DataType {
-    match list {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => item.data_type(),
-        other => other,
-    }
+    item_of(list).map_or(list, |item| item.data_type())
 }
