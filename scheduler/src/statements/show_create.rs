@@ -7,7 +7,7 @@ use ancho_common::{
     error::{Error, Result},
     sql_text::quoted_identifier,
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
-    text_types::TextType,
+    text_types::TextColumn,
 };
 use ancho_control::state::{
     CONSTRAINTS, ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing,
@@ -158,10 +158,7 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
 
 pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
-    let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
-    let sql = ancho_common::dialect::Declared::of(field).map(|declared| declared.to_string()).or(sql);
-    let elements = ancho_common::text_types::json_elements(field).map(ancho_common::postgres::PgType::from);
-    let sql = elements.map(|element| format!("{}[]", element.name().to_uppercase())).or(sql);
+    let sql = TextColumn::of(field).map(|own| own.to_string()).or_else(|| sql_type(data_type));
     let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }

@@ -5,9 +5,9 @@ use ancho_common::{
     dialect::{Declared, SqlDialect},
     error::{Error, Result},
     functions::json,
-    postgres::{Base, PgType},
+    postgres::Base,
     release::ClusterVersion,
-    text_types::TextType,
+    text_types::{TextColumn, TextType},
 };
 use ancho_planner::distribute::topology::Topology;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -31,39 +31,32 @@ pub(super) fn take(column: &mut ColumnDef) -> Option<TextType> {
 /// # Errors
 /// `Unsupported` while the cluster may have nodes that would not check its values.
 pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<TextType>) -> Result<Field> {
-    let Some(text_type) = text_type.filter(|_| *field.data_type() == DataType::Utf8View) else { return Ok(field) };
-    if let Some(topology) = session.config().get_extension::<Topology>() {
-        topology.state.require(ClusterVersion::V2, &format!("a column of type {}", text_type.name()))?;
-    }
-    Ok(text_type.mark(field))
+    with_type(session, field, text_type.map(TextColumn::Text))
 }
 
-/// A planned column with the length or the form that its type has in PostgreSQL's dialect.
+/// A planned column with the length, the form or the elements that its written type has in the session's dialect.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
-    with_type(session, with_elements(session, field, written)?, || Declared::from_sql(written))
+    let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
+        (Some(Base::Jsonb), true) => Some(TextColumn::JsonbList),
+        (Some(_), _) => Some(TextColumn::JsonList),
+        (None, true) => Declared::from_sql(written)?.map(TextColumn::Declared),
+        (None, false) => None,
+    };
+    with_type(session, field, own)
 }
 
-/// Marks a `JSON[]` or `JSONB[]` column. In the dialect `ancho` both are the first.
-fn with_elements(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
-    let Some(base) = json::element_type(written) else { return Ok(field) };
+fn with_type(session: &SessionState, field: Field, own: Option<TextColumn>) -> Result<Field> {
+    let Some(own) = own else { return Ok(field) };
+    let (version, place) = match own {
+        TextColumn::JsonList | TextColumn::JsonbList => (ClusterVersion::V4, ""),
+        _ if *field.data_type() != DataType::Utf8View => return Ok(field),
+        TextColumn::Text(_) => (ClusterVersion::V2, ""),
+        TextColumn::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
+    };
     if let Some(topology) = session.config().get_extension::<Topology>() {
-        topology.state.require(ClusterVersion::V4, &format!("a column of type {written}"))?;
+        topology.state.require(version, &format!("a column of type {own}{place}"))?;
     }
-    let base = if SqlDialect::of(session.config()).is_postgresql() { base } else { Base::Json };
-    Ok(PgType { base, array: true }.mark(field))
-}
-
-fn with_type(session: &SessionState, field: Field, own: impl FnOnce() -> Result<Option<Declared>>) -> Result<Field> {
-    if !SqlDialect::of(session.config()).is_postgresql() || *field.data_type() != DataType::Utf8View {
-        return Ok(field);
-    }
-    let Some(declared) = own()? else { return Ok(field) };
-    if let Some(topology) = session.config().get_extension::<Topology>() {
-        topology
-            .state
-            .require(ClusterVersion::V3, &format!("a column of type {declared} in the dialect postgresql"))?;
-    }
-    Ok(declared.mark(field))
+    Ok(own.mark(field))
 }
 
 /// [`declared`] for each column of a schema, by position. One without a written type has that of its query.
@@ -73,13 +66,14 @@ pub(super) fn all_declared(
     written: &[SqlType],
     traced: &[Option<Declared>],
 ) -> Result<SchemaRef> {
+    let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
     let mut fields = schema.fields().to_vec();
     for (at, field) in fields.iter_mut().enumerate() {
-        let own = || written.get(at).map_or(Ok(traced.get(at).copied().flatten()), Declared::from_sql);
-        if let Some(written) = written.get(at) {
-            *field = Arc::new(with_elements(session, Field::clone(field), written)?);
-        }
-        *field = Arc::new(with_type(session, Field::clone(field), own)?);
+        let of_query = traced.get(at).copied().flatten().filter(|_| is_postgresql);
+        *field = Arc::new(match written.get(at) {
+            Some(written) => declared(session, Field::clone(field), written)?,
+            None => with_type(session, Field::clone(field), of_query.map(TextColumn::Declared))?,
+        });
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
 }

@@ -1,5 +1,5 @@
 //! The SQL types `JSON` and `UUID`: strings of a checked form. A column's field names its type in its metadata.
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, fmt, sync::Arc};
 
 use arrow::{
     array::{ArrayRef, AsArray, ListArray, RecordBatch, StringViewArray},
@@ -139,45 +139,85 @@ fn check_json(text: &str) -> Result<()> {
 /// # Errors
 /// `Invalid`, naming the column and the value.
 pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, RecordBatch>> {
-    let declared = |field: &Field| Declared::of(field).filter(|declared| *declared != Declared::VarChar(None));
-    let is_plain =
-        |field: &Field| TextType::of(field).is_none() && declared(field).is_none() && json_elements(field).is_none();
-    if table.fields().iter().map(Arc::as_ref).all(is_plain) {
+    let checked =
+        |field: &Field| TextColumn::of(field).filter(|own| *own != TextColumn::Declared(Declared::VarChar(None)));
+    if table.fields().iter().all(|field| checked(field).is_none()) {
         return Ok(Cow::Borrowed(rows));
     }
     let mut columns = rows.columns().to_vec();
     for (field, column) in table.fields().iter().zip(&mut columns) {
-        let stored = match (declared(field), TextType::of(field)) {
-            (Some(declared), _) => normalized_column(column, |text| declared.parse(text)),
-            (None, Some(text_type)) => normalized_column(column, |text| text_type.parse(text)),
-            (None, None) => match json_elements(field) {
-                Some(base) => normalized_lists(column, base),
-                None => continue,
-            },
-        };
-        *column = stored.map_err(|error| error.context(&format!("column {}", field.name())))?;
+        if let Some(own) = checked(field) {
+            *column = own.normalized(column).map_err(|error| error.context(&format!("column {}", field.name())))?;
+        }
     }
     Ok(Cow::Owned(RecordBatch::try_new(rows.schema(), columns)?))
 }
 
-/// The type of the elements of a `JSON[]` or `JSONB[]` column.
+/// The SQL type of a column of strings, or of lists of them, where its Arrow type does not tell it. It displays as SQL.
 #[doc(hidden)]
-#[must_use]
-pub fn json_elements(field: &Field) -> Option<Base> {
-    let DataType::List(item) = field.data_type() else { return None };
-    Some(PgType::of(field).base).filter(|base| item.data_type().is_string() && matches!(base, Base::Json | Base::Jsonb))
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextColumn {
+    Text(TextType),
+    Declared(Declared),
+    JsonList,
+    JsonbList,
 }
 
-fn normalized_lists(column: &ArrayRef, base: Base) -> Result<ArrayRef> {
+impl TextColumn {
+    /// The type of a column.
+    #[must_use]
+    pub fn of(field: &Field) -> Option<Self> {
+        if let DataType::List(item) = field.data_type() {
+            return match PgType::of(field).base {
+                Base::Json if item.data_type().is_string() => Some(Self::JsonList),
+                Base::Jsonb if item.data_type().is_string() => Some(Self::JsonbList),
+                _ => None,
+            };
+        }
+        match (Declared::of(field), TextType::of(field)) {
+            (None | Some(Declared::VarChar(None)), Some(text_type)) => Some(Self::Text(text_type)),
+            (declared, _) => declared.map(Self::Declared),
+        }
+    }
+
+    /// A column as one of this type.
+    #[must_use]
+    pub fn mark(self, field: Field) -> Field {
+        match self {
+            Self::Text(text_type) => text_type.mark(field),
+            Self::Declared(declared) => declared.mark(field),
+            Self::JsonList => PgType { base: Base::Json, array: true }.mark(field),
+            Self::JsonbList => PgType { base: Base::Jsonb, array: true }.mark(field),
+        }
+    }
+
+    fn normalized(self, column: &ArrayRef) -> Result<ArrayRef> {
+        match self {
+            Self::Text(text_type) => normalized_column(column, |text| text_type.parse(text)),
+            Self::Declared(declared) => normalized_column(column, |text| declared.parse(text)),
+            Self::JsonList => normalized_lists(column, Self::Text(TextType::Json)),
+            Self::JsonbList => normalized_lists(column, Self::Declared(Declared::Jsonb)),
+        }
+    }
+}
+
+impl fmt::Display for TextColumn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(text_type) => f.write_str(text_type.name()),
+            Self::Declared(declared) => write!(f, "{declared}"),
+            Self::JsonList => f.write_str("JSON[]"),
+            Self::JsonbList => f.write_str("JSONB[]"),
+        }
+    }
+}
+
+fn normalized_lists(column: &ArrayRef, element: TextColumn) -> Result<ArrayRef> {
     let Some(lists) = column.as_list_opt::<i32>() else {
         return Err(Error::internal(format!("lists arrived as {}", column.data_type())));
     };
     let (item, offsets, values, nulls) = lists.clone().into_parts();
-    let texts = cast(&values, &DataType::Utf8View)?;
-    let texts = match base {
-        Base::Jsonb => normalized_column(&texts, |text| Declared::Jsonb.parse(text))?,
-        _ => normalized_column(&texts, |text| TextType::Json.parse(text))?,
-    };
+    let texts = element.normalized(&cast(&values, &DataType::Utf8View)?)?;
     Ok(Arc::new(ListArray::try_new(item, offsets, cast(&texts, values.data_type())?, nulls)?))
 }
 
@@ -197,6 +237,22 @@ fn normalized_column<'a>(column: &'a ArrayRef, parse: impl Fn(&'a str) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_marked_column_has_its_type() {
+        let texts = DataType::new_list(DataType::Utf8View, true);
+        for (own, data_type, sql) in [
+            (TextColumn::Text(TextType::Uuid), &DataType::Utf8View, "UUID"),
+            (TextColumn::Declared(Declared::Char(3)), &DataType::Utf8View, "CHAR(3)"),
+            (TextColumn::JsonList, &texts, "JSON[]"),
+            (TextColumn::JsonbList, &texts, "JSONB[]"),
+        ] {
+            let field = Field::new("c", data_type.clone(), true);
+            assert_eq!(TextColumn::of(&field), None);
+            assert_eq!(TextColumn::of(&own.mark(field)), Some(own));
+            assert_eq!(own.to_string(), sql);
+        }
+    }
 
     #[test]
     fn the_elements_of_a_jsonb_array_are_checked_and_normalized() {

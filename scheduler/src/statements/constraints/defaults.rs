@@ -3,9 +3,9 @@ use std::sync::Arc;
 
 use ancho_common::{
     convert::match_names,
-    dialect::{Declared, SqlDialect},
+    dialect::SqlDialect,
     error::{Error, Result},
-    text_types::{TextType, json_elements, normalized},
+    text_types::{TextColumn, normalized},
 };
 use ancho_control::state::Table;
 use ancho_sql::dialect::assigned;
@@ -89,7 +89,7 @@ pub(super) async fn constant(session: &SessionState, column: &FieldRef, sql: &st
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
     let is_volatile = value.expr.iter().any(Expr::is_volatile);
     let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
-    if TextType::of(column).is_some() || Declared::of(column).is_some() || json_elements(column).is_some() {
+    if TextColumn::of(column).is_some() {
         let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;
         values = normalized(row.schema_ref(), &row)?.columns().to_vec();
     }
