@@ -21,6 +21,7 @@ use ancho_common::{
     workarounds,
 };
 use ancho_control::state::ClusterState;
+use ancho_semantics::dialect::binary_names::BinaryNames;
 use arrow::ipc::CompressionType;
 use datafusion::{
     catalog::{CatalogProviderList, MemoryCatalogProviderList},
@@ -179,9 +180,9 @@ impl Sessions {
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
             .with_expr_planners(planners)
-            .with_type_planner(Arc::new(ancho_sql::ast::catalog_forms::CatalogTypes(
+            .with_type_planner(Arc::new(ancho_sql::ast::catalog_forms::CatalogTypes(BinaryNames(
                 workarounds::float_precision::FloatPrecision,
-            )))
+            ))))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
             .with_distributed_planner()
             .with_distributed_worker_resolver(Workers(Vec::new()))

@@ -1,6 +1,8 @@
 //! Where Ancho's SQL follows PostgreSQL and DuckDB instead of DataFusion: times, floats, window frames and text forms.
 //!
 //! Unlike the [workarounds](crate::workarounds), most of this outlasts an upgrade of the library.
+#[doc(hidden)]
+pub mod binary_names;
 pub(crate) mod decimal_to_double;
 pub mod floats;
 pub(crate) mod number_template;

@@ -76,6 +76,14 @@ const MERGED_LITERALS: Steps = &[
     (r"SELECT encode((ARRAY['\x41', NULL]::BYTEA[])[1], 'hex')", Ok("41")),
 ];
 
+const BINARY_NAMES: Steps = &[
+    ("CREATE TABLE bytes (a BLOB, b VARBINARY[])", Ok("")),
+    ("ALTER TABLE bytes ADD COLUMN c BINARY", Ok("")),
+    (r"INSERT INTO bytes VALUES ('\x01', ARRAY['\x02'::BLOB], CAST('\x03' AS VARBINARY))", Ok("")),
+    ("SELECT encode(a, 'hex'), encode(b[1], 'hex'), encode(c, 'hex') FROM bytes", Ok("01,02,03")),
+    ("ALTER TABLE bytes ADD COLUMN d BINARY(16)", Err("the length of BINARY(16) is not supported")),
+];
+
 /// `t` has the row (1, 10).
 const REFUSED: &[(&str, ErrorKind)] = &[
     ("DROP TEMPORARY TABLE t", ErrorKind::NotFound),
@@ -108,7 +116,7 @@ fn clauses_have_their_effect_or_are_refused() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let client = cluster.client()?;
-        check(&client, &[KEYWORDS_AS_COLUMNS, WILDCARDS, MERGE_SCOPES, MERGED_LITERALS].concat()).await?;
+        check(&client, &[KEYWORDS_AS_COLUMNS, WILDCARDS, MERGE_SCOPES, MERGED_LITERALS, BINARY_NAMES].concat()).await?;
         for (sql, kind) in REFUSED {
             let outcome = client.update(sql).await;
             ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == *kind), "{sql}: {outcome:?}");

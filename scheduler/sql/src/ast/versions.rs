@@ -2,8 +2,8 @@
 use std::ops::ControlFlow;
 
 use ancho_core::{release::ClusterVersion, walk::Walk};
-use ancho_semantics::functions::json;
-use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, TableFactor, Visitor};
+use ancho_semantics::{dialect::binary_names, functions::json};
+use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, TableFactor, TypedString, Visitor};
 
 use super::{postgres_calls, set_functions, shorthands};
 use crate::syntax::function_name;
@@ -61,7 +61,9 @@ impl Visitor for SinceV4 {
             Expr::Function(call) if function_name(call).is_some_and(|name| is_since_v4(&name)) => {
                 ControlFlow::Break(call.name.to_string())
             }
-            Expr::Cast { data_type, .. } if json::element_type(data_type).is_some() => {
+            Expr::Cast { data_type, .. } | Expr::TypedString(TypedString { data_type, .. })
+                if json::element_type(data_type).is_some() || binary_names::occur_in(data_type) =>
+            {
                 ControlFlow::Break(data_type.to_string())
             }
             _ => ControlFlow::Continue(()),
@@ -117,6 +119,9 @@ mod tests {
             ("iff(a, 1, 2)", Some((ClusterVersion::V4, "iff"))),
             ("(SELECT 1 FROM jsonb_path_query(a, '$'))", Some((ClusterVersion::V4, "jsonb_path_query"))),
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
+            ("CAST(a AS BYTEA)", None),
+            ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
+            ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
         ] {
             let expr = Parser::new(&GenericDialect).try_with_sql(sql).unwrap().parse_expr().unwrap();
             assert_eq!(required(&expr), expected.map(|(version, form)| (version, form.to_owned())), "{sql}");

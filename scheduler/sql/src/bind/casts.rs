@@ -5,7 +5,10 @@ use ancho_core::{
     dialect::{Declared, folded},
     error::{Condition, Error, Refinement},
 };
-use ancho_semantics::{exact::named_cast::named_cast, functions::json, workarounds::float_precision::FloatPrecision};
+use ancho_semantics::{
+    dialect::binary_names::BinaryNames, exact::named_cast::named_cast, functions::json,
+    workarounds::float_precision::FloatPrecision,
+};
 use arrow::datatypes::{
     DECIMAL_DEFAULT_SCALE, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Field, FieldRef, IntervalUnit,
     TimeUnit,
@@ -144,7 +147,7 @@ impl Binder<'_> {
 
     fn field_as_named(&self, written: &ast::DataType) -> Result<FieldRef> {
         use ast::DataType as Sql;
-        if let Some(field) = CatalogTypes(FloatPrecision).plan_type_field(written)? {
+        if let Some(field) = CatalogTypes(BinaryNames(FloatPrecision)).plan_type_field(written)? {
             return Ok(field);
         }
         let element = |of: &Sql| Ok::<_, super::BindError>(Arc::new(named(&self.field_as_named(of)?, "item")));
@@ -163,7 +166,7 @@ impl Binder<'_> {
             Sql::Double(_) => return unsupported(format!("the precision of {written}")),
             Sql::Numeric(size) | Sql::Decimal(size) => decimal(size)?,
             Sql::Char(_) | Sql::Varchar(_) | Sql::Text | Sql::String(_) => DataType::Utf8View,
-            Sql::Bytea | Sql::Blob(None) => DataType::Binary,
+            Sql::Bytea => DataType::Binary,
             Sql::Date => DataType::Date32,
             Sql::Time(None, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
                 DataType::Time64(TimeUnit::Nanosecond)
