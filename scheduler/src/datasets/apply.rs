@@ -97,6 +97,7 @@ impl<'a> Applier<'a> {
         let spec = &DatasetSpec { source: stated.source.stored_at(state.cluster_version()), ..stated.clone() };
         state.require(spec.source.since(), "a dataset with this file format, store or option")?;
         state.require(spec.since(), "a dataset with these refresh settings")?;
+        super::column_types::check_version(&state, &spec.source)?;
         if spec.is_pushed() {
             return Box::pin(datasets::streams::pushed::apply(self.engine, spec, refresh)).await;
         }

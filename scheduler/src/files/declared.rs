@@ -4,9 +4,11 @@ use std::sync::Arc;
 use ancho_common::{
     dialect::with_dialect,
     error::{Error, Result},
+    release::ClusterVersion,
     storable,
 };
 use ancho_planner::catalog::definition::stored_type;
+use ancho_sql::ast::versions;
 use arrow::datatypes::{Field, FieldRef};
 use datafusion::{
     execution::SessionState,
@@ -14,7 +16,7 @@ use datafusion::{
         DdlStatement, LogicalPlan,
         sqlparser::{
             ast::{
-                ColumnDef, DataType as SqlType, Ident, ObjectName, Statement as Sql,
+                CastKind, ColumnDef, DataType as SqlType, Expr, Ident, ObjectName, Statement as Sql, Value,
                 helpers::stmt_create_table::CreateTableBuilder,
             },
             parser::{Parser, ParserError},
@@ -60,6 +62,13 @@ pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str
     Ok(field)
 }
 
+/// The cluster version that can store this spelling of a type, if the earlier ones cannot.
+pub(crate) fn version_of_type(sql: &str) -> Option<ClusterVersion> {
+    let (data_type, expr) = (parse(sql).ok()?, Box::new(Expr::value(Value::Null)));
+    let cast = Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None };
+    versions::required(&cast).map(|(version, _)| version).filter(|version| *version >= ClusterVersion::V4)
+}
+
 fn parse(sql: &str) -> Result<SqlType> {
     if sql.matches(['(', '<', '[']).count() > MAX_BRACKETS {
         return Err(Error::invalid(format!("a type can have at most {MAX_BRACKETS} pairs of brackets")));
@@ -79,6 +88,11 @@ mod tests {
     use datafusion::prelude::SessionContext;
 
     use super::*;
+
+    #[test]
+    fn a_new_name_of_a_type_needs_its_cluster_version() {
+        assert_eq!(["BYTEA", "blob"].map(version_of_type), [None, Some(ClusterVersion::V4)]);
+    }
 
     #[tokio::test]
     async fn a_type_is_one_sql_type_that_can_be_stored() {
