@@ -10,8 +10,9 @@ use std::{
 use ancho_core::{
     convert::type_name,
     error::{Condition, Error},
+    schema::item_of,
 };
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::Transformed},
     error::{DataFusionError, Result},
@@ -102,14 +103,6 @@ pub(super) fn resolve(mut expr: Expr, schema: &DFSchema) -> Result<Transformed<E
         None => return Err(no_string(call.name(), nested)),
     };
     Ok(Transformed::yes(expr))
-}
-
-/// The field of the elements, if this is a list.
-pub(crate) fn item_of(list: &DataType) -> Option<&FieldRef> {
-    match list {
-        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Some(item),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

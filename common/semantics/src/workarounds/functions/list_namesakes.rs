@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     calendar::instants::on_arrays,
     error::{Condition, Error},
+    schema::item_of,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, ListArray, UInt64Array, make_comparator},
@@ -21,7 +22,6 @@ use datafusion::{
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, binary::binary_numeric_coercion},
 };
 
-use super::item_of;
 use super::patched::{Patch, coerced};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -36,7 +36,6 @@ use datafusion::{
 
 pub(crate) use self::clauses::EXCLUSION_ARGUMENTS;
 use self::identity::Identity;
-pub(crate) use self::list_forms::item_of;
 pub(crate) use self::namesakes::{array_remove, array_replace, upper_hex};
 pub(crate) use self::results::interpolate;
 #[doc(hidden)]

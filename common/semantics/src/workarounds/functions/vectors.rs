@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ancho_core::{
     convert::type_name,
     error::{Condition, Error},
+    schema::item_of,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Float64Array, GenericListArray, OffsetSizeTrait},
@@ -20,7 +21,7 @@ use datafusion::{
     logical_expr::{ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF},
 };
 
-use super::{item_of, patched::Patch};
+use super::patched::Patch;
 
 /// Magnitudes whose squares can be added up safely.
 const SAFE: std::ops::RangeInclusive<f64> = 1e-100..=1e100;
