@@ -247,7 +247,7 @@ impl Caller {
         Self { request: RequestId::default(), scoped: None, ..self.clone() }
     }
 
-    /// The same caller with a part of a request that is applied in several. The first one goes by the id itself, so that
+    /// The same caller with a part of a request that is applied in several. Part 0 goes by the id itself, so that
     /// another statement with that id is told from this one, however many parts it has.
     #[must_use]
     pub fn with_part(&self, number: usize) -> Self {

@@ -145,7 +145,7 @@ impl CatalogStatement {
 }
 
 /// Checks all names of a statement, so that a mistyped one costs no table.
-pub(super) fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -> Result<()> {
+fn check_droppable(state: &ClusterState, names: &[TableName], if_exists: bool) -> Result<()> {
     for name in names.iter().filter(|name| state.awaited(name).is_none()) {
         if !if_exists || state.has_relation(name) {
             existing(state, name)?;
@@ -163,20 +163,26 @@ pub(super) async fn drop_tables(
     behavior: DropBehavior,
     caller: &Caller,
 ) -> Result<u64> {
-    // No view may go with a table that cannot be dropped.
-    check_droppable(state, names, if_exists)?;
-    let (stored, views): (Vec<TableName>, Vec<TableName>) =
-        state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
-    for name in stored {
-        engine.define(Command::DropTable { name, if_exists: true }, &caller.unnamed()).await?;
+    // An earlier attempt that dropped the first table has passed the checks and dropped the views.
+    let first = caller.with_part(1);
+    let resumes =
+        names.len() > 1 && caller.may_repeat() && state.written.repeated(first.request(), first.statement())?.is_some();
+    if !resumes {
+        // No view may go with a table that cannot be dropped.
+        check_droppable(state, names, if_exists)?;
+        let (stored, views): (Vec<TableName>, Vec<TableName>) =
+            state.views_dropped_with(names, behavior)?.into_iter().partition(|name| state.is_materialized_view(name));
+        for name in stored {
+            engine.define(Command::DropTable { name, if_exists: true }, &caller.unnamed()).await?;
+        }
+        if !views.is_empty() {
+            let drop = ObjectChange::DropViews { names: views, if_exists: true, behavior: DropBehavior::Keep };
+            engine.define(Command::ChangeObjects(Box::new(drop)), &caller.unnamed()).await?;
+        }
     }
-    if !views.is_empty() {
-        let drop = ObjectChange::DropViews { names: views, if_exists: true, behavior: DropBehavior::Keep };
-        engine.define(Command::ChangeObjects(Box::new(drop)), &caller.unnamed()).await?;
-    }
-    for (number, name) in names.iter().enumerate() {
-        // The last step records the request, so a repetition is recognized only if all are done.
-        let step = if number + 1 == names.len() { caller.clone() } else { caller.unnamed() };
+    for (number, name) in (1..).zip(names) {
+        // The last step has the request's own ID, so the request counts as applied only once all are.
+        let step = caller.with_part(if number == names.len() { 0 } else { number });
         engine.define(Command::DropTable { name: name.clone(), if_exists }, &step).await?;
     }
     Ok(0)

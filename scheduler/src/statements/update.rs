@@ -8,7 +8,7 @@ use ancho_common::{
     release::ClusterVersion,
     sql_text::Text,
 };
-use ancho_control::state::{CONSTRAINTS, ClusterState, Command, Table, lookup::still_loading};
+use ancho_control::state::{CONSTRAINTS, ClusterState, Command, DropBehavior, Table, lookup::still_loading};
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
     attempt::Attempt,
@@ -55,13 +55,11 @@ impl StatementContext {
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());
         let caller = unnamed.as_ref().unwrap_or(caller);
-        // Of several tables some may have been dropped; the log knows which.
-        let one_step = !matches!(statement, Statement::DropTable { .. });
         let repeated = match caller.may_repeat() {
             true => self.node().linearizable().await?.written.repeated(caller.request(), caller.statement())?.cloned(),
             false => None,
         };
-        if let Some(written) = repeated.as_ref().filter(|_| one_step) {
+        if let Some(written) = &repeated {
             if let (Statement::AlterTable(_), Some(table)) = (&statement, written.table) {
                 // The first time its options may have been set, and the upload that they ask for have failed.
                 Box::pin(self.begin_journals(table)).await?;
@@ -113,13 +111,8 @@ impl StatementContext {
             Statement::DropTable { names, if_exists } => {
                 let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
                 let drop = async |engine: Self| {
-                    if names.len() > 1 && repeated.is_none() {
-                        catalog::check_droppable(&*engine.state().await?, &names, if_exists)?;
-                    }
-                    for (number, name) in names.into_iter().enumerate() {
-                        engine.define(Command::DropTable { name, if_exists }, &caller.with_part(number)).await?;
-                    }
-                    Ok(0)
+                    let state = engine.state().await?;
+                    catalog::drop_tables(&engine, &state, &names, if_exists, DropBehavior::Keep, caller).boxed().await
                 };
                 self.undoable("DROP TABLE", drop).await
             }

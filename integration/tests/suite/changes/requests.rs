@@ -61,6 +61,12 @@ fn a_request_with_its_own_id_is_applied_once() {
         client.update("CREATE TABLE e AS SELECT 1 AS k").await?;
         ensure!(asking("away")?.update("DROP TABLE IF EXISTS d, e").await? == 0);
         ensure!(single_integer(&client.query("SELECT count(*) FROM e").await?)? == 1);
+        // A drop that failed at its second step goes on there, and does not repeat the first.
+        let twice = "DROP TABLE e, e CASCADE";
+        ensure!(asking("twice")?.update(twice).await.is_err_and(|e| e.kind() == ErrorKind::NotFound));
+        client.update("CREATE TABLE e (k BIGINT)").await?;
+        ensure!(asking("twice")?.update(twice).await? == 0);
+        ensure!(client.query("SELECT * FROM e").await.is_err_and(|e| e.kind() == ErrorKind::NotFound));
         // Inside a transaction the id is that of the commit, whatever is sent with it.
         let open = asking("whole")?.begin().await?;
         open.update("CREATE TABLE w AS SELECT 1 AS k").await?;
