@@ -84,8 +84,13 @@ pub(super) async fn first_status<T: DeserializeOwned>(
 /// Names of the schedulers that are no longer members; `None` while no majority answers.
 pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Option<Vec<String>> {
     let status: ClusterStatus = first_status(cluster, ClusterStatus::has_leader).await?;
+    Some(unlisted_schedulers(cluster, &status))
+}
+
+/// Names of the schedulers that the status does not list.
+pub(super) fn unlisted_schedulers(cluster: &ClusterFile, status: &ClusterStatus) -> Vec<String> {
     let removed = cluster.schedulers.iter().filter(|s| status.schedulers.iter().all(|m| m.node_id != s.node_id));
-    Some(removed.map(|s| s.name.clone()).collect())
+    removed.map(|s| s.name.clone()).collect()
 }
 
 /// Names of the executors that `ancho cluster remove` has retired; `None` while no majority answers.

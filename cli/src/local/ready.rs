@@ -35,6 +35,8 @@ pub(super) struct Readiness {
     /// The first thing that is missing; `None` when nothing is.
     pub(super) missing: Option<Missing>,
     needs_restore: Option<NeedsRestore>,
+    /// The schedulers that are no longer members; `None` while no majority answers.
+    removed: Option<Vec<String>>,
 }
 
 /// Waits for an election, which the removal of a leader causes, to name the schedulers that were removed.
@@ -86,10 +88,14 @@ pub(super) async fn wait(
         let dead = spawned.iter().find(|s| !removed.contains(&s.name) && !s.process.is_alive());
         let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
         // Only a majority can tell a removed scheduler from one that has failed, or from a member until it learns of it.
-        let may_be_removed =
-            dead.map_or(starting.is_none(), |dead| members.schedulers.iter().any(|s| s.name == dead.name));
-        let newly_removed =
-            if may_be_removed { membership::removed_schedulers(&members).await } else { Some(Vec::new()) };
+        let found = match (dead, starting) {
+            (None, None) => round(&members, |found| found.removed.is_some()).await,
+            (Some(dead), _) if members.schedulers.iter().any(|s| s.name == dead.name) => {
+                Readiness { removed: membership::removed_schedulers(&members).await, ..Readiness::default() }
+            }
+            _ => Readiness { removed: Some(Vec::new()), ..Readiness::default() },
+        };
+        let newly_removed = found.removed;
         if let Some(name) = newly_removed.iter().flatten().next() {
             tell(&format!("skipping {name}: it was removed from the cluster"));
             removed.push(name.clone());
@@ -103,7 +109,6 @@ pub(super) async fn wait(
             }
             return Err(dead.failure(format!("{} ended before it was ready", dead.name)).into());
         }
-        let found = if starting.is_none() { readiness(&members).await } else { Readiness::default() };
         if let Some(needed) = found.needs_restore {
             return Err(needed.into());
         }
@@ -140,14 +145,25 @@ pub(super) async fn wait(
 
 /// Asks each scheduler once, up to the first that finds something missing.
 pub(super) async fn readiness(cluster: &ClusterFile) -> Readiness {
+    round(cluster, |_| true).await
+}
+
+/// Asks each scheduler once. After one has found something missing, it asks those that run until `suffices`.
+async fn round(cluster: &ClusterFile, suffices: fn(&Readiness) -> bool) -> Readiness {
     let mut found = Readiness::default();
     for scheduler in &cluster.schedulers {
+        if found.missing.is_some() && (suffices(&found) || !scheduler.process.is_alive()) {
+            continue;
+        }
         let name = &scheduler.name;
         let url = cluster.flight_url(scheduler);
-        found.missing = match status_at(cluster, &url).await {
+        let missing = match status_at(cluster, &url).await {
             Ok((status, awaits_restore)) => {
                 if awaits_restore {
                     found.needs_restore.get_or_insert(NeedsRestore(cluster.client_flags(&url)));
+                }
+                if found.removed.is_none() && status.has_leader() {
+                    found.removed = Some(membership::unlisted_schedulers(cluster, &status));
                 }
                 first_missing(cluster, name, &status)
             }
@@ -156,9 +172,7 @@ pub(super) async fn readiness(cluster: &ClusterFile) -> Readiness {
                 Some(Missing::Part(format!("{name} does not answer: {reason}")))
             }
         };
-        if found.missing.is_some() {
-            break;
-        }
+        found.missing = found.missing.take().or(missing);
     }
     found
 }
