@@ -53,7 +53,10 @@ const IN_POSTGRESQL: &[(&str, &str)] = &[
 
 const IN_ANCHO: &[(&str, &str)] = &[
     ("SET dialect = 'ancho'", ""),
-    (COLUMNS, "Int64|YES|NULL Utf8View|YES|NULL Float64|YES|24"),
+    (COLUMNS, "Int64|NO|NULL Utf8View|YES|NULL Float64|YES|24"),
+    ("DESCRIBE t", "id|Int64|NO name|Utf8View|YES x|Float64|YES"),
+    ("CREATE TABLE docs (doc JSON, id UUID PRIMARY KEY)", ""),
+    ("DESCRIBE docs", "doc|JSON|YES id|UUID|NO"),
     ("SELECT version() LIKE 'Ancho %', current_schema", "t|public"),
     ("SELECT DISTINCT table_schema FROM information_schema.tables ORDER BY 1", "information_schema public system"),
     (

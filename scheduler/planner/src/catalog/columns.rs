@@ -1,5 +1,5 @@
-//! Adds to `information_schema` what its views cannot know when they run: the defaults of columns, the types `JSON` and
-//! `UUID`, and the functions, which a task's context does not have.
+//! Adds to `information_schema` what its views cannot know when they run: the defaults of columns, that keys take no NULL,
+//! the types `JSON` and `UUID`, and the functions, which a task's context does not have.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -41,16 +41,25 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
+    let mut additions = Vec::new();
+    if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| sources.contains_key("columns")) {
+        let state = &topology.state;
+        additions =
+            vec![("column_default", defaults(state)?), ("is_nullable", keys(state)), ("data_type", text_types(state))];
+        additions.retain(|(_, texts)| !texts.is_empty());
+    }
+    if additions.is_empty() {
+        sources.remove("columns");
+    }
     if sources.is_empty() {
         return Ok(plan);
     }
     for (view, source) in &mut sources {
         let provider = source_as_provider(source)?;
         let mut rows = collect(provider.scan(session, None, &[], None).await?, session.task_ctx()).await?;
-        if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "columns") {
-            let (defaults, types) = (defaults(&topology.state)?, text_types(&topology.state));
+        for (target, texts) in additions.iter().filter(|_| *view == "columns") {
             for batch in &mut rows {
-                *batch = filled(&filled(batch, "column_default", &defaults)?, "data_type", &types)?;
+                *batch = filled(batch, target, texts)?;
             }
         }
         *source = provider_as_source(Arc::new(MemTable::try_new(provider.schema(), vec![rows])?));
@@ -78,6 +87,14 @@ fn defaults(state: &ClusterState) -> Result<ByColumn> {
         }
     }
     Ok(all)
+}
+
+fn keys(state: &ClusterState) -> ByColumn {
+    let mut all = ByColumn::new();
+    for table in state.listed() {
+        all.extend(table.primary_key.iter().map(|column| (key(&table.name, column), "NO".to_owned())));
+    }
+    all
 }
 
 fn text_types(state: &ClusterState) -> ByColumn {

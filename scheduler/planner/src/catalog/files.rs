@@ -68,7 +68,11 @@ impl FileTables {
 /// The statement is wrong, or its files cannot be opened.
 pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let has_views = views::prepare(session, &mut statement).await?;
+    let key = keys::of_described(session, &statement);
     let plan = plan_tagged(session, statement, "").await?;
+    if let Some(key) = key {
+        return keys::described_with(plan, &key);
+    }
     if has_views {
         views::check_size(&plan)?;
     }

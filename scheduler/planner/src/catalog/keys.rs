@@ -1,9 +1,17 @@
-//! The primary keys that a query may rely on.
-use ancho_common::table_options::TableOptions;
+//! The primary keys that a query may rely on, and that `DESCRIBE` shows.
+use std::sync::Arc;
+
+use ancho_common::{dialect::SqlDialect, error::Result, table_options::TableOptions};
 use ancho_sql::ast::key_groups::{self, KeyedTable};
+use arrow::datatypes::{Field, FieldRef, Schema};
 use datafusion::{
     execution::SessionState,
-    logical_expr::sqlparser::ast::{ObjectName, Statement},
+    logical_expr::{
+        LogicalPlan, LogicalPlanBuilder, col, lit,
+        sqlparser::ast::{ObjectName, Statement},
+        when,
+    },
+    sql::parser::Statement as DfStatement,
 };
 
 use super::object_name;
@@ -28,4 +36,30 @@ pub(super) fn extend_groups(session: &SessionState, statement: &mut Statement) {
         })
     };
     key_groups::extend(statement, &table, &|name| session.aggregate_functions().contains_key(name));
+}
+
+/// The primary key of the table, if the statement is `DESCRIBE table` and there is one.
+pub(super) fn of_described(session: &SessionState, statement: &DfStatement) -> Option<Vec<String>> {
+    let DfStatement::Statement(sql) = statement else { return None };
+    let Statement::ExplainTable { table_name, .. } = sql.as_ref() else { return None };
+    // The dialect `postgresql` answers from its catalog, which knows the keys.
+    let topology =
+        session.config().get_extension::<Topology>().filter(|_| !SqlDialect::of(session.config()).is_postgresql())?;
+    let table = topology.state.table(&object_name(table_name).ok()?)?;
+    (!table.primary_key.is_empty()).then(|| table.primary_key.clone())
+}
+
+/// The plan of `DESCRIBE table` with the key's columns as not nullable. The stored schema has them as they were declared.
+pub(super) fn described_with(plan: LogicalPlan, key: &[String]) -> Result<LogicalPlan> {
+    if let LogicalPlan::DescribeTable(mut describe) = plan {
+        let shown =
+            |field: &FieldRef| field.as_ref().clone().with_nullable(field.is_nullable() && !key.contains(field.name()));
+        let fields: Vec<Field> = describe.schema.fields().iter().map(shown).collect();
+        describe.schema = Arc::new(Schema::new(fields));
+        return Ok(LogicalPlan::DescribeTable(describe));
+    }
+    // Other names of types have made it a query.
+    let is_key = col("column_name").in_list(key.iter().map(|name| lit(name.as_str())).collect(), false);
+    let is_nullable = when(is_key, lit("NO")).otherwise(col("is_nullable"))?.alias("is_nullable");
+    Ok(LogicalPlanBuilder::from(plan).project([col("column_name"), col("data_type"), is_nullable])?.build()?)
 }
