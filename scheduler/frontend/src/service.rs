@@ -255,6 +255,9 @@ pub trait Service: Any + Send + Sync {
 
     /// Whether this node can serve statements now. Probes ask without credentials.
     fn ready(&self) -> Readiness;
+
+    /// As [`ready`](Self::ready), whatever the state of the datasets.
+    fn node_ready(&self) -> Readiness;
 }
 
 /// The error of row `row` of `rows`. Once a row is applied, sending all of them again would apply it twice: such an

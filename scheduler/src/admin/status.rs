@@ -144,6 +144,13 @@ fn table(state: &ClusterState, table: &Table) -> Value {
 /// holds it back.
 #[must_use]
 pub fn readiness(node: &RaftNode) -> Readiness {
+    let mut reasons = node_readiness(node).reasons;
+    reasons.extend(refresher::status::not_ready(&node.state()));
+    Readiness { ready: reasons.is_empty(), reasons }
+}
+
+/// As [`readiness`], without the datasets.
+pub(crate) fn node_readiness(node: &RaftNode) -> Readiness {
     let mut reasons = Vec::new();
     if node.leadership().borrow().leader_id.is_none() {
         reasons.push("no leader is known".to_owned());
@@ -159,6 +166,5 @@ pub fn readiness(node: &RaftNode) -> Readiness {
             reasons.push(format!("table {}: {waiting} partitions are not served", table.name));
         }
     }
-    reasons.extend(refresher::status::not_ready(&state));
     Readiness { ready: reasons.is_empty(), reasons }
 }

@@ -142,4 +142,8 @@ impl Service for SchedulerSql {
     fn ready(&self) -> Readiness {
         status::readiness(self.engine.node())
     }
+
+    fn node_ready(&self) -> Readiness {
+        status::node_readiness(self.engine.node())
+    }
 }

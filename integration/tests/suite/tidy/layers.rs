@@ -229,8 +229,10 @@ fn lines_that_read_messages(source: &str) -> Vec<String> {
         "trim_end_matches(",
     ];
     let mut patterns = vec!["to_string().contains(".to_owned(), "= status.message()".to_owned()];
-    for text in ["message", "message()", "message.as_str()", "message.to_lowercase()", "error.to_string()"] {
-        patterns.extend(methods.map(|method| format!("{text}.{method}")));
+    for name in ["message", "message()", "reason", "problem", "error.to_string()"] {
+        for view in ["", ".as_str()", ".to_lowercase()"] {
+            patterns.extend(methods.map(|method| format!("{name}{view}.{method}")));
+        }
     }
     let joined = source.lines().map(str::trim).collect::<Vec<_>>().join("\n").replace("\n.", ".");
     joined.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern))).map(str::to_owned).collect()
@@ -243,13 +245,18 @@ fn one_module_matches_the_text_of_errors() {
         "error\n    .message\n    .rsplit_once(':')",
         "WORDS.iter().any(|word| status.message().contains(word))",
         "let words: Vec<_> = message.split_whitespace().collect();",
+        "reasons.retain(|reason| !reason.starts_with(PREFIX));",
     ] {
         assert_eq!(lines_that_read_messages(line).len(), 1, "{line}");
     }
 
     // Each has one such line. The import adds the flags for the parameters that a message names, since the released
-    // `Error` has no field for them. A message of `COPY` is no error.
-    let exceptions = ["cli/src/commands/import/options.rs", "common/sources/src/postgres/copy.rs"];
+    // `Error` has no field for them. A message of `COPY` is no error. The released `SqlService` gives reasons as text.
+    let exceptions = [
+        "scheduler/frontend/src/compat/adapter.rs",
+        "cli/src/commands/import/options.rs",
+        "common/sources/src/postgres/copy.rs",
+    ];
     for (path, source) in product_sources() {
         if !path.starts_with("common/core/src/runtime/error/") {
             let (found, allowed) = (lines_that_read_messages(&source), exceptions.contains(&path.as_str()));

@@ -14,7 +14,7 @@ use crate::{
     jobs::Jobs,
     request::RequestContext,
     server::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle},
-    service::{CatalogListing, Operation, Outcome, Readiness, Request, Service},
+    service::{CatalogListing, DATASET_REASON, Operation, Outcome, Readiness, Request, Service},
     session::Sessions,
     statements::Statements,
 };
@@ -67,6 +67,16 @@ impl Service for Adapter {
 
     fn ready(&self) -> Readiness {
         self.0.ready()
+    }
+
+    /// The released trait marks the reasons of datasets only by their prefix.
+    fn node_ready(&self) -> Readiness {
+        let mut readiness = self.0.ready();
+        if !readiness.ready {
+            readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
+            readiness.ready = readiness.reasons.is_empty();
+        }
+        readiness
     }
 }
 

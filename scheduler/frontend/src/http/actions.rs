@@ -16,18 +16,15 @@ use super::{
     error::HttpError,
     extract::{Name, WholeBody},
 };
-use crate::{service::DATASET_REASON, statements::Statements};
+use crate::statements::Statements;
 
 pub(super) async fn ready(
     Extension(statements): Extension<Arc<Statements>>,
     uri: Uri,
     headers: http::HeaderMap,
 ) -> Response {
-    let mut readiness = statements.service.ready();
-    if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
-        readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
-        readiness.ready = readiness.reasons.is_empty();
-    }
+    let is_of_node = uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node"));
+    let readiness = if is_of_node { statements.service.node_ready() } else { statements.service.ready() };
     if readiness.ready && super::spice::is_sdk(&headers) {
         return "ready".into_response();
     }
