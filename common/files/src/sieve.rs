@@ -33,13 +33,17 @@ impl Sieve {
     pub async fn run(&self, file: &SourceFile, options: &ReadOptions, on_bad_row: &mut OnBadRow<'_>) -> Result<Sifted> {
         let fields = self.fields();
         let wanted = Merger::new(self.columns.clone(), lacks_header(options)).inspect(&[]);
+        let exact: &[FieldRef] = match &self.columns {
+            Columns::Given { exact: Some(exact), .. } => exact,
+            _ => &[],
+        };
         if options.format() != Format::Csv {
             let others = match self.columns {
                 Columns::Inferred { .. } => Others::Inferred,
                 Columns::Given { .. } if self.adds_columns => Others::Added,
                 Columns::Given { .. } => Others::Skipped,
             };
-            return Box::pin(jsonl::sieve::run(file, options, &wanted, &fields, others, on_bad_row)).await;
+            return Box::pin(jsonl::sieve::run(file, options, &wanted, &fields, exact, others, on_bad_row)).await;
         }
         let by_position = lacks_header(options) && matches!(self.columns, Columns::Given { .. });
         let place = |names: &[String]| -> Vec<(usize, FieldRef)> {
@@ -49,10 +53,6 @@ impl Sieve {
             let given: Vec<&str> = names.iter().map(String::as_str).collect();
             let found = match_columns(&given, &fields.iter().map(|field| field.name().as_str()).collect::<Vec<_>>());
             found.into_iter().zip(&fields).filter_map(|(index, field)| Some((index?, Arc::clone(field)))).collect()
-        };
-        let exact: &[FieldRef] = match &self.columns {
-            Columns::Given { exact: Some(exact), .. } => exact,
-            _ => &[],
         };
         Box::pin(csv::sieve::run(file, options, &wanted, &place, exact, on_bad_row)).await
     }
@@ -112,6 +112,20 @@ mod tests {
         // Skipped columns are inspected but not decoded, and a string takes any depth.
         let only_d = given(Field::new("d", DataType::Utf8, true));
         assert_eq!(bad_rows(Format::Jsonl, only_d, &text).await, ["4 o"]);
+    }
+
+    #[tokio::test]
+    async fn a_value_that_would_change_is_bad_unless_its_conversion_is_confirmed() {
+        let field = Field::new("p", DataType::Decimal128(10, 2), true);
+        let fields = vec![Arc::new(field.clone())];
+        let exact = Columns::Given { exact: Some(fields.clone()), fields, strict: false, skip_empty_rows: true };
+        for (format, text, line) in [
+            (Format::Csv, "p,n\n1.25,1\n1.005,2\n2.50,3\n", "3 p"),
+            (Format::Jsonl, "{\"p\":1.25}\n{\"p\":1.005}\n{\"p\":2.50}\n", "2 p"),
+        ] {
+            assert_eq!(bad_rows(format, exact.clone(), text).await, [line]);
+            assert!(bad_rows(format, given(field.clone()), text).await.is_empty());
+        }
     }
 
     #[tokio::test]

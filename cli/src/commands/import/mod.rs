@@ -20,7 +20,7 @@ use std::{
     time::Instant,
 };
 
-use ancho_common::error::Error;
+use ancho_common::error::{Error, ErrorKind};
 use ancho_connectors::{
     Columns,
     file::{Sieve, Splits},
@@ -35,6 +35,7 @@ use tokio::sync::oneshot;
 
 use self::{
     additions::Additions,
+    bad_rows::Report,
     keys::Keys,
     options::FileOptions,
     scratch::Scratch,
@@ -122,8 +123,17 @@ async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> an
         args.options.read_sheets()?;
     }
     let progress = Progress::new();
-    let loaded = load(&mut connection, &args, target, (unpacked, &mut scratch), &progress).await;
+    let mut report = args.bad_rows.clone().map(Report::new);
+    let loaded = load(&mut connection, &args, target, (unpacked, &mut scratch), report.as_mut(), &progress).await;
     progress.clear();
+    let is_unknown =
+        |error: &anyhow::Error| error.downcast_ref::<Error>().is_some_and(|own| own.kind == ErrorKind::Unknown);
+    // After an unknown outcome, the other rows may be in the table.
+    if let Some(report) = &mut report
+        && loaded.as_ref().err().is_none_or(is_unknown)
+    {
+        report.keep();
+    }
     let summary = loaded.map_err(|mut error| {
         if let Some(own) = error.downcast_mut::<Error>() {
             own.message = args.options.with_flags(&scratch.with_names(&own.message));
@@ -210,12 +220,13 @@ async fn load(
     args: &Args,
     mut target: Target,
     (Unpacked { paths, mut notes, .. }, scratch): (Unpacked, &mut Scratch),
+    report: Option<&mut Report>,
     progress: &Progress,
 ) -> anyhow::Result<String> {
     let shown = &target.name.table().to_owned();
     progress.phase("inspecting files for", shown, None);
     let mut sources = paths::sources(&paths, &args.options)?;
-    if let Some(report) = &args.bad_rows {
+    if let Some(report) = report {
         let sieve =
             Sieve { columns: target.columns.clone(), required: target.required(), adds_columns: args.add_columns };
         if let Some(note) = Box::pin(bad_rows::set_aside(&mut sources, &sieve, report, scratch)).await? {

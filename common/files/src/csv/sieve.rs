@@ -22,7 +22,7 @@ use crate::{
     format::{Inspect, ReadTask, Split},
     text::{
         Chunks, Fault, NULL_REFUSED,
-        sift::{BadRow, OnBadRow, Siftable, Sifted, check_text_types, sift},
+        sift::{BadRow, OnBadRow, Siftable, Sifted, check_text_types, must_keep, sift},
     },
 };
 
@@ -51,9 +51,11 @@ pub(crate) async fn run(
         readings.entry(*column).or_default().leniency =
             if is_exact { Leniency::Markers } else { Leniency::MarkersAndUnits };
     }
-    let (columns, fields): (Vec<usize>, Vec<FieldRef>) = placed.into_iter().unzip();
-    let split = Split { range: 0..0, first: 1, rows: None, bytes: 0 };
-    let task = ReadTask { split, layout: String::new(), schema: Arc::new(Schema::new(fields)), columns, batch_size: 0 };
+    let mut kept = placed.clone();
+    kept.retain(|(_, field)| must_keep(exact, field));
+    let (task, kept) = (task_for(placed), task_for(kept));
+    let mut lossless = options.clone();
+    lossless.text.lossless = true;
     let check = |_: &Syntax, text: &str, rows: usize| -> Result<(), Fault> {
         let arrays = head.format.arrays(text, rows, &task, options, &readings)?;
         for key in &typed_keys {
@@ -64,9 +66,18 @@ pub(crate) async fn run(
                 });
             }
         }
+        if !kept.columns.is_empty() {
+            head.format.arrays(text, rows, &kept, &lossless, &readings)?;
+        }
         check_text_types(task.schema.fields(), &arrays)
     };
     sift(chunks, head.format.syntax, check, on_bad_row).await
+}
+
+fn task_for(placed: Vec<(usize, FieldRef)>) -> ReadTask {
+    let (columns, fields): (Vec<usize>, Vec<FieldRef>) = placed.into_iter().unzip();
+    let split = Split { range: 0..0, first: 1, rows: None, bytes: 0 };
+    ReadTask { split, layout: String::new(), schema: Arc::new(Schema::new(fields)), columns, batch_size: 0 }
 }
 
 /// Inference wants one spelling for all values, which a single bad row prevents. Here the majority decides.

@@ -20,7 +20,7 @@ use crate::{
     format::Inspect,
     text::{
         Chunks,
-        sift::{OnBadRow, Siftable, Sifted, check_text_types, sift},
+        sift::{OnBadRow, Siftable, Sifted, check_text_types, must_keep, sift},
     },
 };
 
@@ -33,11 +33,13 @@ pub(crate) enum Others {
     Added,
 }
 
+/// The fields in `exact` must keep their values as they are written.
 pub(crate) async fn run(
     file: &SourceFile,
     options: &ReadOptions,
     wanted: &Inspect,
     fields: &[FieldRef],
+    exact: &[FieldRef],
     others: Others,
     on_bad_row: &mut OnBadRow<'_>,
 ) -> Result<Sifted> {
@@ -50,7 +52,9 @@ pub(crate) async fn run(
     let relaxed =
         |field: &FieldRef| field.as_ref().clone().with_nullable(field.is_nullable() || !is_present(field)).into();
     let fields: Vec<FieldRef> = fields.iter().map(relaxed).collect();
-    let check = Check { fields: &fields, wanted, rules: &rules, others };
+    let lossless = TextRules { lossless: true, ..rules.clone() };
+    let is_exact = fields.iter().map(|field| must_keep(exact, field)).collect();
+    let check = Check { fields: &fields, is_exact, wanted, rules: &rules, lossless, others };
     let checked = |records: &Records, text: &str, _: usize| {
         let arrays = check.arrays(records, text).map_err(|invalid| invalid.locate(text))?;
         check_text_types(&fields, &arrays)
@@ -60,8 +64,11 @@ pub(crate) async fn run(
 
 struct Check<'c> {
     fields: &'c [FieldRef],
+    /// For each field, whether it is read by `lossless`.
+    is_exact: Vec<bool>,
     wanted: &'c Inspect,
     rules: &'c TextRules,
+    lossless: TextRules,
     others: Others,
 }
 
@@ -91,9 +98,13 @@ impl Check<'_> {
                 }
             }
         }
-        let rules = Rules { text: self.rules, skips_new_keys: self.others == Others::Added };
-        let columns = self.fields.iter().zip(&values);
-        columns.map(|(field, values)| column(field, values, (records, text), rules)).collect()
+        let skips_new_keys = self.others == Others::Added;
+        let mut arrays = Vec::new();
+        for ((field, values), is_exact) in self.fields.iter().zip(&values).zip(&self.is_exact) {
+            let rules = Rules { text: if *is_exact { &self.lossless } else { self.rules }, skips_new_keys };
+            arrays.push(column(field, values, (records, text), rules)?);
+        }
+        Ok(arrays)
     }
 }
 

@@ -2,9 +2,11 @@
 use std::{io::Write, ops::Range, sync::Arc};
 
 use ancho_core::{
+    convert::can_change,
     error::{Error, Result},
     object_stores::SourceFile,
     source::ReadOptions,
+    storable::value_type,
     text_types::normalized,
 };
 use arrow::{
@@ -106,6 +108,12 @@ pub async fn sift<C: Siftable>(
         }
         cutter = tried;
     }
+}
+
+/// Whether the field is one of `exact`, and of a type that can change a value.
+pub fn must_keep(exact: &[FieldRef], field: &FieldRef) -> bool {
+    let to = value_type(field.data_type());
+    (can_change(to) || to.is_nested()) && exact.iter().any(|other| other.name() == field.name())
 }
 
 /// Fails if a table would refuse a string for its `JSON`, `UUID` or bounded column. Readers leave that to the table.

@@ -280,6 +280,16 @@ async fn sets_bad_rows_aside(user: &User) -> Result<()> {
     user.import("bad.csv --table t --bad-rows bad.csv", false, &["exists"]).await?;
     user.import("bad.csv --table t --replace --type v=INT --bad-rows all.out", false, &["all rows are bad"]).await?;
     assert_eq!(user.rows("SELECT k FROM t").await?, ["1", "4", "5", "6", "7"]);
+    ensure!(user.dir.join("all.out").exists() && user.dir.join("bad.csv").exists());
+
+    // A failed import leaves no report, so the same command can run again.
+    user.client.update("CREATE TABLE cents (k INT, p DECIMAL(10, 2), CONSTRAINT small CHECK (k < 4))").await?;
+    user.write("cents.csv", "k,p\nx,1.25\n2,1.005\n3,2.50\n4,0.75\n")?;
+    user.import("cents.csv --bad-rows cents.out", false, &["small"]).await?;
+    user.client.update("ALTER TABLE cents DROP CONSTRAINT small").await?;
+    user.import("cents.csv --bad-rows cents.out", true, &["2 bad rows", "cents: 2 rows"]).await?;
+    let report = fs::read_to_string(user.dir.join("cents.out"))?;
+    ensure!(report.lines().any(|row| row.contains("\"line\":3") && row.contains("1.005")), "{report}");
 
     user.write("cut.jsonl", [r#"{"t":"a"}"#, r#"{"t":"cut \ud83d"}"#, r#"{"t":"\ud83d\ude00"}"#].join("\n"))?;
     user.import("cut.jsonl --bad-rows cut.out", true, &["1 bad row"]).await?;
