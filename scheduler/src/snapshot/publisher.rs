@@ -10,6 +10,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
     plan::{channels::Channels, router::Route},
+    release::ClusterVersion,
     schema,
     snapshot::{
         ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
@@ -19,9 +20,12 @@ use ancho_common::{
     trace::{self, Span},
 };
 use ancho_control::{
-    raft::{RaftNode, submit::propose},
+    raft::{
+        RaftNode,
+        submit::{propose, propose_any},
+    },
     state::{
-        ClusterState, Command, Partition, PublishedSnapshot, SnapshotPart, Table, TableName,
+        AddedCommand, ClusterState, Command, Partition, PublishedSnapshot, SnapshotPart, Table, TableName,
         locations::location_of,
         lookup::{existing, still_loading},
     },
@@ -297,7 +301,26 @@ impl Publisher {
             damaged: false,
         };
         propose(&self.node, Command::RecordSnapshot { table: id, snapshot: Box::new(snapshot.clone()) }).await?;
+        if let Err(error) = self.unlist_expired(id, &snapshot, &head).await {
+            tracing::warn!(table = %table.name, %error, "system.snapshots shows expired snapshots until the next one is taken");
+        }
         Ok(snapshot)
+    }
+
+    /// Takes the snapshots before `newest` out of the cluster state if `head`, which it was published in, does not list them.
+    async fn unlist_expired(&self, table: TableId, newest: &PublishedSnapshot, head: &Head) -> Result<()> {
+        let state = self.node.state();
+        let mut snapshots = Vec::new();
+        for known in state.snapshots.published.get(&table).into_iter().flatten() {
+            let is_beside = known.location == newest.location && known.folder == newest.folder;
+            if is_beside && known.epoch < newest.epoch && head.entry(known.id).is_none() {
+                snapshots.push(known.id);
+            }
+        }
+        if !snapshots.is_empty() && state.cluster_version() >= ClusterVersion::V4 {
+            propose_any(&self.node, AddedCommand::ExpireSnapshots { table, snapshots }.into()).await?;
+        }
+        Ok(())
     }
 
     /// Has the owners upload what is new of a table as a state shows it.

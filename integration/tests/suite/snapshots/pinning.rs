@@ -88,6 +88,9 @@ fn readers_are_given_what_is_pinned() {
         let after = head(store.path())?;
         ensure!(after.current == Some(id) && after.entry(id).is_some(), "{after:?}");
         ensure!(after.snapshots.len() <= 3 && !after.snapshots.iter().any(|s| s.id.to_string() == second), "{after:?}");
+        let shown =
+            client.query("SELECT snapshot_id FROM system.snapshots WHERE table_name = 't' ORDER BY epoch").await?;
+        assert_eq!(first_column(&shown)?, after.snapshots.iter().map(|s| s.id.to_string()).collect::<Vec<_>>());
 
         // The same over HTTP.
         let all = "t/acceleration/snapshots";

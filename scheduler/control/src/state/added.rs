@@ -2,7 +2,9 @@
 //!
 //! They are stored under their own names, beside those of [`Command`](super::Command) and [`Outcome`](super::Outcome), which
 //! are released and take no further variant.
+use ancho_core::ids::TableId;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// A change of the replicated state.
 #[non_exhaustive]
@@ -10,6 +12,11 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum AddedCommand {
     WorkloadClasses(super::workload_classes::ClassChange),
+    /// Unlists snapshots of a table that the store no longer lists. The newest stays.
+    ExpireSnapshots {
+        table: TableId,
+        snapshots: Vec<Uuid>,
+    },
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

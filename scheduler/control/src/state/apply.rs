@@ -70,6 +70,10 @@ impl ClusterState {
             },
             AnyCommand::Added(added) => match added {
                 super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
+                super::AddedCommand::ExpireSnapshots { table, snapshots } => {
+                    self.snapshots.expire(table, &snapshots);
+                    Ok(Outcome::Done.into())
+                }
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

@@ -167,6 +167,14 @@ impl Snapshots {
         }
     }
 
+    /// Unlists these snapshots, except the newest, from which partitions are restored.
+    pub(super) fn expire(&mut self, table: TableId, expired: &[Uuid]) {
+        if let Some(published) = self.published.get_mut(&table) {
+            let newest = published.last().map(|newest| newest.id);
+            published.retain(|snapshot| Some(snapshot.id) == newest || !expired.contains(&snapshot.id));
+        }
+    }
+
     /// A table is gone, and what was published of it is nobody's here.
     pub(super) fn forget(&mut self, table: &Table) {
         self.leases.remove(&table.id);

@@ -96,6 +96,9 @@ fn what_is_noted_was_committed_and_published_under_the_lease() {
     cluster.ok(record(table, &snapshot(second, 1, &[(partition, 1)])));
     let listed = &cluster.0.snapshots.published[&table];
     assert!(listed.len() == 2 && listed[0].partitions.is_empty(), "only the newest knows its parts");
+    let ids = [listed[0].id, listed[1].id];
+    cluster.0.snapshots.expire(table, &ids);
+    assert_eq!(cluster.0.snapshots.published[&table].iter().map(|kept| kept.id).collect::<Vec<_>>(), [ids[1]]);
     cluster.ok(Command::DropTable { name: TableName::public("t"), if_exists: false });
     assert!(cluster.0.snapshots.published.is_empty());
 }
