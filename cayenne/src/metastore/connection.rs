@@ -176,8 +176,9 @@ fn open_once(dir: &Path, read_only: bool, exclusive: bool) -> rusqlite::Result<C
     }
     if !read_only {
         connection.pragma_update(None, "journal_mode", "WAL")?;
-        // Commits share syncs.
-        connection.execute_batch("PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON")?;
+        // Commits share syncs. `FAST` zeroes deleted content only in pages that are written anyway.
+        connection
+            .execute_batch("PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON; PRAGMA secure_delete = FAST")?;
     }
     let _: i64 = setting(&connection, "format")?;
     Ok(connection)

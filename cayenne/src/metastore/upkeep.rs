@@ -77,6 +77,14 @@ impl Metastore {
         reclaim().map_err(self.failed("reclaim free pages"))
     }
 
+    /// Removes what the free pages and the log hold of expired files. Free pages stay if `vacuum` gives none back.
+    pub(crate) fn erase_expired(&self, vacuum: Vacuum, tuning: &MetastoreTuning) -> Result<()> {
+        if matches!(vacuum, Vacuum::Incremental(1..)) {
+            self.vacuum(Vacuum::Incremental(u32::MAX.into()))?;
+        }
+        self.drain_log(&MetastoreTuning { truncate_bytes: 0, ..*tuning })
+    }
+
     /// Writes the log into the database if commits do not, and cuts it if it is too long. An idle metastore's is short.
     pub(crate) fn drain_log(&self, tuning: &MetastoreTuning) -> Result<()> {
         let Some(open) = self.open.get() else { return Ok(()) };

@@ -48,6 +48,11 @@ impl Partition {
             if let Err(error) = inner.metastore.lock().vacuum(vacuum) {
                 tracing::warn!(partition = %inner.place, %error, "the metastore keeps its free pages for now");
             }
+            // Commits would wait for this, so it is left until the last superseded version has gone.
+            let is_quiet = report != GarbageReport::default() && !inner.state.lock().has_garbage(|_, _| false);
+            if is_quiet && let Err(error) = inner.metastore.lock().erase_expired(vacuum, &tuning) {
+                tracing::warn!(partition = %inner.place, %error, "the metastore keeps the bytes of expired files for now");
+            }
             inner.metastore.lock().drain_log(&tuning)?;
             Ok(report)
         })

@@ -33,6 +33,34 @@ async fn a_small_commit_writes_few_pages() {
 }
 
 #[tokio::test]
+async fn expired_rows_leave_the_metastore_and_its_log() {
+    const SECRET: &str = "mr-erased";
+    // The statistics of a write outlast it, and hold its least and greatest value.
+    let rows = |middle: &str| {
+        let names: ArrayRef = Arc::new(StringViewArray::from(vec!["a", middle, "z"]));
+        RecordBatch::try_from_iter([("name", names)]).unwrap()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
+    let partition = Partition::create(dir.path(), identity, rows("").schema(), PartitionOptions::default()).unwrap();
+    for (version, middle) in [(1, SECRET), (2, "kept")] {
+        let (id, options) = (uuid::Uuid::now_v7(), WriteOptions { tail_bytes: 1 << 20, ..WriteOptions::default() });
+        let mut writer = partition.begin_new_write(id, WriteMode::Overwrite, options).unwrap();
+        writer.write(rows(middle)).await.unwrap();
+        writer.finish().await.unwrap();
+        partition.publish(id, version).await.unwrap();
+    }
+    let is_stored = || {
+        let files =
+            [layout::METASTORE, layout::METASTORE_LOG].map(|name| std::fs::read(dir.path().join(name)).unwrap());
+        files.concat().windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes())
+    };
+    assert!(is_stored());
+    partition.collect_garbage(SystemTime::now() + Duration::from_secs(3600)).await.unwrap();
+    assert!(!is_stored());
+}
+
+#[tokio::test]
 async fn settings_are_in_force_and_the_log_is_drained_beside_commits() {
     let dir = tempfile::tempdir().unwrap();
     let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
