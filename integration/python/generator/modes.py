@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 
 from . import join_queries, operator_queries
@@ -11,7 +12,7 @@ from .join_database import join_database
 from .large_table import operator_database
 from .layouts import Database, random_database
 from .scope import Context, Scope
-from .statements import GRAMMAR, Check, Generated, generate
+from .statements import GRAMMAR, OF_POSTGRESQL, Check, Generated, generate
 
 
 @dataclass(frozen=True)
@@ -40,5 +41,6 @@ def _operator_query(database: Database, seed: int, number: int) -> Generated:
 
 
 GENERAL = Mode(random_database, generate)
+POSTGRESQL = Mode(random_database, partial(generate, language=OF_POSTGRESQL))
 JOINS = Mode(join_database, _join_query, " JOINS=1")
 OPERATORS = Mode(operator_database, _operator_query, " OPERATORS=1")

@@ -12,9 +12,10 @@ from enum import Enum
 import psycopg
 from oracle.postgres import server
 
+from . import declared_types
 from .comparison import Rows, Value, mismatch, normalized
 from .dml import Statement, Write
-from .modes import GENERAL, JOINS
+from .modes import JOINS, POSTGRESQL
 from .relational import Query, Select
 from .runner import STATEMENTS_PER_SEED
 from .storage import Command, StoredTable
@@ -153,7 +154,10 @@ def _compared(counts: Counter[Outcome]) -> int:
 
 def _run(ancho: psycopg.Connection, oracle: psycopg.Connection, arguments: argparse.Namespace) -> Counter[Outcome]:
     counts: Counter[Outcome] = Counter()
-    mode, seed = JOINS if arguments.joins else GENERAL, arguments.seed - 1
+    mode, seed = JOINS if arguments.joins else POSTGRESQL, arguments.seed - 1
+    for connection in (oracle, ancho):
+        for sql in declared_types.SCRIPT:
+            connection.execute(sql.encode())
     while _compared(counts) < arguments.statements and counts[Outcome.SKIPPED] < arguments.statements + 100:
         seed += 1
         database = mode.database(seed)

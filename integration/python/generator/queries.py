@@ -50,7 +50,7 @@ def _items(scope: Scope, values: Sequence[Expr]) -> tuple[Item, ...]:
     return tuple(items)
 
 
-def _project(scope: Scope, kinds: Kinds, wanted: Sequence[Expr] = ()) -> tuple[Item, ...]:
+def project(scope: Scope, kinds: Kinds, wanted: Sequence[Expr] = ()) -> tuple[Item, ...]:
     """A select list over the scope's leaves, with those of `wanted` that the kinds have room for."""
     scope = replace(scope, depth=min(scope.depth, scope.pick(1, 1, 2)))
 
@@ -71,7 +71,7 @@ def _project(scope: Scope, kinds: Kinds, wanted: Sequence[Expr] = ()) -> tuple[I
 def plain(scope: Scope, kinds: Kinds = None) -> Select:
     """Rows, filtered and projected."""
     relation, select = _filtered(scope, 0.8)
-    items = _project(scope.over(relation.columns), kinds)
+    items = project(scope.over(relation.columns), kinds)
     return replace(select, items=items, distinct=scope.chance(0.12))
 
 
@@ -122,7 +122,7 @@ def grouped(scope: Scope, kinds: Kinds = None) -> Select:
     if not has_sets and not scope.outer and scope.chance(0.1):
         leaves.append(peer_window(groups) if scope.chance(0.5) else positional_window(groups, tuple(keys)))
     shown = [leaf for leaf in leaves if scope.chance(0.9)] or leaves
-    items = _project(groups, kinds, shown)
+    items = project(groups, kinds, shown)
     return replace(select, items=items, group_by=group_by, having=having, distinct=scope.chance(0.05))
 
 
@@ -140,7 +140,7 @@ def windowed(scope: Scope, kinds: Kinds = None) -> Select:
         else:
             windows.append(peer_window(rows))
     shown = [scope.pick(*relation.columns) for _ in range(scope.pick(0, 1, 2))]
-    items = _project(scope.over([*relation.columns, *windows]).flat(), kinds, [*shown, *windows])
+    items = project(scope.over([*relation.columns, *windows]).flat(), kinds, [*shown, *windows])
     qualify = scope.over(windows).flat().predicate() if scope.chance(0.12) else None
     qualify = qualify if qualify and qualify.has(Role.WINDOW) else None
     return replace(select, items=items, qualify=qualify, distinct=scope.chance(0.05))
@@ -148,7 +148,7 @@ def windowed(scope: Scope, kinds: Kinds = None) -> Select:
 
 def _constants(scope: Scope, kinds: Kinds = None) -> Select:
     """A SELECT without FROM."""
-    return Select(_project(scope.over(()).flat(), kinds), None)
+    return Select(project(scope.over(()).flat(), kinds), None)
 
 
 def _any_rows(scope: Scope, kinds: Kinds = None) -> Select:
@@ -175,7 +175,7 @@ def _recursive(scope: Scope) -> Query:
     cte = Fragment(template, (start_id, start_key, start.node, where, step_id, step_key, step.node, step_id))
     outputs = (("id", start_id.domain), ("k", start_key.domain), ("n", INT.domain(4)))
     inner = replace(scope, ctes=(NamedQuery(name, outputs, 4 * max(table.size, 1)),))
-    return replace(_with_order(scope, scope.pick(plain, grouped)(inner), outermost=True), ctes=(cte,))
+    return replace(with_order(scope, scope.pick(plain, grouped)(inner), outermost=True), ctes=(cte,))
 
 
 def _merged_join(scope: Scope, kinds: Kinds = None) -> Select:
@@ -187,7 +187,7 @@ def _merged_join(scope: Scope, kinds: Kinds = None) -> Select:
     kind = scope.pick("JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
     rows = scope.over((merged, merged, *left.columns, *right.columns)).flat()
     # Fresh aliases, which the unqualified name cannot be taken for.
-    items = tuple(Item(item.value, scope.context.alias("c")) for item in _project(rows, kinds, [merged]))
+    items = tuple(Item(item.value, scope.context.alias("c")) for item in project(rows, kinds, [merged]))
     return Select(items, Join(left.node, kind, right.node, using=name), rows.predicate() if scope.chance(0.6) else None)
 
 
@@ -203,12 +203,13 @@ def _lateral(scope: Scope) -> Query:
     return Query(totals(scope, equality=1) if scope.chance(0.5) else plain(scope.flat()))
 
 
-def _with_order(scope: Scope, body: Select | SetOperation, outermost: bool) -> Query:
+def with_order(scope: Scope, body: Select | SetOperation, outermost: bool, hidden_keys: bool = True) -> Query:
+    """The query, sometimes with ORDER BY and LIMIT. `hidden_keys` allows sort keys that are no outputs."""
     if not scope.chance(0.45 if outermost else 0.05 if scope.outer else 0.18):
         return Query(body)
     width = len(body.outputs)
     order = [scope.sort_key(i) for i in scope.rng.sample(range(width), scope.rng.randint(1, min(width, 3)))]
-    if isinstance(body, Select) and body.source and not body.distinct and scope.chance(0.25):
+    if hidden_keys and isinstance(body, Select) and body.source and not body.distinct and scope.chance(0.25):
         order[:0] = map(scope.sort_key, _hidden_sort_keys(scope, body))
     if not scope.chance(0.5 if outermost else 0.85):
         return Query(body, tuple(order))
@@ -258,4 +259,4 @@ def query(scope: Scope, kinds: Kinds = None, outermost: bool = False) -> Query:
     if not scope.may_nest or scope.context.tables_read + 2 > scope.context.max_tables:
         del forms[_set_operation]
     body = scope.weighted(forms)(scope, kinds)
-    return replace(_with_order(scope, body, outermost), ctes=tuple(ctes))
+    return replace(with_order(scope, body, outermost), ctes=tuple(ctes))

@@ -45,7 +45,8 @@ def scan(table: Table, alias: str) -> Relation:
     return Relation(node, columns, columns[:1], unique=True)
 
 
-def _named(node: Node, alias: str, outputs: tuple[tuple[str, Domain], ...]) -> Relation:
+def named(node: Node, alias: str, outputs: tuple[tuple[str, Domain], ...]) -> Relation:
+    """Something with an alias, of whose columns those with a name of their own can be used."""
     names = [name for name, _ in outputs]
     columns = tuple(column(alias, name, domain) for name, domain in outputs if names.count(name) == 1)
     return Relation(node, columns, columns)
@@ -56,12 +57,12 @@ def derived(scope: Scope, query: Query, prefix: str = "") -> Relation:
     alias, outputs = scope.context.alias("q"), query.outputs
     names = [name for name, _ in outputs]
     if len(set(names)) == len(names) and scope.chance(0.9):
-        return _named(Fragment(f"{prefix}({{}}) AS {alias}", (query,)), alias, outputs)
+        return named(Fragment(f"{prefix}({{}}) AS {alias}", (query,)), alias, outputs)
     if scope.chance(0.5) and any(names.count(name) == 1 for name in names):
-        return _named(Fragment(f"{prefix}({{}}) AS {alias}", (query,)), alias, outputs)
+        return named(Fragment(f"{prefix}({{}}) AS {alias}", (query,)), alias, outputs)
     outputs = tuple((f"v{i}", domain) for i, (_, domain) in enumerate(outputs))
     renamed = ", ".join(name for name, _ in outputs)
-    return _named(Fragment(f"{prefix}({{}}) AS {alias}({renamed})", (query,)), alias, outputs)
+    return named(Fragment(f"{prefix}({{}}) AS {alias}({renamed})", (query,)), alias, outputs)
 
 
 def stored_table(scope: Scope) -> Table:
@@ -81,7 +82,7 @@ def _values(scope: Scope) -> Relation:
     outputs = tuple((name, union(row[i].domain for row in rows)) for i, name in enumerate(("k", "v")))
     alias = scope.context.alias("q")
     listed = Series(tuple(Fragment("({}, {})", row) for row in rows))
-    return _named(Fragment(f"(VALUES {{}}) AS {alias}(k, v)", (listed,)), alias, outputs)
+    return named(Fragment(f"(VALUES {{}}) AS {alias}(k, v)", (listed,)), alias, outputs)
 
 
 def _primary(scope: Scope, subquery: Callable[[Scope], Query]) -> Relation:
@@ -91,7 +92,7 @@ def _primary(scope: Scope, subquery: Callable[[Scope], Query]) -> Relation:
         cte, alias = scope.pick(*ctes), context.alias("q")
         context.tables_read += 1
         context.size *= cte.size
-        return _named(Fragment(f"{cte.name} AS {alias}"), alias, cte.outputs)
+        return named(Fragment(f"{cte.name} AS {alias}"), alias, cte.outputs)
     if scope.may_nest and scope.chance(0.25):
         outer = scope.outer if scope.outer and scope.chance(0.3) else ()
         return derived(scope, subquery(replace(scope.nested(), outer=outer)))
@@ -131,7 +132,7 @@ def _join_condition(scope: Scope, left: Relation, right: Relation, inner: bool) 
     if extra == "both":
         return conjunction(first, both.predicate())
     if extra == "side":
-        # DuckDB takes no correlated subquery in the condition of an outer join.
+        # `binding` has the subqueries that the condition of an outer join may have.
         side = scope.over(scope.pick(left, right).columns)
         return conjunction(first, (side if inner else side.flat()).predicate())
     return first

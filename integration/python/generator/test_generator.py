@@ -12,7 +12,7 @@ from .comparison import mismatch, normalized
 from .engines import DuckDb, Engine, Engines
 from .hints import HINTS, RULES_OFF_HINT
 from .layouts import random_database
-from .modes import GENERAL, JOINS, OPERATORS
+from .modes import GENERAL, JOINS, OPERATORS, POSTGRESQL
 from .refusals import is_documented_refusal
 from .relational import Query
 from .runner import Runner
@@ -139,7 +139,15 @@ class Parts(unittest.TestCase):
             "PRIMARY KEY|indexes =|sort_columns =|CLUSTER BY|bucket(|tail_max_bytes = 0|OPTIMIZE|ADD COLUMN|'NaN'|"
             "LEFT JOIN|RIGHT JOIN|FULL JOIN|CROSS JOIN|ANTI JOIN|LATERAL|USING (|IS NOT DISTINCT FROM|WITH w|RECURSIVE|"
             "UNION ALL|INTERSECT|EXCEPT|NOT EXISTS|NOT IN (SELECT|ALL (SELECT|FILTER (|(DISTINCT |ROLLUP|CUBE|"
-            "GROUPING SETS|HAVING|QUALIFY|ROWS BETWEEN|RANGE BETWEEN|GROUPS BETWEEN|OFFSET|LIKE|TRY_CAST|MERGE INTO"
+            "GROUPING SETS|HAVING|QUALIFY|ROWS BETWEEN|RANGE BETWEEN|GROUPS BETWEEN|OFFSET|LIKE|TRY_CAST|MERGE INTO|"
+            "WITH TIES|NATURAL|) PIVOT (|UNPIVOT|DISTINCT ON|list_transform(|list_filter(|try(|time_bucket(|listagg("
         )
         joined = "\n".join(text)
         self.assertEqual([form for form in forms.split("|") if form not in joined], [])
+
+    def test_the_grammar_for_postgresql_has_its_forms_and_not_those_of_duckdb(self) -> None:
+        databases = {seed: random_database(seed) for seed in range(1, 11)}
+        generated = (POSTGRESQL.generate(own, seed, n) for seed, own in databases.items() for n in range(1, 51))
+        text = "\n".join(each.statement.sql(Dialect.ANCHO) for each in generated)
+        forms = ("WITH TIES", "VARIADIC", "jsonb_path_", "FROM gen4", "PIVOT", "list_", "try(")
+        self.assertEqual([form for form in forms if form in text], list(forms[:4]))
