@@ -62,3 +62,12 @@ SELECT format('{} {0}', k) FROM factors ORDER BY k
 -- A local time ignores the name of a zone
 SELECT '2024-01-31 10:00:00 Europe/Berlin'::timestamp AS a, '2024-01-31 23:00:00 EST'::date AS b
 SELECT v::timestamp AS a FROM (VALUES ('2024-01-31 10:00:00 EST'), ('2024-01-31 11:00:00 +02')) t(v) ORDER BY 1
+-- Literals take declared types, recursions mix them, and VARIADIC spreads an array
+CREATE TABLE declared (k INT, c CHAR(3), v VARCHAR, j JSONB)
+INSERT INTO declared VALUES (1, 'p', 'a', '{"a": {"b": 2}}'), (2, 'qr', 'b', '{"z": 0}'), (3, NULL, NULL, NULL)
+SELECT nullif(c, 'p  ') IS NULL AS a, CASE c WHEN 'p  ' THEN 1 END AS b, 'qr ' IN (SELECT c FROM declared) AS d FROM declared ORDER BY k
+SELECT count(*) FROM (SELECT c FROM declared UNION SELECT 'p  ') q
+SELECT count(*) FROM (SELECT j FROM declared UNION SELECT '{"a":{"b":2}}') q
+WITH RECURSIVE r AS (SELECT k, v, j FROM declared WHERE k = 1 UNION ALL SELECT d.k, r.v || d.v, r.j || d.j FROM declared d JOIN r ON d.k = r.k + 1) SELECT k, v::text, j::text FROM r ORDER BY k
+SELECT jsonb_extract_path_text(j, VARIADIC ARRAY['a', 'b']) AS a, jsonb_extract_path_text(j, VARIADIC '{z}') AS b, concat_ws('-', VARIADIC l) AS d FROM (SELECT k, j, ARRAY[v::text, 'x'] AS l FROM declared) q ORDER BY k
+SELECT k, r.z, r.a::text FROM declared, jsonb_to_record(j) AS r (z INT, a JSONB) ORDER BY k
