@@ -62,6 +62,14 @@ impl Access {
         self.has_role(role_with(privilege)) || self.grants.contains(&(Securable::Schema(schema.to_owned()), privilege))
     }
 
+    /// Whether the user may replace or drop a function.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_drop_function(&self, function: &super::functions::Function) -> bool {
+        self.holds_on_schema(Privilege::Drop, &function.name.schema)
+            || (self.is_stored && function.owner.as_ref() == Some(&self.user))
+    }
+
     /// Whether the user may create tables in some schema, and so temporary ones too.
     #[must_use]
     pub fn may_create(&self) -> bool {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum AddedCommand {
     WorkloadClasses(super::workload_classes::ClassChange),
+    Functions(super::functions::FunctionChange),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

@@ -70,6 +70,7 @@ impl ClusterState {
             },
             AnyCommand::Added(added) => match added {
                 super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
+                super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

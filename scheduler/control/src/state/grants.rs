@@ -219,6 +219,7 @@ impl ClusterState {
 
     pub(super) fn forget_grants(&mut self, user: &str) {
         Arc::make_mut(&mut self.grants.0).remove(user);
+        self.disown_functions(user);
     }
 
     /// A number that falls whenever something that has grants is dropped.

@@ -27,6 +27,8 @@ mod emptied;
 mod executors;
 mod file_readers;
 mod foreign_keys;
+#[doc(hidden)]
+pub mod functions;
 mod generation;
 mod grants;
 mod groups;

@@ -48,6 +48,8 @@ pub(crate) struct Objects {
     pub(super) results_cache: Option<ResultsCacheOptions>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) source_catalogs: BTreeMap<String, Arc<super::source_catalogs::SourceCatalog>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) functions: super::functions::Functions,
 }
 
 /// A schema.
@@ -158,6 +160,7 @@ impl Objects {
             && self.foreign_keys.is_empty()
             && self.results_cache.is_none()
             && self.source_catalogs.is_empty()
+            && self.functions.is_empty()
     }
 }
 
@@ -272,9 +275,11 @@ impl ClusterState {
         let awaited: Vec<TableName> = self.awaited.keys().map(|name| TableName::of_dataset(name)).collect();
         let members: BTreeSet<TableName> =
             members.chain(&awaited).filter(|name| names.contains(&name.schema)).cloned().collect();
-        if let Some(first) = members.first().filter(|_| !cascade) {
+        let functions = self.functions().iter().filter(|function| names.contains(&function.name.schema));
+        let functions: BTreeSet<_> = functions.map(|function| function.signature()).collect();
+        if let Some(first) = members.first().or(functions.first().map(|own| &own.name)).filter(|_| !cascade) {
             return Err(Error::invalid(format!(
-                "schema {} is not empty: it contains {}; drop its tables and views, or add CASCADE",
+                "schema {} is not empty: it contains {}; drop what it contains, or add CASCADE",
                 first.schema, first.table
             ))
             .in_postgresql(Refinement::HasDependents));
@@ -291,6 +296,7 @@ impl ClusterState {
         for table in tables {
             self.retire_table(table.id);
         }
+        self.remove_functions(functions);
         self.objects_mut().schemas.retain(|name, _| !names.contains(name));
         Ok(())
     }

@@ -56,7 +56,7 @@ impl AnyCommand {
             ) => command.since(),
             // No wildcard: the author of a new command has to decide.
             Self::Added(added) => match *added {
-                super::AddedCommand::WorkloadClasses(_) => ClusterVersion::V4,
+                super::AddedCommand::WorkloadClasses(_) | super::AddedCommand::Functions(_) => ClusterVersion::V4,
                 #[cfg(test)]
                 super::AddedCommand::Probe(ref probe) => probe.since,
             },

@@ -154,6 +154,7 @@ impl ClusterState {
         }
         self.check_view_name(&view.name, or_replace)?;
         self.check_reads(&view.name, &view.reads)?;
+        self.check_calls(&view.bindings)?;
         if view.sql.len() > MAX_QUERY_BYTES {
             return Err(too_large(format!("the query of a view exceeds the limit of {MAX_QUERY_BYTES} bytes")));
         }
