@@ -7,7 +7,7 @@ use ancho_common::{
     identity::Role,
     spec::settings::keeps_repeats,
 };
-use ancho_control::state::{Access, ClusterState, Privilege, TableName};
+use ancho_control::state::{Access, ClusterState, Privilege, TableName, functions::Signature};
 use ancho_frontend::request::Principal;
 
 /// What a client may do in `state`.
@@ -36,6 +36,8 @@ pub(crate) enum Need {
     Upsert(TableName),
     /// To create a table or view of this name.
     Create(TableName),
+    /// To replace or drop a function, if it exists.
+    Function(Signature),
 }
 
 impl Need {
@@ -76,6 +78,11 @@ impl Need {
                 }
                 _ => Ok(()),
             },
+            Self::Function(signature) => {
+                let is_allowed = state.function(signature).is_none_or(|function| access.may_drop_function(function));
+                let name = &signature.name;
+                access.unless(is_allowed, || format!("to own function {name}, or DROP on schema {}", name.schema))
+            }
             Self::Create(name) if name.is_temporary() => {
                 access.unless(access.may_create(), || "CREATE on a schema for temporary tables and views".to_owned())
             }

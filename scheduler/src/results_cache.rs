@@ -1,5 +1,5 @@
 //! The results cache. Nothing invalidates an entry: a query that is authorized on its own linearizable state uses one
-//! only if that state has the very tables and views that the result was computed from.
+//! only if that state has the very tables, views and functions that the result was computed from.
 use std::{
     fmt,
     sync::{Arc, Weak},
@@ -10,7 +10,7 @@ use ancho_common::{
     spec::results_cache::ResultsCacheOptions,
     tree::{PlanTree, Tree},
 };
-use ancho_control::state::{ClusterState, Table, View};
+use ancho_control::state::{ClusterState, Table, View, functions::FunctionsVersion};
 use ancho_frontend::{request::RequestContext, service::QueryStream, split::encoded_bytes};
 use ancho_planner::reuse::ReusablePlan;
 use arrow::{
@@ -103,17 +103,20 @@ struct Entry {
 struct Inputs {
     tables: Vec<Weak<Table>>,
     views: Vec<Weak<View>>,
+    functions: FunctionsVersion,
 }
 
 impl Inputs {
     fn of(plan: &ReusablePlan, state: &ClusterState) -> Option<Self> {
         let views = state.views_below(plan.named()).ok()?.iter().map(Arc::downgrade).collect();
-        Some(Self { tables: plan.basis().tables(state).into_iter().map(Arc::downgrade).collect(), views })
+        let tables = plan.basis().tables(state).into_iter().map(Arc::downgrade).collect();
+        Some(Self { tables, views, functions: state.functions_version() })
     }
 
     fn are(&self, other: &Self) -> bool {
         self.tables.iter().map(Weak::as_ptr).eq(other.tables.iter().map(Weak::as_ptr))
             && self.views.iter().map(Weak::as_ptr).eq(other.views.iter().map(Weak::as_ptr))
+            && self.functions == other.functions
     }
 }
 

@@ -72,7 +72,7 @@ const QUERIES: &[(&str, &str, &str)] = &[
     ("SELECT substring(name) FROM m", "42601", "FROM 2"),
     ("SELECT * FROM m JOIN k ON m.id", "42804", "boolean"),
     ("SELECT id FROM m FOR UPDATE SKIP LOCKED", "0A000", "FOR UPDATE"),
-    ("SHOW CREATE FUNCTION m", "0A000", "SHOW CREATE TABLE"),
+    ("SHOW CREATE PROCEDURE m", "0A000", "SHOW CREATE TABLE"),
     ("EXPLAIN ANALYZE DELETE FROM m", "0A000", "ANALYZE"),
 ];
 

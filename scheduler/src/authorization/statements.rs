@@ -12,7 +12,8 @@ use ancho_planner::catalog::{
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CreateTable, CreateTableLikeKind, Expr, Insert, MergeAction, ObjectName, Query, Statement as Sql, TableObject,
+        CreateTable, CreateTableLikeKind, Expr, Insert, MergeAction, ObjectName, Query, ShowCreateObject,
+        Statement as Sql, TableObject,
     },
     sql::{
         parser::Statement as DfStatement, planner::object_name_to_table_reference, resolve::resolve_table_references,
@@ -24,6 +25,7 @@ use crate::{
     statements::{
         catalog::CatalogStatement,
         dml::{Change, insert::updates_rows},
+        functions::FunctionStatement,
         materialized::Materialized,
         statement::Statement,
         workload_classes,
@@ -61,6 +63,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Analyze { name: None } => vec![Need::Role(Role::Write, "ANALYZE of all tables")],
         Statement::Snapshot(statement) => statement.needs(of_catalog)?,
         Statement::Catalog(statement) => of_catalog(statement)?,
+        Statement::Function(statement) => of_function(statement, state),
         Statement::Grant(statement) => vec![Need::Role(Role::Admin, statement.name())],
         Statement::Workload(_) => vec![Need::Role(Role::Admin, workload_classes::NAME)],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
@@ -84,7 +87,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
             Some(DDL)
         }
-        Statement::DiscardPending(_) => Some(DDL),
+        Statement::DiscardPending(_) | Statement::Function(_) => Some(DDL),
         Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
         Statement::User(_) => Some("user"),
@@ -179,6 +182,8 @@ fn reads_of_query(query: &Query) -> Result<Vec<Need>> {
 fn of_query(statement: &DfStatement) -> Result<Vec<Need>> {
     let DfStatement::Statement(sql) = statement else { return reads(statement, None) };
     match sql.as_ref() {
+        // Every user may call every function.
+        Sql::ShowCreate { obj_type: ShowCreateObject::Function, .. } => Ok(Vec::new()),
         Sql::ShowCreate { obj_name, .. } => Ok(vec![Need::Definition(object_name(obj_name)?)]),
         Sql::ExplainTable { .. } | Sql::ShowColumns { .. } => {
             Ok(references(statement)?.into_iter().map(Need::Definition).collect())
@@ -272,6 +277,15 @@ fn of_create_table(create: &CreateTable) -> Result<Vec<Need>> {
         needs.extend(reads_of_query(query)?);
     }
     Ok(needs)
+}
+
+/// A body reads no table, so it needs nothing.
+fn of_function(statement: &FunctionStatement, state: &ClusterState) -> Vec<Need> {
+    let create = match statement {
+        FunctionStatement::Create { function, .. } => Some(Need::Create(function.name.clone())),
+        FunctionStatement::Drop { .. } => None,
+    };
+    create.into_iter().chain(statement.displaced(state).into_iter().map(Need::Function)).collect()
 }
 
 fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {

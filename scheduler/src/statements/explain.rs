@@ -78,7 +78,7 @@ pub(super) async fn logical(
 ) -> Result<Option<LogicalPlan>> {
     Ok(Some(match statement {
         Statement::Query(statement) => {
-            attempt.logical(super::show_create::resolved(statement, state)?, parameters).await?
+            attempt.logical(super::show_create::resolved(statement, state, attempt.session())?, parameters).await?
         }
         Statement::Insert(statement) => {
             let write = Box::pin(insert::plan(attempt, state, statement, parameters, false)).await?;

@@ -13,6 +13,7 @@ pub mod ddl;
 mod discard;
 pub mod dml;
 pub(crate) mod explain;
+pub(crate) mod functions;
 pub(crate) mod grants;
 pub(crate) mod ingest;
 mod inspect;

@@ -112,6 +112,7 @@ impl StatementContext {
             | Statement::Snapshot(_)
             | Statement::Grant(_)
             | Statement::Workload(_)
+            | Statement::Function(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
         let parameters = match statement {

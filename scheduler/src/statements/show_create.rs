@@ -1,5 +1,5 @@
-//! `SHOW CREATE TABLE` and `VIEW`: the statements that create the same again.
-use std::collections::BTreeMap;
+//! `SHOW CREATE TABLE`, `VIEW` and `FUNCTION`: the statements that create the same again.
+use std::{collections::BTreeMap, fmt::Display};
 
 use ancho_common::{
     convert::type_name,
@@ -10,12 +10,21 @@ use ancho_common::{
     text_types::TextType,
 };
 use ancho_control::state::{
-    CONSTRAINTS, ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing,
+    CONSTRAINTS, ClusterState, Comments, Table, TableName, View,
+    functions::{Signature, bound_function, no_function},
+    is_temporary_schema,
+    lookup::existing,
 };
-use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
+use ancho_planner::catalog::{
+    DEFAULT_SCHEMA,
+    functions::{self, FunctionName},
+    object_name,
+    scope::Scope,
+};
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::{
+    execution::SessionState,
     logical_expr::sqlparser::{
         ast::{ShowCreateObject, Statement as Sql},
         keywords::ALL_KEYWORDS,
@@ -26,9 +35,15 @@ use datafusion::{
 use super::constraints::{foreign_keys, like};
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
-pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
+pub(super) fn resolved(statement: &DfStatement, state: &ClusterState, session: &SessionState) -> Result<DfStatement> {
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
     let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
+    if *obj_type == ShowCreateObject::Function {
+        let name = FunctionName::of(obj_name, &session.config().get_extension::<Scope>().unwrap_or_default())?;
+        let each = name.find(state, None).into_iter().map(|function| functions::definition(function, &function.sql));
+        let text = each.reduce(|all, next| format!("{};\n{next}", all.trim_end())).ok_or_else(|| no_function(&name))?;
+        return shown(&name, text.trim_end());
+    }
     let name = object_name(obj_name)?;
     let text = if let Some(table) = state.table(&name).filter(|table| table.is_materialized_view()) {
         let comments = state.comments(table).map(|comments| commented("MATERIALIZED VIEW", &name, comments));
@@ -44,7 +59,11 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
         definition(state, &table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
             + &comments.unwrap_or_default()
     };
-    let text = literal(&text);
+    shown(&name, &text)
+}
+
+fn shown(name: &dyn Display, text: &str) -> Result<DfStatement> {
+    let text = literal(text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
     of_query(query.map_err(|e| Error::unsupported(format!("{name} cannot be shown: {}", e.message)))?)
 }
@@ -52,6 +71,12 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
 fn view_definition(view: &View) -> String {
     let mut text = String::new();
     for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
+        if let Some(Signature { name, .. }) = bound_function(table, schema) {
+            if name.schema != DEFAULT_SCHEMA {
+                text += &format!("-- {}() is {}()\n", identifier(&name.table), qualified(&name));
+            }
+            continue;
+        }
         // `catalog.schema.table` says itself what it means.
         if table.matches('.').count() >= 2 {
             continue;

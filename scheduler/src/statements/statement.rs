@@ -25,6 +25,7 @@ use super::{
     catalog::CatalogStatement,
     copy::Copy,
     dml::{self, Change},
+    functions::{FunctionStatement, parse as functions},
     grants::{GrantStatement, show_grants},
     inspect,
     materialized::Materialized,
@@ -76,6 +77,9 @@ pub enum Statement {
     Setting(SettingStatement),
     /// About views, schemas or comments.
     Catalog(Box<CatalogStatement>),
+    /// `CREATE` and `DROP FUNCTION`.
+    #[doc(hidden)]
+    Function(Box<FunctionStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`; `RESTORE`, `UNDROP`, `PURGE` and their retention.
@@ -152,6 +156,9 @@ impl Statement {
                 Some(alter) => Ok(Self::AlterTable(Box::new(alter))),
                 None => Self::parse_standard(text, names),
             },
+            Verb::Create | Verb::Drop if functions::is_about_function(text) => {
+                functions::statement(text, names).map(|statement| Self::Function(Box::new(statement)))
+            }
             Verb::AlterView => Ok(Self::Catalog(Box::new(CatalogStatement::alter_view(text, names)?))),
             Verb::CreateMaterialized | Verb::ReplaceMaterialized => Materialized::create(text, names).map(of_view),
             Verb::AlterMaterialized => Materialized::alter(text, names).map(of_view),
@@ -248,7 +255,8 @@ impl Statement {
             query @ (Sql::ShowTables { .. }
             | Sql::ShowColumns { .. }
             | Sql::ShowCreate {
-                obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View, ..
+                obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View | ast::ShowCreateObject::Function,
+                ..
             }
             | Sql::ShowVariable { .. }
             | Sql::ShowFunctions { .. }
@@ -342,6 +350,7 @@ impl Statement {
             | Self::AlterTable(_)
             | Self::Grant(_)
             | Self::Workload(_)
+            | Self::Function(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
     }
@@ -410,12 +419,12 @@ fn instead_of(statement: &Sql) -> &'static str {
         Sql::Set(_) | Sql::Use(_) => SETTINGS,
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
-        Sql::ShowCreate { .. } => "SHOW CREATE TABLE and SHOW CREATE VIEW are",
+        Sql::ShowCreate { .. } => "SHOW CREATE TABLE, VIEW and FUNCTION are",
         _ => OFFERED,
     }
 }
 
-const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, CREATE VIEW, CREATE SCHEMA, COMMENT ON, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
+const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, CREATE VIEW, CREATE FUNCTION, CREATE SCHEMA, COMMENT ON, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
                        UNPIN SNAPSHOT, RESTORE TABLE, ANALYZE, SHOW, DESCRIBE and EXPLAIN are";
 
 fn not_offered(what: &str, instead: &str) -> Error {
@@ -498,6 +507,8 @@ mod tests {
             "SET TIME ZONE 'UTC'",
             "CREATE TABLE u ( LIKE t INCLUDING ALL , key TEXT )",
             "CREATE VIEW v AS SELECT 1",
+            "CREATE OR REPLACE FUNCTION f ( a INT ) RETURNS INT RETURN a",
+            "DROP FUNCTION IF EXISTS f ( INT ) CASCADE",
             "SELECT * FROM s.t FOR VERSION AS OF 1",
             "COPY ( SELECT * FROM `t;` VERSION AS OF 1 ) TO 'file:///x.csv'",
             "( VALUES ( '--' , $$/*$$ ) )",
@@ -570,7 +581,7 @@ mod tests {
             ("analyze table", "ANALYZE name"),
             ("alter materialized view v owner to x", "RENAME TO"),
             ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
-            ("show create function f", "SHOW CREATE TABLE"),
+            ("show create procedure p", "SHOW CREATE TABLE"),
             ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),
             ("replace into t values (1)", "INSERT OR REPLACE"),
         ] {

@@ -138,6 +138,10 @@ impl StatementContext {
                 let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
                 self.undoable(statement.name(), run).await
             }
+            Statement::Function(statement) => {
+                let run = async |engine: Self| statement.run(&engine, caller).await;
+                self.undoable(statement.name(), run).await
+            }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await

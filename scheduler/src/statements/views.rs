@@ -7,9 +7,13 @@ use ancho_common::{
     release::ClusterVersion,
     spec::query::StoredQuery,
 };
-use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
+use ancho_control::state::{
+    ClusterState, Command, Comments, ObjectChange, Schema, TableName, View, functions::Bindings,
+};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{names::Names, object_name, scope::Scope, time_zone, views::ViewQuery};
+use ancho_planner::catalog::{
+    functions::bind_calls, names::Names, object_name, scope::Scope, time_zone, views::ViewQuery,
+};
 use ancho_sql::{
     ast::{file_calls, versions},
     parse::{as_of, statement::standard},
@@ -105,8 +109,22 @@ impl CreateView {
         if let Some((version, form)) = &self.new_form {
             state.require(*version, &format!("a view with {form}"))?;
         }
+        let view = View {
+            name: self.name.clone(),
+            sql: self.sql.clone(),
+            columns: Schema(Arc::new(ArrowSchema::empty())),
+            outputs: Vec::new(),
+            bindings: self.bindings(state, &engine.scope()),
+            reads: self.query.reads.clone(),
+            comments: Comments::default(),
+        };
+        // Its columns are named after the calls as its readers will qualify them.
+        let statement = match view.bindings == self.query.bindings {
+            true => self.query.statement.clone(),
+            false => ViewQuery::parse(&view.sql, &Names::View(&view))?.statement,
+        };
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
-        let planning = futures::FutureExt::boxed(attempt.logical(self.query.statement.clone(), None));
+        let planning = futures::FutureExt::boxed(attempt.logical(statement, None));
         let plan = engine.caller().unless_gone(planning).await?;
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
@@ -115,14 +133,19 @@ impl CreateView {
         let outputs = time_zone::stored(&announced, attempt.session());
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
         Ok(View {
-            name: self.name.clone(),
-            sql: self.sql.clone(),
             columns: self.named(&outputs)?,
             outputs: by_name.map(|field| field.name().clone()).collect(),
-            bindings: self.query.bindings.clone(),
-            reads: self.query.reads.clone(),
-            comments: Comments::default(),
+            ..view
         })
+    }
+
+    /// Those of its tables, and of the functions that it calls in `state`.
+    fn bindings(&self, state: &ClusterState, scope: &Scope) -> Bindings {
+        let mut bindings = self.query.bindings.clone();
+        if let DfStatement::Statement(mut sql) = self.query.statement.clone() {
+            bindings.extend(bind_calls(&mut sql, state, scope));
+        }
+        bindings
     }
 
     async fn define(&self, view: View, engine: &StatementContext, caller: &Caller) -> Result<u64> {
@@ -169,8 +192,9 @@ impl StatementContext {
     pub(crate) fn query_of_view(sql: String, state: &ClusterState) -> Result<StoredQuery> {
         let create = of_spec(&sql, state)?;
         create.check_no_secret()?;
+        let bindings = create.bindings(state, &Scope::default());
         let reads = create.query.reads.into_iter().map(|name| (name.schema, name.table)).collect();
-        Ok(StoredQuery { sql, reads, bindings: create.query.bindings, ..StoredQuery::default() })
+        Ok(StoredQuery { sql, reads, bindings, ..StoredQuery::default() })
     }
 
     /// Brings a view in line with a spec. Returns the action for `apply` to report.

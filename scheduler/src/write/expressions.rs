@@ -4,11 +4,15 @@ use std::sync::Arc;
 pub(crate) use ancho_common::plan::row_checks::MAX_LISTED_ROWS;
 use ancho_common::{
     dialect::SqlDialect,
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     workarounds::logical::simplify_expressions,
 };
 use ancho_planner::{
-    catalog::{files, time_zone},
+    catalog::{
+        files,
+        functions::{self, Lookup},
+        time_zone,
+    },
     optimizer::rules,
 };
 use ancho_sql::{ast::parameters_in_values, logical::parameters::bind, parse::parse_query, passes::of_query};
@@ -86,9 +90,19 @@ pub(crate) fn nullable(fields: &[Arc<Field>]) -> SchemaRef {
 pub(crate) async fn of_one_row(session: &SessionState, columns: &Schema, sql: &[&str]) -> Result<Projection> {
     let isolated = sql.iter().map(|sql| SqlDialect::Ancho.expression(&format!("({sql})")));
     let items: Vec<String> = isolated.enumerate().map(|(n, sql)| format!("{sql} AS __ancho_value_{n}")).collect();
-    let query = parse_query(&format!("SELECT {} FROM {INPUT}", items.join(", ")))?;
-    let rows = table_of(RecordBatch::new_empty(nullable(columns.fields())))?;
-    over_input(Box::pin(plan_reading(session, query, rows, None)).await?)
+    let sql = format!("SELECT {} FROM {INPUT}", items.join(", "));
+    let (query, rows) = (parse_query(&sql)?, table_of(RecordBatch::new_empty(nullable(columns.fields())))?);
+    let without_functions = Lookup::Nowhere.apply(session);
+    let planned = Box::pin(plan_reading(without_functions.as_deref().unwrap_or(session), query, rows, None)).await;
+    if planned.as_ref().is_err_and(|error| error.has_condition(Condition::UnknownFunction))
+        && let Some(function) = functions::called(session, &mut parse_query(&sql)?).first()
+    {
+        return Err(Error::unsupported(format!(
+            "function {} can be replaced, so it is not supported in a default, a check or a generated column",
+            function.name
+        )));
+    }
+    over_input(planned?)
 }
 
 fn over_input(plan: LogicalPlan) -> Result<Projection> {

@@ -1,4 +1,4 @@
-//! Views, schemas, temporary tables, comments, the search path and the time zone.
+//! Views, functions, schemas, temporary tables, comments, the search path and the time zone.
 //!
 //! The values in the time zone's steps are those of DuckDB.
 use ancho_integration::{
@@ -82,6 +82,53 @@ fn views_schemas_and_temporary_tables_resolve_names() {
             ),
         ];
         check(&other, &steps).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn functions_outlast_a_restart_and_change_no_stored_row() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        check(&client, &TABLE).await?;
+        let replace = "CREATE OR REPLACE FUNCTION twice(n INT) RETURNS INT RETURN 3 * n";
+        let steps = [
+            Runs("CREATE FUNCTION twice(n INT) RETURNS INT IMMUTABLE RETURN 2 * n"),
+            Runs("CREATE FUNCTION quadruple(INT) RETURNS INT RETURN twice(twice($1))"),
+            Runs("CREATE VIEW v AS SELECT quadruple(k) AS n FROM t"),
+            Runs("CREATE MATERIALIZED VIEW m AS SELECT n FROM v"),
+            Fails(replace, "m stores rows that function twice has computed"),
+            Fails("CREATE OR REPLACE FUNCTION twice(n INT) RETURNS INT RETURN quadruple(n)", "would call itself"),
+            Fails("CREATE FUNCTION twice(s TEXT) RETURNS INT RETURN 1", "overloading by type"),
+            Fails("CREATE FUNCTION upper(a INT, b INT) RETURNS INT RETURN 1", "built-in"),
+            Fails("CREATE FUNCTION try(a INT) RETURNS INT RETURN 1", "built-in"),
+            Fails("CREATE FUNCTION f() RETURNS INT RETURN (SELECT max(k) FROM t)", "a subquery is not supported"),
+            Fails("CREATE FUNCTION f() RETURNS INT LANGUAGE SQL AS 'SELECT k FROM t'", "one expression"),
+            Fails("CREATE FUNCTION f() RETURNS INT RETURN unnest([1, 2])", "returns rows"),
+            Fails("CREATE TABLE u (k INT DEFAULT twice(1))", "not supported in a default"),
+            Fails("ALTER TABLE t ADD CHECK (twice(k) > 0)", "not supported in a default"),
+        ];
+        check(&client, &steps).await?;
+        cluster.restart_schedulers(2).await?;
+        let steps = [
+            Runs("REFRESH MATERIALIZED VIEW m"),
+            Gives("SELECT sum(n) FROM m", "24"),
+            Gives(
+                "SHOW CREATE FUNCTION twice",
+                "CREATE OR REPLACE FUNCTION public.twice(n INT)\n RETURNS INT\n LANGUAGE sql\n IMMUTABLE\n\
+                 AS $function$SELECT 2 * n$function$",
+            ),
+            Runs("DROP MATERIALIZED VIEW m"),
+            Runs(replace),
+            Gives("SELECT sum(n) FROM v", "54"),
+            Runs("CREATE MATERIALIZED VIEW m AS SELECT twice(1) AS n"),
+            Fails("DROP FUNCTION twice", "function quadruple depends on it"),
+            Runs("DROP FUNCTION twice CASCADE"),
+            Gives("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'", "t"),
+        ];
+        check(&cluster.client()?, &steps).await?;
         cluster.stop().await
     });
 }

@@ -61,6 +61,11 @@ fn materialized_views_give_the_answers_of_postgresql() {
 }
 
 #[test]
+fn functions_give_the_answers_of_postgresql() {
+    run(compare(include_str!("functions.sql")));
+}
+
+#[test]
 fn others_see_ddl_only_after_its_commit_and_lose_no_rows() {
     run(async {
         const SWAP: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; CREATE TABLE u AS SELECT * FROM t; DROP TABLE t";

@@ -77,7 +77,10 @@ fn rows_definitions_and_positions_are_kept_and_take_writes() {
         fixture.up()?;
         relayouts_end(fixture)?;
         fixture.replay("app_rows.txt")?;
+        let function = "CREATE FUNCTION one() RETURNS INT RETURN 1";
+        fails_with(fixture.sql(function), "needs cluster version 4")?;
         finalize(fixture)?;
+        fixture.sql(function)?;
         fixture.replay_of(FIRST, "rows.txt")?;
         constraints_keep_their_dialect(fixture)?;
         pushed_events_are_applied_once(fixture)?;

@@ -114,6 +114,25 @@ async fn all_ports_share_it(server: &Server, cy: &User) -> Result<()> {
     Ok(())
 }
 
+async fn functions_are_current_and_have_owners(server: &Server, admin: &Client, ann: &User) -> Result<()> {
+    let replace = |name: &str, value: i32| format!("CREATE OR REPLACE FUNCTION {name}() RETURNS INT RETURN {value}");
+    let call = "SELECT max(f()) AS n FROM t";
+    let di = server.client()?.with_token(&user(server, admin, 0, "di", "none").await?.key);
+    admin.update("GRANT CREATE ON SCHEMA public TO di").await?;
+    for value in [1, 2] {
+        di.update(&replace("f", value)).await?;
+        assert_eq!(ann.twice(call).await?, format!("MISS {value}, HIT {value}"));
+    }
+    admin.update(&replace("g", 1)).await?;
+    let outcome = format!("{:?}", di.update(&replace("g", 2)).await);
+    ensure!(outcome.contains("needs to own function g"), "{outcome}");
+    admin.update("DROP USER di").await?;
+    let successor = server.client()?.with_token(&user(server, admin, 0, "di", "none").await?.key);
+    let outcome = format!("{:?}", successor.update("DROP FUNCTION f").await);
+    ensure!(outcome.contains("needs to own function f"), "{outcome}");
+    Ok(())
+}
+
 async fn privileges_hold(server: &Server, admin: &Client, bo: &User) -> Result<()> {
     let (own, create) = (server.client()?.with_token(&bo.key), format!("CREATE MATERIALIZED VIEW m AS {SUM}"));
     admin.update("GRANT CREATE ON SCHEMA public TO bo").await?;
@@ -157,6 +176,7 @@ fn stored_results_are_current_and_the_users_own() {
         assert_eq!(ann.twice(SUM).await?, "MISS 12, HIT 12");
         all_ports_share_it(&server, &cy).await?;
         privileges_hold(&server, &admin, &bo).await?;
+        functions_are_current_and_have_owners(&server, &admin, &ann).await?;
         for (keys, answers) in [("item_ttl: 0s", "MISS 14, MISS 14"), ("enabled: false", "OFF 14, OFF 14")] {
             admin.apply(&spec(keys)).await?;
             assert_eq!(ann.twice(SUM).await?, answers);

@@ -7,8 +7,14 @@ use ancho_common::{
     text_types::TextType,
     tree::PlanTree,
 };
-use ancho_control::state::{ClusterState, TableName};
-use arrow::array::{AsArray, RecordBatch, StringArray};
+use ancho_control::state::{
+    ClusterState, TableName,
+    functions::{Function, Volatility},
+};
+use arrow::{
+    array::{ArrayRef, AsArray, BooleanArray, RecordBatch, StringArray},
+    datatypes::SchemaRef,
+};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     datasource::{MemTable, provider_as_source, source_as_provider},
@@ -18,7 +24,11 @@ use datafusion::{
     physical_plan::collect,
 };
 
-use super::INFORMATION_SCHEMA;
+use super::{
+    CATALOG, INFORMATION_SCHEMA,
+    guard::{Guard, is_schema_listed},
+    postgres::routines::type_name,
+};
 use crate::distribute::topology::Topology;
 
 /// Texts by schema, table and column.
@@ -53,6 +63,12 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
                 *batch = filled(&filled(batch, "column_default", &defaults)?, "data_type", &types)?;
             }
         }
+        if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "routines") {
+            let guard = session.config().get_extension::<Guard>();
+            let is_listed = |schema: &str| guard.as_ref().is_none_or(|guard| is_schema_listed(guard.access(), schema));
+            let listed = Vec::from_iter(topology.state.functions().iter().filter(|own| is_listed(&own.name.schema)));
+            rows.push(routines(&listed, provider.schema())?);
+        }
         *source = provider_as_source(Arc::new(MemTable::try_new(provider.schema(), vec![rows])?));
     }
     let replaced = plan.transform_plans_up(|node| {
@@ -64,6 +80,28 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
         Ok(Transformed::new_transformed(LogicalPlan::TableScan(scan), source.is_some()))
     });
     Ok(replaced.data()?)
+}
+
+/// The rows of functions in the language SQL.
+fn routines(functions: &[&Arc<Function>], schema: SchemaRef) -> DfResult<RecordBatch> {
+    let column = |name: &str| -> ArrayRef {
+        if name == "is_deterministic" {
+            let each = functions.iter().map(|function| Some(function.volatility == Volatility::Immutable));
+            return Arc::new(each.collect::<BooleanArray>());
+        }
+        let each = functions.iter().map(|function| match name {
+            "specific_catalog" | "routine_catalog" => Some(CATALOG.to_owned()),
+            "specific_schema" | "routine_schema" => Some(function.name.schema.clone()),
+            "specific_name" | "routine_name" => Some(function.name.table.clone()),
+            "routine_type" => Some("FUNCTION".to_owned()),
+            "function_type" => Some("SCALAR".to_owned()),
+            "data_type" => Some(type_name(&function.returns)),
+            _ => None,
+        });
+        Arc::new(each.collect::<StringArray>())
+    };
+    let columns = schema.fields().iter().map(|field| column(field.name())).collect();
+    Ok(RecordBatch::try_new(schema, columns)?)
 }
 
 fn key(name: &TableName, column: &str) -> [String; 3] {

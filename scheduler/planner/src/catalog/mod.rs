@@ -13,6 +13,8 @@ pub mod disks;
 mod dropped;
 pub mod federation;
 pub mod files;
+#[doc(hidden)]
+pub mod functions;
 mod grants;
 pub mod guard;
 mod keys;

@@ -14,12 +14,12 @@ use datafusion::{
     common::TableReference,
     logical_expr::sqlparser::ast::{
         AlterTableOperation, ColumnOption, CreateTableLikeKind, Expr, FromTable, FunctionArg, FunctionArgExpr, Ident,
-        ObjectName, ObjectNamePart, ObjectType, Query, RenameTableNameKind, Statement as Sql, TableAlias,
-        TableConstraint, TableFactor, TableObject, Value, VisitorMut,
+        ObjectName, ObjectNamePart, ObjectType, Query, RenameTableNameKind, ShowCreateObject, Statement as Sql,
+        TableAlias, TableConstraint, TableFactor, TableObject, Value, VisitorMut,
     },
 };
 
-use super::{CATALOG, DEFAULT_SCHEMA, ROWS_SCHEMA, scope::Scope};
+use super::{CATALOG, DEFAULT_SCHEMA, ROWS_SCHEMA, functions, scope::Scope};
 
 /// What decides the schema of a name.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +54,9 @@ impl Names<'_> {
     /// # Errors
     /// As [`Self::existing`] and [`Self::created`].
     pub fn qualify(&self, node: &mut impl Walk) -> Result<Relations> {
+        if let Self::View(view) = self {
+            functions::qualify(node, &view.bindings, false);
+        }
         let mut visitor = Qualify { names: self, queries: Vec::new(), found: Relations::default() };
         match node.walk_mut(&mut visitor) {
             ControlFlow::Continue(()) => Ok(visitor.found),
@@ -218,6 +221,7 @@ impl Names<'_> {
             Sql::Drop { object_type: ObjectType::Table, names, .. } => {
                 names.iter_mut().try_for_each(|name| self.existing(name))
             }
+            Sql::ShowCreate { obj_type: ShowCreateObject::Function, .. } => Ok(()),
             Sql::OptimizeTable { name, .. }
             | Sql::ShowCreate { obj_name: name, .. }
             | Sql::ExplainTable { table_name: name, .. } => self.existing(name),

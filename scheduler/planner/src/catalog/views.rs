@@ -37,6 +37,7 @@ use parking_lot::Mutex;
 
 use super::{
     files,
+    functions::{self, Lookup},
     guard::Guard,
     names::{Names, Relations},
 };
@@ -133,11 +134,25 @@ impl PlannedViews {
         let session = unguarded.as_deref().unwrap_or(session);
         let in_dialect = with_dialect(session, SqlDialect::of_stored(&view.sql).0);
         let session = in_dialect.as_deref().unwrap_or(session);
+        let in_public = functions::has_calls(&view.bindings).then(|| Lookup::Public.apply(session)).flatten();
+        let session = in_public.as_deref().unwrap_or(session);
+        self.reserve_for_calls(session, &mut statement).await;
         let plan = with_columns(files::plan_tagged(session, statement, &tag).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
         let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
         self.planned.lock().insert(view.name.clone(), Arc::new(table));
         Ok(())
+    }
+
+    /// The bodies of functions make a statement deeper than its text, as views do.
+    async fn reserve_for_calls(&self, session: &SessionState, statement: &mut Statement) {
+        let Statement::Statement(sql) = statement else { return };
+        let called = functions::called(session, sql);
+        let are_nested = called.iter().any(|function| !function.bindings.is_empty());
+        if are_nested || called.iter().map(|function| function.sql.len()).sum::<usize>() > SMALL_BYTES {
+            self.are_large.store(true, Ordering::Relaxed);
+            reserve_stack().await;
+        }
     }
 
     /// Checks the size that a plan will have, before anything walks over it.
@@ -166,8 +181,11 @@ fn relations(statement: &mut Statement) -> Result<BTreeMap<TableName, usize>> {
 
 /// Plans the views that a statement reads, so that the session's catalog has them. Returns whether there are any.
 pub(super) async fn prepare(session: &SessionState, statement: &mut Statement) -> Result<bool> {
-    let views = session.config().get_extension::<PlannedViews>();
-    let Some(views) = views.filter(|views| views.state.views().next().is_some()) else { return Ok(false) };
+    let Some(views) = session.config().get_extension::<PlannedViews>() else { return Ok(false) };
+    views.reserve_for_calls(session, statement).await;
+    if views.state.views().next().is_none() {
+        return Ok(false);
+    }
     let counts = relations(statement)?;
     let below = views.state.views_below(counts.keys())?;
     if below.iter().map(|view| view.sql.len()).sum::<usize>() > SMALL_BYTES {

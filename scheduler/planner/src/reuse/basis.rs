@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{ids::TableId, partition::key};
-use ancho_control::state::{ClusterState, Table, TableName, View};
+use ancho_control::state::{ClusterState, Table, TableName, View, functions::FunctionsVersion};
 use ancho_semantics::dialect::time::distant::is_distant;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::ScalarValue;
@@ -22,6 +22,8 @@ pub struct Basis {
     named: Vec<TableName>,
     tables: Vec<Definition>,
     pub(super) views: Vec<Arc<View>>,
+    /// Any new function may hide one that the plan calls.
+    functions: Option<FunctionsVersion>,
     /// The tables as they were, if the plan depends on their statistics.
     pub(crate) statistics: Vec<Arc<Table>>,
     /// The state, if the plan may depend on all of it.
@@ -53,7 +55,7 @@ impl Basis {
         }
         // A name that is shadowed already was written with its schema.
         named.retain(|name| !scope.shadows(state, name));
-        Some(Self { scope, named, tables, views, ..Self::default() })
+        Some(Self { scope, named, tables, views, functions: Some(state.functions_version()), ..Self::default() })
     }
 
     /// Holds on this very state only.
@@ -66,6 +68,7 @@ impl Basis {
         self.state.as_ref().is_none_or(|own| std::ptr::eq(own.as_ptr(), state))
             && self.tables.iter().all(|table| table.holds_on(state))
             && self.views.iter().all(|view| state.view(&view.name).is_some_and(|found| Arc::ptr_eq(found, view)))
+            && self.functions.as_ref().is_none_or(|functions| *functions == state.functions_version())
             && !self.named.iter().any(|name| self.scope.shadows(state, name))
             && self.statistics.iter().all(|then| state.tables.get(&then.id).is_some_and(|now| are_similar(then, now)))
     }

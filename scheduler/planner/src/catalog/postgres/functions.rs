@@ -29,7 +29,7 @@ use super::{
     lookups::{self, Class, relation},
     model::{Catalog, Kind, Relation, quote_ident},
     pg_tables::UTF8,
-    privileges,
+    privileges, routines,
     value::{Value, from_array, to_array},
 };
 
@@ -90,6 +90,10 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "col_description" => scalar(2..=2, Text, |c, a| {
             Ok(relation(c, &a[0])?.and_then(|table| table.column_at(a[1].int()?)?.comment.as_ref()).into())
         }),
+        "pg_get_functiondef" => scalar(1..=2, Text, routines::definition),
+        "pg_get_function_result" => scalar(1..=2, Text, routines::result),
+        "pg_get_function_arguments" | "pg_get_function_identity_arguments" => scalar(1..=2, Text, routines::parameters),
+        "pg_function_is_visible" => scalar(1..=1, Bool, routines::is_visible),
         // No OID is that of such an object.
         "pg_get_triggerdef"
         | "pg_get_ruledef"
@@ -97,10 +101,6 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         | "pg_get_partition_constraintdef"
         | "pg_get_statisticsobjdef"
         | "pg_get_statisticsobjdef_columns"
-        | "pg_get_functiondef"
-        | "pg_get_function_result"
-        | "pg_get_function_arguments"
-        | "pg_get_function_identity_arguments"
         | "shobj_description" => scalar(1..=2, Text, |_, _| Ok(Value::Null)),
         // Scans are not counted by index.
         "pg_stat_get_numscans" => scalar(1..=1, Int8, |_, _| Ok(Value::Null)),
@@ -112,7 +112,6 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_table_is_visible" => scalar(1..=1, Bool, |c, a| Ok(relation(c, &a[0])?.map(|r| c.is_in_path(r)).into())),
         // All of these are in `pg_catalog`.
         "pg_type_is_visible"
-        | "pg_function_is_visible"
         | "pg_collation_is_visible"
         | "pg_opclass_is_visible"
         | "pg_operator_is_visible"

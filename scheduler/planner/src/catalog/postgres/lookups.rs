@@ -10,6 +10,7 @@ use datafusion::common::TableReference;
 
 use super::{
     model::{Catalog, Column, DATABASE_OID, Relation, hashed_oid, quote_ident},
+    routines,
     value::Value,
 };
 use crate::catalog::CATALOG;
@@ -51,9 +52,11 @@ pub(super) fn find(catalog: &Catalog, class: Class, name: &Value) -> Option<u32>
         (Class::Relation, Some(schema)) => catalog.find(schema, name.table()),
         (Class::Schema, None) => catalog.schemas.get(name.table()).copied(),
         (Class::Role, None) => catalog.roles.get(name.table()).copied(),
-        (Class::Function, None | Some(super::PG_CATALOG)) => {
-            Some(function_oid(name.table())).filter(|oid| type_functions().contains_key(oid))
+        (Class::Function, schema @ (None | Some(super::PG_CATALOG))) => {
+            let built_in = Some(function_oid(name.table())).filter(|oid| type_functions().contains_key(oid));
+            built_in.or_else(|| routines::find(catalog, schema, name.table()))
         }
+        (Class::Function, schema) => routines::find(catalog, schema, name.table()),
         _ => None,
     }
 }
@@ -99,7 +102,7 @@ pub(super) fn name(catalog: &Catalog, class: Class, value: &Value) -> Option<Str
         Class::Type => PgType::from_oid(oid).map(|pg_type| pg_type.sql_name(-1)),
         Class::Schema => catalog.schema_name(oid).map(|name| quote_ident(name)),
         Class::Role => catalog.role_name(oid).map(|name| quote_ident(name)),
-        Class::Function => type_functions().get(&oid).cloned(),
+        Class::Function => type_functions().get(&oid).cloned().or_else(|| routines::name(catalog, oid)),
     };
     Some(name.unwrap_or_else(|| oid.to_string()))
 }

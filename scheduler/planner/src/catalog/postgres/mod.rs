@@ -12,6 +12,7 @@ mod privileges;
 mod provider;
 mod registered;
 mod relations;
+pub(super) mod routines;
 mod standard_views;
 mod value;
 
@@ -60,6 +61,11 @@ pub struct Connection {
 /// Whether `pg_catalog` has a table of this name.
 pub(super) fn has_table(name: &str) -> bool {
     name.starts_with("pg_") && layouts::find(PG_CATALOG, name).is_some()
+}
+
+/// Whether only this catalog has a function of this name.
+pub(super) fn has_function(name: &str) -> bool {
+    name != "version" && functions::definition(name).is_some()
 }
 
 /// Whether it reads a table of this catalog.

@@ -9,7 +9,9 @@ use ancho_common::{
     identity::Role,
     postgres::{Base, PgType},
 };
-use ancho_control::state::{Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName, is_internal_schema};
+use ancho_control::state::{
+    Access, ClusterState, ForeignKey, IdentityKind, Sequence, TableName, functions::Function, is_internal_schema,
+};
 pub(super) use ancho_semantics::functions::quoting::quote_ident;
 use arrow::datatypes::Field;
 use xxhash_rust::xxh64::xxh64;
@@ -39,6 +41,7 @@ pub(super) struct Catalog {
     pub relations: BTreeMap<u32, Relation>,
     pub by_name: BTreeMap<TableName, u32>,
     pub constraints: BTreeMap<u32, Constraint>,
+    pub functions: BTreeMap<u32, Arc<Function>>,
     taken: HashSet<u32>,
 }
 
@@ -110,6 +113,7 @@ impl Catalog {
             relations: BTreeMap::new(),
             by_name: BTreeMap::new(),
             constraints: BTreeMap::new(),
+            functions: BTreeMap::new(),
             taken: HashSet::new(),
         };
         for name in state.schema_names().filter(|name| scope.sees(name) && !is_internal_schema(name)) {
@@ -129,6 +133,13 @@ impl Catalog {
             catalog.default_owner = catalog.roles[&scope.user];
         }
         catalog.add_relations(&state)?;
+        for function in state.functions() {
+            if let Some(schema) = catalog.schemas.get(&function.name.schema).copied() {
+                let name = format!("{} {}", function.parameters.len(), function.name.table);
+                let oid = catalog.new_oid("function", schema, &name);
+                catalog.functions.insert(oid, Arc::clone(function));
+            }
+        }
         Ok(catalog)
     }
 

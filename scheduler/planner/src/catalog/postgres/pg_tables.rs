@@ -12,6 +12,7 @@ use super::{
     model::{Catalog, DATABASE_OID, DATABASE_OWNER, Kind, PG_CATALOG_OID, Rule, action, collation, hashed_oid},
     privileges,
     provider::{Rows, row},
+    routines,
 };
 use crate::catalog::CATALOG;
 
@@ -43,6 +44,7 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
             datlocprovider: 'c', datallowconn: true, datconnlimit: -1_i32, dattablespace: TABLESPACE, datcollate: "C",
             datctype: "C.UTF-8"),
         "pg_description" => descriptions(catalog, rows),
+        "pg_language" => row!(rows, oid: routines::SQL, lanname: "sql", lanowner: DATABASE_OWNER, lanpltrusted: true),
         "pg_namespace" => {
             for (name, oid) in &catalog.schemas {
                 row!(rows, oid: *oid, nspname: name, nspowner: catalog.schema_owner(*oid));
@@ -53,6 +55,7 @@ pub(super) fn fill(table: &str, catalog: &Catalog, rows: &mut Rows) {
                 row!(rows, oid: *oid, proname: name, pronamespace: PG_CATALOG_OID, proowner: DATABASE_OWNER,
                     prokind: 'f');
             }
+            routines::fill(catalog, rows);
         }
         "pg_roles" | "pg_user" => roles(table, catalog, rows),
         "pg_settings" => {

@@ -1,0 +1,60 @@
+-- Each line is one query, which must give PostgreSQL's rows or SQLSTATE. Only Ancho gets what follows `--+`.
+CREATE TABLE t (k INT PRIMARY KEY, s TEXT) --+ PARTITION BY (bucket(2, k))
+INSERT INTO t VALUES (1, 'a'), (2, NULL)
+CREATE FUNCTION f(a int) RETURNS int LANGUAGE sql IMMUTABLE RETURN a + 1
+CREATE FUNCTION f(int, int) RETURNS bigint RETURN f($1) * $2
+CREATE FUNCTION greet(who varchar(2)) RETURNS text LANGUAGE sql STRICT AS $$ SELECT concat('hi ', who); $$
+CREATE FUNCTION lax(who text) RETURNS text AS 'SELECT concat(''hi '', $1)' LANGUAGE sql CALLED ON NULL INPUT
+SELECT f(k), f(k, 10), greet(s), lax(s), greet('long'), public.f('7') FROM t ORDER BY k
+SELECT proname, pg_get_function_arguments(oid), pg_get_function_result(oid), provolatile, proisstrict FROM pg_proc WHERE proname IN ('f', 'lax') AND pg_function_is_visible(oid) ORDER BY proname, pronargs
+SELECT routine_schema, routine_type, data_type FROM information_schema.routines WHERE routine_name = 'lax'
+-- Cached plans and views follow a new body.
+CREATE VIEW v AS SELECT *, f(k, 2) FROM t; PREPARE p (int) AS SELECT f(k) FROM t WHERE k = $1
+SELECT f(k) FROM t WHERE k = 1
+EXECUTE p (2)
+CREATE OR REPLACE FUNCTION f(a integer) RETURNS int4 RETURN a + 100
+SELECT f(k) FROM t WHERE k = 1
+EXECUTE p (2)
+UPDATE t SET s = lax(s) WHERE f(k) = 102 RETURNING greet(s)
+-- The search path counts for statements, and not for views and bodies.
+CREATE SCHEMA s; SET search_path = s, public
+SELECT f(1)
+CREATE FUNCTION f(a int) RETURNS int RETURN -a; CREATE VIEW public.w AS SELECT f(5) AS n
+SELECT f(1)
+SELECT k, f FROM v ORDER BY k
+RESET search_path; SELECT n, f(1), s.f(1) FROM w
+CREATE FUNCTION s.g() RETURNS int RETURN 1
+CREATE FUNCTION s.h() RETURNS int RETURN g()
+DROP SCHEMA s
+DROP SCHEMA s CASCADE
+SELECT * FROM w
+CREATE SCHEMA s; SELECT s.g()
+-- Wrong definitions
+CREATE FUNCTION f(b int) RETURNS int RETURN b
+CREATE OR REPLACE FUNCTION f(b int) RETURNS int RETURN b
+CREATE OR REPLACE FUNCTION f(a int) RETURNS bigint RETURN a
+CREATE FUNCTION h(a int, a int) RETURNS int RETURN 1
+CREATE FUNCTION h(a int) RETURNS int RETURN b
+CREATE FUNCTION h(a int) RETURNS int RETURN $2
+CREATE FUNCTION h(a int) RETURNS int RETURN h(a)
+CREATE FUNCTION h(a int) RETURNS int AS 'SELECT 1'
+CREATE FUNCTION h(a int) RETURNS int LANGUAGE sql AS 'SELECT 1, 2'
+CREATE FUNCTION h(a int) RETURNS int IMMUTABLE STABLE RETURN 1
+CREATE FUNCTION h(a int) RETURN 1
+CREATE FUNCTION h(a nothing) RETURNS int RETURN 1
+CREATE FUNCTION missing.h() RETURNS int RETURN 1
+-- Transactions
+BEGIN; CREATE FUNCTION h() RETURNS int RETURN 1; DROP FUNCTION lax; SELECT h()
+ROLLBACK; SELECT lax('a')
+SELECT h()
+BEGIN; CREATE FUNCTION h() RETURNS int RETURN 3; INSERT INTO t VALUES (h(), 'c'); COMMIT
+SELECT s FROM t WHERE k = h()
+-- Dropping
+DROP FUNCTION f
+DROP FUNCTION f(text)
+DROP FUNCTION IF EXISTS f(text), missing
+DROP FUNCTION f(int) RESTRICT
+DROP FUNCTION f(a integer), h() CASCADE
+SELECT * FROM v
+SELECT f(1, 2)
+SELECT f(k) FROM t WHERE k = 1
