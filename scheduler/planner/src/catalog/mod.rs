@@ -17,7 +17,7 @@ pub mod files;
 pub mod functions;
 mod grants;
 pub mod guard;
-mod keys;
+pub(crate) mod keys;
 mod live;
 pub mod loads;
 pub mod names;
