@@ -27,7 +27,7 @@ use super::{
     Binder, SqlFunction,
     error::{Result, invalid, unsupported},
     literals::Numbers,
-    scope::Scope,
+    scope::{Scope, table_name},
 };
 use crate::{
     ast::{shorthands, time_forms},
@@ -85,7 +85,9 @@ impl Binder<'_> {
             self.scalar(&name, function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {
             bound
-        } else if let Some(function) = self.defined_function(&name, arguments_of(call).len()) {
+        } else if let Some(function) =
+            table_name(&call.name).ok().and_then(|full| self.defined_function(&full, arguments_of(call).len()))
+        {
             return self.sql_function(&name, &function, written, scope);
         } else if call.args == ast::FunctionArguments::None {
             return self.name(&[name], scope);

@@ -67,7 +67,7 @@ pub trait Catalog: Send + Sync {
     fn primary_key(&self, session: &SessionState, table: &TableReference) -> Option<Vec<String>>;
 
     /// The function in the language SQL that has this name and so many parameters.
-    fn function(&self, session: &SessionState, name: &str, arguments: usize) -> Option<Arc<SqlFunction>>;
+    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>>;
 }
 
 /// A function whose body is an expression.
@@ -115,7 +115,8 @@ pub(crate) fn condition(
 ) -> Result<Expr> {
     let rows = Relation::new(rows.clone());
     let has_text_types = rows.columns.iter().any(|own| own.sql_type != SqlType::Arrow);
-    let mut binder = Binder { dialect, has_text_types, ..Binder::new(session) };
+    // What is stored by such a condition must not depend on a function that can be replaced.
+    let mut binder = Binder { catalog: None, dialect, has_text_types, ..Binder::new(session) };
     binder.row_condition(written, &Scope::new(&rows.columns, rows.plan.schema(), None))
 }
 
@@ -182,7 +183,7 @@ impl<'a> Binder<'a> {
         self.dialect.is_postgresql()
     }
 
-    fn defined_function(&self, name: &str, arguments: usize) -> Option<Arc<SqlFunction>> {
+    fn defined_function(&self, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
         self.catalog.as_ref()?.function(self.session, name, arguments)
     }
 

@@ -213,8 +213,8 @@ impl Binder<'_> {
         (own_name, names): (&str, &[ast::TableAliasColumnDef]),
         scope: &Scope<'_>,
     ) -> Result<Relation> {
-        let is_scalar =
-            self.session.scalar_functions().contains_key(name) || self.defined_function(name, written.len()).is_some();
+        let is_scalar = self.session.scalar_functions().contains_key(name)
+            || self.defined_function(&TableReference::bare(name), written.len()).is_some();
         let (rows, defaults) = if returns_rows(name) {
             let columns = set_functions::columns(name, &Vec::from_iter((1..=written.len()).map(argument)))?;
             let lists = Vec::from_iter(columns.iter().map(|column| column.list.clone()));
