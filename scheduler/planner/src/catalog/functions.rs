@@ -14,7 +14,7 @@ use ancho_control::state::{
 };
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{
-    parse::parse_with,
+    parse::parse_unlocated,
     passes::{self, SqlFunction},
 };
 use datafusion::{
@@ -136,8 +136,9 @@ pub(super) fn resolve(session: &SessionState, name: &TableReference, arity: usiz
 fn parsed(function: &Function) -> Result<SqlFunction> {
     let dialect = SqlDialect::of_stored(&function.sql).0;
     let data_type = |sql: &str| -> Result<DataType> {
-        dialect
-            .parse(|| parse_with(sql, |parser| Ok(parser.parser.parse_data_type().map_err(DataFusionError::from)?)))
+        dialect.parse(|| {
+            parse_unlocated(sql, |parser| Ok(parser.parser.parse_data_type().map_err(DataFusionError::from)?))
+        })
     };
     let mut parameters = Vec::new();
     for parameter in &function.parameters {
@@ -162,7 +163,7 @@ pub fn body(sql: &str) -> Result<Expr> {
 
 fn only_value(sql: &str) -> Result<Expr> {
     let other = || Error::unsupported("a function's body other than SELECT with one expression is not supported");
-    let mut statements = parse_with(sql, |parser| Ok(parser.parse_statements()?))?;
+    let mut statements = parse_unlocated(sql, |parser| Ok(parser.parse_statements()?))?;
     let (Some(Statement::Statement(mut sql)), None) = (statements.pop_front(), statements.pop_front()) else {
         return Err(other());
     };

@@ -5,7 +5,7 @@ use ancho_common::table_options::TableOptions;
 use ancho_sql::passes::{Catalog, SqlFunction};
 use datafusion::{common::TableReference, execution::SessionState};
 
-use super::table_name;
+use super::{functions, table_name};
 use crate::distribute::topology::Topology;
 
 /// Answers from the state that the session sees.
@@ -23,7 +23,7 @@ impl Catalog for Definitions {
         is_unique.then(|| table.primary_key.clone())
     }
 
-    fn function(&self, _: &SessionState, _: &str, _: usize) -> Option<Arc<SqlFunction>> {
-        None
+    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
+        functions::resolve(session, name, arguments)
     }
 }
