@@ -202,7 +202,7 @@ async fn oids(
     if types.is_empty() { Ok(Vec::new()) } else { planned(engine, state, function, &nulls(types), NO_SCHEMA).await }
 }
 
-/// Plans a query in the dialect of a function, with one schema as its search path. Returns the OIDs of its columns' types.
+/// Plans a query in the dialect of a function, with one schema as its search path. Returns the OIDs of its types.
 fn planned<'a>(
     engine: &'a StatementContext,
     state: &'a Arc<ClusterState>,
