@@ -57,8 +57,8 @@ impl Catalog for Definitions {
         self.keys.get(table.table()).cloned()
     }
 
-    fn function(&self, _: &SessionState, name: &str, arguments: usize) -> Option<Arc<SqlFunction>> {
-        self.functions.get(name).filter(|own| own.parameters.len() == arguments).cloned()
+    fn function(&self, _: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
+        self.functions.get(name.table()).filter(|own| own.parameters.len() == arguments).cloned()
     }
 }
 
