@@ -17,6 +17,7 @@ pub enum AddedCommand {
         table: TableId,
         snapshots: Vec<Uuid>,
     },
+    Functions(super::functions::FunctionChange),
     #[cfg(test)]
     Probe(super::tests::added::Probe),
 }

@@ -74,6 +74,7 @@ impl ClusterState {
                     self.snapshots.expire(table, &snapshots);
                     Ok(Outcome::Done.into())
                 }
+                super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

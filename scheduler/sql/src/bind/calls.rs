@@ -27,12 +27,12 @@ use super::{
     Binder, SqlFunction,
     error::{Result, invalid, unsupported},
     literals::Numbers,
-    scope::Scope,
+    scope::{Scope, table_name},
 };
 use crate::{
     ast::{shorthands, time_forms},
-    dialect::{calls::extract, marks},
-    syntax::contains,
+    dialect::calls::extract,
+    syntax::{self, contains, is_subquery},
 };
 
 /// Functions that approximate anyway, several of which take no decimals.
@@ -67,7 +67,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn call(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
-        if let Some((dialect, value)) = marks::in_dialect(written) {
+        if let Some((dialect, value)) = syntax::in_dialect(written) {
             let outer = replace(&mut self.dialect, dialect);
             let bound = self.expr(&value, scope);
             self.dialect = outer;
@@ -85,7 +85,9 @@ impl Binder<'_> {
             self.scalar(&name, function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {
             bound
-        } else if let Some(function) = self.catalog.function(&name, arguments_of(call).len()) {
+        } else if let Some(function) =
+            table_name(&call.name).ok().and_then(|full| self.defined_function(&full, arguments_of(call).len()))
+        {
             return self.sql_function(&name, &function, written, scope);
         } else if call.args == ast::FunctionArguments::None {
             return self.name(&[name], scope);
@@ -326,15 +328,4 @@ impl Binder<'_> {
         }
         Ok(self.function("named_struct")?.call(members))
     }
-}
-
-pub(super) fn is_subquery(written: &ast::Expr) -> bool {
-    use ast::Expr::{Exists, Function, InSubquery, Subquery};
-    matches!(
-        written,
-        Subquery(_)
-            | Exists { .. }
-            | InSubquery { .. }
-            | Function(ast::Function { args: ast::FunctionArguments::Subquery(_), .. })
-    )
 }
