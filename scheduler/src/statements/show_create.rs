@@ -1,5 +1,5 @@
-//! `SHOW CREATE TABLE` and `VIEW`: the statements that create the same again.
-use std::collections::BTreeMap;
+//! `SHOW CREATE TABLE`, `VIEW` and `FUNCTION`: the statements that create the same again.
+use std::{collections::BTreeMap, fmt::Display};
 
 use ancho_common::{
     convert::type_name,
@@ -7,15 +7,24 @@ use ancho_common::{
     error::{Error, Result},
     sql_text::quoted_identifier,
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
-    text_types::TextType,
+    text_types::TextColumn,
 };
 use ancho_control::state::{
-    CONSTRAINTS, ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing,
+    CONSTRAINTS, ClusterState, Comments, Table, TableName, View,
+    functions::{Signature, bound_function, no_function},
+    is_temporary_schema,
+    lookup::existing,
 };
-use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
+use ancho_planner::catalog::{
+    DEFAULT_SCHEMA,
+    functions::{self, FunctionName},
+    object_name,
+    scope::Scope,
+};
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::{
+    execution::SessionState,
     logical_expr::sqlparser::{
         ast::{ShowCreateObject, Statement as Sql},
         keywords::ALL_KEYWORDS,
@@ -26,9 +35,15 @@ use datafusion::{
 use super::constraints::{foreign_keys, like};
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
-pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
+pub(super) fn resolved(statement: &DfStatement, state: &ClusterState, session: &SessionState) -> Result<DfStatement> {
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
     let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
+    if *obj_type == ShowCreateObject::Function {
+        let name = FunctionName::of(obj_name, &session.config().get_extension::<Scope>().unwrap_or_default())?;
+        let each = name.find(state, None).into_iter().map(|function| functions::definition(function, &function.sql));
+        let text = each.reduce(|all, next| format!("{};\n{next}", all.trim_end())).ok_or_else(|| no_function(&name))?;
+        return shown(&name, text.trim_end());
+    }
     let name = object_name(obj_name)?;
     let text = if let Some(table) = state.table(&name).filter(|table| table.is_materialized_view()) {
         let comments = state.comments(table).map(|comments| commented("MATERIALIZED VIEW", &name, comments));
@@ -44,7 +59,11 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
         definition(state, &table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
             + &comments.unwrap_or_default()
     };
-    let text = literal(&text);
+    shown(&name, &text)
+}
+
+fn shown(name: &dyn Display, text: &str) -> Result<DfStatement> {
+    let text = literal(text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
     of_query(query.map_err(|e| Error::unsupported(format!("{name} cannot be shown: {}", e.message)))?)
 }
@@ -52,6 +71,12 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
 fn view_definition(view: &View) -> String {
     let mut text = String::new();
     for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
+        if let Some(Signature { name, .. }) = bound_function(table, schema) {
+            if name.schema != DEFAULT_SCHEMA {
+                text += &format!("-- {}() is {}()\n", identifier(&name.table), qualified(&name));
+            }
+            continue;
+        }
         // `catalog.schema.table` says itself what it means.
         if table.matches('.').count() >= 2 {
             continue;
@@ -158,10 +183,7 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
 
 pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
-    let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
-    let sql = ancho_common::dialect::Declared::of(field).map(|declared| declared.to_string()).or(sql);
-    let elements = ancho_common::text_types::json_elements(field).map(ancho_common::postgres::PgType::from);
-    let sql = elements.map(|element| format!("{}[]", element.name().to_uppercase())).or(sql);
+    let sql = TextColumn::of(field).map(|own| own.to_string()).or_else(|| sql_type(data_type));
     let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }

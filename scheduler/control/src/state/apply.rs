@@ -70,6 +70,11 @@ impl ClusterState {
             },
             AnyCommand::Added(added) => match added {
                 super::AddedCommand::WorkloadClasses(change) => self.change_classes(change).map(AnyOutcome::from),
+                super::AddedCommand::ExpireSnapshots { table, snapshots } => {
+                    self.snapshots.expire(table, &snapshots);
+                    Ok(Outcome::Done.into())
+                }
+                super::AddedCommand::Functions(change) => self.change_functions(change).map(AnyOutcome::from),
                 #[cfg(test)]
                 super::AddedCommand::Probe(probe) => probe.apply(self),
             },

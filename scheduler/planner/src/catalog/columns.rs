@@ -1,5 +1,5 @@
-//! Adds to `information_schema` what its views cannot know when they run: the defaults of columns, the types `JSON` and
-//! `UUID`, and the functions, which a task's context does not have.
+//! Adds to `information_schema` what its views cannot know when they run: the defaults of columns, that keys take no NULL,
+//! the types `JSON` and `UUID`, and the functions, which a task's context does not have.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -7,8 +7,14 @@ use ancho_common::{
     text_types::TextType,
     tree::PlanTree,
 };
-use ancho_control::state::{ClusterState, TableName};
-use arrow::array::{AsArray, RecordBatch, StringArray};
+use ancho_control::state::{
+    ClusterState, TableName,
+    functions::{Function, Volatility},
+};
+use arrow::{
+    array::{ArrayRef, AsArray, BooleanArray, RecordBatch, StringArray},
+    datatypes::SchemaRef,
+};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     datasource::{MemTable, provider_as_source, source_as_provider},
@@ -18,7 +24,11 @@ use datafusion::{
     physical_plan::collect,
 };
 
-use super::INFORMATION_SCHEMA;
+use super::{
+    CATALOG, INFORMATION_SCHEMA,
+    guard::{Guard, is_schema_listed},
+    postgres::routines::type_name,
+};
 use crate::distribute::topology::Topology;
 
 /// Texts by schema, table and column.
@@ -41,17 +51,32 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
+    let mut additions = Vec::new();
+    if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| sources.contains_key("columns")) {
+        let state = &topology.state;
+        additions =
+            vec![("column_default", defaults(state)?), ("is_nullable", keys(state)), ("data_type", text_types(state))];
+        additions.retain(|(_, texts)| !texts.is_empty());
+    }
+    if additions.is_empty() {
+        sources.remove("columns");
+    }
     if sources.is_empty() {
         return Ok(plan);
     }
     for (view, source) in &mut sources {
         let provider = source_as_provider(source)?;
         let mut rows = collect(provider.scan(session, None, &[], None).await?, session.task_ctx()).await?;
-        if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "columns") {
-            let (defaults, types) = (defaults(&topology.state)?, text_types(&topology.state));
+        for (target, texts) in additions.iter().filter(|_| *view == "columns") {
             for batch in &mut rows {
-                *batch = filled(&filled(batch, "column_default", &defaults)?, "data_type", &types)?;
+                *batch = filled(batch, target, texts)?;
             }
+        }
+        if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| *view == "routines") {
+            let guard = session.config().get_extension::<Guard>();
+            let is_listed = |schema: &str| guard.as_ref().is_none_or(|guard| is_schema_listed(guard.access(), schema));
+            let listed = Vec::from_iter(topology.state.functions().iter().filter(|own| is_listed(&own.name.schema)));
+            rows.push(routines(&listed, provider.schema())?);
         }
         *source = provider_as_source(Arc::new(MemTable::try_new(provider.schema(), vec![rows])?));
     }
@@ -66,6 +91,28 @@ pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<Lo
     Ok(replaced.data()?)
 }
 
+/// The rows of functions in the language SQL.
+fn routines(functions: &[&Arc<Function>], schema: SchemaRef) -> DfResult<RecordBatch> {
+    let column = |name: &str| -> ArrayRef {
+        if name == "is_deterministic" {
+            let each = functions.iter().map(|function| Some(function.volatility == Volatility::Immutable));
+            return Arc::new(each.collect::<BooleanArray>());
+        }
+        let each = functions.iter().map(|function| match name {
+            "specific_catalog" | "routine_catalog" => Some(CATALOG.to_owned()),
+            "specific_schema" | "routine_schema" => Some(function.name.schema.clone()),
+            "specific_name" | "routine_name" => Some(function.name.table.clone()),
+            "routine_type" => Some("FUNCTION".to_owned()),
+            "function_type" => Some("SCALAR".to_owned()),
+            "data_type" => Some(type_name(&function.returns)),
+            _ => None,
+        });
+        Arc::new(each.collect::<StringArray>())
+    };
+    let columns = schema.fields().iter().map(|field| column(field.name())).collect();
+    Ok(RecordBatch::try_new(schema, columns)?)
+}
+
 fn key(name: &TableName, column: &str) -> [String; 3] {
     [name.schema.clone(), name.table.clone(), column.to_owned()]
 }
@@ -78,6 +125,14 @@ fn defaults(state: &ClusterState) -> Result<ByColumn> {
         }
     }
     Ok(all)
+}
+
+fn keys(state: &ClusterState) -> ByColumn {
+    let mut all = ByColumn::new();
+    for table in state.listed() {
+        all.extend(table.primary_key.iter().map(|column| (key(&table.name, column), "NO".to_owned())));
+    }
+    all
 }
 
 fn text_types(state: &ClusterState) -> ByColumn {

@@ -21,7 +21,7 @@ use datafusion::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{columns, postgres, time_zone, views};
+use super::{columns, described, postgres, time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -68,7 +68,11 @@ impl FileTables {
 /// The statement is wrong, or its files cannot be opened.
 pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let has_views = views::prepare(session, &mut statement).await?;
+    let key = described::key(session, &statement);
     let plan = plan_tagged(session, statement, "").await?;
+    if let Some(key) = key {
+        return described::with_key(plan, &key);
+    }
     if has_views {
         views::check_size(&plan)?;
     }

@@ -8,11 +8,14 @@ mod column_zones;
 mod columns;
 mod comments;
 pub mod definition;
+mod described;
 #[doc(hidden)]
 pub mod disks;
 mod dropped;
 pub mod federation;
 pub mod files;
+#[doc(hidden)]
+pub mod functions;
 mod grants;
 pub mod guard;
 pub(crate) mod keys;

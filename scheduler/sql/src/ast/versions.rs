@@ -2,10 +2,13 @@
 use std::ops::ControlFlow;
 
 use ancho_core::{dialect::folded, release::ClusterVersion, walk::Walk};
-use ancho_semantics::functions::{dates::Unit, json};
+use ancho_semantics::{
+    dialect::binary_names,
+    functions::{dates::Unit, json},
+};
 use datafusion::logical_expr::sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArguments, Query, Select, TableFactor, Visitor,
+    FunctionArguments, Query, Select, TableFactor, TypedString, Visitor,
 };
 
 use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands, time_forms::TAKE_UNIT};
@@ -81,8 +84,8 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
 /// `ARRAY(INT)` cannot be told from `ARRAY<INT>`.
 fn is_v4_type(data_type: &DataType) -> bool {
     match data_type {
-        DataType::Blob(_) | DataType::Array(ArrayElemTypeDef::AngleBracket(_)) => true,
-        other => json::element_type(other).is_some(),
+        DataType::Array(ArrayElemTypeDef::AngleBracket(_)) => true,
+        other => json::element_type(other).is_some() || binary_names::occur_in(other),
     }
 }
 
@@ -118,7 +121,11 @@ impl Visitor for SinceV4 {
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<String> {
         found(match expr {
             Expr::Function(call) => v4_form_of_call(call),
-            Expr::Cast { data_type, .. } if is_v4_type(data_type) => Some(data_type.to_string()),
+            Expr::Cast { data_type, .. } | Expr::TypedString(TypedString { data_type, .. })
+                if is_v4_type(data_type) =>
+            {
+                Some(data_type.to_string())
+            }
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
         })
@@ -206,6 +213,9 @@ mod tests {
             ("iff(a, 1, 2)", Some((ClusterVersion::V4, "iff"))),
             ("(SELECT 1 FROM jsonb_path_query(a, '$'))", Some((ClusterVersion::V4, "jsonb_path_query"))),
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
+            ("CAST(a AS BYTEA)", None),
+            ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
+            ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
             ("try(a / b)", Some((ClusterVersion::V4, "try"))),
             ("j:field", Some((ClusterVersion::V4, "j:field"))),
