@@ -21,6 +21,8 @@ pub mod parse;
 pub mod passes;
 pub mod redact;
 mod syntax;
+#[cfg(test)]
+mod tests;
 
 #[doc(hidden)]
 pub use ancho_core::ignored;

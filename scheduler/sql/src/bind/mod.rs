@@ -31,8 +31,6 @@ mod set_ops;
 mod statement;
 mod subqueries;
 mod table_functions;
-#[cfg(test)]
-mod tests;
 mod types;
 mod unnest;
 mod values;

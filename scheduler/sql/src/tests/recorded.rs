@@ -17,7 +17,7 @@ use datafusion::logical_expr::sqlparser::tokenizer::Span;
 
 use super::database::{Database, on_large_stack};
 
-const RECORDED: &str = "src/bind/tests/recorded.txt";
+const RECORDED: &str = "src/tests/recorded.txt";
 const DIALECTS: [SqlDialect; 2] = [SqlDialect::Ancho, SqlDialect::PostgreSql];
 /// In a file of statements, it begins a part that has tables of its own.
 const NEW_DATABASE: &str = "-- new database";
@@ -50,7 +50,7 @@ fn scripts_in(directory: &Path) -> Vec<Script> {
 }
 
 fn scripts() -> Vec<Script> {
-    let mut scripts = scripts_in(&path("src/bind/tests/statements"));
+    let mut scripts = scripts_in(&path("src/tests/statements"));
     let tpch = scripts.iter_mut().find(|(name, _)| name == "tpch.sql 0").unwrap();
     tpch.1.extend(files(&path("../../benchmarks/queries"), "sql").into_iter().map(|(_, query)| query));
     for (file, text) in files(&path("../../integration/sql"), "slt") {

@@ -1,6 +1,0 @@
-//! Tests of the binder: `recorded` pins names and types, `forms` has rows for the SQL that DataFusion's planner lacks, and
-//! `released` has what the released passes write.
-mod database;
-mod forms;
-mod recorded;
-mod released;
