@@ -22,6 +22,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | `compat` | released items that the product no longer uses |
 //! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
 //! | `scrub` | rereads files at a limited rate, to find corrupt ones |
 //! | `aggregate` | maintained aggregates: the partial aggregates of each data file, in memory |
@@ -50,6 +51,7 @@ mod aggregate;
 mod analyze;
 mod cache;
 mod compaction;
+mod compat;
 mod descriptors;
 mod error;
 mod failpoint;
@@ -85,6 +87,7 @@ pub use compaction::{
     CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions, CompactionStats,
     CompactionTrigger, DEFAULT_MEMORY_FRACTION,
 };
+pub use compat::type_conversion::{TypeConversion, UnsupportedTypeAction};
 pub use descriptors::directory_lock::DirectoryLock;
 pub use descriptors::limit::{descriptor_limit, is_out_of_descriptors};
 pub use error::{Error, Place, Result, is_cold_unavailable};
@@ -128,7 +131,6 @@ pub use scan::table::CayenneTable;
 pub use scan::{ScanRequest, scan, scan_cached};
 pub use schema::SchemaChange;
 pub use schema::check::check_schema;
-pub use schema::type_conversion::{TypeConversion, UnsupportedTypeAction};
 pub use scrub::{Fault, FaultPart, FaultState, ScrubPace};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
 pub use transfer::Repair;

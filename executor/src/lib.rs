@@ -50,6 +50,7 @@ pub mod worker;
 
 mod cluster;
 mod cold_store;
+mod compat;
 mod disk;
 mod duties;
 #[cfg(debug_assertions)]

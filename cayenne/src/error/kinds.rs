@@ -59,27 +59,6 @@ impl Error {
         is_out_of_descriptors(self)
     }
 
-    /// Whether the rows or the schema that were given are at fault.
-    pub fn is_invalid_input(&self) -> bool {
-        matches!(
-            self,
-            Error::UnsupportedType { .. }
-                | Error::BadSchema { .. }
-                | Error::BadOption { .. }
-                | Error::SchemaChangeRefused { .. }
-                | Error::SchemaMismatch { .. }
-                | Error::NoKey { .. }
-                | Error::BadKey { .. }
-                | Error::NullInKey { .. }
-                | Error::DuplicateKey { .. }
-                | Error::NullInColumn { .. }
-                | Error::ValueOutOfRange { .. }
-                | Error::InvalidDelete { .. }
-                | Error::MixedSchemas { .. }
-                | Error::NoPartition
-        )
-    }
-
     /// Whether the disk is full, whichever layer noticed.
     pub fn is_disk_full(&self) -> bool {
         if matches!(self, Error::DiskAlmostFull { .. } | Error::NoRoomForCopy { .. }) {

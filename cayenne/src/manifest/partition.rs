@@ -227,18 +227,6 @@ impl PartitionManifest {
         }
     }
 
-    /// The same rows as another partition, at a version of its own.
-    #[must_use]
-    pub fn with_identity(self, identity: &PartitionIdentity, version: u64) -> Self {
-        Self {
-            table: identity.table.clone(),
-            partition: identity.partition.clone(),
-            partition_id: identity.partition_id,
-            version,
-            ..self
-        }
-    }
-
     /// The same version with all files to be fetched, for a copy that must not depend on the cold tier.
     #[must_use]
     pub fn without_cold_files(mut self) -> Self {

@@ -36,27 +36,6 @@ pub enum RowOrder {
 }
 
 impl RowOrder {
-    /// The order that two lists of column names ask for; an empty list asks for nothing.
-    ///
-    /// # Errors
-    /// [`Error::BadOption`] when both are given, when a column is named twice or does not exist, and when its type has no
-    /// order (for `sort_columns`) or no place on the curve (for `cluster_by`).
-    pub fn from_columns(schema: &Schema, sort_columns: &[String], cluster_by: &[String]) -> Result<Self> {
-        let order = match (sort_columns.is_empty(), cluster_by.is_empty()) {
-            (true, true) => RowOrder::Arrival,
-            (false, true) => RowOrder::Sorted(sort_columns.to_vec()),
-            (true, false) => RowOrder::Clustered(cluster_by.to_vec()),
-            (false, false) => {
-                return Err(Error::BadOption {
-                    option: "cluster_by",
-                    detail: "it cannot be combined with sort_columns; remove one of them".to_owned(),
-                });
-            }
-        };
-        order.check(schema)?;
-        Ok(order)
-    }
-
     /// Whether rows of this schema can be put in this order.
     ///
     /// # Errors

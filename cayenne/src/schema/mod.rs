@@ -13,13 +13,12 @@
 //! * [`table_schema`]: both names of every field, and what missing columns read as;
 //! * [`change`]: one step from a schema to the next, or why not;
 //! * [`adapt`]: old values in their new types;
-//! * [`check`]: which schemas can be stored, and [`type_conversion`]: what to do with the other columns.
+//! * [`check`]: which schemas can be stored.
 
 pub(crate) mod adapt;
 pub(crate) mod change;
 pub(crate) mod check;
 pub(crate) mod table_schema;
-pub(crate) mod type_conversion;
 
 pub use change::SchemaChange;
 pub(crate) use table_schema::TableSchema;

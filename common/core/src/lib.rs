@@ -3,6 +3,7 @@
 //! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
 //! Each layer uses only those after it: `spec`, `store`, `table`, `values`, `runtime`. Other crates name a module without
 //! its layer.
+mod compat;
 mod runtime;
 pub mod spec;
 mod store;

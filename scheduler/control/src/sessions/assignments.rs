@@ -11,50 +11,13 @@ use ancho_proto::v1;
 use bytes::Bytes;
 
 use super::stored::stored;
+pub use crate::compat::Digest;
 use crate::state::{ClusterState, CommitRecord, Move, MovePhase, Partition, Table};
 
 /// How often the files of a table are looked at although nothing was written.
 const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
 /// How old a file may get before it is compacted.
 const COMPACTION_AGE: &str = "cayenne_compaction_trigger_snapshot_age_ms";
-
-/// Everything in an executor's assignments that can change while its tables exist: compared to tell whether a message
-/// is due, without building it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Digest {
-    /// Table, with how often its columns and its parameters have changed, and how it is written; partition, epoch, what is to be done, and whether it
-    /// has a journal.
-    held: Vec<([u64; 4], u64, u64, Duty, bool)>,
-    /// Committed version of each, the epoch of the newest snapshot that has it, and whether its journal is needed.
-    versions: Vec<(u64, Option<u64>, bool)>,
-}
-
-impl Digest {
-    /// The digest of an executor's assignments in a state.
-    #[must_use]
-    pub fn of(state: &ClusterState, executor: &ExecutorId) -> Self {
-        let mut digest = Self::default();
-        for (table, partition, duty) in duties(state, executor) {
-            let definition = [table.id.0, table.schema_version, table.params_version, Writes::of(table) as u64];
-            let snapshot = state.snapshots.part_of(table, partition.id).map(|(snapshot, _)| snapshot.epoch);
-            // What is left does not change any more.
-            digest.versions.push(if duty.is_leaving() {
-                (0, None, false)
-            } else {
-                (partition.version, snapshot, replays(state, executor, partition))
-            });
-            digest.held.push((definition, partition.id.0, partition.epoch, duty, partition.journal.is_some()));
-        }
-        digest
-    }
-
-    /// Partitions came, went or changed hands, or a table its definition. Otherwise only versions differ, which the executor
-    /// also learns when a write is published.
-    #[must_use]
-    pub fn holds_others_than(&self, former: &Self) -> bool {
-        self.held != former.held
-    }
-}
 
 /// The message for an executor, as of this state.
 #[must_use]
@@ -131,13 +94,13 @@ pub(super) fn assigned_partition(
 }
 
 /// Whether an executor may have to replay the journal of a partition.
-pub(super) fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
+pub(crate) fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
     partition.journal.is_some() && state.serving(executor, partition).is_none()
 }
 
 /// What an executor has to do with a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Duty {
+pub(crate) enum Duty {
     /// It owns it; the former owner, at this URL, still has it as it was under an epoch and at a version.
     /// It follows the primary at the other URL, unless it is that one itself.
     Hold { former: Option<(String, u64, u64)>, primary: Option<String> },
@@ -175,7 +138,7 @@ impl Duty {
         }
     }
 
-    pub(super) fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         matches!(self, Self::Leave { .. })
     }
 
@@ -213,7 +176,7 @@ impl Duty {
 }
 
 /// All that an executor has to do, by table and partition.
-pub(super) fn duties<'a>(
+pub(crate) fn duties<'a>(
     state: &'a ClusterState,
     executor: &'a ExecutorId,
 ) -> impl Iterator<Item = (&'a Table, &'a Partition, Duty)> {
@@ -249,14 +212,14 @@ const DELETION_MODE: &str = "cayenne_deletion_mode";
 
 /// How a table gets its rows, which decides the defaults of compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Writes {
+pub(crate) enum Writes {
     Replace,
     Add,
     Stream,
 }
 
 impl Writes {
-    fn of(table: &Table) -> Self {
+    pub(crate) fn of(table: &Table) -> Self {
         match table.dataset.as_ref().map(|dataset| dataset.refresh_mode.as_str()) {
             Some("full" | SNAPSHOT_MODE) => Self::Replace,
             Some(CHANGES_MODE) => Self::Stream,

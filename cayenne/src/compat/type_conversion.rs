@@ -12,8 +12,8 @@ use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
-use super::check::{check_column, check_schema};
 use crate::error::{Error, Result};
+use crate::schema::check::{check_column, check_schema};
 
 /// What happens to a column that cannot be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
