@@ -138,7 +138,11 @@ impl Command {
             Self::Upgrade(args) => upgrade::run(args).await,
             Self::Version => version::run(),
             Self::Sql(args) => sql::run(args).await,
-            Self::Import(args) => import::run(args).await,
+            Self::Import(args) => {
+                // Not in `import::run`, whose caller may also serve SQL.
+                import::show_flags_in_messages();
+                import::run(args).await
+            }
             Self::Apply(args) => apply::run(args).await,
             Self::Datasets(args) => datasets::run(args).await,
             Self::Refresh(args) => refresh::run(args).await,

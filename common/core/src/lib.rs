@@ -30,5 +30,5 @@ pub use self::{
 pub use self::{
     runtime::{disk, duty, notice, probe, spool, tree, usage},
     store::holds,
-    values::{export, ignored, literals, postgres, row_hash},
+    values::{export, ignored, literals, parameters, postgres, row_hash},
 };

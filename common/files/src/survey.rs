@@ -4,6 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 use ancho_core::{
     error::{Error, ErrorKind, Result, panic_text},
     object_stores::SourceFile,
+    parameters::{CSV_HAS_HEADER, TypeFlag},
     source::{ReadOptions, data_format::Format},
 };
 use arrow::datatypes::{DataType, Schema, SchemaRef};
@@ -92,8 +93,8 @@ pub async fn survey(
         }
         if must_share && any_column && !columns.is_empty() && !merger.knows_any(columns) {
             return Err(Error::invalid(format!(
-                "file {} shares no column with the files before it, so its first line may be a row; add a header, \
-                 set csv_has_header to false if no file has one, or load the files separately",
+                "file {} shares no column with the files before it, so its first line may be a row; add a \
+                 header, set {CSV_HAS_HEADER} to false if no file has one, or load the files separately",
                 file.name()
             )));
         }
@@ -146,7 +147,7 @@ fn check_spellings(schema: &Schema, order: &[usize], mixed: &[(usize, String)]) 
         if (field.data_type().is_temporal() || field.data_type().is_numeric())
             && let Some((_, why)) = mixed.iter().find(|(mixed, _)| mixed == column)
         {
-            let advice = "load the files separately, or declare the column as TEXT";
+            let advice = format!("load the files separately, or declare the column as TEXT{TypeFlag}");
             return Err(Error::invalid(format!("column `{}` {why}; {advice}", field.name())));
         }
     }

@@ -33,6 +33,7 @@ use datafusion::common::TableReference;
 use futures::{StreamExt, TryStreamExt};
 use tokio::sync::oneshot;
 
+pub(super) use self::options::show_flags_in_messages;
 use self::{
     additions::Additions,
     bad_rows::Report,
@@ -136,7 +137,7 @@ async fn import(mut args: Args, files: Vec<PathBuf>, scratch_dir: PathBuf) -> an
     }
     let summary = loaded.map_err(|mut error| {
         if let Some(own) = error.downcast_mut::<Error>() {
-            own.message = args.options.with_flags(&scratch.with_names(&own.message));
+            own.message = scratch.with_names(&own.message);
         }
         error
     })?;
@@ -238,7 +239,7 @@ async fn load(
     let (Splits { schema, files, splits }, mut found) =
         Splits::open_with_notes(&sources.spec, &sources.locations, target.columns.clone(), &target.key).await?;
     additions.add_notes(&mut found);
-    notes.extend(found.iter().map(|note| args.options.with_flags(&scratch.with_names(note))));
+    notes.extend(found.iter().map(|note| scratch.with_names(note)));
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {
         bail!("--columns: the files have no column `{missing}`");

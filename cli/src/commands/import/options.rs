@@ -3,6 +3,7 @@ use std::path::Path;
 
 use ancho_common::{
     error::{Error, Result},
+    parameters::Flags,
     source::{FileFormat, SourceSpec},
 };
 
@@ -138,15 +139,12 @@ impl FileOptions {
         }
         Ok(source)
     }
+}
 
-    /// Adds the flags for the parameters that a message names, and for its advice to declare a type.
-    pub(super) fn with_flags(&self, message: &str) -> String {
-        let words: Vec<&str> = message.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
-        let of_parameters = self.settings().into_iter().map(|(key, flag, _)| (key, format!("{flag} for {key}")));
-        let terms = of_parameters.chain([("declare", "--type COLUMN=TYPE to declare a type".to_owned())]);
-        let hints: Vec<String> = terms.filter(|(term, _)| words.contains(term)).map(|(_, hint)| hint).collect();
-        if hints.is_empty() { message.to_owned() } else { format!("{message} (use {})", hints.join(", ")) }
-    }
+/// Makes the readers' errors and notes show the flag beside each parameter, in the whole process.
+pub(crate) fn show_flags_in_messages() {
+    let parameters = FileOptions::default().settings().into_iter().map(|(key, flag, _)| (key, flag)).collect();
+    Flags { parameters, column_type: "--type COLUMN=TYPE" }.install();
 }
 
 #[cfg(test)]
@@ -159,14 +157,5 @@ mod tests {
             FileOptions { delimiter: Some(";".into()), no_header: true, skip: Some(2), ..FileOptions::default() };
         let csv = flags.source(Path::new("/d/a.csv")).unwrap().read_options().unwrap().csv;
         assert_eq!((csv.delimiter, csv.has_header, csv.skip_rows), (Some(b';'), false, Some(2)));
-    }
-
-    #[test]
-    fn errors_lead_to_flags() {
-        let told = |message: &str| FileOptions::default().with_flags(message);
-        assert_eq!(told("set `csv_skip_rows`"), "set `csv_skip_rows` (use --skip for csv_skip_rows)");
-        assert!(told("declare the column as TEXT").contains("--type COLUMN=TYPE"));
-        assert_eq!(told("convert the values with COPY"), "convert the values with COPY");
-        assert_eq!(told("no csv_nulls"), "no csv_nulls");
     }
 }

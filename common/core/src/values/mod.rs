@@ -13,6 +13,8 @@ pub mod limits;
 #[doc(hidden)]
 pub mod literals;
 #[doc(hidden)]
+pub mod parameters;
+#[doc(hidden)]
 pub mod postgres;
 #[doc(hidden)]
 pub mod row_hash;

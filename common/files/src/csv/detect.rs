@@ -1,7 +1,13 @@
 //! Detects a file's delimiter, header and columns from its first bytes.
 use std::{collections::HashSet, ops::Range};
 
-use ancho_core::{convert::quoted, source::ReadOptions};
+use ancho_core::{
+    convert::quoted,
+    parameters::{
+        CSV_COMMENT, CSV_DELIMITER, CSV_HAS_HEADER, CSV_NULL, CSV_QUOTE, CSV_SKIP_AFTER_HEADER, CSV_SKIP_ROWS,
+    },
+    source::ReadOptions,
+};
 
 use super::{
     header::{self, First},
@@ -65,7 +71,7 @@ pub(super) fn head(
         return Err(Fault::new(0, "delimiter, quote, escape and comment must be ASCII characters within a line"));
     }
     if syntax.delimiter == syntax.quote {
-        return Err(Fault::new(0, "the delimiter is also the quote; set csv_delimiter or csv_quote"));
+        return Err(Fault::new(0, format!("the delimiter is also the quote; set {CSV_DELIMITER} or {CSV_QUOTE}")));
     }
     let sample = |delimiter: u8| {
         let syntax = Syntax { delimiter, ..syntax };
@@ -113,19 +119,19 @@ pub(super) fn head(
         notes.push(Note::of_file(format!("the delimiter is {:?}", char::from(sample.syntax.delimiter))));
     }
     if syntax.quote == b'"' && sample.has_single_quotes() {
-        notes.push(Note::of_file("values keep their single quotes; to remove them, set csv_quote to \"'\""));
+        notes.push(Note::of_file(format!("values keep their single quotes; to remove them, set {CSV_QUOTE} to \"'\"")));
     }
     if let Some(first) = sample.records.first().filter(|_| has_header && dialect.skip_rows != Some(0) && !is_literal) {
         let (skipped, is_new) =
             (lines_above(first), wanted.types && !first.filled().any(|name| is_expected(name, &wanted)));
-        let as_header = format!("set csv_skip_rows to {skipped} if it is the header");
+        let as_header = format!("set {CSV_SKIP_ROWS} to {skipped} if it is the header");
         let is_open = is_new && sample.dropped.is_empty() && options.rows_after_header() == 0;
         let looks = if is_open { header::first_record(&sample) } else { First::Header };
         let repeats = || first.filled().collect::<HashSet<_>>().len() < first.filled().count();
         if detects && looks == First::Row && (options.detects_header() || repeats()) {
             if !options.detects_header() {
                 let message = format!(
-                    "this line is like the rows below; set csv_has_header to false if it is one, or {as_header}"
+                    "this line is like the rows below; set {CSV_HAS_HEADER} to false if it is one, or {as_header}"
                 );
                 return Err(Fault::new(first.range.start, message));
             }
@@ -142,7 +148,7 @@ pub(super) fn head(
         if has_header && looks != First::Header && (looks != First::Unknown || options.detects_header()) {
             let line = skipped + 1;
             notes.push(Note::of_file(format!(
-                "line {line} is read as the header; if it is a row, set csv_has_header to false"
+                "line {line} is read as the header; if it is a row, set {CSV_HAS_HEADER} to false"
             )));
         }
         if !sample.dropped.is_empty() {
@@ -157,8 +163,8 @@ pub(super) fn head(
         if let (Some(top), Some(bottom)) = (lines.first(), lines.last()) {
             subheader_end = lines_above(bottom) + 1;
             notes.push(Note::of_file(format!(
-                "line {} has words above numbers or dates; if they stand for NULL, set csv_null; if the line is part \
-                 of the header, as units are, set csv_skip_after_header to {}",
+                "line {} has words above numbers or dates; if they stand for NULL, set {CSV_NULL}; if the line \
+                 is part of the header, as units are, set {CSV_SKIP_AFTER_HEADER} to {}",
                 lines_above(top) + 1,
                 lines.len()
             )));
@@ -203,8 +209,8 @@ fn check_comments(
         return Ok(());
     }
     let message = format!(
-        "{lines} lines begin with `#`; set csv_comment to '#' if they are comments, or csv_skip_rows to {} if the last \
-         of them is the header",
+        "{lines} lines begin with `#`; set {CSV_COMMENT} to '#' if they are comments, or {CSV_SKIP_ROWS} to {} \
+         if the last of them is the header",
         above + lines as u64 - 1
     );
     Err(Fault::new(0, message))
@@ -215,8 +221,8 @@ fn check_one_column(others: &[Sample]) -> Result<(), Fault> {
     let found = others.iter().find_map(|sample| Some((sample.doubtful_header()?, sample.syntax.delimiter)));
     let Some((header, delimiter)) = found else { return Ok(()) };
     let message = format!(
-        "this may be a header with the delimiter {:?} below a title; set csv_skip_rows to the number of lines above \
-         it, or csv_delimiter to ',' if the file has one column",
+        "this may be a header with the delimiter {:?} below a title; set {CSV_SKIP_ROWS} to the number of lines \
+         above it, or {CSV_DELIMITER} to ',' if the file has one column",
         char::from(delimiter)
     );
     Err(Fault::new(header.range.start, message))
@@ -257,7 +263,7 @@ fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Resul
         [only] => Ok(only),
         [one, other, ..] => {
             let [one, other] = [one, other].map(|index| char::from(samples[index].syntax.delimiter));
-            Err(Fault::new(0, format!("the delimiter may be {one:?} or {other:?}; set csv_delimiter")))
+            Err(Fault::new(0, format!("the delimiter may be {one:?} or {other:?}; set {CSV_DELIMITER}")))
         }
     }
 }
@@ -288,7 +294,7 @@ fn reconsider_comma(samples: &[Sample], wanted: &Inspect) -> Result<usize, Fault
             return Ok(index);
         }
         if wanted.types && (comma.syntax.spaced || other.width() > comma.width() || other.names_numbers(0)) {
-            let message = format!("the delimiter may be ',' or {delimiter:?}; set csv_delimiter");
+            let message = format!("the delimiter may be ',' or {delimiter:?}; set {CSV_DELIMITER}");
             return Err(Fault::new(header.range.start, message));
         }
     }

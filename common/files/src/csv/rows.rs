@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use ancho_core::{
     convert::{self, BadValue, TextRules},
     error::Condition,
+    parameters::{CSV_DELIMITER, CSV_NULL_PADDING, CSV_SKIP_FOOTER, CSV_SKIP_ROWS, TypeFlag},
     source::ReadOptions,
 };
 use arrow::{array::ArrayRef, datatypes::DataType};
@@ -126,11 +127,17 @@ impl RowFormat {
         }
         let advice = match found > expected {
             true => {
-                "quote values that contain the delimiter, or check csv_delimiter, csv_skip_rows and csv_skip_footer"
+                format!(
+                    "quote values that contain the delimiter, or check {CSV_DELIMITER}, {CSV_SKIP_ROWS} and \
+                     {CSV_SKIP_FOOTER}"
+                )
             }
             false => {
-                "set csv_null_padding to true if its last values are missing, or csv_skip_footer to the number of \
-                 lines from here to the end if they are no rows; or quote values that contain a line break"
+                format!(
+                    "set {CSV_NULL_PADDING} to true if its last values are missing, or {CSV_SKIP_FOOTER} to the \
+                     number of lines from here to the end if they are no rows; or quote values that contain a \
+                     line break"
+                )
             }
         };
         let plural = if found == 1 { "" } else { "s" };
@@ -200,7 +207,8 @@ impl RowFormat {
             if let Some(row) = array.as_ref().ok().and_then(|array| refused_null(field, array.as_ref())) {
                 let marker =
                     table.column(column, false).nth(row).flatten().filter(|value| is_null_marker(value.trim_ascii()));
-                let advice = marker.map(|marker| format!("; to keep {}, declare it as TEXT", convert::quoted(marker)));
+                let advice =
+                    marker.map(|marker| format!("; to keep {}, declare it as TEXT{TypeFlag}", convert::quoted(marker)));
                 return Err(Fault {
                     at: starts[row],
                     column: Some(field.name().clone()),

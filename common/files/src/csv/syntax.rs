@@ -1,4 +1,5 @@
 //! The grammar of a CSV file, and the cheap pass that finds where records end without splitting them into fields.
+use ancho_core::parameters::{CSV_DELIMITER, CSV_ESCAPE, CSV_QUOTE};
 use memchr::{memchr, memchr2, memchr3};
 use serde::{Deserialize, Serialize};
 
@@ -137,21 +138,27 @@ impl Cutter for Syntax {
 
 #[cold]
 fn unclosed(open: usize) -> Fault {
-    let message = "a quote is not closed before the end of the file; if the file is complete, check csv_escape, or \
-                   set csv_quote to '' if no value is quoted";
+    let message = format!(
+        "a quote is not closed before the end of the file; if the file is complete, check {CSV_ESCAPE}, or set \
+         {CSV_QUOTE} to '' if no value is quoted"
+    );
     Fault::new(open, message)
 }
 
 #[cold]
 fn text_after_quote(bytes: &[u8], open: usize, close: usize) -> Fault {
     let message = if bytes[close - 1] == b'\\' {
-        "text follows a closing quote; if a backslash escapes quotes in this file, set csv_escape to it"
+        format!("text follows a closing quote; if a backslash escapes quotes in this file, set {CSV_ESCAPE} to it")
     } else if memchr2(b'\n', b'\r', &bytes[open..close]).is_some() {
-        "a quote opens here, and text follows its closing quote on a later line; close the quote, or set csv_quote to \
-         '' if no value is quoted"
+        format!(
+            "a quote opens here, and text follows its closing quote on a later line; close the quote, or set \
+             {CSV_QUOTE} to '' if no value is quoted"
+        )
     } else {
-        "text follows a closing quote; double the quotes inside a quoted value, check csv_delimiter, or set csv_quote \
-         to '' if no value is quoted"
+        format!(
+            "text follows a closing quote; double the quotes inside a quoted value, check {CSV_DELIMITER}, or \
+             set {CSV_QUOTE} to '' if no value is quoted"
+        )
     };
     Fault::new(open, message)
 }

@@ -1,6 +1,8 @@
 //! Doubts about the first lines of a file: an error if the table would most likely be wrong, otherwise a note.
 use std::collections::HashSet;
 
+use ancho_core::parameters::{CSV_HAS_HEADER, CSV_SKIP_ROWS};
+
 use super::sample::{Record, Sample, is_numeric, is_year};
 use crate::{note::Note, text::Fault};
 
@@ -21,7 +23,7 @@ pub(super) fn check_dropped(sample: &Sample, is_known: bool, above: LinesAbove<'
         false => "put them into a file of their own".to_owned(),
     };
     let own = above(header);
-    let doubt = format!("the lines above it may be rows; set csv_skip_rows to {own} to drop them, or {otherwise}");
+    let doubt = format!("the lines above it may be rows; set {CSV_SKIP_ROWS} to {own} to drop them, or {otherwise}");
     if is_list || title_has_rows(sample, true) {
         return Err(Fault::new(header.range.start, format!("this may be the header, but {doubt}")));
     }
@@ -41,7 +43,7 @@ pub(super) fn check_kept(
     let Some(index) = index else { return Ok(single_name(sample, above).filter(|_| is_new)) };
     let first = &sample.records[0];
     let (own, below) = (above(first), above(&sample.records[index]));
-    let doubt = format!("may be a title or a header with empty names; set csv_skip_rows to {below} or {own}");
+    let doubt = format!("may be a title or a header with empty names; set {CSV_SKIP_ROWS} to {below} or {own}");
     // pandas leaves the columns of an index unnamed.
     let has_index = first.fields[0].trim().is_empty() && first.trailing == 0 && !sample.names_numbers(index);
     let has_rows = sample.records[1..index].iter().any(|row| row.filled().count() > 1 && row.filled().any(is_value));
@@ -57,8 +59,8 @@ fn single_name(sample: &Sample, above: LinesAbove<'_>) -> Option<Note> {
     let has_one_name = first.fields.len() > 2 && first.filled().count() == 1 && !first.fields[0].trim().is_empty();
     (has_one_name && next.filled().count() > 1).then(|| {
         Note::of_file(format!(
-            "line {} names only one column; if it is a title above rows without a header, set csv_skip_rows to {} and \
-             csv_has_header to false",
+            "line {} names only one column; if it is a title above rows without a header, set {CSV_SKIP_ROWS} \
+             to {} and {CSV_HAS_HEADER} to false",
             above(first) + 1,
             above(next)
         ))

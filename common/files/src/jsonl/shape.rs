@@ -1,7 +1,10 @@
 //! Infers the types of JSON values.
 use std::collections::{HashMap, HashSet};
 
-use ancho_core::convert::{Guess, TextRules};
+use ancho_core::{
+    convert::{Guess, TextRules},
+    parameters::TypeFlag,
+};
 use arrow::datatypes::{DataType, Field};
 
 use super::value::{self, Invalid, Kind};
@@ -138,7 +141,7 @@ impl<'r> Observer<'r> {
                 self.excess = Some(Excess::Depth);
                 return Err(Invalid::new(
                     value,
-                    format!("the value is nested deeper than {MAX_DEPTH} levels; declare the column as TEXT"),
+                    format!("the value is nested deeper than {MAX_DEPTH} levels; declare the column as TEXT{TypeFlag}"),
                 ));
             }
             (Shape::List(item), Kind::Array) => {

@@ -11,6 +11,7 @@ use std::collections::HashSet;
 
 use ancho_core::{
     error::{Error, Result, StoreResponse, store_kind},
+    parameters::FILE_EXTENSION,
     source::{Location, ReadOptions, data_format::Format},
 };
 use futures::{TryStreamExt, future::try_join_all};
@@ -138,7 +139,9 @@ impl Listing<'_> {
         let files = self.readable(direct).await?;
         if files.is_empty() {
             return Err(Error::not_found(format!(
-                "{from} holds no `.{usual}` file; check the path, or name another extension with `file_extension`"
+                "{from} holds no `.{usual}` file; check the path, or name another extension with `{}`{}",
+                FILE_EXTENSION.0,
+                FILE_EXTENSION.flag()
             )));
         }
         Ok(files)
@@ -156,8 +159,11 @@ impl Listing<'_> {
     async fn readable(&self, candidates: Vec<Candidate>) -> Result<Vec<ObjectMeta>> {
         if let Some(other) = names::of_another_kind(&candidates) {
             return Err(Error::invalid(format!(
-                "{} holds delimited files of several kinds, such as /{}; choose one with `file_extension`",
-                self.from, other.file.location
+                "{} holds delimited files of several kinds, such as /{}; choose one with `{}`{}",
+                self.from,
+                other.file.location,
+                FILE_EXTENSION.0,
+                FILE_EXTENSION.flag()
             )));
         }
         let plain = any_has_extension(&candidates);

@@ -4,6 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 use ancho_core::{
     convert::{Guess, TextRules, common_type, without_null_types},
     error::{Error, Result},
+    parameters::TypeFlag,
 };
 use arrow::datatypes::{DataType, Field, FieldRef};
 
@@ -105,8 +106,8 @@ impl Merged {
 
     fn mismatch(&self, (a, in_a): (&DataType, &str), (b, in_b): (&DataType, &str)) -> Error {
         Error::invalid(format!(
-            "column `{}` is {a} in file {in_a} and {b} in file {in_b}, and no type holds both; declare the column's \
-             type, or load the files separately",
+            "column `{}` is {a} in file {in_a} and {b} in file {in_b}, and no type holds both; declare the \
+             column's type{TypeFlag}, or load the files separately",
             self.name
         ))
     }

@@ -14,6 +14,7 @@ use std::{
 use ancho_core::{
     convert::{find_name, match_names},
     error::{Error, Result},
+    parameters::CSV_HAS_HEADER,
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
@@ -203,7 +204,7 @@ impl Merger {
             if let (Columns::Given { strict: true, .. }, Some(other)) = (&self.wanted, others.first()) {
                 if others.len() == columns.len() && made_up_for(&columns[*other].name) == Some(0) {
                     return Err(Error::invalid(format!(
-                        "file {file} names no column of the table; if it has no header, set csv_has_header to false"
+                        "file {file} names no column of the table; if it has no header, set {CSV_HAS_HEADER} to false"
                     )));
                 }
                 let advice = match self.is_import() && !self.wanted.is_copy() {

@@ -8,6 +8,7 @@ use ancho_core::{
     calendar::instants::{tick, year_month_day},
     convert::{BadValue, timestamp_range},
     limits::types::nested_fields,
+    parameters::TypeFlag,
 };
 use arrow::{
     array::{
@@ -348,9 +349,11 @@ fn timestamps(
             if wanted == Wanted::Strings {
                 return Ok(strings());
             }
-            let message = "the column has nanoseconds, which reach only from 1677-09-21 to 2262-04-11, and this \
-                           timestamp is out of that range; declare the type TIMESTAMP(6) to drop them";
-            return Err(BadValue { row, message: message.to_owned() });
+            let message = format!(
+                "the column has nanoseconds, which reach only from 1677-09-21 to 2262-04-11, and this timestamp \
+                 is out of that range; declare the type TIMESTAMP(6){TypeFlag} to drop them"
+            );
+            return Err(BadValue { row, message });
         }
         _ => {}
     }
@@ -359,8 +362,8 @@ fn timestamps(
         Err(_) if wanted == Wanted::Strings => Ok(strings()),
         Err(row) => {
             let message = format!(
-                "`{}` is out of range, since a timestamp holds the years -9999 to 99999; declare the column as TEXT \
-                 to keep it",
+                "`{}` is out of range, since a timestamp holds the years -9999 to 99999; declare the column as \
+                 TEXT{TypeFlag} to keep it",
                 text(row)
             );
             Err(BadValue { row, message })

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::{Error, Result},
     object_stores::SourceFile,
+    parameters::CSV_ENCODING,
     source::{Compression, ReadOptions},
 };
 use bytes::{Buf, Bytes, BytesMut};
@@ -98,7 +99,7 @@ impl Chunk {
             // After a conversion, the file's own bytes are gone.
             let likely = (self.origin.encoding == UTF_8).then(|| likely_encoding::candidates(&self.bytes)).flatten();
             let message = format!(
-                "the text is not valid {}; set csv_encoding to the file's encoding, such as {}",
+                "the text is not valid {}; set {CSV_ENCODING} to the file's encoding, such as {}",
                 self.origin.encoding.name(),
                 likely.as_deref().unwrap_or("windows-1252")
             );
@@ -227,7 +228,7 @@ impl Chunks {
         // The window may end within a character.
         let end = if bytes.len() < len { bytes.len() } else { bytes.iter().rposition(|byte| *byte < b'0')? };
         let other = likely_encoding::instead_of(stated, str::from_utf8(&bytes[..end]).ok()?)?;
-        Some(format!("the text is read as {}, but does not look so; set csv_encoding to {other}", stated.name()))
+        Some(format!("the text is read as {}, but does not look so; set {CSV_ENCODING} to {other}", stated.name()))
     }
 
     /// A larger window, for a record that does not end within `len` bytes.

@@ -3,6 +3,7 @@ use std::error::Error as StdError;
 
 use ancho_core::{
     error::{Error, Result},
+    parameters::{FILE_COMPRESSION_TYPE, FILE_FORMAT},
     source::Compression,
 };
 use datafusion::{datasource::file_format::file_compression_type::FileCompressionType, error::DataFusionError};
@@ -25,25 +26,26 @@ pub(super) fn detect(name: &str, head: &[u8]) -> Compression {
 /// Refuses what is known not to be text.
 pub(super) fn check_is_text(name: &str, head: &[u8]) -> Result<()> {
     const RECOMPRESS: &str = "decompress it, or use gzip or zstd";
+    let check = || format!("check {FILE_COMPRESSION_TYPE}, and that it is compressed only once");
     let (what, advice) = match head {
-        [0x1f, 0x8b, ..] => ("gzip data", "check file_compression_type, and that it is compressed only once"),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => {
-            ("zstd data", "check file_compression_type, and that it is compressed only once")
-        }
+        [0x1f, 0x8b, ..] => ("gzip data", check()),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => ("zstd data", check()),
         [b'B', b'Z', b'h', b'1'..=b'9', rest @ ..] if rest.starts_with(b"1AY&SY") || rest.starts_with(b"\x17rE") => {
-            ("bzip2 data, which is not supported", RECOMPRESS)
+            ("bzip2 data, which is not supported", RECOMPRESS.to_owned())
         }
-        [0xfd, b'7', b'z', b'X', b'Z', ..] => ("xz data, which is not supported", RECOMPRESS),
-        [0x04, 0x22, 0x4d, 0x18, ..] => ("lz4 data, which is not supported", RECOMPRESS),
-        [0xff, 6, 0, 0, b's', b'N', ..] => ("snappy data, which is not supported", RECOMPRESS),
-        [b'7', b'z', 0xbc, 0xaf, ..] => ("a 7z archive, which is not supported", "extract it"),
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => ("xz data, which is not supported", RECOMPRESS.to_owned()),
+        [0x04, 0x22, 0x4d, 0x18, ..] => ("lz4 data, which is not supported", RECOMPRESS.to_owned()),
+        [0xff, 6, 0, 0, b's', b'N', ..] => ("snappy data, which is not supported", RECOMPRESS.to_owned()),
+        [b'7', b'z', 0xbc, 0xaf, ..] => ("a 7z archive, which is not supported", "extract it".to_owned()),
         [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => (
             "a zip archive or an xlsx workbook, which are not supported here",
-            "load it with `ancho import`, extract it, or save the sheet as CSV",
+            "load it with `ancho import`, extract it, or save the sheet as CSV".to_owned(),
         ),
-        [0xd0, 0xcf, 0x11, 0xe0, ..] => ("an xls workbook, which is not supported", "save the sheet as CSV"),
-        [b'P', b'A', b'R', b'1', 0x15, ..] => ("Parquet, not text", "set file_format to parquet"),
-        [b'V', b'T', b'X', b'F', rest @ ..] if rest.contains(&0) => ("Vortex, not text", "set file_format to vortex"),
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => ("an xls workbook, which is not supported", "save the sheet as CSV".to_owned()),
+        [b'P', b'A', b'R', b'1', 0x15, ..] => ("Parquet, not text", format!("set {FILE_FORMAT} to parquet")),
+        [b'V', b'T', b'X', b'F', rest @ ..] if rest.contains(&0) => {
+            ("Vortex, not text", format!("set {FILE_FORMAT} to vortex"))
+        }
         _ => return Ok(()),
     };
     Err(Error::invalid(format!("file {name} is {what}; {advice}")))

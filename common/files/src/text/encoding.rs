@@ -1,5 +1,8 @@
 //! Finds a file's character encoding and converts it to UTF-8.
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    parameters::CSV_ENCODING,
+};
 use bytes::Bytes;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -10,7 +13,7 @@ use super::ByteStream;
 pub(super) fn detect(name: &str, head: &[u8], label: Option<&str>) -> Result<(&'static Encoding, usize)> {
     let refuse = |why: &str| Error::invalid(format!("file {name} {why}"));
     if matches!(head, [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..]) {
-        return Err(refuse("is in UTF-32, which csv_encoding does not support; save it as UTF-8"));
+        return Err(refuse(&format!("is in UTF-32, which {CSV_ENCODING} does not support; save it as UTF-8")));
     }
     if let Some(marked) = Encoding::for_bom(head) {
         return Ok(marked);
@@ -18,14 +21,14 @@ pub(super) fn detect(name: &str, head: &[u8], label: Option<&str>) -> Result<(&'
     match (label, head) {
         (Some(label), _) => match Encoding::for_label_no_replacement(label.as_bytes()) {
             Some(encoding) => Ok((encoding, 0)),
-            None => Err(refuse(&format!("cannot be read: csv_encoding `{label}` is not a known encoding"))),
+            None => Err(refuse(&format!("cannot be read: {CSV_ENCODING} `{label}` is not a known encoding"))),
         },
-        (None, [1..=255, 0, 1..=255, 0, ..]) => {
-            Err(refuse("at line 1: the text looks like UTF-16 without a byte order mark; set csv_encoding to utf-16le"))
-        }
-        (None, [0, 1..=255, 0, 1..=255, ..]) => {
-            Err(refuse("at line 1: the text looks like UTF-16 without a byte order mark; set csv_encoding to utf-16be"))
-        }
+        (None, [1..=255, 0, 1..=255, 0, ..]) => Err(refuse(&format!(
+            "at line 1: the text looks like UTF-16 without a byte order mark; set {CSV_ENCODING} to utf-16le"
+        ))),
+        (None, [0, 1..=255, 0, 1..=255, ..]) => Err(refuse(&format!(
+            "at line 1: the text looks like UTF-16 without a byte order mark; set {CSV_ENCODING} to utf-16be"
+        ))),
         (None, _) => Ok((UTF_8, 0)),
     }
 }

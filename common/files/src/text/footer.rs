@@ -1,5 +1,5 @@
 //! Leaves out the last lines of a text.
-use ancho_core::error::Error;
+use ancho_core::{error::Error, parameters::CSV_SKIP_FOOTER};
 use bytes::BytesMut;
 use futures::{StreamExt, TryStreamExt, future};
 
@@ -14,7 +14,7 @@ pub(super) fn without(lines: usize, name: &str, input: ByteStream) -> ByteStream
         future::ready(if held.len() - before > MAX_RECORD_BYTES {
             let limit = MAX_RECORD_BYTES >> 20;
             Err(Error::invalid(format!(
-                "file {name}: the lines of csv_skip_footer are longer than the limit of {limit} MiB"
+                "file {name}: the lines of {CSV_SKIP_FOOTER} are longer than the limit of {limit} MiB"
             )))
         } else {
             Ok(held.split_to(before).freeze())

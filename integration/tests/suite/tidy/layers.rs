@@ -250,13 +250,8 @@ fn one_module_matches_the_text_of_errors() {
         assert_eq!(lines_that_read_messages(line).len(), 1, "{line}");
     }
 
-    // Each has one such line. The import adds the flags for the parameters that a message names, since the released
-    // `Error` has no field for them. A message of `COPY` is no error. The released `SqlService` gives reasons as text.
-    let exceptions = [
-        "scheduler/frontend/src/compat/adapter.rs",
-        "cli/src/commands/import/options.rs",
-        "common/sources/src/postgres/copy.rs",
-    ];
+    // Each has one such line. A message of `COPY` is no error. The released `SqlService` gives reasons as text.
+    let exceptions = ["scheduler/frontend/src/compat/adapter.rs", "common/sources/src/postgres/copy.rs"];
     for (path, source) in product_sources() {
         if !path.starts_with("common/core/src/runtime/error/") {
             let (found, allowed) = (lines_that_read_messages(&source), exceptions.contains(&path.as_str()));

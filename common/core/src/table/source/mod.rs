@@ -31,6 +31,7 @@ pub use self::{
     secret::Secret,
 };
 use crate::{
+    parameters::Parameter,
     runtime::error::Error,
     table::fields::{Fields, KeyPath, Problems, SpecError, string_map},
 };
@@ -85,7 +86,7 @@ impl SourceSpec {
             return Err((Some("file_format".to_owned()), error));
         }
         let told = |problem: &SpecError| match problem.path.strip_prefix("params.") {
-            Some(name) => format!("{name}: {}", problem.message),
+            Some(name) => format!("{}: {}", Parameter(name), problem.message),
             None => problem.message.clone(),
         };
         let problems = problems.into_errors();

@@ -17,7 +17,10 @@ use super::{
     spelling::{date_advice, date_formats, number, number_advice},
     time::{Written, is_date_in_either_order},
 };
-use crate::values::calendar::instants::DAY;
+use crate::{
+    parameters::{CSV_TIMESTAMP_FORMAT, TypeFlag},
+    values::calendar::instants::DAY,
+};
 
 // The readings of a column.
 const BOOLEAN: u8 = 1;
@@ -202,7 +205,7 @@ impl Guess {
             && Written::read(value, rules).is_none()
         {
             let (value, format) = (quoted(value), quoted(format));
-            self.mismatch = Some(format!("{value} does not match csv_timestamp_format, which is {format}").into());
+            self.mismatch = Some(format!("{value} does not match {CSV_TIMESTAMP_FORMAT}, which is {format}").into());
         }
     }
 
@@ -268,18 +271,20 @@ impl Guess {
                 let or_text = if number(value, false).is_none() { ", or to '.' to keep the text" } else { "" };
                 let advice = number_advice(value).unwrap_or_default();
                 return Err(format!(
-                    "values such as {} may be numbers; {advice}{or_text}, or declare the column as TEXT",
+                    "values such as {} may be numbers; {advice}{or_text}, or declare the column as TEXT{TypeFlag}",
                     example.shown()
                 ));
             }
             Some(example) if self.may_be(EITHER_ORDER) => {
                 let value: &str = &example.value;
                 if let Some(mismatch) = &self.mismatch {
-                    return Err(format!("{mismatch}; change the format, or declare the column as TEXT"));
+                    return Err(format!("{mismatch}; change the format, or declare the column as TEXT{TypeFlag}"));
                 }
-                let with_time = if value.contains(':') { " or set csv_timestamp_format," } else { "" };
+                let with_time =
+                    if value.contains(':') { format!(" or set {CSV_TIMESTAMP_FORMAT},") } else { String::new() };
                 return Err(format!(
-                    "dates such as {} may have the day or the month first; {},{with_time} or declare the column as TEXT",
+                    "dates such as {} may have the day or the month first; {},{with_time} or declare the column \
+                     as TEXT{TypeFlag}",
                     example.shown(),
                     date_advice(value, &date_formats(value))
                 ));

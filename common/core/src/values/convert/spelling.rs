@@ -7,6 +7,7 @@ use super::{
     number::{MAX_COMMA_NUMBER, Number, plain},
     time::Written,
 };
+use crate::parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR};
 
 /// `%B` also reads the short names.
 const DATE_FORMATS: [&str; 22] = [
@@ -52,7 +53,7 @@ pub fn is_date(text: &str, format: &str) -> bool {
 /// The option for each of the [`date_readings`].
 #[must_use]
 pub fn date_advice(text: &str, formats: &[&str]) -> String {
-    format!("set csv_date_format to {}", date_readings(text, formats))
+    format!("set {CSV_DATE_FORMAT} to {}", date_readings(text, formats))
 }
 
 /// Each format with the date that it makes of the text.
@@ -88,18 +89,18 @@ pub fn number_advice(text: &str) -> Option<String> {
     let with_comma = number(text, true)?;
     Some(match number(text, false) {
         Some(with_point) => format!(
-            "the {} in {} may separate thousands or decimals; set csv_decimal_separator to '.' for {with_point} or ',' \
-             for {with_comma}",
+            "the {} in {} may separate thousands or decimals; set {CSV_DECIMAL_SEPARATOR} to '.' for \
+             {with_point} or ',' for {with_comma}",
             if text.contains(',') { "comma" } else { "point" },
             quoted(text)
         ),
-        None => "for a decimal comma, set csv_decimal_separator to ','".to_owned(),
+        None => format!("for a decimal comma, set {CSV_DECIMAL_SEPARATOR} to ','"),
     })
 }
 
 /// For a text that `rules` do not read as a date.
 pub(super) fn format_advice(text: &str, rules: &TextRules) -> Option<String> {
     let formats = date_formats(text);
-    let stated = rules.date_format.as_ref().map(|format| format!("csv_date_format is {}; ", quoted(format)));
+    let stated = rules.date_format.as_ref().map(|format| format!("{CSV_DATE_FORMAT} is {}; ", quoted(format)));
     (!formats.is_empty()).then(|| stated.unwrap_or_default() + &date_advice(text, &formats))
 }

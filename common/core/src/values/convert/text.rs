@@ -23,10 +23,13 @@ use super::{
     spelling::{format_advice, number_advice},
     time::{Written, local_zone},
 };
-use crate::values::calendar::{
-    infinity,
-    instants::{DAY, tick},
-    written_intervals,
+use crate::{
+    parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR, CSV_TIMESTAMP_FORMAT},
+    values::calendar::{
+        infinity,
+        instants::{DAY, tick},
+        written_intervals,
+    },
 };
 
 /// Most bytes of the strings of one array.
@@ -327,15 +330,15 @@ fn explain(problem: Problem, text: &str, to: &DataType, options: Option<&TextRul
 /// The option that may make the text a value.
 fn advice(text: &str, to: &DataType, rules: &TextRules) -> Option<String> {
     let (option, stated) = match to {
-        DataType::Timestamp(..) if text.contains(':') => ("csv_timestamp_format", &rules.timestamp_format),
-        DataType::Date32 | DataType::Timestamp(..) => ("csv_date_format", &rules.date_format),
+        DataType::Timestamp(..) if text.contains(':') => (CSV_TIMESTAMP_FORMAT, &rules.timestamp_format),
+        DataType::Date32 | DataType::Timestamp(..) => (CSV_DATE_FORMAT, &rules.date_format),
         _ if !to.is_numeric() => return None,
         _ if rules.decimal_comma == Some(true) => {
-            return text.contains('.').then(|| "csv_decimal_separator is ','".into());
+            return text.contains('.').then(|| format!("{CSV_DECIMAL_SEPARATOR} is ','"));
         }
         _ => return number_advice(text.trim_start_matches('+')),
     };
-    if let Some(advice) = format_advice(text, rules).filter(|_| stated.is_none() || option == "csv_date_format") {
+    if let Some(advice) = format_advice(text, rules).filter(|_| stated.is_none() || option.0 == CSV_DATE_FORMAT.0) {
         return Some(advice);
     }
     text.bytes().any(|byte| byte.is_ascii_digit()).then(|| match stated {

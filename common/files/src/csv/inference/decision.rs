@@ -1,6 +1,7 @@
 //! Chooses each column's spelling from what was observed, and says why.
 use ancho_core::{
     convert::{Guess, quoted, spelling},
+    parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR, CSV_NULL, CSV_TIMESTAMP_FORMAT, TypeFlag},
     source::ReadOptions,
 };
 use arrow::datatypes::DataType;
@@ -64,7 +65,7 @@ impl<'a> Evidence<'a> {
         let (value, place) = (stray.value.as_str(), format!("{} in line {}", quoted(&stray.value), stray.line));
         let trials: Vec<&Trial> = self.fitting.iter().filter(|trial| trial.column == column).collect();
         let formats: Vec<&str> = trials.iter().filter_map(|trial| trial.spelling.date_format()).collect();
-        let (rules, or_declare) = (&self.options.text, "or declare the column as TEXT");
+        let (rules, or_declare) = (&self.options.text, format!("or declare the column as TEXT{TypeFlag}"));
         let with_time =
             rules.timestamp_format.as_ref().filter(|_| value.contains(':')).map(|format| ("timestamp", format));
         if let Some((kind, stated)) = with_time.or(rules.date_format.as_ref().map(|format| ("date", format))) {
@@ -139,7 +140,7 @@ impl<'a> Evidence<'a> {
             spelling::date_advice(value, formats)
         } else if is_free(rules.timestamp_format.as_ref()) && !self.reverses_stated(formats) {
             let time = if value.contains(':') { ", followed by the format of the time" } else { "" };
-            format!("for a second format, set csv_timestamp_format to {readings}{time}")
+            format!("for a second format, set {CSV_TIMESTAMP_FORMAT} to {readings}{time}")
         } else {
             format!("convert it in SQL, by to_date with {readings}")
         }
@@ -154,9 +155,9 @@ impl<'a> Evidence<'a> {
             format!("; if it is a date, {}", self.date_advice(value, &formats))
         } else if trials.clone().any(|trial| trial.has_marks) || (*is_among_numbers && amounts::bare(value).is_some()) {
             let separator = self.separator_advice(value).map(|advice| format!("; {advice}")).unwrap_or_default();
-            format!("; if it is a number, declare the column as DOUBLE or DECIMAL{separator}")
+            format!("; if it is a number, declare the column as DOUBLE or DECIMAL{TypeFlag}{separator}")
         } else if let Some(Spelling::Number { decimal_comma }) = trials.next().map(|trial| trial.spelling) {
-            format!("; if it is a number, set csv_decimal_separator to '{}'", if decimal_comma { ',' } else { '.' })
+            format!("; if it is a number, set {CSV_DECIMAL_SEPARATOR} to '{}'", if decimal_comma { ',' } else { '.' })
         } else if !spelling::date_formats(value).is_empty() {
             ", and no format reads all its values as dates".to_owned()
         } else if has_other_digits(value) {
@@ -164,11 +165,10 @@ impl<'a> Evidence<'a> {
                 .to_owned()
         } else if let Some(parts) = date_parts(value) {
             match parts {
-                ..3 => ", since a date needs a day, a month and a year",
-                3 => "; if it is a date, set csv_date_format to its format",
-                _ => "; if it is a timestamp, set csv_timestamp_format to its format",
+                ..3 => ", since a date needs a day, a month and a year".to_owned(),
+                3 => format!("; if it is a date, set {CSV_DATE_FORMAT} to its format"),
+                _ => format!("; if it is a timestamp, set {CSV_TIMESTAMP_FORMAT} to its format"),
             }
-            .to_owned()
         } else if !is_among_numbers {
             return None;
         } else if value == name {
@@ -177,10 +177,12 @@ impl<'a> Evidence<'a> {
             && !value.contains(|c: char| c.is_numeric() || c.is_control() || "'\",;".contains(c))
         {
             match self.options.csv.null {
-                None => format!("; if that stands for NULL, set csv_null to '{value}'"),
+                None => format!("; if that stands for NULL, set {CSV_NULL} to '{value}'"),
                 Some(_) => {
-                    "; if that stands for NULL too, set csv_null to a list, or give an import --null more than once"
-                        .to_owned()
+                    format!(
+                        "; if that stands for NULL too, set {CSV_NULL} to a list, or give an import --null more \
+                         than once"
+                    )
                 }
             }
         } else {
@@ -248,7 +250,7 @@ impl Column {
                     let separator = if trial.spelling == DECIMAL_COMMA { "commas" } else { "points" };
                     format!(
                         "has decimal {separator}, and plus signs or marks between thousands; if they are codes, \
-                         declare the column as TEXT"
+                         declare the column as TEXT{TypeFlag}"
                     )
                 } else {
                     trial.spelling.note()
@@ -264,8 +266,8 @@ impl Column {
                 // It shows only if the column's type is given.
                 if amounts::bare(&stray.value).is_some() {
                     let doubt = match evidence.separator_advice(&stray.value) {
-                        Some(_) => "; if its points separate thousands, set csv_decimal_separator to ','",
-                        None => "",
+                        Some(_) => format!("; if its points separate thousands, set {CSV_DECIMAL_SEPARATOR} to ','"),
+                        None => String::new(),
                     };
                     let text =
                         "has formatted numbers, which lose their units: `$5` and `5%` are 5, and `(1.5)` is -1.5";
@@ -297,7 +299,8 @@ impl Column {
         }
         if let Some(marker) = marker {
             if guess.fits(&DataType::Null) && evidence.options.csv.null.is_none() {
-                let text = format!("has only {}; if that stands for NULL, set csv_null to '{marker}'", quoted(&marker));
+                let text =
+                    format!("has only {}; if that stands for NULL, set {CSV_NULL} to '{marker}'", quoted(&marker));
                 note(Subject::Text(index), text);
             }
             guess.observe("", rules);

@@ -1,7 +1,7 @@
 //! Finds a number that a column writes in two ways, as the versions `3.1` and `3.10` are.
 use std::collections::{HashMap, hash_map::Entry};
 
-use ancho_core::{convert::quoted, error::Result, source::ReadOptions};
+use ancho_core::{convert::quoted, error::Result, parameters::TypeFlag, source::ReadOptions};
 
 use crate::{
     csv::rows::RowFormat,
@@ -87,8 +87,8 @@ impl Collisions {
                 };
                 let (value, line, other) = (quoted(value), chunk.line_at(starts[row]), quoted(&other));
                 let text = format!(
-                    "has {value} in line {line} and {other} above it, which are one number; if they are codes, declare \
-                     the column as TEXT"
+                    "has {value} in line {line} and {other} above it, which are one number; if they are codes, \
+                     declare the column as TEXT{TypeFlag}"
                 );
                 notes.push(Note { subject: Subject::Typed(*column), text });
                 false

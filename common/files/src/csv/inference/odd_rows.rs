@@ -1,5 +1,9 @@
 //! Rows that are valid CSV, but may not be what their author meant: a footer, and rows within stray quotes.
-use ancho_core::{convert::quoted, source::ReadOptions};
+use ancho_core::{
+    convert::quoted,
+    parameters::{CSV_QUOTE, CSV_SKIP_FOOTER},
+    source::ReadOptions,
+};
 
 use super::totals::{Totals, is_average, is_summary, is_total};
 use crate::{
@@ -145,10 +149,10 @@ impl OddRows {
         };
         let footer = found.map(|(line, sign)| {
             let lines = self.last_line.unwrap_or(line).saturating_sub(line) + 1 + options.footer_lines() as u64;
-            format!("{sign} a footer, set csv_skip_footer to at least {lines}")
+            format!("{sign} a footer, set {CSV_SKIP_FOOTER} to at least {lines}")
         });
         let joined = self.joined.map(|(line, lines)| {
-            format!("quotes make one row of {lines} lines from line {line} on; if each is a row, set csv_quote to ''")
+            format!("quotes make one row of {lines} lines from line {line} on; if each is a row, set {CSV_QUOTE} to ''")
         });
         [joined, footer].into_iter().flatten().map(Note::of_file)
     }
