@@ -125,8 +125,11 @@ fn reads_directories_and_patterns(cluster: &Cluster) {
 
 fn takes_format_options(cluster: &Cluster) {
     cluster.write("latin.txt", b"id;name;day\n1;M\xfcller;01.02.2024\n2;-;03.04.2024\n");
-    cluster.bad(&["import", "latin.txt"], &["--encoding", "windows-1252"]);
+    cluster.bad(&["import", "latin.txt"], &["set csv_encoding (--encoding) to", "windows-1252"]);
     cluster.bad(&["import", "latin.txt", "--format", "csv", "--date-format", "%d.%m.%Y"], &["--encoding"]);
+    cluster.bad(&["import", "latin.txt", "--delimiter", "ab"], &["csv_delimiter (--delimiter): "]);
+    cluster.write("days.csv", b"id,day\n1,01/02/2024\n2,03/04/2024\n");
+    cluster.bad(&["import", "days.csv"], &["csv_date_format (--date-format)", "as TEXT (--type COLUMN=TYPE)"]);
     let flags = ["--format=csv", "--csv-encoding=windows-1252", "--date-format=%d.%m.%Y", "--null=-", "--type=id=TEXT"];
     cluster.good(&[&["import", "latin.txt"][..], &flags[..]].concat());
     let rows = cluster.rows("SELECT length(id), name, day FROM latin ORDER BY id");

@@ -17,7 +17,7 @@ use crate::keys::write_keys::KeyRule;
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
 use crate::state::{Change, Deletes};
-use crate::stats::{KeyCounts, WriteSummary};
+use crate::stats::{ColumnSummary, KeyCounts, WriteSummary};
 
 /// A finished write that is about to be recorded.
 pub(crate) struct NewWrite<'a> {
@@ -229,6 +229,31 @@ impl Metastore {
                     "DELETE FROM deletion_vectors WHERE file = ?1 AND added_generation = ?2",
                     params![file, signed(*added)],
                 )?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Makes the bounds of expired writes unknown, since they are values of rows that may have been deleted.
+    pub(super) fn forget_bounds(&mut self) -> Result<()> {
+        let mut cleared = Vec::new();
+        for write in self.expired_writes()? {
+            let columns = &write.summary.data.columns;
+            if columns.iter().any(|column| column.min.is_some() || column.max.is_some()) {
+                let unbounded: Vec<_> = columns
+                    .iter()
+                    .map(|column| ColumnSummary { null_count: column.null_count, min: None, max: None })
+                    .collect();
+                let stats = encode_columns(&unbounded, &self.schema(write.schema_id)?.logical)?;
+                cleared.push((write.write_id.to_string(), stats));
+            }
+        }
+        if cleared.is_empty() {
+            return Ok(());
+        }
+        self.commit_durably("forget the bounds of expired writes", |tx| {
+            for (id, stats) in &cleared {
+                run(tx, "UPDATE writes SET column_stats = ?2 WHERE write_id = ?1", params![id, stats])?;
             }
             Ok(())
         })

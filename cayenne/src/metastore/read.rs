@@ -291,6 +291,12 @@ impl Metastore {
         Ok(self.read_writes("SELECT * FROM writes WHERE write_id = ?1", &[&id])?.pop())
     }
 
+    /// The published writes that are remembered although their versions have expired.
+    pub(super) fn expired_writes(&self) -> Result<Vec<WriteRecord>> {
+        let sql = "SELECT * FROM writes WHERE version IS NOT NULL AND version NOT IN (SELECT version FROM versions)";
+        self.read_writes(sql, &[])
+    }
+
     /// The base version of a sealed write, and its own if it is published. Decodes no statistics.
     pub(crate) fn write_versions(&self, write_id: Uuid) -> Result<Option<(u64, Option<u64>)>> {
         let select = self.connection()?.prepare_cached("SELECT base_version, version FROM writes WHERE write_id = ?1");

@@ -77,8 +77,10 @@ impl Metastore {
         reclaim().map_err(self.failed("reclaim free pages"))
     }
 
-    /// Removes what the free pages and the log hold of expired files. Free pages stay if `vacuum` gives none back.
-    pub(crate) fn erase_expired(&self, vacuum: Vacuum, tuning: &MetastoreTuning) -> Result<()> {
+    /// Removes what the statistics of writes, the free pages and the log hold of expired files. Free pages stay if
+    /// `vacuum` gives none back.
+    pub(crate) fn erase_expired(&mut self, vacuum: Vacuum, tuning: &MetastoreTuning) -> Result<()> {
+        self.forget_bounds()?;
         if matches!(vacuum, Vacuum::Incremental(1..)) {
             self.vacuum(Vacuum::Incremental(u32::MAX.into()))?;
         }

@@ -35,18 +35,19 @@ async fn a_small_commit_writes_few_pages() {
 #[tokio::test]
 async fn expired_rows_leave_the_metastore_and_its_log() {
     const SECRET: &str = "mr-erased";
-    // The statistics of a write outlast it, and hold its least and greatest value.
-    let rows = |middle: &str| {
-        let names: ArrayRef = Arc::new(StringViewArray::from(vec!["a", middle, "z"]));
+    // A single value is also the least and the greatest in the statistics of its write.
+    let rows = |name: &str| {
+        let names: ArrayRef = Arc::new(StringViewArray::from(vec![name]));
         RecordBatch::try_from_iter([("name", names)]).unwrap()
     };
     let dir = tempfile::tempdir().unwrap();
     let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
     let partition = Partition::create(dir.path(), identity, rows("").schema(), PartitionOptions::default()).unwrap();
-    for (version, middle) in [(1, SECRET), (2, "kept")] {
-        let (id, options) = (uuid::Uuid::now_v7(), WriteOptions { tail_bytes: 1 << 20, ..WriteOptions::default() });
+    let first = uuid::Uuid::now_v7();
+    for (version, id, name) in [(1, first, SECRET), (2, uuid::Uuid::now_v7(), "kept")] {
+        let options = WriteOptions { tail_bytes: 1 << 20, ..WriteOptions::default() };
         let mut writer = partition.begin_new_write(id, WriteMode::Overwrite, options).unwrap();
-        writer.write(rows(middle)).await.unwrap();
+        writer.write(rows(name)).await.unwrap();
         writer.finish().await.unwrap();
         partition.publish(id, version).await.unwrap();
     }
@@ -58,6 +59,8 @@ async fn expired_rows_leave_the_metastore_and_its_log() {
     assert!(is_stored());
     partition.collect_garbage(SystemTime::now() + Duration::from_secs(3600)).await.unwrap();
     assert!(!is_stored());
+    let repeated = partition.begin_write(first, WriteMode::Overwrite).await;
+    assert!(matches!(repeated, Err(crate::Error::WriteSealed { published: Some(1), .. })));
 }
 
 #[tokio::test]

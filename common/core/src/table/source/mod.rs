@@ -31,9 +31,9 @@ pub use self::{
     secret::Secret,
 };
 use crate::{
-    parameters::Parameter,
     runtime::error::Error,
     table::fields::{Fields, KeyPath, Problems, SpecError, string_map},
+    values::parameters::Parameter,
 };
 
 /// A checked source.

@@ -17,9 +17,9 @@ use super::{
     spelling::{date_advice, date_formats, number, number_advice},
     time::{Written, is_date_in_either_order},
 };
-use crate::{
+use crate::values::{
+    calendar::instants::DAY,
     parameters::{CSV_TIMESTAMP_FORMAT, TypeFlag},
-    values::calendar::instants::DAY,
 };
 
 // The readings of a column.

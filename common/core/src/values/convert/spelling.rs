@@ -7,7 +7,7 @@ use super::{
     number::{MAX_COMMA_NUMBER, Number, plain},
     time::Written,
 };
-use crate::parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR};
+use crate::values::parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR};
 
 /// `%B` also reads the short names.
 const DATE_FORMATS: [&str; 22] = [

@@ -23,13 +23,13 @@ use super::{
     spelling::{format_advice, number_advice},
     time::{Written, local_zone},
 };
-use crate::{
-    parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR, CSV_TIMESTAMP_FORMAT},
-    values::calendar::{
+use crate::values::{
+    calendar::{
         infinity,
         instants::{DAY, tick},
         written_intervals,
     },
+    parameters::{CSV_DATE_FORMAT, CSV_DECIMAL_SEPARATOR, CSV_TIMESTAMP_FORMAT},
 };
 
 /// Most bytes of the strings of one array.
