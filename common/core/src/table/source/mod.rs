@@ -33,6 +33,7 @@ pub use self::{
 use crate::{
     runtime::error::Error,
     table::fields::{Fields, KeyPath, Problems, SpecError, string_map},
+    values::parameters::Parameter,
 };
 
 /// A checked source.
@@ -85,7 +86,7 @@ impl SourceSpec {
             return Err((Some("file_format".to_owned()), error));
         }
         let told = |problem: &SpecError| match problem.path.strip_prefix("params.") {
-            Some(name) => format!("{name}: {}", problem.message),
+            Some(name) => format!("{}: {}", Parameter(name), problem.message),
             None => problem.message.clone(),
         };
         let problems = problems.into_errors();
