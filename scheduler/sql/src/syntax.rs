@@ -40,11 +40,12 @@ pub(crate) fn function_name(call: &Function) -> Option<String> {
 /// Copies of the arguments of a call, if all are expressions without names.
 pub(crate) fn plain_arguments(call: &Function) -> Option<Vec<Expr>> {
     let FunctionArguments::List(list) = &call.args else { return None };
-    let plain = |argument: &FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
-        _ => None,
-    };
-    list.args.iter().map(plain).collect()
+    list.args.iter().map(|argument| plain(argument).cloned()).collect()
+}
+
+/// The value of an argument that is an expression without a name.
+pub(crate) fn plain(argument: &FunctionArg) -> Option<&Expr> {
+    if let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument { Some(value) } else { None }
 }
 
 pub(crate) fn string(text: &str) -> Expr {
@@ -75,6 +76,10 @@ pub(crate) fn is_number(expr: &Expr) -> bool {
         Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_number(inner),
         other => matches!(other, Expr::Value(literal) if matches!(literal.value, Value::Number(..))),
     }
+}
+
+pub(crate) fn is_parameter(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(value) if matches!(value.value, Value::Placeholder(_)))
 }
 
 pub(crate) fn is_string(expr: &Expr) -> bool {

@@ -20,7 +20,7 @@ use datafusion::{
 };
 
 use super::array_strings;
-use crate::syntax::function_name;
+use crate::{dialect::numbers::text_of, syntax::function_name};
 
 /// Functions whose arguments have one type.
 const CHOICES: [&str; 7] = ["array_cat", "coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
@@ -153,8 +153,4 @@ fn unify(operands: Vec<&mut Planned>, schema: &DFSchema) -> Result<()> {
         *literal = lit(value);
     }
     Ok(())
-}
-
-fn text_of(expr: &Planned) -> Option<&str> {
-    expr.as_literal()?.try_as_str()?
 }

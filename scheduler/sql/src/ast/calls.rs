@@ -2,19 +2,14 @@
 //!
 //! * `LIKE … ESCAPE '!'`: the pattern with backslashes, the only escape that the engine knows
 //! * `lag(a, 1, b)`: a default that is no constant is chosen where there is no row that far away
-use std::ops::ControlFlow;
-
-use ancho_core::{
-    error::{Condition, Error, Result},
-    walk::Walk,
-};
+use ancho_core::error::{Condition, Error, Result};
 use datafusion::logical_expr::sqlparser::ast::{
-    CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, NullTreatment,
-    Value, Visitor, helpers::attached_token::AttachedToken,
+    Expr, Function, FunctionArgumentList, FunctionArguments, NullTreatment, Value,
 };
 
+use super::shorthands::case;
 pub use crate::compat::calls::rewrite;
-use crate::syntax::{argument, function};
+use crate::syntax::{argument, contains, function, plain, string};
 
 pub(crate) fn bad_escape(escape: &str) -> Error {
     Error::invalid(format!("ESCAPE takes one character, or '' for none; it is {escape}")).with(Condition::BadArgument)
@@ -32,8 +27,7 @@ pub(crate) fn with_backslashes(pattern: &mut Box<Expr>, escape: &str) -> Result<
         *text = literal_with_backslashes(text, escape)?;
         return Ok(());
     }
-    let quoted = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
-    let replaced = |text: Expr, from: &str, to: &str| function("replace", vec![text, quoted(from), quoted(to)]);
+    let replaced = |text: Expr, from: &str, to: &str| function("replace", vec![text, string(from), string(to)]);
     let plain = replaced(pattern.as_ref().clone(), "\\", "\\\\");
     **pattern = match escape.map(String::from) {
         None => plain,
@@ -81,8 +75,11 @@ pub(crate) fn chosen_default(call: &Function) -> Option<Expr> {
     }
     let FunctionArguments::List(list) = &call.args else { return None };
     let [value, distance, default] = list.args.as_slice() else { return None };
-    let (value, distance, default) = (unnamed(value)?, unnamed(distance)?, unnamed(default)?);
-    if !depends_on_rows(default) {
+    let (value, distance, default) = (plain(value)?, plain(distance)?, plain(default)?);
+    let depends_on_rows = |part: &Expr| {
+        matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Function(_) | Expr::Subquery(_))
+    };
+    if !contains(default, depends_on_rows) {
         return None;
     }
     let ignores_nulls = call.null_treatment == Some(NullTreatment::IgnoreNulls)
@@ -91,7 +88,7 @@ pub(crate) fn chosen_default(call: &Function) -> Option<Expr> {
     let there = if ignores_nulls {
         // Rows with a value are counted only.
         let condition = Expr::IsNotNull(Box::new(Expr::Nested(Box::new(value.clone()))));
-        case(condition, one, None)
+        case(None, vec![(condition, one)], None)
     } else {
         one
     };
@@ -104,39 +101,5 @@ pub(crate) fn chosen_default(call: &Function) -> Option<Expr> {
         Expr::Function(Function { args, ..call.clone() })
     };
     let is_missing = Expr::IsNull(Box::new(away(there)));
-    Some(case(is_missing, default.clone(), Some(away(value.clone()))))
-}
-
-fn unnamed(argument: &FunctionArg) -> Option<&Expr> {
-    match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    }
-}
-
-fn depends_on_rows(expr: &Expr) -> bool {
-    struct Finds;
-    impl Visitor for Finds {
-        type Break = ();
-
-        fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-            match expr {
-                Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Function(_) | Expr::Subquery(_) => {
-                    ControlFlow::Break(())
-                }
-                _ => ControlFlow::Continue(()),
-            }
-        }
-    }
-    expr.walk(&mut Finds).is_break()
-}
-
-fn case(condition: Expr, result: Expr, otherwise: Option<Expr>) -> Expr {
-    Expr::Case {
-        case_token: AttachedToken::empty(),
-        end_token: AttachedToken::empty(),
-        operand: None,
-        conditions: vec![CaseWhen { condition, result }],
-        else_result: otherwise.map(Box::new),
-    }
+    Some(case(None, vec![(is_missing, default.clone())], Some(away(value.clone()))))
 }

@@ -8,11 +8,12 @@ use ancho_core::walk::{Walk, walk_expressions_mut};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, Values, VisitorMut,
+        DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, Values, VisitorMut,
     },
     sql::parser::Statement,
 };
 
+use super::shorthands;
 use crate::syntax::function;
 
 /// Casts each such parameter to the type of its value, and tells whether there was one. Strings and NULLs stay: they take
@@ -69,8 +70,7 @@ fn cast(parameter: Expr, to: &DataType) -> Expr {
     if !to.is_floating() {
         return function("arrow_cast", vec![parameter, Expr::value(Value::SingleQuotedString(to.to_string()))]);
     }
-    let (kind, data_type) = (CastKind::Cast, SqlType::DoublePrecision);
-    Expr::Cast { kind, expr: Box::new(parameter), data_type, array: false, format: None }
+    shorthands::cast(parameter, SqlType::DoublePrecision)
 }
 
 fn type_of<'a>(expr: &Expr, parameters: &'a RecordBatch) -> Option<&'a DataType> {

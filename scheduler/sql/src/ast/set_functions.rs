@@ -3,12 +3,10 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
 };
-use datafusion::logical_expr::sqlparser::ast::{
-    DataType, Expr, FunctionArg, FunctionArgExpr, TableAlias, TableFactor, Value,
-};
+use datafusion::logical_expr::sqlparser::ast::{DataType, Expr, FunctionArg, TableAlias, TableFactor, Value};
 
 use super::templates::filled;
-use crate::syntax::{contains, function};
+use crate::syntax::{contains, function, is_parameter, plain};
 
 const SERIES: &str = "generate_series";
 const UNNEST: &str = "unnest";
@@ -110,20 +108,13 @@ pub(super) fn clauses_of(table: &mut TableFactor) -> Option<(&mut bool, &mut Opt
 }
 
 pub(crate) fn arguments_of(table: &TableFactor) -> Option<Vec<Expr>> {
-    let plain = |argument: &FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
-        _ => None,
-    };
+    let value = |argument: &FunctionArg| plain(argument).cloned();
     match table {
         TableFactor::UNNEST { array_exprs, .. } => Some(array_exprs.clone()),
-        TableFactor::Table { args: Some(list), .. } => list.args.iter().map(plain).collect(),
-        TableFactor::Function { args, .. } => args.iter().map(plain).collect(),
+        TableFactor::Table { args: Some(list), .. } => list.args.iter().map(value).collect(),
+        TableFactor::Function { args, .. } => args.iter().map(value).collect(),
         _ => None,
     }
-}
-
-fn is_parameter(expr: &Expr) -> bool {
-    matches!(expr, Expr::Value(value) if matches!(value.value, Value::Placeholder(_)))
 }
 
 /// Whether it is constant, and not written as a decimal.

@@ -16,7 +16,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::postgres_calls;
-use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
+use crate::syntax::{argument, binary, function, function_name, is_parameter, plain_arguments, string};
 
 /// Functions that are `date_part` of a field. `year`, `month`, `day` and `hour` are partition functions.
 const DATE_PARTS: [(&str, &str); 12] = [
@@ -90,10 +90,6 @@ pub(crate) fn has_no_clauses(call: &Function) -> bool {
     let FunctionArguments::List(list) = &call.args else { return false };
     let is_plain = list.clauses.is_empty() && list.duplicate_treatment.is_none() && call.null_treatment.is_none();
     is_plain && call.over.is_none() && call.filter.is_none() && call.within_group.is_empty()
-}
-
-fn is_parameter(expr: &Expr) -> bool {
-    matches!(expr, Expr::Value(value) if matches!(value.value, Value::Placeholder(_)))
 }
 
 fn text_cast(value: Expr, to: TextType, is_try: bool) -> Expr {
@@ -221,7 +217,7 @@ pub(super) fn cast(value: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(value), data_type, array: false, format: None }
 }
 
-fn case(operand: Option<Expr>, branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
+pub(super) fn case(operand: Option<Expr>, branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>) -> Expr {
     Expr::Case {
         case_token: AttachedToken::empty(),
         end_token: AttachedToken::empty(),

@@ -12,6 +12,9 @@ use datafusion::logical_expr::sqlparser::ast::{
     WindowFrameBound, WindowSpec, WindowType,
 };
 
+use super::shorthands::literal as text_of;
+use crate::syntax::string;
+
 /// Functions whose first argument is a unit of time.
 pub(crate) const TAKE_UNIT: [&str; 7] =
     ["date_add", "date_diff", "date_part", "date_trunc", "dateadd", "datediff", "datepart"];
@@ -61,7 +64,7 @@ fn respell_written(expr: &mut Expr) {
 /// Drops `DAY TO SECOND` and its kin where the string means the same without them.
 fn drop_fields(interval: &mut Interval) {
     use DateTimeField::{Day, Hour, Minute, Month, Second, Year};
-    let Some(text) = string(&interval.value).filter(|text| !text.contains(char::is_alphabetic)) else { return };
+    let Some(text) = text_of(&interval.value).filter(|text| !text.contains(char::is_alphabetic)) else { return };
     let is_implied = match (&interval.leading_field, &interval.last_field, text.matches(':').count()) {
         (Some(Year), Some(Month), 0) => text.trim_start_matches('-').contains('-') && !text.contains(' '),
         (Some(Day | Hour), Some(Minute | Second), 1) => !text.contains('.'),
@@ -75,14 +78,13 @@ fn drop_fields(interval: &mut Interval) {
 
 pub(crate) fn rewrite_one(expr: &mut Expr) {
     let take = |expr: &mut Expr| mem::replace(expr, Expr::value(Value::Null));
-    let quoted = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));
     respell_written(expr);
     match expr {
         Expr::Interval(Interval { value, leading_field: None, .. }) => {
             if let Some(spelled) =
-                string(value).and_then(|text| written_intervals::respell(text).or_else(|| interval_with_time(text)))
+                text_of(value).and_then(|text| written_intervals::respell(text).or_else(|| interval_with_time(text)))
             {
-                **value = quoted(&spelled);
+                **value = string(&spelled);
             }
         }
         // The planner takes only a literal for the number of units.
@@ -93,13 +95,13 @@ pub(crate) fn rewrite_one(expr: &mut Expr) {
                 other => ("1", other),
             };
             interval.leading_field = field;
-            let left = mem::replace(&mut interval.value, Box::new(quoted(units)));
+            let left = mem::replace(&mut interval.value, Box::new(string(units)));
             let right = Box::new(take(expr));
             *expr = Expr::Nested(Box::new(Expr::BinaryOp { left, op: BinaryOperator::Multiply, right }));
         }
         // As the plan's widening would, but before a recursive query fixes its types.
         Expr::TypedString(literal) => widen(&mut literal.data_type, string_of(&literal.value)),
-        Expr::Cast { expr: operand, data_type, .. } => widen(data_type, string(operand)),
+        Expr::Cast { expr: operand, data_type, .. } => widen(data_type, text_of(operand)),
         _ => {}
     }
 }
@@ -110,7 +112,7 @@ pub(crate) fn uncast_frame_offsets(call: &mut Function) {
     for bound in std::iter::once(&mut frame.start_bound).chain(&mut frame.end_bound) {
         if let WindowFrameBound::Preceding(Some(offset)) | WindowFrameBound::Following(Some(offset)) = bound
             && let Expr::Cast { expr: text, data_type: DataType::Interval { fields: None, .. }, .. } = &**offset
-            && string(text).is_some()
+            && text_of(text).is_some()
         {
             **offset = Expr::Interval(Interval {
                 value: text.clone(),
@@ -139,17 +141,10 @@ fn string_of(value: &ValueWithSpan) -> Option<&str> {
     }
 }
 
-fn string(expr: &Expr) -> Option<&str> {
-    match expr {
-        Expr::Value(value) => string_of(value),
-        _ => None,
-    }
-}
-
 /// Whether it is an interval literal with more than one unsigned number.
 pub(crate) fn has_several_fields(expr: &Expr) -> bool {
     let Expr::Interval(interval) = expr else { return false };
-    string(&interval.value).is_some_and(|text| {
+    text_of(&interval.value).is_some_and(|text| {
         let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').filter(|number| !number.is_empty());
         numbers.count() > 1 || text.contains(['-', '+'])
     })

@@ -32,7 +32,7 @@ use super::{
 use crate::{
     ast::{shorthands, time_forms},
     dialect::calls::extract,
-    syntax::{self, contains, is_subquery},
+    syntax::{self, contains, is_subquery, plain},
 };
 
 /// Functions that approximate anyway, several of which take no decimals.
@@ -53,10 +53,6 @@ const MAX_CALL_DEPTH: usize = 32;
 
 pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
     if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
-}
-
-pub(super) fn plain(argument: &FunctionArg) -> Option<&ast::Expr> {
-    if let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument { Some(value) } else { None }
 }
 
 impl Binder<'_> {

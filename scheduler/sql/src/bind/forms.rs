@@ -22,7 +22,7 @@ use datafusion::{
 
 use super::{
     Binder,
-    calls::{arguments_of, plain},
+    calls::arguments_of,
     error::{Result, invalid, unsupported},
     expr::{has, is_unnest},
     literals::Numbers,
@@ -32,7 +32,7 @@ use super::{
 use crate::{
     ast::{catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span},
     dialect::numbers::{text_of, type_of},
-    syntax::{argument, function, function_name, string},
+    syntax::{argument, function, function_name, plain, string},
 };
 
 /// The standard's definition, for periods from `_1` to `_2` and from `_3` to `_4` whose known or earlier bound is first.

@@ -16,12 +16,12 @@ use datafusion::{
 
 use super::{
     Binder,
-    calls::{arguments_of, plain},
+    calls::arguments_of,
     error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_unnest, is_window, unnested},
     scope::Scope,
 };
-use crate::syntax::{contains, is_subquery};
+use crate::syntax::{contains, is_subquery, plain};
 
 const TRANSFORM: &str = "array_transform";
 const TRANSFORM_VALUES: &str = "transform_values";

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use ancho_core::{
+    expressions::compares,
     storable::INTERVAL,
     tree::{PlanTree, Tree},
 };
@@ -17,7 +18,7 @@ use datafusion::{
     },
     error::Result,
     logical_expr::{
-        Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, cast,
+        Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, cast,
         expr::{InList, Placeholder},
         expr_rewriter::NamePreserver,
         utils::merge_schema,
@@ -50,7 +51,7 @@ fn compared(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     let measured = |e: Box<Expr>| Box::new(length(*e, schema));
     match expr {
         Expr::BinaryExpr(BinaryExpr { left, op, right })
-            if is_comparison(op) && (is_interval(&left, schema) || is_interval(&right, schema)) =>
+            if compares(op) && (is_interval(&left, schema) || is_interval(&right, schema)) =>
         {
             Transformed::yes(Expr::BinaryExpr(BinaryExpr { left: measured(left), op, right: measured(right) }))
         }
@@ -68,11 +69,6 @@ fn compared(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         }
         other => Transformed::no(other),
     }
-}
-
-fn is_comparison(op: Operator) -> bool {
-    use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
-    matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
 }
 
 /// One that is written in hours and below is compared rightly with a difference of timestamps.

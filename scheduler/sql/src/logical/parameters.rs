@@ -6,6 +6,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use ancho_core::{
     error::Error,
+    expressions::compares,
     limits::chain_sql,
     tree::{PlanTree, Tree},
 };
@@ -41,7 +42,7 @@ fn point(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
 
 fn compared(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     match expr {
-        Expr::BinaryExpr(BinaryExpr { mut left, op, mut right }) if is_comparison(op) => {
+        Expr::BinaryExpr(BinaryExpr { mut left, op, mut right }) if compares(op) => {
             let changed = match (point(&left, schema), point(&right, schema)) {
                 (Some(wanted), None) => shifted(&mut right, &wanted),
                 (None, Some(wanted)) => shifted(&mut left, &wanted),
@@ -63,20 +64,6 @@ fn compared(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         }
         other => Transformed::no(other),
     }
-}
-
-fn is_comparison(op: Operator) -> bool {
-    matches!(
-        op,
-        Operator::Eq
-            | Operator::NotEq
-            | Operator::Lt
-            | Operator::LtEq
-            | Operator::Gt
-            | Operator::GtEq
-            | Operator::IsDistinctFrom
-            | Operator::IsNotDistinctFrom
-    )
 }
 
 /// Types the parameter that intervals are added to, or taken from.
