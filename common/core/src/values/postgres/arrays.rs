@@ -4,7 +4,7 @@ use std::{borrow::Cow, sync::Arc};
 use arrow::{
     array::{Array, ArrayRef, ListArray},
     buffer::{NullBuffer, OffsetBuffer},
-    datatypes::{DataType, Field},
+    datatypes::Field,
 };
 
 use super::{
