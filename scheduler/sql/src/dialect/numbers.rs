@@ -1,9 +1,9 @@
 //! PostgreSQL's types of numbers.
 use ancho_core::dialect::{NUMERIC, Numeral, QUOTIENT};
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::datatypes::{DataType, TimeUnit, i256};
 use datafusion::{
     common::{DFSchema, ScalarValue},
-    logical_expr::{Expr, ExprSchemable, Operator, cast, lit, type_coercion::binary::type_union_coercion},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, cast, lit, type_coercion::binary::type_union_coercion},
 };
 
 /// A `NUMERIC` that holds any integer.
@@ -118,6 +118,49 @@ pub(super) fn unify(mut values: Vec<&mut Expr>, schema: &DFSchema) {
         if let Some(common) = promoted(own) {
             cast_in_place(value, common);
         }
+    }
+}
+
+/// Gives constant operands 76 digits if their result has over 38. Any other result keeps its type, since it may fit.
+pub(super) fn widen_constants(pair: &mut BinaryExpr, schema: &DFSchema) {
+    let has_128_bits = |operand: &Expr| matches!(type_of(operand, schema), DataType::Decimal128(..));
+    let (Some(left), Some(right)) = (constant(&pair.left), constant(&pair.right)) else { return };
+    let limit = i256::from_i128(10).wrapping_pow(MAX_DIGITS as u32);
+    if computed(left, pair.op, right).is_some_and(|(digits, _)| digits.wrapping_abs() >= limit)
+        && (has_128_bits(&pair.left) || has_128_bits(&pair.right))
+    {
+        cast_in_place(&mut pair.left, DataType::Decimal256(76, left.1));
+        cast_in_place(&mut pair.right, DataType::Decimal256(76, right.1));
+    }
+}
+
+/// The digits and the scale of a sum or product of integers and decimals of 128 bits that are written out.
+fn constant(expr: &Expr) -> Option<(i256, i8)> {
+    let of = |value: &ScalarValue| match *value {
+        ScalarValue::Decimal128(Some(digits), _, scale) => Some((i256::from_i128(digits), scale)),
+        ScalarValue::Int32(Some(whole)) => Some((i256::from_i128(whole.into()), 0)),
+        ScalarValue::Int64(Some(whole)) => Some((i256::from_i128(whole.into()), 0)),
+        _ => None,
+    };
+    match expr {
+        Expr::Literal(value, _) => of(value),
+        Expr::Cast(own) => of(&own.expr.as_literal()?.cast_to(own.field.data_type()).ok()?),
+        Expr::Negative(inner) => constant(inner).map(|(digits, scale)| (digits.wrapping_neg(), scale)),
+        Expr::BinaryExpr(pair) => computed(constant(&pair.left)?, pair.op, constant(&pair.right)?),
+        _ => None,
+    }
+}
+
+fn computed(left: (i256, i8), op: Operator, right: (i256, i8)) -> Option<(i256, i8)> {
+    let scale = left.1.max(right.1);
+    let aligned = |(digits, own): (i256, i8)| {
+        digits.checked_mul(i256::from_i128(10).checked_pow(u32::from(scale.abs_diff(own)))?)
+    };
+    match op {
+        Operator::Multiply => left.0.checked_mul(right.0).zip(left.1.checked_add(right.1)),
+        Operator::Plus => Some((aligned(left)?.checked_add(aligned(right)?)?, scale)),
+        Operator::Minus => Some((aligned(left)?.checked_sub(aligned(right)?)?, scale)),
+        _ => None,
     }
 }
 

@@ -21,7 +21,7 @@ use super::{
     comparisons,
     guards::guarded,
     jsonb::{canonical, is_json, is_jsonb},
-    numbers::{cast_in_place, is_exact, narrow, replace, text_of, type_of},
+    numbers::{cast_in_place, is_exact, narrow, replace, text_of, type_of, widen_constants},
 };
 
 pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> {
@@ -69,6 +69,7 @@ pub(super) fn binary(mut binary: BinaryExpr, schema: &DFSchema) -> Result<Expr> 
 
 fn arithmetic(mut binary: BinaryExpr, schema: &DFSchema) -> Expr {
     use DataType::{Date32, Float32, Float64, Interval};
+    widen_constants(&mut binary, schema);
     let (a, b) = (type_of(&binary.left, schema), type_of(&binary.right, schema));
     let mut has_reals = false;
     for (operand, own, other) in [(binary.left.as_mut(), &a, &b), (binary.right.as_mut(), &b, &a)] {
