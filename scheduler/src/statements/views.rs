@@ -74,7 +74,9 @@ impl CreateView {
         }
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary)?;
-        let sql = SqlDialect::parsing().view(query_text(text)?);
+        let written = query_text(text)?;
+        let new_form = versions::required_as_written(&create.query, &written);
+        let sql = SqlDialect::parsing().view(written);
         Ok(Self {
             name: object_name(&name)?,
             query: ViewQuery::parse(&sql, names)?,
@@ -82,7 +84,7 @@ impl CreateView {
             if_not_exists: create.if_not_exists,
             columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
             sql,
-            new_form: versions::required(&create.query),
+            new_form,
         })
     }
 
@@ -124,6 +126,7 @@ impl CreateView {
             false => ViewQuery::parse(&view.sql, &Names::View(&view))?.statement,
         };
         let attempt = engine.announcing(state)?.with_extension(Arc::new(dialect));
+        let attempt = attempt.with_extension(Arc::new(versions::Storing(state.cluster_version())));
         let planning = futures::FutureExt::boxed(attempt.logical(statement, None));
         let plan = engine.caller().unless_gone(planning).await?;
         if !plan.get_parameter_names()?.is_empty() {

@@ -36,6 +36,11 @@ const IN_POSTGRESQL: &[(&str, &str)] = &[
     ),
     ("SELECT relname FROM pg_class WHERE relname OPERATOR(pg_catalog.~) '^t$' COLLATE pg_catalog.default", "t"),
     ("SELECT 'later'::regclass", "42P01"),
+    (
+        "SELECT ('{int,text}'::regtype[])[2], unnest('{pg_class}'::regclass[]), ARRAY['pg_class'::regclass], ('{int}'::regtype[])[1]::oid",
+        "text|pg_class|{pg_class}|23",
+    ),
+    ("SELECT array_agg(e), max(e::text) FROM unnest('{int8}'::regtype[]) e", "{bigint}|bigint"),
     ("DELETE FROM pg_class", "42000"),
     ("CREATE TABLE leak (v TEXT DEFAULT pg_get_viewdef(1))", "42000"),
     ("CREATE TABLE copied AS SELECT 't'::regclass AS r; SELECT r FROM copied", "t"),

@@ -71,3 +71,14 @@ SELECT count(*) FROM (SELECT j FROM declared UNION SELECT '{"a":{"b":2}}') q
 WITH RECURSIVE r AS (SELECT k, v, j FROM declared WHERE k = 1 UNION ALL SELECT d.k, r.v || d.v, r.j || d.j FROM declared d JOIN r ON d.k = r.k + 1) SELECT k, v::text, j::text FROM r ORDER BY k
 SELECT jsonb_extract_path_text(j, VARIADIC ARRAY['a', 'b']) AS a, jsonb_extract_path_text(j, VARIADIC '{z}') AS b, concat_ws('-', VARIADIC l) AS d FROM (SELECT k, j, ARRAY[v::text, 'x'] AS l FROM declared) q ORDER BY k
 SELECT k, r.z, r.a::text FROM declared, jsonb_to_record(j) AS r (z INT, a JSONB) ORDER BY k
+-- The elements of JSON[] are JSON, and those of JSONB[] compare by value
+CREATE TABLE json_lists (k INT, ws JSON[], js JSONB[])
+INSERT INTO json_lists VALUES (1, '{"[1]",NULL,true}', '{10,"[1.0]"}'), (2, NULL, '{9,NULL}'), (3, '{2}', '{9,"null"}')
+SELECT to_json(ws), json_build_object('a', js), to_json(ws[1]), to_json(js[1:1]), ws[1] AS w FROM json_lists ORDER BY k
+SELECT to_json(unnest(ws)) AS a, unnest(js) AS b FROM json_lists WHERE k = 3 ORDER BY 2
+SELECT k, to_json(e), e > '9' FROM json_lists, unnest(js) e WHERE k = 1 ORDER BY e
+SELECT k, js = '{10.0,"[1]"}', js < '{9,1}'::jsonb[], ('[1]'::jsonb = ANY(js)) IS TRUE, js @> '{9.0}'::jsonb[], js BETWEEN '{9}'::jsonb[] AND '{10}'::jsonb[] FROM json_lists ORDER BY js
+CREATE VIEW json_lists_view AS SELECT k, js, ws::text[] AS texts FROM json_lists
+SELECT to_json(js), to_json(texts) FROM json_lists_view ORDER BY k
+-- Constants may have a result of over 38 digits
+SELECT 1e25::numeric * 1e25::numeric AS a, -1e19 * 1e19 * 2 AS b, 9e37 + 9e37 AS c, 1e25 + 1e-20 AS d, 1e18 * 1e19 AS e

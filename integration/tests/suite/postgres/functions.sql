@@ -25,6 +25,8 @@ SELECT k, f FROM v ORDER BY k
 RESET search_path; SELECT n, f(1), s.f(1) FROM w
 CREATE FUNCTION s.g() RETURNS int RETURN 1
 CREATE FUNCTION s.h() RETURNS int RETURN g()
+CREATE FUNCTION s.twice(a int) RETURNS int RETURN twice.a + a
+SELECT * FROM s.twice(2), s.twice(twice) b, s.twice(3) c (n)
 DROP SCHEMA s
 DROP SCHEMA s CASCADE
 SELECT * FROM w

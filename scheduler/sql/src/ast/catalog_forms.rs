@@ -287,15 +287,29 @@ fn catalog_type(data_type: &DataType) -> Option<PgType> {
     }
 }
 
-fn is_regtype_array(expr: &Expr) -> bool {
+/// The type of the elements, if a value is written as a `regclass[]` or one of its kin.
+fn registered_element(expr: &Expr) -> Option<PgType> {
     match expr {
-        Expr::Nested(inner) => is_regtype_array(inner),
-        Expr::Cast { data_type, .. } => catalog_type(data_type) == PgType::from(Base::RegType).array_type(),
+        Expr::Nested(inner) => registered_element(inner),
+        Expr::Cast { data_type, .. } => catalog_type(data_type).filter(|own| own.base.is_reg())?.element(),
         Expr::Function(call) if function_name(call).as_deref() == Some("coalesce") => {
-            plain_arguments(call).unwrap_or_default().iter().any(is_regtype_array)
+            plain_arguments(call)?.iter().find_map(registered_element)
         }
-        _ => false,
+        _ => None,
     }
+}
+
+/// The function that casts to `regclass`, to one of its kin, or to an array of these.
+#[must_use]
+pub fn cast_function(to: PgType) -> String {
+    let name = PgType::from(to.base).name();
+    if to.array { format!("ancho_{name}_list") } else { name.into_owned() }
+}
+
+/// The function that gives the names of the objects in a value of such a type.
+#[must_use]
+pub fn names_function(of: PgType) -> String {
+    if of.array { format!("ancho_{}_names", PgType::from(of.base).name()) } else { of.function("out") }
 }
 
 /// The function that a cast stands for, and its argument: `regclass(x)` for `x::regclass`, and `regclassout(…)` for the
@@ -306,12 +320,12 @@ pub fn cast_as_call(expr: &Expr) -> Option<(String, Expr)> {
         return None;
     };
     let texts = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(DataType::Text), None));
-    if catalog_type(data_type) == PgType::from(Base::RegType).array_type() {
-        return Some(("ancho_regtypes".to_owned(), cast(Expr::clone(operand), texts)));
+    if let Some(to) = catalog_type(data_type).filter(|to| to.base.is_reg() && to.array) {
+        return Some((cast_function(to), cast(Expr::clone(operand), texts)));
     }
     let is_reg = |pg_type: &PgType| pg_type.base.is_reg() && !pg_type.array;
     let name = match (data_type, &**operand) {
-        _ if *data_type == texts && is_regtype_array(operand) => "ancho_regtype_names".to_owned(),
+        _ if *data_type == texts => names_function(registered_element(operand)?.array_type()?),
         (DataType::Text | DataType::Varchar(None), Expr::Function(call)) => {
             PgType::from_name(&function_name(call)?).filter(is_reg)?.function("out")
         }

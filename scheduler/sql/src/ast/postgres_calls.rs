@@ -117,6 +117,15 @@ pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     }
 }
 
+/// The numbers of arguments for which a call of this name is written out.
+pub(super) fn argument_counts(name: &str) -> Vec<usize> {
+    match name {
+        "json_object_agg" | "jsonb_object_agg" => vec![2],
+        "localtimestamp" => vec![1],
+        _ => TEMPLATES.iter().filter(|(known, ..)| *known == name).map(|(_, count, _)| *count).collect(),
+    }
+}
+
 fn relative_time(text: &str, data_type: &DataType) -> Result<Option<Expr>> {
     const WORDS: [(&str, &str); 4] = [
         ("now", "now()"),

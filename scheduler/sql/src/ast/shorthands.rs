@@ -15,7 +15,7 @@ use datafusion::logical_expr::sqlparser::ast::{
     TimezoneInfo, Value, helpers::attached_token::AttachedToken,
 };
 
-use super::postgres_calls;
+use super::{postgres_calls, set_functions::SET_FUNCTIONS};
 use crate::syntax::{argument, binary, function, function_name, plain_arguments, string};
 
 /// Functions that are `date_part` of a field. `year`, `month`, `day` and `hour` are partition functions.
@@ -44,6 +44,21 @@ const SCALARS: [&str; 14] = [
 /// What the outermost node is short for, if anything.
 pub(crate) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     common(expr)?.map_or_else(|| postgres_calls::expanded(expr), |expanded| Ok(Some(expanded)))
+}
+
+/// Why a call was not written out, if its name is that of a function which the session has only in this way.
+pub(crate) fn misuse(name: &str, given: usize) -> Option<Error> {
+    let counts = if name == "try" { vec![1] } else { postgres_calls::argument_counts(name) };
+    if !counts.is_empty() && !counts.contains(&given) {
+        let noun = if counts == [1] { "argument" } else { "arguments" };
+        let counts = Vec::from_iter(counts.iter().map(usize::to_string)).join(" or ");
+        return Some(takes(name, &format!("{counts} {noun}, not {given}")));
+    }
+    let is_known = !counts.is_empty()
+        || SCALARS.contains(&name)
+        || SET_FUNCTIONS.contains(&name)
+        || DATE_PARTS.iter().any(|(known, _)| *known == name);
+    is_known.then(|| takes(name, "only plain arguments: no names, *, DISTINCT, FILTER or OVER"))
 }
 
 pub(crate) fn is_try(kind: &CastKind) -> bool {

@@ -2,17 +2,14 @@
 use std::ops::ControlFlow;
 
 use ancho_core::{dialect::folded, release::ClusterVersion, walk::Walk};
-use ancho_semantics::{
-    dialect::binary_names,
-    functions::{dates::Unit, json},
-};
+use ancho_semantics::{dialect::binary_names, functions::json};
 use datafusion::logical_expr::sqlparser::ast::{
-    ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArguments, Query, Select, TableFactor, TypedString, Visitor,
+    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause, FunctionArguments, Query, Select,
+    TableFactor, TypedString, Visitor,
 };
 
-use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands, time_forms::TAKE_UNIT};
-use crate::syntax::function_name;
+use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands};
+use crate::{parse::has_array_in_parentheses, syntax::function_name};
 
 const V3_PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
 #[rustfmt::skip]
@@ -40,6 +37,11 @@ const V4_WITH_LAMBDA: &[&str] = &[
     "list_filter", "list_first", "list_transform", "transform", "transform_values", "try",
 ];
 
+/// In a session that plans SQL before it is stored: the cluster's version. The binder checks the forms that depend on
+/// what a name means, such as the unit in `datediff(day, a, b)`.
+#[derive(Debug)]
+pub struct Storing(pub ClusterVersion);
+
 /// The newest version that any form needs, with the first such form.
 ///
 /// Calls of functions in the language SQL are not among them: creating one needs version 4.
@@ -47,6 +49,12 @@ const V4_WITH_LAMBDA: &[&str] = &[
 pub fn required(node: &impl Walk) -> Option<(ClusterVersion, String)> {
     let newest = node.walk(&mut SinceV4).break_value().map(|form| (ClusterVersion::V4, form));
     newest.or_else(|| node.walk(&mut SinceV3).break_value().map(|form| (ClusterVersion::V3, form)))
+}
+
+/// The same for SQL that is stored as it is written, where `ARRAY(INT)` has not become `ARRAY<INT>`.
+#[must_use]
+pub fn required_as_written(node: &impl Walk, sql: &str) -> Option<(ClusterVersion, String)> {
+    has_array_in_parentheses(sql).then(|| (ClusterVersion::V4, "ARRAY(type)".to_owned())).or_else(|| required(node))
 }
 
 fn is_since_v3(function: &str) -> bool {
@@ -69,11 +77,6 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
     let is_ordered = list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::OrderBy(_)));
     let form = match list.args.as_slice() {
         [.., FunctionArg::Named { name: word, .. }] if folded(word) == "variadic" => "VARIADIC",
-        [FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Identifier(unit))), ..]
-            if TAKE_UNIT.contains(&name.as_str()) && Unit::parse(&folded(unit)).is_ok() =>
-        {
-            "a unit without quotes"
-        }
         _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
         _ if is_ordered && call.over.is_some() => "ORDER BY and OVER",
         _ => return None,
@@ -81,12 +84,8 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
     Some(format!("{form} in {name}"))
 }
 
-/// `ARRAY(INT)` cannot be told from `ARRAY<INT>`.
 fn is_v4_type(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Array(ArrayElemTypeDef::AngleBracket(_)) => true,
-        other => json::element_type(other).is_some() || binary_names::occur_in(other),
-    }
+    json::element_type(data_type).is_some() || binary_names::occur_in(data_type)
 }
 
 fn found(form: Option<impl Into<String>>) -> ControlFlow<String> {
@@ -219,9 +218,10 @@ mod tests {
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
             ("try(a / b)", Some((ClusterVersion::V4, "try"))),
             ("j:field", Some((ClusterVersion::V4, "j:field"))),
-            ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY<INT>"))),
+            ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY(type)"))),
+            ("CAST(a AS ARRAY<INT>), a < 1", None),
             ("concat(VARIADIC a)", Some((ClusterVersion::V4, "VARIADIC in concat"))),
-            ("dateadd(day, 1, d)", Some((ClusterVersion::V4, "a unit without quotes in dateadd"))),
+            ("datediff(day, a, b)", None),
             ("string_agg(a, ',') WITHIN GROUP (ORDER BY a)", Some((ClusterVersion::V4, "WITHIN GROUP in string_agg"))),
             ("array_agg(a ORDER BY b) OVER ()", Some((ClusterVersion::V4, "ORDER BY and OVER in array_agg"))),
             ("1 FROM t PIVOT (sum(a) FOR b IN (1))", Some((ClusterVersion::V4, "PIVOT"))),
@@ -229,8 +229,9 @@ mod tests {
             ("a FROM t ORDER BY a FETCH FIRST 1 ROW WITH TIES", Some((ClusterVersion::V4, "WITH TIES"))),
             ("date_part('day', d), array_agg(a ORDER BY b) FROM t FETCH FIRST 1 ROW ONLY", None),
         ] {
-            let query = parse_query(&format!("SELECT {sql}")).unwrap();
-            assert_eq!(required(&query), expected.map(|(version, form)| (version, form.to_owned())), "{sql}");
+            let sql = format!("SELECT {sql}");
+            let found = required_as_written(&parse_query(&sql).unwrap(), &sql);
+            assert_eq!(found, expected.map(|(version, form)| (version, form.to_owned())), "{sql}");
         }
     }
 }

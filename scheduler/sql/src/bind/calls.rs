@@ -92,7 +92,8 @@ impl Binder<'_> {
         } else if call.args == ast::FunctionArguments::None {
             return self.name(&[name], scope);
         } else {
-            return Err(self.unknown_function(&name).into());
+            let misuse = shorthands::misuse(&name, arguments_of(call).len());
+            return Err(misuse.unwrap_or_else(|| self.unknown_function(&name)).into());
         };
         self.adapted(bound, scope)
     }
@@ -223,7 +224,8 @@ impl Binder<'_> {
         written: &ast::Expr,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
-        let (mut locals, mut nulls) = (Vec::new(), Vec::new());
+        let ast::Expr::Function(call) = written else { return self.expr(written, scope) };
+        let (full, mut locals, mut nulls) = (table_name(&call.name)?, Vec::new(), Vec::new());
         for (at, (value, (own, data_type))) in values.into_iter().zip(&function.parameters).enumerate() {
             // Each use of the parameter would get another value.
             if value.is_volatile() {
@@ -231,7 +233,8 @@ impl Binder<'_> {
             }
             let value = self.cast_to(value, data_type, scope)?;
             nulls.extend(function.is_strict.then(|| value.clone().is_null()));
-            locals.extend([(own.clone(), value.clone()), (format!("${}", at + 1), value)]);
+            let names = [own.clone(), format!("{}.{own}", full.table()), format!("${}", at + 1)];
+            locals.extend(names.map(|known| (known, value.clone())));
         }
         let session = self.session;
         let is_over_rows = |part: &ast::Expr| {

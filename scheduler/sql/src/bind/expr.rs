@@ -204,7 +204,7 @@ impl Binder<'_> {
             return Ok(expr);
         }
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
-        Ok(typed::adapt(expr, scope.schema, zone)?)
+        Ok(self.with_registered_type(typed::adapt(expr, scope.schema, zone)?, scope.schema))
     }
 
     /// A value that is no position or count, so that a number has its own type.

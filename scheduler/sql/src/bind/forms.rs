@@ -3,6 +3,7 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error},
     limits::chain_sql::Link,
+    release::ClusterVersion,
 };
 use ancho_semantics::{
     functions::{attempt, dates::Unit, json},
@@ -30,7 +31,9 @@ use super::{
     unnest::check_unnested,
 };
 use crate::{
-    ast::{catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span},
+    ast::{
+        catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span, versions::Storing,
+    },
     dialect::numbers::{text_of, type_of},
     syntax::{argument, function, function_name, string},
 };
@@ -99,11 +102,14 @@ impl Binder<'_> {
                 Some(variadic(&name, call, first, list)?)
             }
             (name, [FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Identifier(unit))), rest @ ..])
-                if TAKE_UNIT.contains(&name)
-                    && unit.quote_style.is_none()
-                    && Unit::parse(&folded(unit)).is_ok()
-                    && (rest.len() == 2 && name != "date_trunc" || !scope.knows(&folded(unit))) =>
+                if TAKE_UNIT.contains(&name) && unit.quote_style.is_none() && Unit::parse(&folded(unit)).is_ok() =>
             {
+                if self.is_column_of_units(name, folded(unit), rest.len(), scope) {
+                    return Ok(None);
+                }
+                if let Some(cluster) = self.session.config().get_extension::<Storing>() {
+                    cluster.0.require(ClusterVersion::V4, &format!("storing a unit without quotes in {name}"))?;
+                }
                 self.naming.is_as_written = true;
                 Some(with(string(&folded(unit)), rest))
             }
@@ -121,6 +127,17 @@ impl Binder<'_> {
         })
     }
 
+    /// Whether the name of a unit, before so many other arguments, means a column. `date_diff` takes a unit for each row.
+    fn is_column_of_units(&mut self, function: &str, word: String, others: usize, scope: &Scope<'_>) -> bool {
+        match function {
+            _ if !scope.knows(&word) => false,
+            "date_diff" | "datediff" => {
+                self.name(&[word], scope).is_ok_and(|own| type_of(&own, scope.schema).is_string())
+            }
+            _ => others != 2 || function == "date_trunc",
+        }
+    }
+
     /// `None` for an ordinary call.
     pub(super) fn special_form(&mut self, name: &str, call: &ast::Function, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let only = if let [only] = arguments_of(call) { plain(only) } else { None };
@@ -135,7 +152,8 @@ impl Binder<'_> {
             ("unnest" | "unnest_outer", Some(list)) => {
                 let list = self.expr(list, scope)?;
                 check_unnested(&list, scope)?;
-                Expr::Unnest(Unnest { expr: Box::new(list), outer: name == "unnest_outer" })
+                let element = Expr::Unnest(Unnest { expr: Box::new(list), outer: name == "unnest_outer" });
+                self.with_registered_type(element, scope.schema)
             }
             ("unnest" | "unnest_outer", None) => return Err(Error::invalid(format!("{name} takes one list")).into()),
             ("make_map", _) => {

@@ -3,8 +3,12 @@
 //! The parser reads `->` as the operator of JSON, so a lambda is told by where it stands.
 use std::sync::Arc;
 
-use ancho_core::{dialect::folded, error::Condition};
-use arrow::datatypes::{DataType, FieldRef};
+use ancho_core::{
+    dialect::folded,
+    error::{Condition, Error},
+};
+use ancho_semantics::functions::json;
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::{
     functions::core::expr_fn::get_field,
     logical_expr::{
@@ -134,6 +138,18 @@ impl Binder<'_> {
         let body = body(self, Expr::LambdaVariable(LambdaVariable::new(name.clone(), Some(field))));
         self.lambdas_deep -= 1;
         Ok(Expr::Lambda(Lambda { params: vec![name], body: Box::new(body?) }))
+    }
+
+    /// The list of what a JSON function gives for each string in a list of `Utf8View`.
+    pub(super) fn each_text(&self, list: Expr, name: &str) -> datafusion::error::Result<Expr> {
+        const PARAMETER: &str = "__ancho_text";
+        let function = self.session.higher_order_functions().get(TRANSFORM);
+        let function = function.ok_or_else(|| Error::internal(format!("the session lacks {TRANSFORM}")))?;
+        let field = Arc::new(Field::new(PARAMETER, DataType::Utf8View, true));
+        let text = Expr::LambdaVariable(LambdaVariable::new(PARAMETER.to_owned(), Some(field)));
+        let body = Box::new(json::call(name, vec![text])?);
+        let lambda = Expr::Lambda(Lambda { params: vec![PARAMETER.to_owned()], body });
+        Ok(Expr::HigherOrderFunction(HigherOrderFunction::new(Arc::clone(function), vec![list, lambda])))
     }
 
     /// The list of one field of each struct in a list.

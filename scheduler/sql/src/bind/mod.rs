@@ -1,6 +1,6 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
-//! * `scope` says what a name means, `types` which SQL type a value has, and `error` where a statement is wrong.
+//! * `scope` says what a name means, `types` and `registered` which SQL type a value has, and `error` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
@@ -25,6 +25,7 @@ mod operators;
 mod order;
 mod pivot;
 mod query;
+mod registered;
 mod scope;
 mod select;
 mod set_ops;

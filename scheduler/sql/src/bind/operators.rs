@@ -6,7 +6,6 @@ use ancho_core::{
     error::{Condition, Error},
     limits::chain_sql::Link,
     literals::elements,
-    postgres::{Base, PgType},
 };
 use ancho_semantics::{dialect::time, functions::json};
 use arrow::datatypes::{DataType, Field};
@@ -31,6 +30,7 @@ use super::{
     expr::unnested,
     literals::{Numbers, digits_of},
     scope::Scope,
+    types::SqlType,
 };
 use crate::{
     ast::{array_strings, booleans, calls, shorthands, typed_operators},
@@ -229,25 +229,16 @@ impl Binder<'_> {
         };
         for step in chain {
             let field_access = self.step_of(step, scope)?;
-            let is_jsonb =
-                matches!(field_access, GetFieldAccess::ListIndex { .. }) && self.is_jsonb_list(&value, scope);
+            // The typed rules see a `JSONB` only in a call that returns one.
+            let is_jsonb = matches!(field_access, GetFieldAccess::ListIndex { .. })
+                && self.is_postgresql()
+                && self.type_of(&value, scope).element() == SqlType::Jsonb;
             value = self.part_of(value, field_access, scope)?;
             if is_jsonb {
                 value = json::call(json::CANONICAL, vec![value])?;
-                self.has_text_types = true;
             }
         }
         self.adapted(value, scope)
-    }
-
-    fn is_jsonb_list(&self, value: &Expr, scope: &Scope<'_>) -> bool {
-        match value {
-            Expr::ScalarFunction(call) => call.name() == json::JSONB_ARRAY_CAST,
-            Expr::Column(_) | Expr::OuterReferenceColumn(..) if self.is_postgresql() => value
-                .to_field(scope.schema)
-                .is_ok_and(|(_, field)| PgType::of(&field) == PgType { base: Base::Jsonb, array: true }),
-            _ => false,
-        }
     }
 
     fn step_of(&mut self, step: &AccessExpr, scope: &Scope<'_>) -> Result<GetFieldAccess> {

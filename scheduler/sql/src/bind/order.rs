@@ -2,7 +2,7 @@
 use std::{mem::take, sync::Arc};
 
 use ancho_core::{dialect::folded, error::Condition};
-use ancho_semantics::{functions::json, workarounds::correlated::has_subquery};
+use ancho_semantics::workarounds::correlated::has_subquery;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::Column,
@@ -175,8 +175,8 @@ impl Binder<'_> {
                 Some(at) => sort.expr = columns[at].value(),
                 None => rebase(&mut sort.expr, &computed)?,
             }
-            if sql_type == SqlType::Jsonb && self.is_postgresql() {
-                sort.expr = json::call(json::ORDER, vec![sort.expr])?;
+            if self.is_postgresql() {
+                self.by_value(sql_type, &mut sort.expr)?;
             }
             keys.push(sort);
         }

@@ -313,6 +313,13 @@ impl Binder<'_> {
     /// The value that a name of one or more parts stands for.
     pub(super) fn name(&mut self, parts: &[String], scope: &Scope<'_>) -> Result<Expr> {
         let with_fields = |value: Expr, used: usize| parts[used..].iter().fold(value, get_field);
+        // A parameter after the name of its function.
+        if let [function, parameter, ..] = parts
+            && self.calls_deep > 0
+            && let Some(local) = scope.local(&format!("{function}.{parameter}"))
+        {
+            return Ok(with_fields(self.copy(local)?, 2));
+        }
         if let Some(local) = scope.local(&parts[0]) {
             return Ok(with_fields(self.copy(local)?, 1));
         }

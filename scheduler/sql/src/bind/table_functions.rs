@@ -28,7 +28,7 @@ use super::{
     error::{Result, invalid, invalid_in_postgresql, unsupported},
     expr::{argument, locals},
     query::Role,
-    scope::{Relation, Scope, project},
+    scope::{Relation, Scope, project, table_name},
     select::Clauses,
 };
 use crate::{
@@ -83,7 +83,13 @@ impl Binder<'_> {
     pub(super) fn table_function(&mut self, table: &TableFactor, outer: Option<&Scope<'_>>) -> Result<Relation> {
         let Some((name, alias)) = set_functions::called(table) else {
             return match table {
-                TableFactor::Table { name, .. } | TableFactor::Function { name, .. } => unknown(&name.to_string()),
+                TableFactor::Table { name, alias, with_ordinality: false, .. }
+                | TableFactor::Function { name, alias, with_ordinality: false, .. } => {
+                    self.qualified_call(name, table, alias.as_ref(), outer)
+                }
+                TableFactor::Table { .. } | TableFactor::Function { .. } => {
+                    unsupported("WITH ORDINALITY after a function of a schema")
+                }
                 _ => unsupported("UNNEST WITH OFFSET"),
             };
         };
@@ -128,6 +134,28 @@ impl Binder<'_> {
             only.other_name = Some(own_name);
         }
         rows.aliased(alias)
+    }
+
+    /// `schema.f(…)`, which is the one row of a SQL function.
+    fn qualified_call(
+        &mut self,
+        name: &ast::ObjectName,
+        table: &TableFactor,
+        alias: Option<&ast::TableAlias>,
+        outer: Option<&Scope<'_>>,
+    ) -> Result<Relation> {
+        let full = table_name(name)?;
+        let written =
+            set_functions::arguments_of(table).filter(|all| self.defined_function(&full, all.len()).is_some());
+        let Some(written) = written else { return unknown(&name.to_string()) };
+        let mut expr = function(full.table(), written);
+        if let ast::Expr::Function(call) = &mut expr {
+            call.name.clone_from(name);
+        }
+        let own_name = alias.map_or_else(|| full.table().to_owned(), |alias| folded(&alias.name));
+        let item = SelectItem::ExprWithAlias { expr, alias: quoted(&own_name) };
+        let rows = self.select_from(Relation::one_row()?, &Clauses::of(from_ref(&item)), outer)?;
+        rows.renamed(alias.map_or(&[][..], |alias| &alias.columns))?.called(&own_name)
     }
 
     /// Several series may stand in one `FROM` without aliases.

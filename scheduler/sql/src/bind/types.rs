@@ -2,7 +2,12 @@
 use std::{mem::take, sync::Arc};
 
 use ancho_core::{
-    dialect::Declared, error::Error, expressions::compares, postgres::Base, text_types::TextType, tree::Tree,
+    dialect::Declared,
+    error::Error,
+    expressions::compares,
+    postgres::Base,
+    text_types::{TextColumn, TextType},
+    tree::Tree,
 };
 use ancho_semantics::{
     exact::named_cast,
@@ -12,7 +17,7 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::tree_node::Transformed,
     error::Result,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Subquery, lit},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Subquery, cast, lit},
 };
 
 use super::{Binder, scope::Scope};
@@ -23,6 +28,8 @@ use crate::{
 
 /// Functions that return one of their arguments.
 const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
+/// The function that a subscript becomes.
+pub(super) const ELEMENT: &str = "array_element";
 
 /// The type of a value in SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +40,11 @@ pub(super) enum SqlType {
     Untyped,
     Json,
     Jsonb,
-    /// A list of either.
-    JsonList,
+    /// A list of either. A column or a cast declares it; `ARRAY[…]` and `array_agg` do not, and keep their released meaning.
+    JsonList {
+        is_jsonb: bool,
+        is_declared: bool,
+    },
     Uuid,
     Char(u32),
     VarChar(Option<u32>),
@@ -53,27 +63,49 @@ impl SqlType {
     }
 
     pub(super) fn of_field(field: &Field) -> Self {
-        Self::of(Declared::of(field), TextType::of(field))
+        match TextColumn::of(field) {
+            Some(TextColumn::JsonList) => Self::JsonList { is_jsonb: false, is_declared: true },
+            Some(TextColumn::JsonbList) => Self::JsonList { is_jsonb: true, is_declared: true },
+            _ => Self::of(Declared::of(field), TextType::of(field)),
+        }
     }
 
     /// The types of the columns of a view, which comes as a plan.
     pub(super) fn of_view(plan: &LogicalPlan) -> Vec<Self> {
         let types = declared::of_columns(plan).into_iter().zip(text_types::of_columns(plan));
-        let has_json = |at: usize| {
-            matches!(plan.schema().field(at).data_type(), DataType::List(_))
-                && matches!(declared::of_elements(plan, at), Some(Base::Json | Base::Jsonb))
+        let list = |at: usize| {
+            let base =
+                is_list_of_texts(plan.schema().field(at).data_type()).then(|| declared::of_elements(plan, at))??;
+            matches!(base, Base::Json | Base::Jsonb).then(|| Self::JsonList {
+                is_jsonb: base == Base::Jsonb,
+                is_declared: declared::is_json_array(plan, at),
+            })
         };
-        types
-            .enumerate()
-            .map(|(at, (own, text))| if has_json(at) { Self::JsonList } else { Self::of(own, text) })
-            .collect()
+        types.enumerate().map(|(at, (own, text))| list(at).unwrap_or_else(|| Self::of(own, text))).collect()
+    }
+
+    /// The type of what a subscript or `unnest` takes from a value of this type.
+    pub(super) fn element(self) -> Self {
+        match self {
+            Self::JsonList { is_jsonb: true, is_declared: true } => Self::Jsonb,
+            Self::JsonList { is_jsonb: false, is_declared: true } => Self::Json,
+            _ => Self::Arrow,
+        }
+    }
+
+    fn is_json_list(self) -> bool {
+        matches!(self, Self::JsonList { .. })
+    }
+
+    fn is_jsonb_list(self) -> bool {
+        matches!(self, Self::JsonList { is_jsonb: true, .. })
     }
 
     pub(super) fn mark(self, field: &Field) -> Field {
         let field = field.clone();
         match self {
             _ if !field.data_type().is_string() => field,
-            Self::Arrow | Self::Untyped | Self::JsonList => field,
+            Self::Arrow | Self::Untyped | Self::JsonList { .. } => field,
             Self::Json => TextType::Json.mark(field),
             Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
             Self::Uuid => TextType::Uuid.mark(field),
@@ -91,6 +123,9 @@ impl SqlType {
         match (self, other) {
             (Self::Untyped, known) | (known, Self::Untyped) => known,
             _ if self == other => self,
+            (Self::JsonList { is_jsonb, is_declared }, Self::JsonList { is_jsonb: too, is_declared: or }) => {
+                Self::JsonList { is_jsonb: is_jsonb && too, is_declared: is_declared || or }
+            }
             _ if self.is_json() && other.is_json() => Self::Json,
             _ => Self::Arrow,
         }
@@ -114,9 +149,9 @@ impl Binder<'_> {
     /// The SQL type of a bound expression.
     pub(super) fn type_of(&self, expr: &Expr, scope: &Scope<'_>) -> SqlType {
         let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
-        let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope).is_json() {
-            true => SqlType::JsonList,
-            false => SqlType::Arrow,
+        let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope) {
+            own if own.is_json() => SqlType::JsonList { is_jsonb: own == SqlType::Jsonb, is_declared: false },
+            _ => SqlType::Arrow,
         };
         let chosen = |name: &str, values: &[Expr]| match first(values) {
             _ if name.ends_with("array_agg") => list_of(values),
@@ -136,6 +171,7 @@ impl Binder<'_> {
                 columns.find(|own| own.column == *column).map_or_else(|| SqlType::of_field(field), |own| own.sql_type)
             }
             Expr::Alias(alias) => self.type_of(&alias.expr, scope),
+            Expr::Unnest(rows) => self.type_of(&rows.expr, scope).element(),
             Expr::ScalarSubquery(rows) => self.type_of_rows(rows),
             Expr::HigherOrderFunction(call) => {
                 attempt::value_of(call).map_or(SqlType::Arrow, |own| self.type_of(own, scope))
@@ -154,15 +190,19 @@ impl Binder<'_> {
             Expr::ScalarFunction(call) => match call.name() {
                 name if CHOICES.contains(&name) => self.common_type(call.args.iter().collect(), scope),
                 name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
-                json::ARRAY_CAST | json::JSONB_ARRAY_CAST => SqlType::JsonList,
+                json::ARRAY_CAST => SqlType::JsonList { is_jsonb: false, is_declared: true },
+                json::JSONB_ARRAY_CAST => SqlType::JsonList { is_jsonb: true, is_declared: true },
+                ELEMENT => first(&call.args).element(),
                 name if json::returns_jsonb(name) => SqlType::Jsonb,
                 name if json::returns_json(name) => SqlType::Json,
                 name if uuids::returns_uuid(name) => SqlType::Uuid,
                 named_cast::NAME => SqlType::of(declared::of_cast(call), None),
                 "make_array" => list_of(&call.args),
                 // Such as `array_slice`.
-                _ if first(&call.args) == SqlType::JsonList && is_list(expr, scope) => SqlType::JsonList,
-                _ => SqlType::Arrow,
+                _ => match first(&call.args) {
+                    own if own.is_json_list() && is_list_of_texts(&numbers::type_of(expr, scope.schema)) => own,
+                    _ => SqlType::Arrow,
+                },
             },
             _ => SqlType::Arrow,
         }
@@ -183,7 +223,8 @@ impl Binder<'_> {
             (None, _) => !matches!(value, Expr::Placeholder(_)),
         };
         match common {
-            _ if types.first() == Some(&SqlType::JsonList) => SqlType::JsonList,
+            SqlType::JsonList { .. } => common,
+            _ if types.first().is_some_and(|first| first.is_json_list()) => types[0],
             SqlType::Arrow | SqlType::Untyped => SqlType::Arrow,
             _ if values.iter().all(fits) => common,
             _ => SqlType::Arrow,
@@ -205,8 +246,10 @@ impl Binder<'_> {
         let rewritten = expr.transform_up(|mut part| {
             if self.is_postgresql() {
                 self.adapt_jsonb(&mut part, scope)?;
+                self.adapt_jsonb_lists(&mut part, scope)?;
             }
             self.adapt_texts(&mut part, scope)?;
+            self.adapt_element(&mut part, scope)?;
             Ok(Transformed::yes(part))
         });
         Ok(rewritten?.data)
@@ -218,7 +261,7 @@ impl Binder<'_> {
         let are_jsonb =
             |a: &Expr, b: &Expr| (is_jsonb(b) && (is_untyped(a) || is_jsonb(a))) || (is_untyped(b) && is_jsonb(a));
         let by_value = |keys: &mut [SortExpr]| {
-            wrap(json::ORDER, keys.iter_mut().map(|key| &mut key.expr).filter(|key| is_jsonb(key)).collect())
+            keys.iter_mut().try_for_each(|key| self.by_value(self.type_of(&key.expr, scope), &mut key.expr))
         };
         let canonical = |mut values: Vec<&mut Expr>| {
             let has_jsonb = values.iter().any(|value| is_jsonb(value));
@@ -248,6 +291,85 @@ impl Binder<'_> {
             }
             Expr::AggregateFunction(call) if !call.params.distinct => by_value(&mut call.params.order_by),
             Expr::WindowFunction(call) => by_value(&mut call.params.order_by),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces a `JSONB`, or a list of them, by what compares as it does in PostgreSQL. Other values stay.
+    pub(super) fn by_value(&self, own: SqlType, value: &mut Expr) -> Result<()> {
+        if own == SqlType::Jsonb {
+            return wrap(json::ORDER, vec![value]);
+        }
+        if own.is_jsonb_list() { self.by_elements(value) } else { Ok(()) }
+    }
+
+    fn by_elements(&self, list: &mut Expr) -> Result<()> {
+        let texts = cast(take(list), DataType::new_list(DataType::Utf8View, true));
+        *list = self.each_text(texts, json::ORDER)?;
+        Ok(())
+    }
+
+    /// Compares lists of `JSONB`, and a value with their elements, by value.
+    fn adapt_jsonb_lists(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+        let is_list = |value: &Expr| self.type_of(value, scope).is_jsonb_list();
+        let lists = |all: Vec<&mut Expr>| match all.iter().any(|value| is_list(value)) {
+            true => all.into_iter().try_for_each(|list| self.by_elements(list)),
+            false => Ok(()),
+        };
+        let among = |value: &mut Expr, list: &mut Expr| match is_list(list) {
+            true => self.by_elements(list).and_then(|()| wrap(json::ORDER, vec![value])),
+            false => Ok(()),
+        };
+        match expr {
+            Expr::BinaryExpr(pair) if compares(pair.op) => {
+                let is_order = matches!(pair.op, Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq);
+                match (pair.left.as_mut(), pair.right.as_mut()) {
+                    // The dialect has cast both lists to their common type.
+                    (Expr::Cast(left), Expr::Cast(right)) if is_order && is_list_of_texts(left.field.data_type()) => {
+                        lists(vec![left.expr.as_mut(), right.expr.as_mut()])
+                    }
+                    (Expr::ScalarFunction(call), value) | (value, Expr::ScalarFunction(call))
+                        if matches!(call.name(), "array_min" | "array_max") && call.args.len() == 1 =>
+                    {
+                        among(value, &mut call.args[0])
+                    }
+                    (left, right) => lists(vec![left, right]),
+                }
+            }
+            Expr::Between(range) => lists(vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()]),
+            Expr::InList(list) => lists(list.list.iter_mut().chain([list.expr.as_mut()]).collect()),
+            Expr::Case(case) => match case.expr.as_deref_mut() {
+                Some(operand) => {
+                    lists(case.when_then_expr.iter_mut().map(|(when, _)| when.as_mut()).chain([operand]).collect())
+                }
+                None => Ok(()),
+            },
+            Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_mut_slice()) {
+                ("array_has" | "array_position" | "array_positions", [list, value, ..]) => among(value, list),
+                ("array_has_all" | "array_has_any", all) => lists(all.iter_mut().collect()),
+                _ => Ok(()),
+            },
+            _ => Ok(()),
+        }
+    }
+
+    /// Casts an element of a `JSON[]`, so that the plan shows its type.
+    fn adapt_element(&self, expr: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+        let is_element = match expr {
+            // A copy of a finished expression has its cast already.
+            Expr::ScalarFunction(outer) if [json::CAST, json::CANONICAL].contains(&outer.name()) => {
+                if matches!(outer.args.as_slice(), [Expr::ScalarFunction(inner)] if inner.name() == outer.name()) {
+                    *expr = outer.args.swap_remove(0);
+                }
+                false
+            }
+            Expr::ScalarFunction(call) => call.name() == ELEMENT,
+            Expr::Unnest(_) => true,
+            _ => false,
+        };
+        match is_element.then(|| self.type_of(expr, scope)) {
+            Some(SqlType::Json) => wrap(json::CAST, vec![expr]),
+            Some(SqlType::Jsonb) => wrap(json::CANONICAL, vec![expr]),
             _ => Ok(()),
         }
     }
@@ -287,7 +409,8 @@ impl Binder<'_> {
                 (name, values) if json::is_constructor(name) => {
                     for value in values {
                         let own = self.type_of(value, scope);
-                        if own.is_json() || (own == SqlType::JsonList && json::JSONB_CONSTRUCTORS.contains(&name)) {
+                        let is_embedded = own.element().is_json() || json::JSONB_CONSTRUCTORS.contains(&name);
+                        if own.is_json() || (own.is_json_list() && is_embedded) {
                             *value = json::embedded(take(value));
                         }
                     }
@@ -364,8 +487,8 @@ impl Binder<'_> {
     }
 }
 
-fn is_list(value: &Expr, scope: &Scope<'_>) -> bool {
-    matches!(numbers::type_of(value, scope.schema), DataType::List(_))
+fn is_list_of_texts(own: &DataType) -> bool {
+    matches!(own, DataType::List(item) if item.data_type().is_string())
 }
 
 fn to_uuid(value: &mut Expr) {

@@ -3,7 +3,7 @@
 pub mod declared;
 mod json_lists;
 
-use ancho_core::text_types::TextType;
+use ancho_core::text_types::{TextColumn, TextType};
 use ancho_semantics::functions::{attempt, json, ordered::is_ordered, uuids};
 use arrow::datatypes::{Field, Schema};
 use datafusion::{
@@ -46,6 +46,9 @@ trait Traced: Copy + PartialEq {
     /// Whether the function is a cast to a list of this type.
     fn is_listed_by(self, function: &str) -> bool;
 
+    /// Whether the column is declared as a list of this type.
+    fn is_listed_in(self, column: &Field) -> bool;
+
     /// Whether a choice between a value of this type and the literal has this type.
     fn admits(self, literal: &str) -> bool;
 
@@ -65,6 +68,10 @@ impl Traced for TextType {
 
     fn is_listed_by(self, function: &str) -> bool {
         self == Self::Json && [json::ARRAY_CAST, json::JSONB_ARRAY_CAST].contains(&function)
+    }
+
+    fn is_listed_in(self, column: &Field) -> bool {
+        self == Self::Json && matches!(TextColumn::of(column), Some(TextColumn::JsonList | TextColumn::JsonbList))
     }
 
     fn admits(self, literal: &str) -> bool {

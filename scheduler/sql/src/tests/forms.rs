@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     dialect::SqlDialect,
     error::{Condition, Culprit, Error},
+    release::ClusterVersion,
 };
 use arrow::array::{Int64Array, RecordBatch};
 use datafusion::{
@@ -18,7 +19,7 @@ use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
 
 use super::database::{Database, Definitions, lines, on_large_stack};
 use crate::{
-    ast::clauses::restore_cross_joins,
+    ast::{clauses::restore_cross_joins, versions::Storing},
     bind::{BindError, SqlFunction},
     logical::parameters::bind,
     parse::parse_query,
@@ -109,6 +110,30 @@ async fn sql_that_ancho_wrote_has_no_position() {
     let error = passes::plan(&session, statement).await.unwrap_err();
     assert!(error.has_condition(Condition::UnknownColumn));
     assert!(!matches!(error.culprit(), Some(Culprit::Token(..))), "{error}");
+}
+
+#[tokio::test]
+async fn a_wrong_call_of_a_template_says_what_it_takes() {
+    let database = database(SqlDialect::Ancho).await;
+    for (call, expected) in [
+        ("iff(true, 1)", "iff takes 3 arguments, not 2"),
+        ("to_varchar()", "to_varchar takes 1 or 2 arguments, not 0"),
+        ("try(1, 2)", "try takes 1 argument, not 2"),
+        ("iff(true, 1, 2) OVER ()", "iff takes only plain arguments"),
+    ] {
+        let error = Error::from(database.plan(&format!("SELECT {call}")).await.unwrap_err());
+        assert!(error.has_condition(Condition::UnknownFunction) && error.message.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_column_of_units_needs_no_new_cluster_version() {
+    let mut database = database(SqlDialect::Ancho).await;
+    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
+    let sql = "SELECT datediff(month, DATE '2024-01-01', DATE '2024-03-01') FROM (SELECT # AS month) q";
+    assert_eq!(rows(&database, &sql.replace('#', "'day'")).await.unwrap(), ["60"]);
+    let error = Error::from(database.plan(&sql.replace('#', "1")).await.unwrap_err());
+    assert!(error.message.contains("a unit without quotes in datediff needs cluster version"), "{error}");
 }
 
 #[tokio::test]

@@ -243,7 +243,7 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
     let sql = stored(session, value)?;
     let verified = match check_closed(value) {
-        Ok(()) => Box::pin(defaults::constant(session, column, &sql)).await.map(drop),
+        Ok(()) => Box::pin(defaults::constant(&storing(session), column, &sql)).await.map(drop),
         refused => refused,
     };
     verified.map(|()| sql).map_err(|mut error| {
@@ -252,6 +252,16 @@ pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value
         }
         error.context(&format!("DEFAULT of column {}", column.name()))
     })
+}
+
+/// The session in which a new expression is checked.
+fn storing(session: &SessionState) -> Box<SessionState> {
+    let mut storing = Box::new(session.clone());
+    if let Some(topology) = session.config().get_extension::<Topology>() {
+        let version = ancho_sql::ast::versions::Storing(topology.state.cluster_version());
+        storing.config_mut().set_extension(Arc::new(version));
+    }
+    storing
 }
 
 /// The text that keeps the meaning which an expression has in the session's dialect.
@@ -311,7 +321,7 @@ async fn over_row(
         }
     });
     let sql = stored(session, &expr)?;
-    let planned = of_one_row(session, table.schema, &[sql.as_str()]).await?;
+    let planned = of_one_row(&storing(session), table.schema, &[sql.as_str()]).await?;
     if planned.expr.iter().any(Expr::is_volatile) {
         return Err(Error::invalid("a volatile function such as random() is not allowed here"));
     }

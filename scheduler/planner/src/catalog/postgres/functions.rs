@@ -69,12 +69,16 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "regnamespaceout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Schema, &a[0]).into())),
         "regroleout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Role, &a[0]).into())),
         "regprocout" => scalar(1..=1, Text, |c, a| Ok(lookups::name(c, Class::Function, &a[0]).into())),
-        "ancho_regtypes" => {
-            array(1..=1, RegType, |c, a| a[0].map_items(|item| Ok(lookups::resolve(c, Class::Type, item)?.into())))
-        }
-        "ancho_regtype_names" => {
-            array(1..=1, Text, |c, a| a[0].map_items(|item| Ok(lookups::name(c, Class::Type, item).into())))
-        }
+        "ancho_regclass_list" => array(1..=1, RegClass, |c, a| oids(c, Class::Relation, &a[0])),
+        "ancho_regtype_list" => array(1..=1, RegType, |c, a| oids(c, Class::Type, &a[0])),
+        "ancho_regnamespace_list" => array(1..=1, RegNamespace, |c, a| oids(c, Class::Schema, &a[0])),
+        "ancho_regrole_list" => array(1..=1, RegRole, |c, a| oids(c, Class::Role, &a[0])),
+        "ancho_regproc_list" => array(1..=1, RegProc, |c, a| oids(c, Class::Function, &a[0])),
+        "ancho_regclass_names" => array(1..=1, Text, |c, a| names(c, Class::Relation, &a[0])),
+        "ancho_regtype_names" => array(1..=1, Text, |c, a| names(c, Class::Type, &a[0])),
+        "ancho_regnamespace_names" => array(1..=1, Text, |c, a| names(c, Class::Schema, &a[0])),
+        "ancho_regrole_names" => array(1..=1, Text, |c, a| names(c, Class::Role, &a[0])),
+        "ancho_regproc_names" => array(1..=1, Text, |c, a| names(c, Class::Function, &a[0])),
         "pg_typeof" => scalar(1..=1, RegType, |_, a| Ok(a[0].clone())),
         "format_type" => scalar(2..=2, Text, format_type),
         // Expressions are stored as SQL.
@@ -146,6 +150,14 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         }),
         _ => return None,
     })
+}
+
+fn oids(catalog: &Catalog, class: Class, list: &Value) -> Result<Value> {
+    list.map_items(|item| Ok(lookups::resolve(catalog, class, item)?.into()))
+}
+
+fn names(catalog: &Catalog, class: Class, list: &Value) -> Result<Value> {
+    list.map_items(|item| Ok(lookups::name(catalog, class, item).into()))
 }
 
 fn format_type(_: &Catalog, arguments: &[Value]) -> Result<Value> {

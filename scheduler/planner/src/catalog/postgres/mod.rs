@@ -21,6 +21,7 @@ use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 use ancho_common::{
     dialect::{SqlDialect, folded},
     error::{Error, Result},
+    postgres::PgType,
     tree::Tree,
     walk::Walk,
 };
@@ -171,7 +172,9 @@ fn extended(session: &SessionState, catalog: &Arc<Catalog>, uses: &Uses) -> Resu
     // Otherwise DataFusion does not ask the catalog for that schema.
     extended.config_mut().options_mut().catalog.information_schema = false;
     extended.register_udtf(KEYWORDS, Arc::new(Keywords));
-    let names = uses.functions.iter().map(String::as_str).chain(["format_type"]);
+    // The binder calls these to keep a type.
+    let casts = Vec::from_iter(PgType::all().filter(|own| own.base.is_reg()).map(catalog_forms::cast_function));
+    let names = uses.functions.iter().chain(&casts).map(String::as_str).chain(["format_type"]);
     for function in names.filter_map(|name| functions::function(name, catalog)) {
         extended.register_udf(function)?;
     }

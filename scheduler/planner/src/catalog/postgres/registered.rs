@@ -3,11 +3,14 @@ use std::sync::Arc;
 
 use ancho_common::{
     dialect::Declared,
-    postgres::{Base, PgType},
+    postgres::PgType,
     text_types::TextType,
     tree::{PlanTree, Tree},
 };
-use ancho_sql::logical::text_types::{declared, of_columns};
+use ancho_sql::{
+    ast::catalog_forms::names_function,
+    logical::text_types::{declared, of_columns},
+};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -23,11 +26,11 @@ use datafusion::{
 
 use super::{functions::function, model::Catalog};
 
-/// The name, if `expr` is such an OID.
+/// The name, if `expr` is such an OID; the names, if it is a list of them.
 fn named(expr: Expr, schema: &DFSchema, catalog: &Arc<Catalog>) -> Transformed<Expr> {
     let output = expr.to_field(schema).ok().and_then(|(_, field)| match (field.data_type(), PgType::of(&field)) {
-        (DataType::UInt32, own) => function(&own.function("out"), catalog),
-        (DataType::List(_), PgType { base: Base::RegType, array: true }) => function("ancho_regtype_names", catalog),
+        (DataType::UInt32, own) => function(&names_function(own), catalog),
+        (DataType::List(item), own) if *item.data_type() == DataType::UInt32 => function(&names_function(own), catalog),
         _ => None,
     });
     match output {

@@ -1,5 +1,9 @@
 //! Traces `JSONB`, `CHAR(n)` and `VARCHAR(n)` through a plan in PostgreSQL's dialect.
-use ancho_core::{dialect::Declared, postgres::Base, text_types::TextType};
+use ancho_core::{
+    dialect::Declared,
+    postgres::Base,
+    text_types::{TextColumn, TextType},
+};
 use ancho_semantics::{exact::named_cast, functions::json};
 use arrow::datatypes::Field;
 use datafusion::logical_expr::{LogicalPlan, expr::ScalarFunction};
@@ -26,6 +30,10 @@ impl Traced for Declared {
         self == Self::Jsonb && function == json::JSONB_ARRAY_CAST
     }
 
+    fn is_listed_in(self, column: &Field) -> bool {
+        self == Self::Jsonb && TextColumn::of(column) == Some(TextColumn::JsonbList)
+    }
+
     fn admits(self, literal: &str) -> bool {
         self.length().is_none() && self.parse(literal).is_ok_and(|stored| stored == literal)
     }
@@ -41,11 +49,16 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<Declared>> {
     traced_columns(plan)
 }
 
-/// The type of the elements in a column of lists, if they were collected from values of a traced type.
+/// The type of the elements in a column of lists, if it is a traced one.
 pub(crate) fn of_elements(plan: &LogicalPlan, at: usize) -> Option<Base> {
-    let has = |own: TextType, base: Base| json_lists::is_column(plan, at, own).then_some(base);
-    let jsonb = json_lists::is_column(plan, at, Declared::Jsonb).then_some(Base::Jsonb);
+    let has = |own: TextType, base: Base| json_lists::is_column(plan, at, own, true).then_some(base);
+    let jsonb = json_lists::is_column(plan, at, Declared::Jsonb, true).then_some(Base::Jsonb);
     jsonb.or_else(|| has(TextType::Json, Base::Json)).or_else(|| has(TextType::Uuid, Base::Uuid))
+}
+
+/// Whether a column or a cast has declared the lists in a column as `JSON[]` or `JSONB[]`.
+pub(crate) fn is_json_array(plan: &LogicalPlan, at: usize) -> bool {
+    json_lists::is_column(plan, at, TextType::Json, false)
 }
 
 /// The name by which a [`named_cast`] gives its value a string type.
