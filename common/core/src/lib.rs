@@ -3,6 +3,7 @@
 //! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
 //! Each layer uses only those after it: `spec`, `store`, `table`, `values`, `runtime`. Other crates name a module without
 //! its layer.
+mod compat;
 mod runtime;
 pub mod spec;
 mod store;
@@ -30,5 +31,5 @@ pub use self::{
 pub use self::{
     runtime::{disk, duty, notice, probe, spool, tree, usage},
     store::holds,
-    values::{export, ignored, literals, postgres, row_hash},
+    values::{export, ignored, literals, parameters, postgres, row_hash},
 };
