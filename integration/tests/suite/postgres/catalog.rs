@@ -62,6 +62,7 @@ const IN_ANCHO: &[(&str, &str)] = &[
     ("DESCRIBE t", "id|Int64|NO name|Utf8View|YES x|Float64|YES"),
     ("CREATE TABLE docs (doc JSON, id UUID PRIMARY KEY)", ""),
     ("DESCRIBE docs", "doc|JSON|YES id|UUID|NO"),
+    ("DROP TABLE docs", ""),
     ("SELECT version() LIKE 'Ancho %', current_schema", "t|public"),
     ("SELECT DISTINCT table_schema FROM information_schema.tables ORDER BY 1", "information_schema public system"),
     (

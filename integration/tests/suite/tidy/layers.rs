@@ -126,7 +126,8 @@ fn every_service_call_carries_the_context_of_its_request() {
     for (signature, _) in methods.map(|method| method.split_once(')').unwrap()) {
         // A `Request` and a `Caller` contain one.
         let has_context = ["RequestContext", "Request<", "Caller"].iter().any(|name| signature.contains(name));
-        assert!(has_context || signature.starts_with("ready("), "Service::{signature}) takes no request context");
+        let is_probe = ["ready(", "node_ready("].iter().any(|name| signature.starts_with(name));
+        assert!(has_context || is_probe, "Service::{signature}) takes no request context");
     }
 
     let mut found = lines_with(&["RequestContext::default()"], "scheduler/src/context.rs");

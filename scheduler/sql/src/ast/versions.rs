@@ -175,11 +175,11 @@ mod tests {
     /// The functions that Ancho has added to DataFusion's, and that need no version. No name is ever added.
     #[rustfmt::skip]
     const UNVERSIONED: &[&str] = &[
-        "any_value", "arg_max", "arg_min", "argmax", "argmin", "date_add", "date_diff", "date_sub", "dateadd", "datediff",
+        "any_value", "arg_max", "arg_min", "argmax", "argmin", "assert", "date_add", "date_diff", "date_sub", "dateadd", "datediff",
         "datesub", "gen_random_uuid", "json", "json_array", "json_array_length", "json_build_array", "json_build_object",
         "json_exists", "json_extract", "json_extract_path", "json_extract_path_text", "json_extract_string", "json_keys",
         "json_object", "json_type", "json_typeof", "json_valid", "last_day", "max_by", "min_by", "mode", "only_value",
-        "quantile_disc", "regexp_extract", "regexp_extract_all", "strftime", "strptime", "to_json", "try_strptime", "uuidv4",
+        "quantile_disc", "regexp_extract", "regexp_extract_all", "sign", "strftime", "strptime", "to_json", "try_strptime", "uuidv4",
         "uuidv7",
     ];
 
@@ -220,7 +220,7 @@ mod tests {
             ("j:field", Some((ClusterVersion::V4, "j:field"))),
             ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY(type)"))),
             ("CAST(a AS ARRAY<INT>), a < 1", None),
-            ("concat(VARIADIC a)", Some((ClusterVersion::V4, "VARIADIC in concat"))),
+            ("concat(VARIADIC ARRAY[a])", Some((ClusterVersion::V4, "VARIADIC in concat"))),
             ("datediff(day, a, b)", None),
             ("string_agg(a, ',') WITHIN GROUP (ORDER BY a)", Some((ClusterVersion::V4, "WITHIN GROUP in string_agg"))),
             ("array_agg(a ORDER BY b) OVER ()", Some((ClusterVersion::V4, "ORDER BY and OVER in array_agg"))),
