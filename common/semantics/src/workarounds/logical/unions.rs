@@ -22,11 +22,16 @@ pub(super) fn propagate_empty_relation(node: LogicalPlan, propagate: Apply<'_>) 
 
 fn align_names(node: LogicalPlan) -> Rewritten {
     let LogicalPlan::Union(Union { inputs, schema }) = node else { return Ok(Transformed::no(node)) };
-    let mut changed = false;
+    let is_empty = |input: &LogicalPlan| matches!(input, LogicalPlan::EmptyRelation(empty) if !empty.produce_one_row);
+    // A filter on `d` passes a remaining input's `t.d` unchanged, and then finds any column of that name.
+    let (loses_input, mut changed) = (inputs.iter().any(|input| is_empty(input)), false);
     let mut align = |input: Arc<LogicalPlan>| {
         let names = || schema.fields().iter().map(|field| field.name());
-        let is_empty = matches!(input.as_ref(), LogicalPlan::EmptyRelation(empty) if !empty.produce_one_row);
-        if is_empty || input.schema().fields().iter().map(|field| field.name()).eq(names()) {
+        let is_aligned = match loses_input {
+            true => input.schema().columns() == schema.columns(),
+            false => input.schema().fields().iter().map(|field| field.name()).eq(names()),
+        };
+        if is_aligned || is_empty(&input) {
             return Ok(input);
         }
         changed = true;
