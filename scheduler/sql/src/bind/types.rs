@@ -402,9 +402,15 @@ impl Binder<'_> {
                 let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
                 self.read_literals(results.chain(case.else_expr.as_deref_mut()).collect(), scope);
             }
+            Expr::WindowFunction(call) if matches!(call.fun.name(), "lag" | "lead") => {
+                if let [value, _, default] = call.params.args.as_mut_slice() {
+                    self.read_literals(vec![value, default], scope);
+                }
+            }
             Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_mut_slice()) {
                 ("nullif", values) => self.compare(values.iter_mut().collect(), scope),
                 (name, values) if CHOICES.contains(&name) => self.read_literals(values.iter_mut().collect(), scope),
+                ("make_array", values) => self.read_literals(values.iter_mut().collect(), scope),
                 ("array_has", [array, value]) => self.compare_with_elements(value, array, scope)?,
                 (name, values) if json::is_constructor(name) => {
                     for value in values {
@@ -423,7 +429,7 @@ impl Binder<'_> {
     }
 
     /// Gives the literals among values of the type `UUID` or `CHAR(n)` its stored form.
-    fn read_literals(&self, values: Vec<&mut Expr>, scope: &Scope<'_>) {
+    pub(super) fn read_literals(&self, values: Vec<&mut Expr>, scope: &Scope<'_>) {
         let common = values.iter().map(|value| self.type_of(value, scope)).fold(SqlType::Untyped, SqlType::common);
         if self.reads_literals(common) {
             for value in values {

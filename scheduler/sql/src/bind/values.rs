@@ -49,6 +49,11 @@ impl Binder<'_> {
             });
             rows.push(cells.collect::<Result<Vec<_>>>()?);
         }
+        if self.has_text_types && targets.is_none() {
+            for at in 0..width {
+                self.read_literals(rows.iter_mut().map(|row| &mut row[at]).collect(), scope);
+            }
+        }
         let types =
             Vec::from_iter((0..width).map(|at| self.common_type(rows.iter().map(|row| &row[at]).collect(), scope)));
         let plan = match targets {
