@@ -129,10 +129,17 @@ fn pieces(sql: &str) -> impl Iterator<Item = (&str, Option<usize>)> {
 }
 
 fn substituted(sql: &str, values: &[String]) -> Result<String> {
-    let mut text = String::new();
+    let (mut text, mut before) = (String::new(), "");
     for (piece, number) in pieces(sql) {
-        let value = number.and_then(|number| values.get(number.checked_sub(1)?));
-        text.push_str(value.map_or(piece, String::as_str));
+        let mut value = number.and_then(|number| values.get(number.checked_sub(1)?)).map(String::as_str);
+        // The count of `FETCH` may have neither a cast nor parentheses.
+        if ["first", "next"].iter().any(|word| before.eq_ignore_ascii_case(word)) {
+            value = value.and_then(|value| value.strip_prefix('(')?.strip_suffix(')'));
+        }
+        if !piece.trim().is_empty() {
+            before = piece;
+        }
+        text.push_str(value.unwrap_or(piece));
         if text.len() > MAX_BYTES {
             return Err(too_large(format!("a prepared statement with its values exceeds {MAX_BYTES} bytes")));
         }
@@ -162,4 +169,18 @@ fn list<'a, 'b>(tokens: &'a [Token<'b>]) -> Option<Vec<&'a [Token<'b>]>> {
     }
     items.push(&inner[start..]);
     (depth == 0 && items.iter().all(|item| !item.is_empty())).then_some(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_count_of_fetch_stays_bare() {
+        let sql = "SELECT $1 FETCH FIRST $1 ROWS WITH TIES";
+        let typed = substituted(sql, &["CAST($1 AS int)".to_owned()]).unwrap();
+        assert_eq!(typed, "SELECT CAST($1 AS int) FETCH FIRST $1 ROWS WITH TIES");
+        let run = substituted(&typed, &["(3)".to_owned()]).unwrap();
+        assert_eq!(run, "SELECT CAST((3) AS int) FETCH FIRST 3 ROWS WITH TIES");
+    }
 }

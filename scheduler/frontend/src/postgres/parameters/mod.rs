@@ -43,7 +43,9 @@ pub(crate) async fn prepare(
 ) -> Result<(Prepared, Parameters)> {
     let declared =
         declared.iter().enumerate().map(|(index, oid)| declared_type(index, *oid)).collect::<Result<Vec<_>>>()?;
-    let mut prepared = statements.prepare(&text::with_casts(sql, &declared), transaction).await?;
+    let cast = text::with_casts(sql, &declared);
+    let mut prepared =
+        statements.prepare(&cast, transaction).await.map_err(|error| text::relocated(error, sql, &cast))?;
     if declared.is_empty() && prepared.handle.wanted.fields().is_empty() {
         return Ok((prepared, Parameters::default()));
     }

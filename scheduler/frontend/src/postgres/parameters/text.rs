@@ -2,8 +2,9 @@
 use std::{borrow::Cow, collections::HashMap};
 
 use ancho_core::{
+    error::{Culprit, Error},
     postgres::{Base, PgType},
-    sql_text::{Kind, significant},
+    sql_text::{Kind, position_of, significant},
 };
 
 /// Words before a parenthesis that are not the name of a function.
@@ -88,6 +89,20 @@ pub(super) fn with_casts<'a>(sql: &'a str, declared: &[Option<PgType>]) -> Cow<'
     Cow::Owned(typed + &sql[copied..])
 }
 
+/// Moves the position of an error in `typed`, which is `sql` [`with_casts`], to where the client wrote that token.
+pub(super) fn relocated(mut error: Error, sql: &str, typed: &str) -> Error {
+    let Some(Culprit::Token(line, column, _)) = error.culprit() else { return error };
+    let Some(at) = position_of(typed, Culprit::Token(line, column, None)) else { return error };
+    // The texts are the same from there to the next parameter.
+    let next = places(sql).zip(places(typed)).find(|(_, place)| place.start >= at);
+    let added = next.map_or(typed.len() - sql.len(), |(written, place)| place.start - written.start);
+    let before = sql.get(..at.saturating_sub(added)).unwrap_or_default();
+    let written = before.chars().rev().take_while(|own| *own != '\n').count() + 1;
+    let position = |column: usize| format!("Line: {line}, Column: {column}");
+    error.message = error.message.replace(&position(column), &position(written));
+    error
+}
+
 /// The types that casts and row counts give parameters, by index. In the plan a cast may have become a call.
 pub(super) fn written_types(sql: &str) -> HashMap<usize, PgType> {
     let mut types = HashMap::new();
@@ -124,4 +139,22 @@ fn named_type<'a>(tokens: impl Iterator<Item = &'a str>) -> Option<PgType> {
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn casts_do_not_move_the_position_of_an_error() {
+        // The positions in the written texts are PostgreSQL's.
+        for (sql, typed, column, written) in [
+            ("select $1::int, nope from x where id=$2", "select $1::smallint::int, nope from x where id=$2", 27, 17),
+            ("select $1::int, nope from x", "select $1::smallint::int, nope from x", 27, 17),
+            ("select nope, $1::int from x", "select nope, $1::smallint::int from x", 8, 8),
+        ] {
+            let error = relocated(Error::invalid(format!("no at Line: 1, Column: {column}")), sql, typed);
+            assert_eq!(error.culprit(), Some(Culprit::Token(1, written, None)), "{sql}");
+        }
+    }
 }
