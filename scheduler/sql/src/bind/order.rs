@@ -8,7 +8,7 @@ use datafusion::{
     common::Column,
     functions_window::expr_fn::rank,
     logical_expr::{
-        Distinct, DistinctOn, Expr, ExprFunctionExt, LogicalPlan, Sort, SortExpr, cast, lit,
+        Distinct, DistinctOn, Expr, ExprFunctionExt, ExprSchemable, LogicalPlan, Sort, SortExpr, cast, lit,
         sqlparser::{
             ast::{self, Spanned, UnaryOperator},
             tokenizer::Span,
@@ -154,6 +154,7 @@ impl Binder<'_> {
             return Ok(Relation { plan: distinct_on(input, values, selected)?, columns });
         }
         let is_distinct = clauses.distinct == Some(&ast::Distinct::Distinct);
+        let spans = Vec::from_iter(selected.items.iter().map(|item| item.span));
         let mut computed = Vec::from_iter(
             selected.items.into_iter().map(|item| item.expr).zip(columns.iter().map(ScopeColumn::value)),
         );
@@ -180,7 +181,16 @@ impl Binder<'_> {
             }
             keys.push(sort);
         }
-        let mut plan = if values == columns_of(&input) && is_step(clauses) { input } else { project(input, values)? };
+        let schema = Arc::clone(input.schema());
+        let mistyped = || {
+            let found = computed.iter().zip(&spans).find(|((value, _), _)| value.get_type(schema.as_ref()).is_err());
+            found.map_or(Span::empty(), |(_, span)| *span)
+        };
+        let mut plan = if values == columns_of(&input) && is_step(clauses) {
+            input
+        } else {
+            project(input, values).at(mistyped)?
+        };
         if is_distinct {
             plan = LogicalPlan::Distinct(Distinct::All(Arc::new(plan)));
         }
