@@ -52,6 +52,8 @@ fn a_copy_writes_only_to_the_locations_that_it_is_given() {
             client.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
         }
         client.update("DROP TABLE gone").await?;
+        client.update("CREATE FUNCTION twice(n BIGINT) RETURNS BIGINT RETURN 2 * n").await?;
+        client.update("CREATE VIEW doubled AS SELECT k, twice(k) AS v FROM plain").await?;
         // A dataset that is reloaded does not turn a location that is left behind into a loss.
         std::fs::write(at("rows.csv"), "k,v\n1,2\n")?;
         let source = format!("from: '{}', params: {{file_format: csv}}", url(&at("rows.csv")));
@@ -71,6 +73,9 @@ fn a_copy_writes_only_to_the_locations_that_it_is_given() {
         ensure!(matches!(missing, Some([only]) if only["table"] == "loaded" && only["reloads"] == true), "{report}");
         ensure!(report["applied"] == true && report["notes"].to_string().contains("a/unused"), "{report}");
         ensure!(report["unreached"] == json!({}), "the original's executor was asked: {report}");
+        check_rows(&client, "doubled", 20).await?;
+        let dropped = client.update("DROP FUNCTION twice").await;
+        ensure!(dropped.as_ref().is_err_and(|failure| failure.error.sqlstate() == "2BP01"), "{dropped:?}");
         client.update("UNDROP TABLE gone").await?;
         for (table, _) in tables {
             check_rows(&client, table, 20).await?;

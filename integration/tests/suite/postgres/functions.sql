@@ -8,6 +8,13 @@ CREATE FUNCTION lax(who text) RETURNS text AS 'SELECT concat(''hi '', $1)' LANGU
 SELECT f(k), f(k, 10), greet(s), lax(s), greet('long'), public.f('7') FROM t ORDER BY k
 SELECT proname, pg_get_function_arguments(oid), pg_get_function_result(oid), provolatile, proisstrict FROM pg_proc WHERE proname IN ('f', 'lax') AND pg_function_is_visible(oid) ORDER BY proname, pronargs
 SELECT routine_schema, routine_type, data_type FROM information_schema.routines WHERE routine_name = 'lax'
+SELECT coalesce(pg_get_function_sqlbody(oid), prosrc) FROM pg_proc WHERE proname = 'lax'
+-- An aggregate that the body ignores still decides the rows.
+CREATE FUNCTION ones(a bigint) RETURNS int[] RETURN ARRAY[1]
+SELECT ones(sum(k)) FROM t
+SELECT ones(count(*)) FROM t WHERE k < 0
+SELECT k FROM t WHERE ones(max(k)) IS NULL
+SELECT data_type FROM information_schema.routines WHERE routine_name = 'ones'
 -- Cached plans and views follow a new body.
 CREATE VIEW v AS SELECT *, f(k, 2) FROM t; PREPARE p (int) AS SELECT f(k) FROM t WHERE k = $1
 SELECT f(k) FROM t WHERE k = 1

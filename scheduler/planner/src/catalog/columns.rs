@@ -27,7 +27,7 @@ use datafusion::{
 use super::{
     CATALOG, INFORMATION_SCHEMA,
     guard::{Guard, is_schema_listed},
-    postgres::routines::type_name,
+    postgres::routines::standard_type_name,
 };
 use crate::distribute::topology::Topology;
 
@@ -104,7 +104,7 @@ fn routines(functions: &[&Arc<Function>], schema: SchemaRef) -> DfResult<RecordB
             "specific_name" | "routine_name" => Some(function.name.table.clone()),
             "routine_type" => Some("FUNCTION".to_owned()),
             "function_type" => Some("SCALAR".to_owned()),
-            "data_type" => Some(type_name(&function.returns)),
+            "data_type" => Some(standard_type_name(&function.returns)),
             _ => None,
         });
         Arc::new(each.collect::<StringArray>())

@@ -26,6 +26,7 @@ use datafusion::{
 use super::{
     Binder, SqlFunction,
     error::{Result, invalid, unsupported},
+    expr::{has, is_aggregate, is_window},
     literals::Numbers,
     scope::{Scope, table_name},
 };
@@ -222,6 +223,8 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let ast::Expr::Function(call) = written else { return self.expr(written, scope) };
         let (full, mut locals, mut nulls) = (table_name(&call.name)?, Vec::new(), Vec::new());
+        let shapes_rows = |part: &Expr| is_aggregate(part) || is_window(part);
+        let mut shaping = Vec::new();
         for (at, (value, (own, data_type))) in values.into_iter().zip(&function.parameters).enumerate() {
             // Each use of the parameter would get another value.
             if value.is_volatile() {
@@ -229,6 +232,7 @@ impl Binder<'_> {
             }
             let value = self.cast_to(value, data_type, scope)?;
             nulls.extend(function.is_strict.then(|| value.clone().is_null()));
+            shaping.extend(has(&value, shapes_rows).then(|| value.clone().is_null()));
             let names = [own.clone(), format!("{}.{own}", full.table()), format!("${}", at + 1)];
             locals.extend(names.map(|known| (known, value.clone())));
         }
@@ -243,8 +247,13 @@ impl Binder<'_> {
         let inside = Scope { locals: &locals, ..Scope::new(&[], scope.schema, None) };
         let value = self.in_place_of(written, &function.body, &inside).map_err(Error::from)?;
         let value = self.cast_to(value, &function.returns, scope)?;
-        match nulls.into_iter().reduce(Expr::or) {
-            Some(has_null) => self.template("CASE WHEN NOT _1 THEN _2 END", vec![has_null, value], scope),
+        if let Some(has_null) = nulls.into_iter().reduce(Expr::or) {
+            return self.template("CASE WHEN NOT _1 THEN _2 END", vec![has_null, value], scope);
+        }
+        // An aggregate makes the query a grouped one even if the body ignores its value.
+        shaping.retain(|argument| has(argument, |part| shapes_rows(part) && !has(&value, |kept| kept == part)));
+        match shaping.into_iter().reduce(Expr::or) {
+            Some(ignored) => self.template("CASE WHEN TRUE OR _1 THEN _2 END", vec![ignored, value], scope),
             None => Ok(value),
         }
     }

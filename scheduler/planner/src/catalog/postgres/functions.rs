@@ -98,6 +98,8 @@ pub(super) fn definition(name: &str) -> Option<Definition> {
         "pg_get_function_result" => scalar(1..=2, Text, routines::result),
         "pg_get_function_arguments" | "pg_get_function_identity_arguments" => scalar(1..=2, Text, routines::parameters),
         "pg_function_is_visible" => scalar(1..=1, Bool, routines::is_visible),
+        // Bodies are stored as text, in `prosrc`.
+        "pg_get_function_sqlbody" => scalar(1..=1, Text, |_, _| Ok(Value::Null)),
         // No OID is that of such an object.
         "pg_get_triggerdef"
         | "pg_get_ruledef"

@@ -12,8 +12,14 @@ use crate::catalog::functions;
 /// The OID of the language SQL.
 pub(super) const SQL: u32 = 14;
 
-pub(in crate::catalog) fn type_name(data_type: &FunctionType) -> String {
+fn type_name(data_type: &FunctionType) -> String {
     PgType::from_oid(data_type.oid).map_or_else(|| data_type.sql.clone(), |pg_type| pg_type.sql_name(-1))
+}
+
+/// As `information_schema` names it.
+pub(in crate::catalog) fn standard_type_name(data_type: &FunctionType) -> String {
+    let is_array = PgType::from_oid(data_type.oid).is_some_and(|pg_type| pg_type.category() == 'A');
+    if is_array { "ARRAY".to_owned() } else { type_name(data_type) }
 }
 
 /// Their rows of `pg_proc`.
