@@ -81,10 +81,11 @@ impl ScalarUDFImpl for DatePart {
         self.engine.return_field_from_args(arguments)
     }
 
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if let Some(parts) = super::date_kernels::parts(&arguments) {
             return Ok(parts);
         }
+        crate::dialect::time::extract::without_infinite(&mut arguments)?;
         if let Some(times) = arguments.args.get(1) {
             ancho_core::calendar::infinity::refuse(&times.to_array(1)?)?;
         }

@@ -40,7 +40,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 /// Whether a template of PostgreSQL reads an offset from UTC.
 #[must_use]
 pub fn template_has_offset(template: &str) -> bool {
-    Format::of_template(template).is_ok_and(|format| format.pieces.iter().any(|piece| matches!(piece, Piece::Offset)))
+    super::postgresql_times::has_offset(template)
 }
 
 /// The specifiers of a format, such as `%d` and `%-d`, and the text between them.

@@ -44,6 +44,8 @@ pub mod postgresql;
 mod postgresql_forms;
 mod postgresql_patterns;
 #[doc(hidden)]
+pub mod postgresql_times;
+#[doc(hidden)]
 pub mod quoting;
 mod regexp_extract;
 mod regexp_matches;

@@ -2,17 +2,16 @@
 use std::{borrow::Cow, slice, sync::Arc};
 
 use ancho_core::{
-    calendar::written_intervals::spread_fractions,
+    calendar::{written_dates::posix_zone, written_intervals::spread_fractions},
     convert::{quoted, type_name},
     dialect::round_fraction,
-    error::Error,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int32Array, ListArray, make_comparator},
     compute::{SortOptions, cast},
     datatypes::{
         DataType::{self, Float64, Int32, Utf8View},
-        Field, Float64Type,
+        Field, Float64Type, TimeUnit,
     },
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
@@ -20,10 +19,11 @@ use datafusion::{common::Result, logical_expr::ScalarUDF};
 use super::{
     postgresql::text_form,
     postgresql_patterns::translated,
+    postgresql_times::{READ_TEMPLATE, read_all, time_of_day},
     row::{Row, map_rows, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{Any, Text},
+        Takes::{Any, Boolean, Text},
         bad_argument, text_column,
     },
 };
@@ -37,7 +37,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_pg_zone", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| zone(row.text(0)).map(Some))),
         Scalar::new("ancho_pg_time", &[Text], Utf8View, |a, n| respelled(a, n, round_fraction)),
         Scalar::new("ancho_pg_interval", &[Text], Utf8View, |a, n| respelled(a, n, spread_fractions)),
-        Scalar::new("ancho_pg_unsigned_year", &[Text], Utf8View, unsigned_years),
+        Scalar::new("ancho_pg_time_of_day", &[Text], Utf8View, |a, n| respelled(a, n, time_of_day)),
+        Scalar::new(READ_TEMPLATE, &[Text, Text, Boolean], DataType::Timestamp(TimeUnit::Microsecond, None), read_all)
+            .optional(1),
         Scalar::new("ancho_pg_compare", &[Any, Any], Int32, compare),
         Scalar::new("ancho_pg_text_elements", &[Any], Utf8View, |a, _| {
             map_elements(&a[0], |values| text_form(slice::from_ref(values), values.len()))
@@ -57,26 +59,14 @@ fn respelled(arguments: &[ArrayRef], rows: usize, respell: fn(&str) -> Option<St
 
 /// As in POSIX, `+09:00` and `UTC+9` are west of Greenwich. An abbreviation has no summer time.
 fn zone(name: &str) -> Result<String> {
-    let offset = name.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
-    let digits = offset.strip_prefix(['+', '-']).unwrap_or(offset);
-    let (hours, minutes) = digits.split_once(':').unwrap_or((digits, "0"));
-    let sign = if offset.starts_with('-') { '+' } else { '-' };
-    Ok(match (hours.parse::<u16>(), minutes.parse::<u16>(), name.to_ascii_uppercase().as_str()) {
-        (Ok(hours @ ..24), Ok(minutes @ ..60), _) => format!("{sign}{hours:02}:{minutes:02}"),
-        (Ok(_), ..) => return Err(bad_argument(format!("the offset of time zone {} is out of range", quoted(name)))),
+    Ok(match (posix_zone(name), name.to_ascii_uppercase().as_str()) {
+        (Some(Ok(offset)), _) => offset,
+        (Some(_), _) => return Err(bad_argument(format!("the offset of time zone {} is out of range", quoted(name)))),
         (.., "WET" | "Z") => "UTC".to_owned(),
         (.., "CET" | "MET") => "+01:00".to_owned(),
         (.., "EET") => "+02:00".to_owned(),
         _ => name.to_owned(),
     })
-}
-
-/// Its argument. A template would read a negative year as the one before PostgreSQL's.
-fn unsigned_years(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
-    if arguments[0].as_string_view().iter().flatten().any(|text| text.trim_start().starts_with('-')) {
-        return Err(Error::unsupported("reading a negative year is not supported; use make_date").into());
-    }
-    Ok(Arc::clone(&arguments[0]))
 }
 
 /// -1, 0 or 1. A NULL element is the greatest.

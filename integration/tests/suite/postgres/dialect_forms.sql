@@ -31,6 +31,14 @@ SELECT encode(repeat('a', 57)::bytea, 'base64'), encode(repeat('a', 113)::bytea,
 -- Times
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
 SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', 'epoch'::timestamp, 'tomorrow'::date - 'today'::date, 'now'::timestamptz = now()
+SELECT DATE 'March 15, 44 BC', '0001-12-31 bc'::date + 1, DATE 'J2460000', DATE '12000-02-29', TIMESTAMP '0300-02-03 04:05:06.5 BC', TIMESTAMPTZ 'J2460000T101112-03', TIMESTAMPTZ '2021-05-06 07:08 UTC+3:30'
+SELECT extract(year FROM DATE '0044-03-15 BC'), extract(julian FROM DATE '2024-02-29'), extract(month FROM DATE '-infinity'), date_trunc('decade', TIMESTAMP '0044-03-15 BC')
+SELECT extract(day FROM d) AS a, date_part('dow', d) AS b FROM (VALUES (DATE 'infinity'), (DATE '2024-02-29'), (NULL)) t(d) ORDER BY d
+SELECT v::time AS a, TIME '101112' AS b FROM (VALUES ('T0708'), ('4:05PM PST'), ('2024-01-31 10:11:12.5+02'), ('10:11:12-03')) t(v) ORDER BY 1
+SELECT TIMESTAMP 'tomorrow 07:30' - TIMESTAMP '06:00 yesterday' AS a, INTERVAL '2 days - 3 hours' AS b, INTERVAL '7:08.25' AS c
+SELECT INTERVAL '-7:08' MINUTE TO SECOND AS a, INTERVAL '3 4' DAY TO HOUR AS b, INTERVAL '3 4:05:06.789' DAY TO SECOND(1) AS c, INTERVAL '3 4:05:06' DAY TO MINUTE AS d, INTERVAL '-2.55' SECOND(1) AS e, INTERVAL '14 months 3 days' YEAR AS f
+SELECT to_date('2,024th ii 29', 'Y,YYYth RM DD') AS a, to_date('300 b.c. 7', 'YYYY b.c. MM') AS b, to_date('024107', 'IYYIWID') AS c, to_date('2024060', 'YYYYDDD') AS d, to_date('20 69', 'CC YY') AS e, to_date('2460000', 'J') AS f, to_date('2024-01-01 23 -05', 'YYYY-MM-DD HH24 TZH') AS g
+SELECT to_timestamp('2024y 3m9 7:08 p.m. -03:30', 'YYYYzMMzDD HH:MI a.m. TZH:TZM') AS a, to_timestamp('2024 4000.567', 'YYYY SSSS.FF2') AS b, to_timestamp('Friday 1 Mar 24', 'Day DD Mon YY') AS c
 SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years ago', INTERVAL '0.0000017 s', INTERVAL '1.5' DAY, INTERVAL '1 day -01:02:03.5', INTERVAL 'P0.5W', INTERVAL '1 day' = '24 hours'
 -- Arrays
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')

@@ -13,7 +13,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use super::{
     array_subqueries,
-    shorthands::{cast, has_no_clauses, literal},
+    shorthands::{cast, has_no_clauses, is_try, literal},
     templates::filled,
 };
 use crate::syntax::{argument, function, function_name, plain_arguments};
@@ -112,7 +112,9 @@ pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
             Value::SingleQuotedString(text) => relative_time(text, data_type),
             _ => Ok(None),
         },
-        Expr::Cast { expr, data_type, .. } => literal(expr).map_or(Ok(None), |text| relative_time(text, data_type)),
+        Expr::Cast { expr, data_type, kind, .. } => literal(expr)
+            .filter(|text| !is_try(kind) || !text.contains(':'))
+            .map_or(Ok(None), |text| relative_time(text, data_type)),
         _ => Ok(None),
     }
 }
@@ -134,8 +136,18 @@ fn relative_time(text: &str, data_type: &DataType) -> Result<Option<Expr>> {
         ("yesterday", "current_date - 1"),
     ];
     let is_time = matches!(data_type, DataType::Date | DataType::Timestamp(..));
-    let found = WORDS.iter().find(|(word, _)| is_time && text.eq_ignore_ascii_case(word));
-    found.map(|(_, value)| filled(value, &[]).map(|value| cast(value, data_type.clone()))).transpose()
+    let is_clock = |part: &str| part.contains(':') && part.chars().all(|c| c.is_ascii_digit() || c == ':' || c == '.');
+    let (day, clock) = match text.split_once(' ') {
+        Some((day, clock)) if is_clock(clock) => (day, Some(clock)),
+        Some((clock, day)) if is_clock(clock) => (day, Some(clock)),
+        _ => (text, None),
+    };
+    let value = match (WORDS.iter().find(|(word, _)| is_time && day.eq_ignore_ascii_case(word)), clock) {
+        (Some((_, value)), None) => filled(value, &[])?,
+        (Some((word, value)), Some(clock)) if *word != "now" => filled(&format!("({value}) + TIME '{clock}'"), &[])?,
+        _ => return Ok(None),
+    };
+    Ok(Some(cast(value, data_type.clone())))
 }
 
 fn renamed(call: &Function, name: &str) -> Function {
@@ -225,7 +237,8 @@ fn start_of_era(unit: &Expr, time: &Expr) -> Result<Option<Expr>> {
         Some("millennium") => (1000, 1),
         _ => return Ok(None),
     };
-    let elapsed = format!("((CAST(date_part('year', $1) AS BIGINT) - {first}) % {years} + {years}) % {years}");
+    // Unlike `year`, `yr` counts a year 0 in both dialects.
+    let elapsed = format!("((CAST(date_part('yr', $1) AS BIGINT) - {first}) % {years} + {years}) % {years}");
     filled(&format!("(date_trunc('year', $1) - make_interval({elapsed}))"), from_ref(time)).map(Some)
 }
 

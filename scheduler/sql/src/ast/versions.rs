@@ -8,7 +8,7 @@ use datafusion::logical_expr::sqlparser::ast::{
     TableFactor, TypedString, Visitor,
 };
 
-use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands};
+use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands, time_forms};
 use crate::{parse::has_array_in_parentheses, syntax::function_name};
 
 const V3_PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
@@ -125,6 +125,7 @@ impl Visitor for SinceV4 {
             {
                 Some(data_type.to_string())
             }
+            Expr::Interval(interval) if time_forms::needs_fields(interval) => Some(expr.to_string()),
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
         })

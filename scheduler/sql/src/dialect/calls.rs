@@ -1,5 +1,6 @@
 //! Scalar functions.
 use ancho_core::{
+    calendar::written_dates::JULIAN_EPOCH,
     dialect::NUMERIC,
     error::{Condition, Error},
     limits::chain_sql,
@@ -17,6 +18,7 @@ use super::{
     chains,
     math::{rounded, transcendental},
     numbers::{WHOLE, cast_in_place, is_int, narrow, replace, text_of, type_of, unify},
+    times,
 };
 
 pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str) -> Result<Expr> {
@@ -101,9 +103,24 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
 pub(crate) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
     let Expr::ScalarFunction(mut function) = expr else { return expr };
     let field = function.args.first().and_then(text_of).unwrap_or_default().to_lowercase();
+    if let Some(time) = function.args.last_mut() {
+        times::without_infinity(&field, time);
+    }
     let scale = match field.trim_matches('\'').trim_end_matches('s') {
         "epoch" if function.args.last().is_some_and(|value| type_of(value, schema) != DataType::Date32) => {
             return cast(Expr::ScalarFunction(function), DataType::Decimal128(26, 6));
+        }
+        "julian" if function.args.last().is_some_and(|value| type_of(value, schema) == DataType::Date32) => {
+            function.args[0] = lit("epoch");
+            return cast(
+                cast(Expr::ScalarFunction(function), DataType::Int64) / lit(86_400_i64) + lit(JULIAN_EPOCH),
+                WHOLE,
+            );
+        }
+        // The engine has a year 0. A column keeps the plain call, by which scans are pruned.
+        "year" | "isoyear" if function.args.last().is_some_and(|value| times::is_constant_day(value, schema)) => {
+            let year = Expr::ScalarFunction(function);
+            return cast(year.clone() - cast(year.lt_eq(lit(0_i32)), DataType::Int32), WHOLE);
         }
         "second" => 6,
         "millisecond" => 3,

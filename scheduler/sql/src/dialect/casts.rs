@@ -26,6 +26,7 @@ use crate::logical::text_types::declared::of_cast;
 
 /// The value in a form that the engine casts to `to` as PostgreSQL would cast the value itself.
 pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
+    let value = times::unusual(&value, to).unwrap_or(value);
     let from = type_of(&value, schema);
     let prepared = if from.is_string() { times::respelled(&value, to) } else { arrays::converted(&value, &from, to) };
     let value = prepared.unwrap_or(value);
@@ -97,6 +98,7 @@ pub(super) fn declared(value: &Expr, schema: &DFSchema) -> Option<Declared> {
 
 /// A cast that a statement has.
 pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
+    replace(&mut written.expr, |value| times::unusual(&value, written.field.data_type()).unwrap_or(value));
     let (from, to) = (type_of(&written.expr, schema), written.field.data_type().clone());
     // Nanoseconds would add no digit, and hold neither distant nor infinite values.
     if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = &to

@@ -5,7 +5,7 @@ use ancho_core::{
     dialect::{NUMERIC_SCALE, SqlDialect},
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_semantics::dialect::time::written_intervals::spread_fractions;
+use ancho_semantics::dialect::time::written_intervals::{spread_fractions, with_fields};
 use datafusion::logical_expr::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
     ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TypedString,
@@ -103,6 +103,21 @@ fn of_stored(expr: &mut Expr) {
 pub(crate) fn of_interval(interval: &mut Interval) {
     let Expr::Value(literal) = interval.value.as_mut() else { return };
     let Value::SingleQuotedString(text) = &mut literal.value else { return };
+    let is_second = interval.leading_field == Some(DateTimeField::Second);
+    let digits = if is_second { interval.leading_precision } else { interval.fractional_seconds_precision };
+    if let Some(last) = interval.last_field.as_ref().or(interval.leading_field.as_ref())
+        && (is_second || interval.leading_precision.is_none())
+        && (interval.last_field.is_some() || digits.is_some() || text.trim().parse::<f64>().is_err())
+    {
+        let last = last.to_string().to_lowercase();
+        let is_minute_to_second = interval.leading_field == Some(DateTimeField::Minute) && last == "second";
+        if let Some(spelled) = with_fields(text, &last, is_minute_to_second, digits.unwrap_or(6).min(6) as u32) {
+            *text = spelled;
+            (interval.leading_field, interval.last_field) = (None, None);
+            (interval.leading_precision, interval.fractional_seconds_precision) = (None, None);
+            return;
+        }
+    }
     let spelled = match (&interval.leading_field, &interval.last_field) {
         (None, _) => spread_fractions(text),
         (Some(DateTimeField::Second), _) | (_, Some(_)) => None,

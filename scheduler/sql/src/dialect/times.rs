@@ -1,15 +1,26 @@
 //! Zones, years before Christ, and fractions in the text of times and intervals.
 use std::mem::take;
 
-use ancho_core::dialect::round_fraction;
+use ancho_core::{
+    calendar::{
+        infinity,
+        instants::{DAY, zone_of},
+        written_dates,
+    },
+    dialect::round_fraction,
+};
 use ancho_semantics::{
-    dialect::time::{written_intervals::spread_fractions, zones},
+    dialect::time::{extract::is_cyclic, written_intervals::spread_fractions, zones},
     exact::named_cast,
-    functions::{date_formats::PARSE_TEMPLATE, postgresql::call},
+    functions::{
+        date_formats::PARSE_TEMPLATE,
+        postgresql::call,
+        postgresql_times::{READ_TEMPLATE, time_of_day},
+    },
 };
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::DFSchema,
+    common::{DFSchema, ScalarValue},
     error::Result,
     logical_expr::{Expr, cast, lit},
 };
@@ -17,6 +28,14 @@ use datafusion::{
 use super::numbers::{text_of, type_of};
 
 pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
+    // `to_date` ignores an offset.
+    if let Expr::Cast(date) = expr
+        && *date.field.data_type() == DataType::Date32
+        && let Expr::ScalarFunction(read) = date.expr.as_mut()
+        && read.name() == READ_TEMPLATE
+    {
+        read.args.resize(3, lit(true));
+    }
     let Expr::ScalarFunction(function) = expr else { return Ok(()) };
     let name = function.name().to_owned();
     match (name.as_str(), function.args.as_mut_slice()) {
@@ -31,18 +50,50 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
             let fields = fields.iter_mut().map(take).chain([0_i64; 3].map(lit)).collect();
             *expr = cast(call("make_timestamp", fields)?, DataType::Date32);
         }
-        (PARSE_TEMPLATE, [text, template]) if text_of(template).is_some_and(|own| own.starts_with(['Y', 'y'])) => {
-            *text = call("ancho_pg_unsigned_year", vec![take(text)])?;
-        }
+        (PARSE_TEMPLATE, both) => *expr = call(READ_TEMPLATE, both.iter_mut().map(take).collect())?,
         _ => {}
     }
     Ok(())
 }
 
+/// The value of a literal that the engine cannot read as a date or timestamp, such as `0044-03-15 BC`.
+pub(super) fn unusual(text: &Expr, to: &DataType) -> Option<Expr> {
+    let text = text_of(text).filter(|_| matches!(to, DataType::Date32 | DataType::Timestamp(..)))?;
+    let zone = zone_of(to);
+    let nanos = written_dates::unusual(round_fraction(text).as_deref().unwrap_or(text), zone.as_deref())?;
+    Some(lit(match to {
+        DataType::Date32 => ScalarValue::Date32(Some(i32::try_from(nanos.div_euclid(DAY.into())).ok()?)),
+        _ => ScalarValue::TimestampMicrosecond(Some(i64::try_from(nanos.div_euclid(1_000)).ok()?), zone),
+    }))
+}
+
+/// Whether it is a date or timestamp that is made of literals.
+pub(super) fn is_constant_day(value: &Expr, schema: &DFSchema) -> bool {
+    fn is_constant(value: &Expr) -> bool {
+        match value {
+            Expr::Cast(inner) => is_constant(&inner.expr),
+            Expr::ScalarFunction(call) => !call.args.is_empty() && call.args.iter().all(is_constant),
+            other => matches!(other, Expr::Literal(..)),
+        }
+    }
+    is_constant(value) && matches!(type_of(value, schema), DataType::Date32 | DataType::Timestamp(..))
+}
+
+/// Makes an infinite literal NULL if it has no such field. The engine does so only where NULL is possible.
+pub(super) fn without_infinity(field: &str, time: &mut Expr) {
+    if let Expr::Cast(literal) = time
+        && is_cyclic(field)
+        && text_of(&literal.expr).and_then(infinity::parse).is_some()
+    {
+        *literal.expr = lit(ScalarValue::Utf8(None));
+    }
+}
+
 /// A string in a form that the engine reads as the time or interval that PostgreSQL would.
 pub(super) fn respelled(text: &Expr, to: &DataType) -> Option<Expr> {
     let (name, respell): (&str, fn(&str) -> Option<String>) = match to {
-        DataType::Timestamp(..) | DataType::Time64(_) => ("ancho_pg_time", round_fraction),
+        DataType::Timestamp(..) => ("ancho_pg_time", round_fraction),
+        DataType::Time64(_) => ("ancho_pg_time_of_day", time_of_day),
         DataType::Interval(_) => ("ancho_pg_interval", spread_fractions),
         _ => return None,
     };

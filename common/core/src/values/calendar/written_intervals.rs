@@ -18,9 +18,46 @@ pub fn respell(text: &str) -> Option<String> {
     read(text, by_arrow).map(for_arrow)
 }
 
-/// The spelling that Arrow reads as PostgreSQL reads a string with a fraction, such as `1.5 weeks`.
+/// The spelling that Arrow reads as PostgreSQL reads a string with a fraction or a lone sign, such as `1.5 weeks`.
 pub fn spread_fractions(text: &str) -> Option<String> {
-    read(Some(text).filter(|text| text.contains('.'))?, with_fractions).map(for_arrow)
+    let text = Some(text).filter(|text| text.contains('.') || text.contains("- ") || text.contains("+ "))?;
+    read(&completed(text, "second", false), with_fractions).map(for_arrow)
+}
+
+/// The same for a literal with fields, such as `'1 2:03' DAY TO SECOND(2)`. Nothing below the `last` field is kept, and
+/// seconds are rounded to so many `digits`.
+pub fn with_fields(text: &str, last: &str, is_minute_to_second: bool, digits: u32) -> Option<String> {
+    let whole = read(&completed(text, last, is_minute_to_second), with_fractions)?;
+    let (months, days, nanos) = (whole.months, whole.days, whole.nanoseconds);
+    let (months, days, nanos) = match last {
+        "year" => (months - months % 12, 0, 0),
+        "month" => (months, 0, 0),
+        "day" => (months, days, 0),
+        "hour" => (months, days, nanos - nanos % 3_600_000_000_000),
+        "minute" => (months, days, nanos - nanos % 60_000_000_000),
+        "second" => {
+            let step = 10_i64.pow(9 - digits.min(6));
+            (months, days, nanos.checked_add(nanos.signum() * step / 2)? / step * step)
+        }
+        _ => return None,
+    };
+    Some(for_arrow(IntervalMonthDayNano::new(months, days, nanos)))
+}
+
+/// Gives a last number its `unit`, and minutes with seconds their hours.
+fn completed(text: &str, unit: &str, is_minute_to_second: bool) -> String {
+    let joined = format!(" {text}").replace(" - ", " -").replace(" + ", " +");
+    let mut words: Vec<String> = joined.split_whitespace().map(str::to_owned).collect();
+    for word in words.iter_mut().filter(|word| word.matches(':').count() == 1) {
+        if is_minute_to_second || word.contains('.') {
+            word.insert_str(usize::from(word.starts_with(['+', '-'])), "0:");
+        }
+    }
+    let units = [unit, "day"].into_iter().take(if unit == "hour" { 2 } else { 1 });
+    for (word, unit) in words.iter_mut().rev().take_while(|word| word.parse::<f64>().is_ok()).zip(units) {
+        *word = format!("{word} {unit}");
+    }
+    words.join(" ")
 }
 
 /// A number alone counts seconds, where Arrow counts months; `1 day 02:30` has hours and minutes.

@@ -5,12 +5,15 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    calendar::instants::{SECOND, on_arrays},
+    calendar::{
+        infinity,
+        instants::{SECOND, on_arrays},
+    },
     error::{Condition, Error},
 };
 use arrow::{
-    array::{ArrayRef, AsArray, Float64Array, Int64Array},
-    compute::{DatePart, cast, date_part, kernels::cast_utils::IntervalUnit},
+    array::{ArrayRef, AsArray, BooleanArray, Float64Array, Int64Array},
+    compute::{DatePart, cast, date_part, kernels::cast_utils::IntervalUnit, nullif},
     datatypes::{DataType, Int32Type, IntervalMonthDayNano},
 };
 use datafusion::{
@@ -47,6 +50,40 @@ pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>>
         let eras = date_part(&values[0], DatePart::Year)?.as_primitive::<Int32Type>().unary::<_, Int32Type>(era);
         Ok(cast(&eras, call.return_type())?)
     }))
+}
+
+/// Whether a field starts over again, so that an infinite date or timestamp has none.
+#[doc(hidden)]
+#[must_use]
+pub fn is_cyclic(field: &str) -> bool {
+    const FIELDS: [&str; 12] = [
+        "quarter",
+        "month",
+        "week",
+        "day",
+        "dow",
+        "isodow",
+        "doy",
+        "hour",
+        "minute",
+        "second",
+        "millisecond",
+        "microsecond",
+    ];
+    FIELDS.contains(&field.to_lowercase().trim_matches('\'').trim_end_matches('s'))
+}
+
+/// Makes NULL of the infinite values in a call of `date_part` that asks for such a field, if its result may be NULL.
+pub(crate) fn without_infinite(call: &mut ScalarFunctionArgs) -> Result<()> {
+    if let [ColumnarValue::Scalar(field), ColumnarValue::Array(times)] = call.args.as_mut_slice()
+        && call.return_field.is_nullable()
+        && field.try_as_str().flatten().is_some_and(is_cyclic)
+        && let Some(signs) = infinity::signs(times.as_ref())
+    {
+        let infinite: BooleanArray = signs.iter().map(|sign| Some(*sign != 0)).collect();
+        *times = nullif(&infinity::without(times), &infinite)?;
+    }
+    Ok(())
 }
 
 fn extract(field: &str, values: &ArrayRef, result: &DataType) -> Result<ArrayRef> {
