@@ -13,7 +13,10 @@ use std::{any::TypeId, cell::Cell, ops::ControlFlow};
 use datafusion::{
     error::DataFusionError,
     logical_expr::sqlparser::{
-        ast::{CastKind, Expr, Ident, Statement},
+        ast::{
+            CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments,
+            Ident, ObjectName, Statement,
+        },
         dialect::{Dialect, GenericDialect, Precedence},
         keywords::Keyword,
         parser::{Parser, ParserError},
@@ -134,6 +137,46 @@ fn is_at_set_operation(parser: &Parser) -> bool {
     after.nth(1).is_some_and(|token| is(token, &[Keyword::UNION, Keyword::EXCEPT, Keyword::INTERSECT]))
 }
 
+/// A call without clauses.
+#[doc(hidden)]
+#[must_use]
+pub fn function(name: &str, arguments: Vec<Expr>) -> Expr {
+    Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new(name)]),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args: arguments.into_iter().map(|value| FunctionArg::Unnamed(FunctionArgExpr::Expr(value))).collect(),
+            clauses: Vec::new(),
+        }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    })
+}
+
+/// The function that PostgreSQL's `@`, `|/` or `||/` stands for, if one is next.
+fn prefix_operator(parser: &Parser) -> Option<&'static str> {
+    let name = match parser.peek_token_ref().token {
+        Token::AtSign => "abs",
+        Token::PGSquareRoot => "sqrt",
+        Token::PGCubeRoot => "cbrt",
+        _ => return None,
+    };
+    SqlDialect::parsing().is_postgresql().then_some(name)
+}
+
+/// Unlike such an operator, a call can be stored as text and read in either dialect. The roots are those of doubles.
+fn as_call(name: &str, mut operand: Expr) -> Expr {
+    if name != "abs" {
+        let (expr, data_type) = (Box::new(operand), DataType::DoublePrecision);
+        operand = Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None };
+    }
+    function(name, vec![operand])
+}
+
 /// The test that PostgreSQL's `ISNULL` or `NOTNULL` stands for, if one is next. The parser would take it for an alias.
 fn null_test(parser: &Parser) -> Option<fn(Box<Expr>) -> Expr> {
     match &parser.peek_token_ref().token {
@@ -196,6 +239,11 @@ impl Dialect for Bounded {
         self.attempts_left.set(self.attempts_left.get().saturating_sub(1));
         if self.attempts_left.get() == 0 {
             return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        if let Some(name) = prefix_operator(parser) {
+            parser.advance_token();
+            let operand = parser.parse_subexpr(self.prec_value(Precedence::PlusMinus) - 1);
+            return Some(operand.map(|operand| as_call(name, operand)));
         }
         if is_at_set_operation(parser) {
             return Some(parser.parse_query().map(Expr::Subquery));
@@ -265,7 +313,7 @@ impl Dialect for Bounded {
     }
 
     fn is_identifier_start(&self, letter: char) -> bool {
-        GenericDialect.is_identifier_start(letter)
+        GenericDialect.is_identifier_start(letter) && !(letter == '@' && SqlDialect::parsing().is_postgresql())
     }
 
     fn is_identifier_part(&self, letter: char) -> bool {

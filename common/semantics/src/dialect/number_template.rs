@@ -67,6 +67,16 @@ fn rounded(number: &str, scale: usize) -> String {
     format!("{sign}{}", String::from_utf8_lossy(&digits))
 }
 
+fn ordinal_suffix(digits: &str) -> &'static str {
+    match digits.as_bytes() {
+        [.., b'1', _] => "th",
+        [.., b'1'] => "st",
+        [.., b'2'] => "nd",
+        [.., b'3'] => "rd",
+        _ => "th",
+    }
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Part {
     Digit,
@@ -80,16 +90,20 @@ enum Part {
     Sign(char, char),
     Compact,
     Currency,
+    /// `TH` or `th`.
+    Ordinal {
+        is_upper: bool,
+    },
     Literal(char),
 }
 
 #[rustfmt::skip]
-const PATTERNS: [(&str, Option<Part>); 19] = [
+const PATTERNS: [(&str, Option<Part>); 18] = [
     ("9", Some(Part::Digit)), ("0", Some(Part::Zero)), (".", Some(Part::Point)), ("D", Some(Part::Point)),
     (",", Some(Part::Comma)), ("G", Some(Part::Comma)), ("FM", Some(Part::Compact)), ("PR", Some(Part::Brackets)),
     ("MI", Some(Part::Sign(' ', '-'))), ("PL", Some(Part::Sign('+', ' '))), ("SG", Some(Part::Sign('+', '-'))),
     ("S", Some(Part::Anchored)), ("L", Some(Part::Currency)),
-    ("EEEE", None), ("RN", None), ("TH", None), ("V", None), ("B", None), ("C", None),
+    ("EEEE", None), ("RN", None), ("V", None), ("B", None), ("C", None),
 ];
 
 pub(crate) struct Template {
@@ -112,6 +126,11 @@ impl Template {
             if let Some((name, part)) = PATTERNS.into_iter().find(|(name, _)| !is_quoted && is_next(name)) {
                 parts.push(part.ok_or_else(|| Error::unsupported(format!("the pattern {name} is not supported")))?);
                 letters = rest[name.len()..].chars();
+                continue;
+            }
+            if !is_quoted && (rest.starts_with("TH") || rest.starts_with("th")) {
+                parts.push(Part::Ordinal { is_upper: rest.starts_with('T') });
+                letters = rest[2..].chars();
                 continue;
             }
             match letters.next() {
@@ -176,6 +195,7 @@ impl Template {
 
     fn write(&self, number: &str) -> String {
         let (is_negative, digits) = (number.starts_with('-'), self.digits(number.trim_start_matches('-')));
+        let has_suffix = !is_negative && !self.has(Part::Point) && !digits.contains('#');
         let ((before, after), is_compact) = (self.signs(is_negative), self.has(Part::Compact));
         let (mut text, mut digits, mut has_begun) = (String::new(), digits.chars(), false);
         let shown = |letter: char| (letter != ' ' || !is_compact).then_some(letter);
@@ -195,8 +215,12 @@ impl Template {
                 Part::Comma => text.extend(shown(if has_begun { ',' } else { ' ' })),
                 Part::Sign(positive, negative) => text.extend(shown(if is_negative { negative } else { positive })),
                 Part::Currency => text.push(' '),
+                Part::Ordinal { is_upper } if has_suffix => {
+                    let suffix = ordinal_suffix(number.trim_end_matches('.'));
+                    text.extend(suffix.chars().map(|own| if is_upper { own.to_ascii_uppercase() } else { own }));
+                }
                 Part::Literal(letter) => text.push(letter),
-                Part::Anchored | Part::Brackets | Part::Compact => {}
+                Part::Anchored | Part::Brackets | Part::Compact | Part::Ordinal { .. } => {}
             }
         }
         text
@@ -227,6 +251,7 @@ impl Template {
                 Part::Comma => _ = letters.next_if_eq(&','),
                 Part::Sign(..) => is_negative |= letters.next_if(|next| is_sign(next) || is_other(next)) == Some('-'),
                 Part::Currency => _ = letters.next_if(is_other),
+                Part::Ordinal { .. } => _ = letters.next_if(is_other).and_then(|_| letters.next_if(is_other)),
                 Part::Literal(_) => _ = letters.next(),
                 Part::Anchored | Part::Brackets | Part::Compact => {}
             }

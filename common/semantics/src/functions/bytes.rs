@@ -1,4 +1,4 @@
-//! Conversions between binary strings and text, by the names that Trino and DuckDB have for them.
+//! Conversions between binary strings and text or floats, by the names that other systems have for them.
 use std::sync::Arc;
 
 use ancho_core::{convert::quoted, limits::memory};
@@ -12,7 +12,7 @@ use super::{
     row::{map_rows, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{self, Bytes, Integer, OneOf, Text},
+        Takes::{self, Bytes, Double, Integer, OneOf, Text},
         bad_argument,
     },
 };
@@ -22,6 +22,12 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const DIGITS: &[Takes] = &[OneOf(&[Bytes, Integer], "an integer, a string or a binary string")];
     let all = [
         Scalar::new("hex", DIGITS, Utf8View, hex),
+        Scalar::new("float4send", &[Double], Binary, |a, n| {
+            map_rows::<BinaryArray, [u8; 4]>(a, n, |row| Ok(Some((row.double(0) as f32).to_be_bytes())))
+        }),
+        Scalar::new("float8send", &[Double], Binary, |a, n| {
+            map_rows::<BinaryArray, [u8; 8]>(a, n, |row| Ok(Some(row.double(0).to_be_bytes())))
+        }),
         Scalar::new("from_hex", &[Text], Binary, |a, n| map_to_bytes(a, n, from_hex)),
         Scalar::new("to_utf8", &[Text], Binary, |a, n| map_to_bytes(a, n, |text| Ok(text.as_bytes().to_vec()))),
         Scalar::new("from_utf8", &[Bytes, Text], Utf8View, from_utf8).optional(1),

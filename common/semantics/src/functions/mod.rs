@@ -9,6 +9,7 @@
 //!   DataFusion lacks.
 #[doc(hidden)]
 pub mod analyzer;
+mod angles;
 #[doc(hidden)]
 pub mod attempt;
 mod bitwise;
@@ -114,6 +115,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
+    all.extend(angles::functions());
     all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());
     all.extend([time_bucket::function(), try_to_number::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));

@@ -1,6 +1,7 @@
 //! The functions that the binder calls where PostgreSQL's dialect has other results than the engine's operators.
 mod numeric;
 mod powers;
+mod scales;
 
 use std::{
     borrow::Cow,
@@ -137,7 +138,7 @@ impl Function {
 }
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    FUNCTIONS.to_vec()
+    FUNCTIONS.iter().cloned().chain(scales::functions()).collect()
 }
 
 /// A call of the function that every session has under this name.

@@ -1,11 +1,16 @@
-//! `width_bucket(value, low, high, count)`, which is exact unless an argument is a float.
+//! `width_bucket(value, low, high, count)`, which is exact unless an argument is a float, and `width_bucket(value, bounds)`.
 use std::sync::Arc;
 
+use ancho_core::schema::item_of;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Int32Array},
-    datatypes::{DataType, Decimal128Type, i256},
+    array::{Array, ArrayRef, AsArray, Int32Array, make_comparator},
+    compute::SortOptions,
+    datatypes::{DataType, Decimal128Type, Float64Type, i256},
 };
-use datafusion::{common::Result, logical_expr::ScalarUDF};
+use datafusion::{
+    common::Result,
+    logical_expr::{ScalarUDF, type_coercion::binary::comparison_coercion},
+};
 
 use super::{
     row::map_rows,
@@ -17,10 +22,13 @@ use super::{
 };
 
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Scalar::new("width_bucket", &[Any, Any, Any, Integer], DataType::Int32, run).function()
+    Scalar::new("width_bucket", &[Any, Any, Any, Integer], DataType::Int32, run).optional(2).function()
 }
 
 fn run(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    if arguments.len() < 4 {
+        return among_bounds(arguments, rows);
+    }
     let scale = arguments.iter().try_fold(0_i8, |most, argument| match argument.data_type() {
         DataType::Decimal128(_, scale) | DataType::Decimal256(_, scale) => Some(most.max(*scale)),
         other => other.is_integer().then_some(most),
@@ -38,6 +46,37 @@ fn run(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         let message = "width_bucket takes a number, two different finite bounds and a positive count";
         bucket.map(Some).ok_or_else(|| bad_argument(message.to_owned()))
     })
+}
+
+/// How many of the ascending bounds the value reaches.
+fn among_bounds(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let own = arguments[0].data_type();
+    let item = item_of(arguments[1].data_type()).map(|item| item.data_type());
+    let common = item.filter(|item| arguments.len() == 2 && !item.is_nested()).and_then(|item| match item {
+        // A string literal has no type of its own.
+        _ if own.is_string() && !item.is_null() => Some(item.clone()),
+        _ if own.is_floating() || item.is_floating() => Some(DataType::Float64),
+        _ => comparison_coercion(own, item),
+    });
+    let message = "width_bucket takes a value and an array of such values, or a number, two bounds and a count";
+    let common = common.ok_or_else(|| bad_argument(message.to_owned()))?;
+    let lists = strict_cast(&arguments[1], &DataType::new_list(common.clone(), true))?;
+    let lists = lists.as_list::<i32>();
+    let [values, bounds] = [&strict_cast(&arguments[0], &common)?, lists.values()].map(canonical);
+    let compare = make_comparator(bounds.as_ref(), values.as_ref(), SortOptions::default())?;
+    map_rows::<Int32Array, i32>(arguments, rows, |row| {
+        let places = lists.value_offsets()[row.index] as usize..lists.value_offsets()[row.index + 1] as usize;
+        if places.clone().any(|at| bounds.is_null(at)) {
+            return Err(bad_argument("a bound of width_bucket is NULL".to_owned()));
+        }
+        Ok(Some(places.take_while(|at| compare(*at, row.index).is_le()).count() as i32))
+    })
+}
+
+/// Arrow's order tells zeros and NaNs apart by their signs.
+fn canonical(values: &ArrayRef) -> ArrayRef {
+    let Some(floats) = values.as_primitive_opt::<Float64Type>() else { return Arc::clone(values) };
+    Arc::new(floats.unary::<_, Float64Type>(|x| if x.is_nan() { f64::NAN } else { x + 0.0 }))
 }
 
 fn of_decimals([value, low, high]: [i256; 3], count: i32) -> Option<i32> {

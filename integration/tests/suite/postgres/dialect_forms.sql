@@ -34,6 +34,17 @@ SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', '
 SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years ago', INTERVAL '0.0000017 s', INTERVAL '1.5' DAY, INTERVAL '1 day -01:02:03.5', INTERVAL 'P0.5W', INTERVAL '1 day' = '24 hours'
 -- Arrays
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')
+SELECT (ARRAY[1, 2, 3])[k:], (ARRAY[1, 2, 3])[:k], (ARRAY[1, 2, 3])[-1:2], '{{1},{2}}'::int[], cardinality('{ {{a,b}}, {{c,d}} }'::text[]), '{1}'::_int8 FROM docs ORDER BY k
+SELECT array_fill(7, ARRAY[2, k - 1]), array_fill('a'::text, '{2}'), array_fill(1, '{}'), array_remove(ARRAY[1.0, 2.5], k), array_append(ARRAY[1.5], 100)::float8[], array_position(ARRAY[1.5, 2.0], k) FROM docs ORDER BY k
+SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k - 1)::float8, '{-1,0,NaN}'), width_bucket(ts, ARRAY[DATE '2020-06-01']) FROM docs ORDER BY k
+-- Numbers
+SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
+SELECT div(1.5, 0)
+SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
+SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x
+SELECT asind(2)
+SELECT rank(2) WITHIN GROUP (ORDER BY x), dense_rank(2, 'b') WITHIN GROUP (ORDER BY x DESC, y NULLS FIRST), cume_dist(NULL) WITHIN GROUP (ORDER BY y), percent_rank(2) WITHIN GROUP (ORDER BY x) FILTER (WHERE y > 'a') FROM (VALUES (1, 'b'), (2, NULL), (2, NULL), (2, 'c'), (NULL, 'a')) v(x, y)
+SELECT rank(1) WITHIN GROUP (ORDER BY k), percent_rank(1) WITHIN GROUP (ORDER BY k), cume_dist(1) WITHIN GROUP (ORDER BY k) FROM docs WHERE k > 9
 -- Quoted numbers
 SELECT p = '1.005', p > '1.005', -p < ' -1005e-3', p < '99999999999999', p BETWEEN '1.011' AND '2', p IN ('1.005', '2'), p = ANY('{1.005}'), p IS DISTINCT FROM '1.005', CASE p WHEN '1.005' THEN 1 END, nullif(p, '1.005') IS NULL FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT p = ANY(ARRAY[1.1, 2]), p = ANY(ARRAY[1, 2]), p <> ALL(ARRAY[2.001]), p::int = ANY(ARRAY[2, 3]) FROM (VALUES (2::numeric(10,2)), (1.01::numeric(10,2))) v(p)

@@ -13,7 +13,7 @@ use datafusion::{
     },
 };
 
-use crate::syntax::string;
+use crate::{dialect::arrays::list_of, syntax::string};
 
 /// Most bytes of array literals in one statement that become `IN` lists, which take far more memory.
 pub(crate) const LISTED_BYTES: usize = 256 << 10;
@@ -61,18 +61,6 @@ pub(super) fn adapt(literal: &mut Planned, beside: &DataType) {
         _ => return,
     };
     *literal = cast(mem::take(literal), to);
-}
-
-pub(crate) fn list_of(item: &DataType) -> DataType {
-    match item {
-        DataType::Dictionary(_, values) => list_of(values),
-        DataType::Null => list_of(&DataType::Utf8),
-        // The literal may have more digits than the value.
-        DataType::Decimal128(precision, scale) => {
-            DataType::new_list(DataType::Decimal128(38, *scale + (38_u8 - *precision).cast_signed() / 2), true)
-        }
-        other => DataType::new_list(other.clone(), true),
-    }
 }
 
 /// Plans the operands of array operators. It must come before DataFusion's planners.

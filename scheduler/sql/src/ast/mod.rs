@@ -11,6 +11,7 @@ pub mod clauses;
 pub mod duplicate_columns;
 pub mod file_calls;
 pub(crate) mod frame_exclusion;
+mod hypothetical;
 pub mod named_windows;
 pub mod parameters_in_values;
 mod postgres_calls;

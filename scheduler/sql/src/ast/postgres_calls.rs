@@ -5,6 +5,7 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     limits::too_complex,
+    literals::elements,
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
@@ -12,7 +13,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::{
-    array_subqueries,
+    array_strings, array_subqueries, hypothetical,
     shorthands::{cast, has_no_clauses, literal},
     templates::filled,
 };
@@ -55,15 +56,22 @@ const NAMES: &[(&str, &str)] = &[
 const TEMPLATES: &[(&str, usize, &str)] = &[
     ("age", 1, "age(current_date, $1)"),
     ("base64", 1, "encode($1, 'base64pad')"),
+    ("bool", 1, "CAST($1 AS BOOLEAN)"),
     ("date_trunc", 3, "CAST(date_trunc($1, CAST($2 AS TIMESTAMPTZ) AT TIME ZONE $3) AT TIME ZONE $3 AS TIMESTAMPTZ)"),
+    ("float4", 1, "CAST($1 AS REAL)"),
+    ("float8", 1, "CAST($1 AS DOUBLE PRECISION)"),
     ("from_base64", 1, "decode($1, 'base64')"),
     ("iff", 3, "CASE WHEN $1 THEN $2 ELSE $3 END"),
+    ("int2", 1, "CAST($1 AS SMALLINT)"),
+    ("int4", 1, "CAST($1 AS INT)"),
+    ("int8", 1, "CAST($1 AS BIGINT)"),
     ("jsonb_contained", 2, "jsonb_contains($2, $1)"),
     ("make_timestamptz", 6, "CAST(make_timestamp($1, $2, $3, $4, $5, $6) AS TIMESTAMPTZ(6))"),
     ("make_timestamptz", 7, "(make_timestamp($1, $2, $3, $4, $5, $6) AT TIME ZONE $7)"),
     ("mod", 2, "($1 % $2)"),
     ("quote_literal", 1, "ancho_quote_literal(CAST($1 AS TEXT))"),
     ("quote_nullable", 1, "coalesce(ancho_quote_literal(CAST($1 AS TEXT)), 'NULL')"),
+    ("text", 1, "CAST($1 AS TEXT)"),
     ("timezone", 2, "($2 AT TIME ZONE $1)"),
     ("to_base64", 1, "encode($1, 'base64pad')"),
     ("to_timestamp_ntz", 1, "CAST(ancho_local_time($1) AS TIMESTAMP(6))"),
@@ -84,6 +92,7 @@ const TEMPLATES: &[(&str, usize, &str)] = &[
 
 /// The other functions that [`of_call`] looks at.
 const CALLS: &[&str] = &[
+    "array_fill",
     "current_timestamp",
     "localtimestamp",
     "json_object_agg",
@@ -94,6 +103,7 @@ const CALLS: &[&str] = &[
 
 /// Most bytes of SQL in the copies of a call that has a list of fractions.
 const MAX_PERCENTILE_BYTES: usize = 8 << 20;
+const MAX_DIMENSIONS: usize = 6;
 
 pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
     match expr {
@@ -120,7 +130,7 @@ pub(super) fn expanded(expr: &Expr) -> Result<Option<Expr>> {
 /// The numbers of arguments for which a call of this name is written out.
 pub(super) fn argument_counts(name: &str) -> Vec<usize> {
     match name {
-        "json_object_agg" | "jsonb_object_agg" => vec![2],
+        "array_fill" | "json_object_agg" | "jsonb_object_agg" => vec![2],
         "localtimestamp" => vec![1],
         _ => TEMPLATES.iter().filter(|(known, ..)| *known == name).map(|(_, count, _)| *count).collect(),
     }
@@ -157,6 +167,9 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
     if let Some((_, other)) = NAMES.iter().find(|(known, _)| *known == name) {
         return Ok(Some(Expr::Function(renamed(call, other))));
     }
+    if let Some(formula) = hypothetical::formula(name, call) {
+        return hypothetical::expanded(name, formula, call).map(Some);
+    }
     match (name, &call.args) {
         ("array", FunctionArguments::Subquery(query)) => return array_subqueries::array(query).map(Some),
         ("make_interval", FunctionArguments::List(list)) => return interval_by_names(&list.args),
@@ -176,6 +189,7 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
         }
         ("percentile_cont" | "percentile_disc", [Expr::Array(fractions)]) => percentiles(call, name, &fractions.elem),
         _ if !has_no_clauses(call) => Ok(None),
+        ("array_fill", [value, lengths]) => filled_array(value, lengths).map(Some),
         ("current_timestamp", [digits]) => truncated("now()", digits),
         ("localtimestamp", [digits]) => truncated("to_local_time(now())", digits),
         // Here an offset counts east in both dialects.
@@ -190,6 +204,32 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
             found.map(|(.., template)| filled(template, &arguments)).transpose()
         }
     }
+}
+
+/// The type of the result depends on the number of lengths, so these must be written out.
+fn filled_array(value: &Expr, written: &Expr) -> Result<Expr> {
+    let mut lengths = Vec::new();
+    match (written, array_strings::array_text(written)) {
+        (Expr::Array(array), _) => lengths.clone_from(&array.elem),
+        (_, Some(text)) => array_strings::flatten(elements(text)?, &mut lengths),
+        _ => return Err(Error::unsupported("array_fill is not supported unless its array of lengths is written out")),
+    }
+    if lengths.len() > MAX_DIMENSIONS {
+        return Err(too_complex(format!("array_fill takes at most {MAX_DIMENSIONS} lengths")));
+    }
+    let mut lengths = Vec::from_iter(lengths.into_iter().map(|length| cast(length, DataType::Int(None))));
+    // An array without elements has no inner arrays either.
+    match lengths.as_slice() {
+        [] => lengths.push(Expr::value(Value::Number("0".to_owned(), false))),
+        [_] => {}
+        [first, ..] => {
+            let parts = [function("least", lengths.clone()), first.clone()];
+            lengths[0] = filled("CASE WHEN $1 > 0 THEN $2 ELSE 0 END", &parts)?;
+        }
+    }
+    // `coalesce` gives a literal the type that it has in the dialect.
+    let element = function("coalesce", vec![value.clone()]);
+    Ok(lengths.into_iter().rfold(element, |inner, length| function("array_repeat", vec![inner, length])))
 }
 
 /// An aggregate for each fraction. Without rows, the whole list is NULL.

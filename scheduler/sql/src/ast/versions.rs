@@ -4,12 +4,16 @@ use std::ops::ControlFlow;
 use ancho_core::{dialect::folded, release::ClusterVersion, walk::Walk};
 use ancho_semantics::{dialect::binary_names, functions::json};
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause, FunctionArguments, Query, Select,
-    TableFactor, TypedString, Visitor,
+    AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause,
+    FunctionArguments, Query, Select, Subscript, TableFactor, TypedString, Visitor,
 };
 
-use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands};
-use crate::{parse::has_array_in_parentheses, syntax::function_name};
+use super::{array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands};
+use crate::{
+    dialect::{arrays::dimensions, spellings::element_by_name},
+    parse::has_array_in_parentheses,
+    syntax::function_name,
+};
 
 const V3_PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
 #[rustfmt::skip]
@@ -24,6 +28,8 @@ const V4_PREFIXES: [&str; 3] = ["bitwise_", "jsonb_path_", "try_to_"];
 const V4_FUNCTIONS: &[&str] = &[
     "approx_count_distinct", "approx_percentile", "base64", "bitand", "bitnot", "bitor", "bitxor", "date_from_parts",
     "date_parse", "epoch_ms", "epoch_ns", "epoch_us", "first", "from_base64", "from_hex", "from_utf8", "hex", "iff",
+    "acosd", "asind", "atan2d", "atand", "cosd", "cotd", "sind", "tand", "div", "min_scale", "scale", "trim_scale",
+    "array_fill", "bool", "float4", "float4send", "float8", "float8send", "int2", "int4", "int8", "text",
     "json_extract_scalar", "json_format", "json_parse", "json_query", "json_value", "last", "len", "list", "list_min",
     "listagg", "map_concat", "map_from_entries", "parse_json", "sequence", "slice", "split", "string_split", "time_bucket",
     "timestamp_from_parts", "timestamp_ntz_from_parts", "to_base64", "to_timestamp_ntz", "to_utf8", "to_varchar",
@@ -78,6 +84,8 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
     let form = match list.args.as_slice() {
         [.., FunctionArg::Named { name: word, .. }] if folded(word) == "variadic" => "VARIADIC",
         _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
+        _ if hypothetical::formula(&name, call).is_some() => "WITHIN GROUP",
+        [_, _] if name == "width_bucket" => "an array",
         _ if is_ordered && call.over.is_some() => "ORDER BY and OVER",
         _ => return None,
     };
@@ -85,7 +93,14 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
 }
 
 fn is_v4_type(data_type: &DataType) -> bool {
-    json::element_type(data_type).is_some() || binary_names::occur_in(data_type)
+    json::element_type(data_type).is_some() || binary_names::occur_in(data_type) || element_by_name(data_type).is_some()
+}
+
+fn is_open_slice(step: &AccessExpr) -> bool {
+    matches!(
+        step,
+        AccessExpr::Subscript(Subscript::Slice { lower_bound: None, .. } | Subscript::Slice { upper_bound: None, .. })
+    )
 }
 
 fn found(form: Option<impl Into<String>>) -> ControlFlow<String> {
@@ -124,6 +139,16 @@ impl Visitor for SinceV4 {
                 if is_v4_type(data_type) =>
             {
                 Some(data_type.to_string())
+            }
+            Expr::Cast {
+                expr: value, data_type: DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)), ..
+            } if !matches!(**item, DataType::Array(_))
+                && array_strings::array_text(value).is_some_and(|text| dimensions(text) > 1) =>
+            {
+                Some(expr.to_string())
+            }
+            Expr::CompoundFieldAccess { access_chain, .. } if access_chain.iter().any(is_open_slice) => {
+                Some(expr.to_string())
             }
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
@@ -217,6 +242,8 @@ mod tests {
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
             ("try(a / b)", Some((ClusterVersion::V4, "try"))),
+            ("rank(1) WITHIN GROUP (ORDER BY a)", Some((ClusterVersion::V4, "WITHIN GROUP in rank"))),
+            ("a[2:]", Some((ClusterVersion::V4, "a[2:]"))),
             ("j:field", Some((ClusterVersion::V4, "j:field"))),
             ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY(type)"))),
             ("CAST(a AS ARRAY<INT>), a < 1", None),

@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     ast::{array_strings, booleans, calls, shorthands, typed_operators},
-    dialect::numbers,
+    dialect::{arrays::list_of, numbers},
     syntax::{self, function},
 };
 
@@ -227,6 +227,12 @@ impl Binder<'_> {
             }
             other => self.expr(other, scope)?,
         };
+        let is_slice = |step: &AccessExpr| matches!(step, AccessExpr::Subscript(Subscript::Slice { .. }));
+        let is_subscript = |step: &AccessExpr| matches!(step, AccessExpr::Subscript(_));
+        if self.is_postgresql() && chain.windows(2).any(|two| two.iter().all(is_subscript) && two.iter().any(is_slice))
+        {
+            return unsupported("a slice of several dimensions");
+        }
         for step in chain {
             let field_access = self.step_of(step, scope)?;
             // The typed rules see a `JSONB` only in a call that returns one.
@@ -253,13 +259,23 @@ impl Binder<'_> {
                     (None, _) => GetFieldAccess::ListIndex { key: part(key)? },
                 }
             }
-            AccessExpr::Subscript(Subscript::Slice { lower_bound: Some(low), upper_bound: Some(high), stride }) => {
-                let (start, stop) = (part(low)?, part(high)?);
+            AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
                 let stride = stride.as_ref().map(part).transpose()?.unwrap_or_else(|| Box::new(lit(1_i64)));
+                let start = Box::new(self.slice_bound(lower_bound.as_ref(), 1, scope)?);
+                let stop = Box::new(self.slice_bound(upper_bound.as_ref(), i32::MAX.into(), scope)?);
                 GetFieldAccess::ListRange { start, stop, stride }
             }
-            AccessExpr::Subscript(_) => return unsupported("a slice without both bounds"),
         })
+    }
+
+    /// In PostgreSQL, a negative bound lies before the array, and does not count from its end.
+    fn slice_bound(&mut self, written: Option<&ast::Expr>, default: i64, scope: &Scope<'_>) -> Result<Expr> {
+        let Some(written) = written else { return Ok(lit(default)) };
+        let bound = self.expr(written, scope)?;
+        if !self.is_postgresql() || matches!(written, ast::Expr::Value(_)) {
+            return Ok(bound);
+        }
+        self.template("CASE WHEN _1 < 0 THEN 0 ELSE _1 END", vec![bound], scope)
     }
 
     pub(super) fn part_of(&self, expr: Expr, field_access: GetFieldAccess, scope: &Scope<'_>) -> Result<Expr> {
@@ -298,7 +314,7 @@ impl Binder<'_> {
         }
         let mut value = self.expr(left, scope)?;
         let mut list = match text {
-            Some(text) => cast(lit(text), array_strings::list_of(&value.get_type(scope.schema)?)),
+            Some(text) => cast(lit(text), list_of(&value.get_type(scope.schema)?)),
             None => self.expr(right, scope)?,
         };
         if !is_membership {

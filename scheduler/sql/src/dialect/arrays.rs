@@ -1,5 +1,5 @@
 //! NULL elements of arrays, and the conversion of elements.
-use std::mem::take;
+use std::{mem::take, slice::from_mut};
 
 use ancho_semantics::functions::postgresql::call;
 use arrow::datatypes::DataType;
@@ -10,7 +10,7 @@ use datafusion::{
     logical_expr::{BinaryExpr, Expr, Operator, cast, type_coercion::binary::type_union_coercion},
 };
 
-use super::numbers::type_of;
+use super::numbers::{cast_in_place, text_of, type_of};
 
 const AS_TEXTS: &str = "ancho_pg_text_elements";
 
@@ -18,6 +18,25 @@ const AS_TEXTS: &str = "ancho_pg_text_elements";
 fn element(array: &DataType) -> Option<&DataType> {
     let DataType::List(item) = array else { return None };
     Some(element(item.data_type()).unwrap_or(item.data_type()))
+}
+
+/// Those of an array literal. One without elements has none.
+pub(crate) fn dimensions(text: &str) -> usize {
+    let rest = text.trim_start_matches(|letter: char| letter == '{' || letter.is_ascii_whitespace());
+    if rest.starts_with('}') { 0 } else { text[..text.len() - rest.len()].matches('{').count() }
+}
+
+/// The type of an array literal beside a value of this type.
+pub(crate) fn list_of(item: &DataType) -> DataType {
+    match item {
+        DataType::Dictionary(_, values) => list_of(values),
+        DataType::Null => list_of(&DataType::Utf8),
+        // The literal may have more digits than the value.
+        DataType::Decimal128(precision, scale) => {
+            DataType::new_list(DataType::Decimal128(38, *scale + (38_u8 - *precision).cast_signed() / 2), true)
+        }
+        other => DataType::new_list(other.clone(), true),
+    }
 }
 
 /// Whether the engine's text of such values is not PostgreSQL's.
@@ -51,12 +70,34 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
                 ("array_to_string", [array, ..]) if element(&type_of(array, schema)).is_some_and(has_own_text) => {
                     *array = call(AS_TEXTS, vec![take(array)])?;
                 }
+                ("array_prepend", [value, array]) => fit_numbers(array, from_mut(value), schema),
+                ("array_position", [array, value, ..]) => fit_numbers(array, from_mut(value), schema),
+                ("array_append" | "array_positions" | "array_remove" | "array_replace", [array, values @ ..]) => {
+                    fit_numbers(array, values, schema);
+                }
+                ("width_bucket", [value, bounds]) if text_of(bounds).is_some() => {
+                    *bounds = cast(take(bounds), list_of(&type_of(value, schema)));
+                }
                 _ => {}
             }
         }
         _ => {}
     }
     Ok(())
+}
+
+/// Gives an array of decimals and the integers beside it one type, which the engine does not find.
+fn fit_numbers(array: &mut Expr, values: &mut [Expr], schema: &DFSchema) {
+    let DataType::List(item) = type_of(array, schema) else { return };
+    let types = Vec::from_iter(values.iter().map(|value| type_of(value, schema)));
+    if item.data_type().is_decimal()
+        && types.iter().any(DataType::is_integer)
+        && let Some(common) = types.iter().try_fold(item.data_type().clone(), |all, own| type_union_coercion(&all, own))
+        && common.is_decimal()
+    {
+        values.iter_mut().for_each(|value| cast_in_place(value, common.clone()));
+        cast_in_place(array, DataType::new_list(common, true));
+    }
 }
 
 /// An array whose elements the engine casts as PostgreSQL would cast those of this one.

@@ -119,6 +119,11 @@ pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
             return cast(*written.expr, WHOLE);
         }
     }
+    if let (DataType::List(item), Some(depth @ 2..=32)) = (&to, text_of(&written.expr).map(arrays::dimensions))
+        && !item.data_type().is_nested()
+    {
+        return cast(*written.expr, (1..depth).fold(to.clone(), |inner, _| DataType::new_list(inner, true)));
+    }
     if with_dimensions(&to, &from) != to {
         return cast(*written.expr, with_dimensions(&to, &from));
     }

@@ -6,7 +6,7 @@
 //! * `relations` types set operations and `VALUES`.
 //! * `input_order` hands the order of a subquery to the aggregates above it.
 mod aggregates;
-mod arrays;
+pub(crate) mod arrays;
 pub(crate) mod calls;
 mod casts;
 mod chains;

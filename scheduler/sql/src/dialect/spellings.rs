@@ -8,8 +8,8 @@ use ancho_core::{
 use ancho_semantics::dialect::time::written_intervals::spread_fractions;
 use datafusion::logical_expr::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
-    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TypedString,
-    UnaryOperator, Value,
+    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TimezoneInfo,
+    TypedString, UnaryOperator, Value,
 };
 
 use super::jsonb::CANONICAL;
@@ -143,7 +143,31 @@ fn of_column(data_type: &mut DataType) {
     }
 }
 
+/// The element of an array type that has its name in the catalog, such as `_int4`.
+pub(crate) fn element_by_name(data_type: &DataType) -> Option<DataType> {
+    let DataType::Custom(name, sizes) = data_type else { return None };
+    Some(match name.to_string().to_lowercase().strip_prefix('_').filter(|_| sizes.is_empty())? {
+        "bool" => DataType::Boolean,
+        "bytea" => DataType::Bytea,
+        "date" => DataType::Date,
+        "float4" => DataType::Real,
+        "float8" => DataType::DoublePrecision,
+        "int2" => DataType::SmallInt(None),
+        "int4" => DataType::Int(None),
+        "int8" => DataType::BigInt(None),
+        "numeric" => DataType::Numeric(ExactNumberInfo::None),
+        "text" => DataType::Text,
+        "timestamp" => DataType::Timestamp(None, TimezoneInfo::None),
+        "timestamptz" => DataType::Timestamp(None, TimezoneInfo::Tz),
+        "varchar" => DataType::Varchar(None),
+        _ => return None,
+    })
+}
+
 pub(crate) fn of_type(data_type: &mut DataType) {
+    if let Some(element) = element_by_name(data_type) {
+        *data_type = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(element), None));
+    }
     match data_type {
         DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {
             *data_type = DataType::DoublePrecision;

@@ -114,7 +114,7 @@ impl Number {
 }
 
 /// Each with the scale that it is printed with.
-fn numbers(values: &ArrayRef) -> Result<Vec<Option<Number>>> {
+pub(super) fn numbers(values: &ArrayRef) -> Result<Vec<Option<Number>>> {
     use DataType::{Decimal32, Decimal64, Decimal128, Decimal256};
     let (scale, is_fixed) = match values.data_type() {
         Decimal256(_, scale @ NUMERIC_SCALE..) => (*scale, false),
@@ -154,6 +154,16 @@ pub(super) fn each<const N: usize>(
 
 pub(super) fn divide([dividend, divisor]: [Number; 2]) -> Result<Number> {
     if divisor.is_zero() { division_by_zero() } else { in_range(dividend.divided(divisor)) }
+}
+
+/// Rounded toward zero.
+pub(super) fn whole_quotient([dividend, divisor]: [Number; 2]) -> Result<Number> {
+    if divisor.is_zero() {
+        return division_by_zero();
+    }
+    let scale = dividend.scale.max(divisor.scale);
+    let digits = dividend.digits_at(scale).zip(divisor.digits_at(scale)).and_then(|(a, b)| a.checked_div(b));
+    Ok(Number { digits: in_range(digits)?, scale: 0 })
 }
 
 pub(super) fn multiply([left, right]: [Number; 2]) -> Result<Number> {
