@@ -112,6 +112,31 @@ fn translate(pattern: &str, escape: Option<char>) -> Result<String, Reason> {
     Ok(regex + ")$")
 }
 
+/// A regular expression whose only group is the part between the marks, which are the escape character and `"`.
+pub(crate) fn with_marked_group(pattern: &str, escape: &str) -> Result<String, Reason> {
+    if escape.chars().nth(1).is_some() {
+        return Err("its escape is more than one character");
+    }
+    let (escape, mut letters) = (escape.chars().next(), pattern.char_indices());
+    let (mut parts, mut start) = (Vec::new(), 0);
+    while let Some((at, letter)) = letters.next() {
+        if Some(letter) == escape
+            && let Some((quote, '"')) = letters.next()
+        {
+            parts.push(&pattern[start..at]);
+            start = quote + 1;
+        }
+    }
+    let (before, marked, after) = match *parts.as_slice() {
+        [] => ("", pattern, ""),
+        [before] => (before, &pattern[start..], ""),
+        [before, marked] => (before, marked, &pattern[start..]),
+        _ => return Err("it has more than two marks"),
+    };
+    let part = |text: &str| translate(text, escape).map(|regex| regex["(?s)^".len()..regex.len() - 1].to_owned());
+    Ok(format!("^(?U:{})({}){}$", part(before)?, part(marked)?, part(after)?))
+}
+
 fn push_literal(regex: &mut String, character: char) {
     if r"\.+*?()|[]{}^$&-~".contains(character) {
         regex.push('\\');

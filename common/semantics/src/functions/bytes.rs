@@ -9,7 +9,7 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
-    row::{map_rows, map_to_texts},
+    row::{Row, map_rows, map_to_texts},
     scalar::{
         Scalar,
         Takes::{self, Bytes, Integer, OneOf, Text},
@@ -22,8 +22,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     const DIGITS: &[Takes] = &[OneOf(&[Bytes, Integer], "an integer, a string or a binary string")];
     let all = [
         Scalar::new("hex", DIGITS, Utf8View, hex),
-        Scalar::new("from_hex", &[Text], Binary, |a, n| map_to_bytes(a, n, from_hex)),
-        Scalar::new("to_utf8", &[Text], Binary, |a, n| map_to_bytes(a, n, |text| Ok(text.as_bytes().to_vec()))),
+        Scalar::new("from_hex", &[Text], Binary, |a, n| map_to_bytes(a, n, |row| from_hex(row.text(0)))),
+        Scalar::new("to_utf8", &[Text], Binary, |a, n| map_to_bytes(a, n, |row| Ok(row.text(0).as_bytes().to_vec()))),
         Scalar::new("from_utf8", &[Bytes, Text], Utf8View, from_utf8).optional(1),
     ];
     all.map(Scalar::function).into()
@@ -36,10 +36,14 @@ fn hex(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
-fn map_to_bytes(arguments: &[ArrayRef], rows: usize, convert: fn(&str) -> Result<Vec<u8>>) -> Result<ArrayRef> {
+pub(super) fn map_to_bytes<'a>(
+    arguments: &'a [ArrayRef],
+    rows: usize,
+    convert: impl Fn(Row<'a>) -> Result<Vec<u8>>,
+) -> Result<ArrayRef> {
     let mut total = 0;
     let column = map_rows::<BinaryArray, Vec<u8>>(arguments, rows, |row| {
-        let bytes = convert(row.text(0))?;
+        let bytes = convert(row)?;
         total += bytes.len() as u64;
         memory::check("a function", total, rows)?;
         Ok(Some(bytes))

@@ -11,6 +11,7 @@
 pub mod analyzer;
 #[doc(hidden)]
 pub mod attempt;
+mod backtracking;
 mod bitwise;
 mod braces;
 pub mod broadcast;
@@ -41,6 +42,7 @@ pub mod ordered;
 pub mod parse_time;
 #[doc(hidden)]
 pub mod postgresql;
+mod postgresql_bytes;
 mod postgresql_forms;
 mod postgresql_patterns;
 #[doc(hidden)]
@@ -109,7 +111,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([unnest::function(), like::function(false), like::function(true)]);
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
-    all.extend([postgresql::functions(), postgresql_forms::functions()].concat());
+    all.extend([postgresql::functions(), postgresql_bytes::functions(), postgresql_forms::functions()].concat());
     all.extend(
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );

@@ -22,7 +22,7 @@ use super::{
     row::{Row, map_to_lists, map_to_texts},
     scalar::{
         Push, Scalar,
-        Takes::{Any, Boolean, Text},
+        Takes::{Any, Boolean, Text, Texts},
         bad_argument, list_of_texts, text_at, text_column, texts, written_column,
     },
 };
@@ -45,6 +45,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [
         Scalar::new("format", &[Text, Any], Utf8View, |a, n| format(a, n, a.len() > 1)).optional(1).variadic(),
         Scalar::new("ancho_percent_format", &[Text, Any], Utf8View, |a, n| format(a, n, false)).optional(1).variadic(),
+        Scalar::new("ancho_spread_format", &[Text, Texts], Utf8View, spread_format),
         Scalar::new("quote_ident", &[Text], Utf8View, |a, n| {
             map_to_texts(a, n, |row| Ok(Some(quote_ident(row.text(0)))))
         }),
@@ -129,6 +130,17 @@ fn format(arguments: &[ArrayRef], rows: usize, takes_braces: bool) -> Result<Arr
         if has_braces[row] {
             return braces::write(rest, &values[1..], out);
         }
+        Formatter { rest, values, last: 0 }.write(out).map(|()| true)
+    })
+}
+
+/// `format(template, VARIADIC values)`. A NULL array has no values.
+fn spread_format(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let templates = texts(&arguments[0])?;
+    written_column(rows, &mut |row, out| {
+        let Some(rest) = text_at(templates, row) else { return Ok(false) };
+        let mut values = vec![Some(rest)];
+        values.extend(Row::new(arguments, row).map(|own| own.texts(1)).unwrap_or_default());
         Formatter { rest, values, last: 0 }.write(out).map(|()| true)
     })
 }

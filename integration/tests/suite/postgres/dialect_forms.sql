@@ -28,6 +28,19 @@ SELECT max(c), max(v) FROM docs
 SELECT 'a b' ~ 'a\b', 'a b' ~ '\ma\M \yb\Z', E'a\nb' ~ 'a.b', E'a\nb' ~ '(?n)a.b', '[&' ~ '^[[&&]+$', '{<' ~ '{\<', 'a1' ~* '^[[:upper:]][\d]', 'ab' ~ '***=a.'
 SELECT regexp_replace('abc', '(b)', '$1\&\1x'), regexp_replace(E'a\nb', '^[^x]+', 'y', 'gn'), substring(E'a\nb' FROM 'a.'), regexp_split_to_array('a b', '\y \y'), regexp_count('a.b', '[.]'), regexp_matches('ab cd', '\m(.)', 'g')
 SELECT encode(repeat('a', 57)::bytea, 'base64'), encode(repeat('a', 113)::bytea, 'base64'), decode(E'YW\nJj', 'base64')
+-- Paths, constructors and subscripts of JSON
+SELECT j @? '$.aa[*] ? (@ > 1)', j @@ '$.n > 0', j @@ '$.n', j @? 'strict $.x', jsonb_pretty(j) FROM docs ORDER BY k
+SELECT json_object('{b,1,a,NULL}'), jsonb_object('{bb,c}', '{1,2}'), jsonb_pretty('[{},[]]'), json_build_array(VARIADIC '{1,2}'::int[]), jsonb_build_object(VARIADIC '{a,b}'::text[]), json_build_object(VARIADIC NULL::text[]), format('%s-%s', VARIADIC string_to_array('a b', ' '))
+CREATE TABLE assigned (k INT PRIMARY KEY, j JSONB)
+INSERT INTO assigned VALUES (1, '{"a":[5]}'), (2, NULL)
+UPDATE assigned SET j['a'][2]['b'] = CASE WHEN k = 1 THEN '1e1'::jsonb END WHERE k > 0
+SELECT * FROM assigned ORDER BY k
+-- Back references, lookaround and positions
+SELECT 'go go' ~ '^(\w+) \1$', 'go Go' ~* '^(\w+) \1$', 'go no' !~ '(\w\w) \1', 'a1' ~ '^(?=.*\d)(?!.*[A-Z]).{2,}$', regexp_match('x=12', '(?<=x=)\d+?'), regexp_split_to_array('oneTwoSix', '(?=[A-Z])'), regexp_count('aabcc', '(.)\1'), regexp_like('ab', '(?<!a|c)b')
+SELECT regexp_replace('1234567', '(\d)(?=(\d{3})+$)', '\1,', 'g'), regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
+-- Bytes
+SELECT substring(b FROM 0 FOR 3), overlay(b PLACING '\x01' FROM 2), position('\x5c' IN b), trim(LEADING '\x00' FROM b), get_byte(b, 1), get_bit(b, 9), set_byte(b, 0, 257), set_bit(b, 8, 0), encode(b, 'escape'), decode(encode(b, 'escape'), 'escape') FROM (SELECT '\x00ff5c41'::bytea AS b) q
+SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::text, unistr('\00e9\\\+01F600\d83d\de00')
 -- Times
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
 SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', 'epoch'::timestamp, 'tomorrow'::date - 'today'::date, 'now'::timestamptz = now()

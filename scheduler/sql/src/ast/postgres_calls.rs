@@ -257,6 +257,8 @@ fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Result<Option<
         BinaryOperator::HashArrow => "ancho_json_at($1, $2)",
         BinaryOperator::HashLongArrow => "ancho_json_text(ancho_json_at($1, $2))",
         BinaryOperator::HashMinus => "jsonb_delete_path($1, $2)",
+        BinaryOperator::AtQuestion => "jsonb_path_exists($1, $2, '{}', true)",
+        BinaryOperator::AtAt => "jsonb_path_match($1, $2, '{}', true)",
         BinaryOperator::Question => "jsonb_exists($1, $2)",
         BinaryOperator::QuestionPipe => "jsonb_exists_any($1, $2)",
         BinaryOperator::QuestionAnd => "jsonb_exists_all($1, $2)",

@@ -24,6 +24,7 @@ const V4_PREFIXES: [&str; 3] = ["bitwise_", "jsonb_path_", "try_to_"];
 const V4_FUNCTIONS: &[&str] = &[
     "approx_count_distinct", "approx_percentile", "base64", "bitand", "bitnot", "bitor", "bitxor", "date_from_parts",
     "date_parse", "epoch_ms", "epoch_ns", "epoch_us", "first", "from_base64", "from_hex", "from_utf8", "hex", "iff",
+    "get_bit", "get_byte", "jsonb_object", "jsonb_pretty", "set_bit", "set_byte", "unistr",
     "json_extract_scalar", "json_format", "json_parse", "json_query", "json_value", "last", "len", "list", "list_min",
     "listagg", "map_concat", "map_from_entries", "parse_json", "sequence", "slice", "split", "string_split", "time_bucket",
     "timestamp_from_parts", "timestamp_ntz_from_parts", "to_base64", "to_timestamp_ntz", "to_utf8", "to_varchar",
@@ -41,6 +42,11 @@ const V4_WITH_LAMBDA: &[&str] = &[
 /// what a name means, such as the unit in `datediff(day, a, b)`.
 #[derive(Debug)]
 pub struct Storing(pub ClusterVersion);
+
+/// Whether a bound call stands for a form of version 4 that only the types or values of its arguments tell.
+pub(crate) fn is_bound_since_v4(function: &str) -> bool {
+    ["ancho_bytea_", "ancho_pg_regexp_", "ancho_pg_json_of_texts"].iter().any(|prefix| function.starts_with(prefix))
+}
 
 /// The newest version that any form needs, with the first such form.
 ///
@@ -125,6 +131,7 @@ impl Visitor for SinceV4 {
             {
                 Some(data_type.to_string())
             }
+            Expr::BinaryOp { op: op @ (BinaryOperator::AtAt | BinaryOperator::AtQuestion), .. } => Some(op.to_string()),
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
         })
@@ -216,6 +223,7 @@ mod tests {
             ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
+            ("j @? '$.a'", Some((ClusterVersion::V4, "@?"))),
             ("try(a / b)", Some((ClusterVersion::V4, "try"))),
             ("j:field", Some((ClusterVersion::V4, "j:field"))),
             ("CAST(a AS ARRAY(INT))", Some((ClusterVersion::V4, "ARRAY(type)"))),

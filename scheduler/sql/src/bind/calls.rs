@@ -263,19 +263,32 @@ impl Binder<'_> {
                 let rounded = self.function(name)?.call(vec![self.expr(expr, scope)?]);
                 self.adapted(rounded, scope)
             }
-            Sql::Position { expr, r#in } => Ok(unicode::strpos().call(self.exprs([&**r#in, expr], scope)?)),
+            Sql::Position { expr, r#in } => {
+                let values = self.exprs([&**r#in, expr], scope)?;
+                self.adapted(unicode::strpos().call(values), scope)
+            }
             Sql::Substring { substring_from: None, substring_for: None, .. } => {
                 invalid(Condition::Syntax, "substring needs a position: write substring(text FROM 2 FOR 3)")
             }
-            Sql::Substring { expr, substring_from, substring_for, .. } => {
+            Sql::Substring { expr, substring_from, substring_for, shorthand, .. } => {
                 let mut values = self.exprs([&**expr].into_iter().chain(substring_from.as_deref()), scope)?;
                 values.resize(2, lit(1_i64));
                 values.extend(self.exprs(substring_for.as_deref(), scope)?);
-                Ok(unicode::substr().call(values))
+                let is_string = |value: &Expr| value.get_type(scope.schema).is_ok_and(|own| own.is_string());
+                let is_null = |value: &Expr| value.as_literal().is_some_and(|own| own.is_null());
+                // A pattern and its escape character.
+                let is_similar = matches!(values.as_slice(), [_, a, b]
+                    if (is_string(a) && (is_string(b) || is_null(b))) || (is_null(a) && is_string(b)));
+                let function = match is_similar && !*shorthand && self.is_postgresql() {
+                    true => self.function("ancho_pg_regexp_similar")?,
+                    false => unicode::substr(),
+                };
+                self.adapted(function.call(values), scope)
             }
             Sql::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
                 let parts = [expr, overlay_what, overlay_from].into_iter().chain(overlay_for);
-                Ok(overlay().call(self.exprs(parts.map(AsRef::as_ref), scope)?))
+                let values = self.exprs(parts.map(AsRef::as_ref), scope)?;
+                self.adapted(overlay().call(values), scope)
             }
             Sql::Trim { expr, trim_where, trim_what, trim_characters } => {
                 let name = match trim_where {
@@ -284,7 +297,8 @@ impl Binder<'_> {
                     Some(TrimWhereField::Both) | None => "btrim",
                 };
                 let parts = [&**expr].into_iter().chain(trim_what.as_deref()).chain(trim_characters.iter().flatten());
-                Ok(self.function(name)?.call(self.exprs(parts, scope)?))
+                let values = self.exprs(parts, scope)?;
+                self.adapted(self.function(name)?.call(values), scope)
             }
             Sql::AtTimeZone { timestamp, time_zone } => {
                 let zone = shorthands::literal(time_zone).and_then(abbreviated_zone);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_core::{
     dialect::{Declared, folded},
     error::{Condition, Error, Refinement},
+    postgres::{Base, PgType},
 };
 use ancho_semantics::{
     dialect::binary_names::BinaryNames, exact::named_cast::named_cast, functions::json,
@@ -31,7 +32,11 @@ use super::{
 };
 use crate::{
     ast::{catalog_forms::CatalogTypes, shorthands::is_try, time_forms},
-    dialect::{assigned, numbers::type_of, refusals, spellings},
+    dialect::{
+        assigned,
+        numbers::{text_of, type_of},
+        refusals, spellings,
+    },
     logical::text_types::declared::cast_label,
 };
 
@@ -95,6 +100,13 @@ impl Binder<'_> {
         }
         if self.is_postgresql() && to.data_type().is_string() {
             check_shown(&value)?;
+        }
+        if self.is_postgresql()
+            && PgType::of(&to).base == Base::Char
+            && (type_of(&value, scope.schema).is_string() || type_of(&value, scope.schema).is_integer())
+            && text_of(&value).is_none_or(|text| text.len() > 1)
+        {
+            value = self.function("ancho_pg_char")?.call(vec![value]);
         }
         // An integer counts seconds.
         if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = to.data_type()

@@ -29,7 +29,7 @@ use super::{
     types::SqlType,
 };
 use crate::{
-    ast::{booleans, calls, row_values, shorthands, templates::filled},
+    ast::{booleans, calls, row_values, shorthands, templates::filled, versions},
     dialect::{numbers, typed},
     syntax::{self, function_name},
 };
@@ -204,7 +204,13 @@ impl Binder<'_> {
             return Ok(expr);
         }
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
-        Ok(self.with_registered_type(typed::adapt(expr, scope.schema, zone)?, scope.schema))
+        let expr = typed::adapt(expr, scope.schema, zone)?;
+        if let Some(cluster) = self.session.config().get_extension::<versions::Storing>()
+            && has(&expr, |part| matches!(part, Expr::ScalarFunction(call) if versions::is_bound_since_v4(call.name())))
+        {
+            cluster.0.require(ancho_core::release::ClusterVersion::V4, "storing a call with these arguments")?;
+        }
+        Ok(self.with_registered_type(expr, scope.schema))
     }
 
     /// A value that is no position or count, so that a number has its own type.

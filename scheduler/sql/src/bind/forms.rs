@@ -374,6 +374,13 @@ fn variadic(name: &str, call: &ast::Function, first: &[FunctionArg], mut list: &
         }
         ("_extract_path", [_], _) => path(BinaryOperator::HashArrow),
         ("_extract_path_text", [_], _) => path(BinaryOperator::HashLongArrow),
+        (kind @ ("_build_array" | "_build_object"), [], _) => {
+            let built = function(&kind.replace("_build", "ancho_spread_json"), vec![of]);
+            if name.starts_with("jsonb") { function("ancho_jsonb", vec![built]) } else { built }
+        }
+        ("format", [template], _) => {
+            function("ancho_spread_format", vec![template.clone(), function("ancho_pg_text_elements", vec![of])])
+        }
         ("concat", [], _) => function("array_to_string", vec![of, string("")]),
         ("concat_ws", [separator], _) => function("array_to_string", vec![of, separator.clone()]),
         _ => return unsupported(format!("VARIADIC in a call of {name}, unless the array is written out,")),

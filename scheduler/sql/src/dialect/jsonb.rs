@@ -72,9 +72,15 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
             call(&name.replace("ancho_", "ancho_pg_"), all.iter_mut().map(take).collect())?
         }
         ("json_array_length", [array]) => call("cardinality", vec![call("ancho_json_elements", vec![take(array)])?])?,
-        ("json_object", _) => {
-            return Err(Error::unsupported("json_object is not supported; use json_build_object").into());
+        ("json_object", arrays) => call("ancho_pg_json_of_texts", arrays.iter_mut().map(take).collect())?,
+        ("ancho_jsonb_assign", [document, .., value]) => {
+            if !is_json(document, schema) {
+                return Err(Error::unsupported("assigning to a subscript is supported only for JSONB").into());
+            }
+            *value = canonical(take(value))?;
+            return Ok(());
         }
+        ("ancho_spread_json_array" | "ancho_spread_json_object", _) => return Ok(()),
         (name, values) if json::is_constructor(name) => constructed(name, values, schema)?,
         _ => return Ok(()),
     };

@@ -2,11 +2,12 @@
 //!
 //! * `spellings` has the operators and types that mean something else, and `names` the names of result columns.
 //! * `typed` hands each bound node to `operators`, `calls`, `aggregates` and `casts`.
-//!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `times` and `arrays`.
+//!   Those on intervals, JSON, strings, times and arrays first pass `intervals`, `jsonb`, `texts`, `bytes`, `times` and `arrays`.
 //! * `relations` types set operations and `VALUES`.
 //! * `input_order` hands the order of a subquery to the aggregates above it.
 mod aggregates;
 mod arrays;
+mod bytes;
 pub(crate) mod calls;
 mod casts;
 mod chains;

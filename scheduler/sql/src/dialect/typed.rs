@@ -2,12 +2,13 @@
 use datafusion::{common::DFSchema, error::Result, logical_expr::Expr};
 
 use super::{
-    aggregates, arrays, calls, casts, comparisons, intervals, jsonb, numbers, operators, quoted_numbers, texts, times,
+    aggregates, arrays, bytes, calls, casts, comparisons, intervals, jsonb, numbers, operators, quoted_numbers, texts,
+    times,
 };
 
 pub(crate) fn adapt(mut expr: Expr, schema: &DFSchema, zone: &str) -> Result<Expr> {
     quoted_numbers::adapt(&mut expr, schema);
-    for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, times::adapt, arrays::adapt] {
+    for rewrite in [intervals::adapt, jsonb::adapt, texts::adapt, bytes::adapt, times::adapt, arrays::adapt] {
         rewrite(&mut expr, schema)?;
     }
     Ok(match expr {

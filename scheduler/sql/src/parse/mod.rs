@@ -16,6 +16,7 @@ mod quantified_values;
 pub mod spellings;
 #[doc(hidden)]
 pub mod statement;
+mod subscript_targets;
 #[cfg(test)]
 mod tests;
 
@@ -91,7 +92,7 @@ fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFPars
 }
 
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
-    let tokens = builtin_names::rewritten(tokens);
+    let tokens = subscript_targets::rewritten(builtin_names::rewritten(tokens));
     let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
     Ok(quantified_values::wrapped(spellings::rewritten(tokens)))
 }

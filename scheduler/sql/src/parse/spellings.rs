@@ -42,7 +42,7 @@ fn may_start(token: &Token) -> bool {
     use Keyword::{DO, FOR, INTERVAL, MATCHED, MEMBER, ONLY, TRIM, USING};
     matches!(keyword(token), DO | FOR | INTERVAL | MATCHED | MEMBER | ONLY | TRIM | USING)
         || matches!(token, Token::Placeholder(text) if text == "?")
-        || matches!(keyword(token), Keyword::ARRAY | Keyword::VARIADIC)
+        || matches!(keyword(token), Keyword::ARRAY | Keyword::SIMILAR | Keyword::VARIADIC)
         || *token == Token::DoubleColon
         || matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.ends_with(['#', '@']))
 }
@@ -117,9 +117,15 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
             if matches!(before, LParen | Token::Comma)
                 && (matches!(list, SingleQuotedString(_) | Placeholder(_))
                     || (is(list, &["array"]) && matches!(after, Token::LBracket | LParen))
-                    || (matches!(list, Token::Word(_)) && matches!(after, RParen) && is_postgresql)) =>
+                    || (matches!(list, Token::Word(_))
+                        && matches!(after, RParen | LParen | DoubleColon | Token::Period)
+                        && is_postgresql)) =>
         {
             (1, vec![word("VARIADIC"), Token::RArrow])
+        }
+        // Of `substring`.
+        ([Keyword::SIMILAR, _, Keyword::ESCAPE, _], [_, pattern, ..]) if is_postgresql && !is(pattern, &["to"]) => {
+            (3, vec![word("FROM"), pattern.clone(), word("FOR")])
         }
         ([FOR, NO, KEY, UPDATE], _) => (3, vec![word("FOR")]),
         ([FOR, KEY, SHARE, _], _) => (2, vec![word("FOR")]),

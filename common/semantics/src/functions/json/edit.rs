@@ -1,17 +1,25 @@
 //! PostgreSQL's functions that change a `jsonb` value.
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
-use ancho_core::convert::quoted;
-use arrow::{array::ArrayRef, datatypes::DataType::Utf8View};
+use ancho_core::{convert::quoted, dialect::jsonb, limits::memory};
+use arrow::{
+    array::{Array, ArrayRef},
+    datatypes::DataType::{Int64, Utf8View},
+};
 use datafusion::{common::Result, logical_expr::ScalarUDF};
+use serde_json::Value;
 
-use super::tree::{Tree, key};
+use super::tree::{Tree, check_depth, key};
 use crate::functions::{
     row::{Row, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{Boolean, Integer, Text, Texts},
-        bad_argument,
+        Takes::{Boolean, Integer, Text, TextOrInteger, Texts},
+        bad_argument, text_at, text_column, texts,
     },
 };
 
@@ -40,6 +48,14 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             edit(a, n, |row, tree| delete(tree, &row.texts(1).into_iter().flatten().collect()))
         }),
         Scalar::new("ancho_jsonb_delete_index", &[Text, Integer], Utf8View, |a, n| edit(a, n, delete_index)),
+        Scalar::new("ancho_jsonb_assign", &[Text, TextOrInteger, TextOrInteger], Utf8View, assign).variadic(),
+        Scalar::new("jsonb_pretty", &[Text], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| {
+                let (document, mut out) = (jsonb(row.text(0))?, String::new());
+                indented(&Tree::parse(&document)?, 0, &mut out)?;
+                Ok(Some(out))
+            })
+        }),
         Scalar::new("jsonb_strip_nulls", &[Text], Utf8View, without_nulls),
         Scalar::new("ancho_json_strip_nulls", &[Text], Utf8View, without_nulls),
     ];
@@ -111,6 +127,74 @@ fn apply<'a>(tree: &mut Tree<'a>, path: &[Option<&'a str>], change: Change<'a>) 
             }
         }
     }
+    Ok(())
+}
+
+/// Of a document, its subscripts, and a value.
+fn assign(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let last = arguments.len() - 1;
+    let (documents, subscripts, values) = (texts(&arguments[0])?, &arguments[1..last], texts(&arguments[last])?);
+    check_depth(subscripts.len())?;
+    text_column(rows, &mut |index| {
+        let row = Row::new(subscripts, index)
+            .ok_or_else(|| bad_argument("a subscript in an assignment must not be NULL".to_owned()))?;
+        let is_integer = |at: usize| *subscripts[at].data_type() == Int64;
+        let step = |at: usize| if is_integer(at) { row.integer(at, 0).to_string() } else { row.text(at).to_owned() };
+        let path = Vec::from_iter((0..subscripts.len()).map(step));
+        let mut tree = Tree::parse(text_at(documents, index).unwrap_or(if is_integer(0) { "[]" } else { "{}" }))?;
+        put(&mut tree, &path, Tree::parse(text_at(values, index).unwrap_or("null"))?)?;
+        Ok(Some(Cow::Owned(tree.to_string())))
+    })
+}
+
+/// Unlike `jsonb_set`, it creates the whole path, and pads an array with nulls.
+fn put<'a>(tree: &mut Tree<'a>, path: &'a [String], value: Tree<'a>) -> Result<()> {
+    let Some((step, rest)) = path.split_first() else {
+        *tree = value;
+        return Ok(());
+    };
+    let is_index = rest.first().is_some_and(|next| next.parse::<i32>().is_ok());
+    let empty = if is_index { Tree::Array(Vec::new()) } else { Tree::Object(BTreeMap::new()) };
+    let inner = match tree {
+        Tree::Scalar(_) => return Err(bad_argument(format!("a JSON scalar has no {} to assign to", quoted(step)))),
+        Tree::Object(members) => members.entry(key(step)).or_insert(empty),
+        Tree::Array(elements) => {
+            let index = step.parse::<i32>().map(i64::from).ok();
+            let at =
+                index.and_then(|own| usize::try_from(if own < 0 { own + elements.len() as i64 } else { own }).ok());
+            let at = at.ok_or_else(|| bad_argument(format!("{} is not an index of this array", quoted(step))))?;
+            if at >= elements.len() {
+                memory::check("a JSON subscript", (at * path.len() * size_of::<Tree<'_>>()) as u64, 1)?;
+                elements.resize_with(at, || Tree::Scalar("null"));
+                elements.push(empty);
+            }
+            &mut elements[at]
+        }
+    };
+    put(inner, rest, value)
+}
+
+fn indented(tree: &Tree<'_>, depth: usize, out: &mut String) -> Result<()> {
+    let (open, close, parts): (_, _, Vec<(String, &Tree<'_>)>) = match tree {
+        Tree::Scalar(text) => {
+            out.push_str(text);
+            return Ok(());
+        }
+        Tree::Array(elements) => ('[', "]", elements.iter().map(|element| (String::new(), element)).collect()),
+        Tree::Object(members) => (
+            '{',
+            "}",
+            members.iter().map(|((_, name), value)| (format!("{}: ", Value::from(&**name)), value)).collect(),
+        ),
+    };
+    let margin = "    ".repeat(depth);
+    out.push(open);
+    for (at, (label, part)) in parts.into_iter().enumerate() {
+        out.extend([if at > 0 { ",\n    " } else { "\n    " }, margin.as_str(), label.as_str()]);
+        memory::check("jsonb_pretty", out.len() as u64, 1)?;
+        indented(part, depth + 1, out)?;
+    }
+    out.extend(["\n", margin.as_str(), close]);
     Ok(())
 }
 

@@ -46,10 +46,10 @@ pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array"
 /// Those that also embed the elements of a list of `JSON`, which the others quote.
 #[doc(hidden)]
 #[rustfmt::skip]
-pub const JSONB_CONSTRUCTORS: [&str; 12] = [
+pub const JSONB_CONSTRUCTORS: [&str; 14] = [
     "to_jsonb", "jsonb_build_array", "jsonb_build_object", "ancho_to_json", "ancho_json_agg", "ancho_json_array",
     "ancho_pg_to_json", "ancho_pg_json_agg", "ancho_pg_json_lines", "ancho_pg_json_array", "ancho_pg_json_object",
-    "ancho_pg_json_row",
+    "ancho_pg_json_row", "ancho_spread_json_array", "ancho_spread_json_object",
 ];
 /// The function that gives a document the text of a `JSONB`.
 #[doc(hidden)]
@@ -62,11 +62,11 @@ pub const ORDER: &str = "ancho_pg_jsonb_order";
 pub const PARTS: [&str; 2] = ["ancho_pg_json_at", "ancho_pg_json_child"];
 
 #[rustfmt::skip]
-const EDITORS: [&str; 16] = [
+const EDITORS: [&str; 19] = [
     CANONICAL, "ancho_json_strip_nulls", "ancho_pg_json_of_pairs", "ancho_pg_json_strip_nulls",
     "ancho_json_at", "ancho_json_of_pairs", "ancho_jsonb", "ancho_jsonb_delete_index", "ancho_jsonb_delete_keys",
     "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_strip_nulls",
-    "jsonb_path_query_array", "jsonb_path_query_first",
+    "jsonb_path_query_array", "jsonb_path_query_first", "ancho_jsonb_assign", "ancho_pg_json_of_texts", "jsonb_object",
 ];
 
 /// The only field of a struct that stands for a `JSON` value.

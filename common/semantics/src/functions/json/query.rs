@@ -31,6 +31,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("jsonb_path_query_first", JSONB, Utf8View, first).optional(2),
         Scalar::new("jsonb_path_query_array", JSONB, Utf8View, array).optional(2),
         Scalar::new("jsonb_path_exists", JSONB, DataType::Boolean, exists).optional(2),
+        Scalar::new("jsonb_path_match", JSONB, DataType::Boolean, truth).optional(2),
         Scalar::new("json_query", &[Text, Text], Utf8View, |a, n| only_item(a, n, as_json)),
         Scalar::new("json_value", &[Text, Text], Utf8View, |a, n| only_item(a, n, as_scalar_text)),
     ];
@@ -101,6 +102,19 @@ fn exists(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         let query = Query::new(row, arguments.len(), &mut paths)?;
         let (found, is_known) = query.run(query.path.is_strict != Some(true))?;
         Ok(is_known.then_some(!found.is_empty()))
+    })
+}
+
+fn truth(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let mut paths = Previous::new();
+    map_rows::<BooleanArray, bool>(arguments, rows, |row| {
+        let query = Query::new(row, arguments.len(), &mut paths)?;
+        let (found, _) = query.run(false)?;
+        let only: &str = if found.len() == 1 { &found[0] } else { "" };
+        if !query.is_silent && !matches!(only, "true" | "false" | "null") {
+            return Err(bad_argument("the path of jsonb_path_match must give one boolean".to_owned()));
+        }
+        Ok(only.parse::<bool>().ok())
     })
 }
 

@@ -13,10 +13,10 @@ use serde_json::Value;
 use super::write::{embedded, to_json};
 use crate::functions::{
     postgresql::text_form,
-    row::map_to_texts,
+    row::{Row, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{Any, Text},
+        Takes::{Any, Text, Texts},
         bad_argument, text_at, texts, written_column,
     },
 };
@@ -32,6 +32,16 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_pg_json_array", &[Any], Utf8View, array).optional(1).variadic(),
         Scalar::new("ancho_pg_json_object", &[Any], Utf8View, |a, n| object(a, n, " : ", ", ")).optional(1).variadic(),
         Scalar::new("ancho_pg_json_row", &[Any], Utf8View, |a, n| object(a, n, ":", ",")).variadic(),
+        Scalar::new("ancho_spread_json_array", &[Any], Utf8View, |a, _| spread(&a[0], false)),
+        Scalar::new("ancho_spread_json_object", &[Any], Utf8View, |a, _| spread(&a[0], true)),
+        Scalar::new("ancho_pg_json_of_texts", &[Texts, Texts], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| of_texts(row, a.len()).map(Some))
+        })
+        .optional(1),
+        Scalar::new("jsonb_object", &[Texts, Texts], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| Ok(Some(jsonb(&of_texts(row, a.len())?)?)))
+        })
+        .optional(1),
     ];
     all.into_iter().map(Scalar::function).collect()
 }
@@ -120,21 +130,61 @@ fn object(arguments: &[ArrayRef], rows: usize, colon: &str, comma: &str) -> Resu
     }
     let columns = all_written(arguments)?;
     written_column(rows, &mut |row, json| {
-        json.push('{');
-        for (at, pair) in columns.chunks(2).enumerate() {
-            let key = text_at(&pair[0], row)
-                .ok_or_else(|| bad_argument("the key of a JSON object must not be NULL".to_owned()))?;
-            let quote = if key.starts_with('"') { "" } else { "\"" };
-            json.extend([
-                if at > 0 { comma } else { "" },
-                quote,
-                key,
-                quote,
-                colon,
-                text_at(&pair[1], row).unwrap_or("null"),
-            ]);
-        }
-        json.push('}');
-        Ok(true)
+        let members = Vec::from_iter(columns.iter().map(|column| text_at(column, row)));
+        pairs(json, &members, colon, comma).map(|()| true)
     })
+}
+
+/// An object of keys and values in turn, which are JSON.
+fn pairs(json: &mut String, members: &[Option<&str>], colon: &str, comma: &str) -> Result<()> {
+    json.push('{');
+    for (at, pair) in members.chunks(2).enumerate() {
+        let [key, value] = *pair else {
+            return Err(bad_argument("a JSON object needs a value for each key".to_owned()));
+        };
+        let key = key.ok_or_else(|| bad_argument("the key of a JSON object must not be NULL".to_owned()))?;
+        let quote = if key.starts_with('"') { "" } else { "\"" };
+        json.extend([if at > 0 { comma } else { "" }, quote, key, quote, colon, value.unwrap_or("null")]);
+    }
+    json.push('}');
+    Ok(())
+}
+
+/// A constructor whose arguments are the elements of an array, of any dimensions.
+fn spread(argument: &ArrayRef, is_object: bool) -> Result<ArrayRef> {
+    let lists = embedded(argument).unwrap_or(argument);
+    if !matches!(lists.data_type(), DataType::List(_)) {
+        return Err(bad_argument("the argument after VARIADIC must be an array".to_owned()));
+    }
+    let (mut elements, mut bounds) = (lists, Vec::from_iter(0..=lists.len()));
+    while let Some(outer) = elements.as_list_opt::<i32>() {
+        bounds.iter_mut().for_each(|bound| *bound = outer.value_offsets()[*bound] as usize);
+        elements = outer.values();
+    }
+    let items = written(elements, embedded(argument).is_some(), ",")?;
+    let items = texts(&items)?;
+    written_column(lists.len(), &mut |row, json| {
+        let members = (bounds[row]..bounds[row + 1]).map(|item| text_at(items, item));
+        match (lists.is_valid(row), is_object) {
+            (false, _) => Ok(false),
+            (true, false) => sequence(json, members, ", ").map(|()| true),
+            (true, true) => pairs(json, &Vec::from_iter(members), " : ", ", ").map(|()| true),
+        }
+    })
+}
+
+/// `json_object` of one array of keys and values in turn, or of an array of each.
+fn of_texts(row: Row<'_>, arrays: usize) -> Result<String> {
+    let mut members = row.texts(0);
+    if arrays > 1 {
+        let values = row.texts(1);
+        if values.len() != members.len() {
+            return Err(bad_argument("a JSON object needs as many values as keys".to_owned()));
+        }
+        members = members.into_iter().zip(values).flat_map(|(key, value)| [key, value]).collect();
+    }
+    let strings = Vec::from_iter(members.into_iter().map(|text| text.map(|text| Value::from(text).to_string())));
+    let mut json = String::new();
+    pairs(&mut json, &Vec::from_iter(strings.iter().map(Option::as_deref)), " : ", ", ")?;
+    Ok(json)
 }
