@@ -28,7 +28,7 @@ class Function:
     # What differs in the dialect `postgresql`.
     postgresql: str = ""
     postgresql_result: str | None = None
-    # Whether that dialect refuses the function.
+    # Whether that dialect refuses the example.
     ancho_only: bool = False
 
     @property

@@ -27,7 +27,7 @@ def _section(category: Category, function: Function) -> list[str]:
     text = [function.meaning]
     if function.aliases:
         text.append(f"{'Aliases' if len(function.aliases) > 1 else 'Alias'}: {_code(function.aliases)}.")
-    if function.ancho_only:
+    if function.ancho_only and not function.postgresql:
         text.append("The dialect `postgresql` refuses it.")
     if function.postgresql:
         text.append(f"In the dialect `postgresql`, {function.postgresql}")
