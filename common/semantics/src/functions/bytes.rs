@@ -9,7 +9,7 @@ use arrow::{
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
-    row::{map_rows, map_to_texts},
+    row::{Row, map_rows, map_to_texts},
     scalar::{
         Scalar,
         Takes::{self, Bytes, Double, Integer, OneOf, Text},
@@ -28,8 +28,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("float8send", &[Double], Binary, |a, n| {
             map_rows::<BinaryArray, [u8; 8]>(a, n, |row| Ok(Some(row.double(0).to_be_bytes())))
         }),
-        Scalar::new("from_hex", &[Text], Binary, |a, n| map_to_bytes(a, n, from_hex)),
-        Scalar::new("to_utf8", &[Text], Binary, |a, n| map_to_bytes(a, n, |text| Ok(text.as_bytes().to_vec()))),
+        Scalar::new("from_hex", &[Text], Binary, |a, n| map_to_bytes(a, n, |row| from_hex(row.text(0)))),
+        Scalar::new("to_utf8", &[Text], Binary, |a, n| map_to_bytes(a, n, |row| Ok(row.text(0).as_bytes().to_vec()))),
         Scalar::new("from_utf8", &[Bytes, Text], Utf8View, from_utf8).optional(1),
     ];
     all.map(Scalar::function).into()
@@ -42,10 +42,14 @@ fn hex(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
-fn map_to_bytes(arguments: &[ArrayRef], rows: usize, convert: fn(&str) -> Result<Vec<u8>>) -> Result<ArrayRef> {
+pub(super) fn map_to_bytes<'a>(
+    arguments: &'a [ArrayRef],
+    rows: usize,
+    convert: impl Fn(Row<'a>) -> Result<Vec<u8>>,
+) -> Result<ArrayRef> {
     let mut total = 0;
     let column = map_rows::<BinaryArray, Vec<u8>>(arguments, rows, |row| {
-        let bytes = convert(row.text(0))?;
+        let bytes = convert(row)?;
         total += bytes.len() as u64;
         memory::check("a function", total, rows)?;
         Ok(Some(bytes))

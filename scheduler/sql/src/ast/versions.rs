@@ -30,6 +30,7 @@ const V4_FUNCTIONS: &[&str] = &[
     "date_parse", "epoch_ms", "epoch_ns", "epoch_us", "first", "from_base64", "from_hex", "from_utf8", "hex", "iff",
     "acosd", "asind", "atan2d", "atand", "cosd", "cotd", "sind", "tand", "div", "min_scale", "scale", "trim_scale",
     "array_fill", "bool", "float4", "float4send", "float8", "float8send", "int2", "int4", "int8", "text",
+    "get_bit", "get_byte", "jsonb_object", "jsonb_pretty", "set_bit", "set_byte", "unistr",
     "json_extract_scalar", "json_format", "json_parse", "json_query", "json_value", "last", "len", "list", "list_min",
     "listagg", "map_concat", "map_from_entries", "parse_json", "sequence", "slice", "split", "string_split", "time_bucket",
     "timestamp_from_parts", "timestamp_ntz_from_parts", "to_base64", "to_timestamp_ntz", "to_utf8", "to_varchar",
@@ -47,6 +48,11 @@ const V4_WITH_LAMBDA: &[&str] = &[
 /// what a name means, such as the unit in `datediff(day, a, b)`.
 #[derive(Debug)]
 pub struct Storing(pub ClusterVersion);
+
+/// Whether a bound call stands for a form of version 4 that only the types or values of its arguments tell.
+pub(crate) fn is_bound_since_v4(function: &str) -> bool {
+    ["ancho_bytea_", "ancho_pg_regexp_", "ancho_pg_json_of_texts"].iter().any(|prefix| function.starts_with(prefix))
+}
 
 /// The newest version that any form needs, with the first such form.
 ///
@@ -151,6 +157,7 @@ impl Visitor for SinceV4 {
             Expr::CompoundFieldAccess { access_chain, .. } if access_chain.iter().any(is_open_slice) => {
                 Some(expr.to_string())
             }
+            Expr::BinaryOp { op: op @ (BinaryOperator::AtAt | BinaryOperator::AtQuestion), .. } => Some(op.to_string()),
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
         })
@@ -242,6 +249,7 @@ mod tests {
             ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
+            ("j @? '$.a'", Some((ClusterVersion::V4, "@?"))),
             ("try(a / b)", Some((ClusterVersion::V4, "try"))),
             ("rank(1) WITHIN GROUP (ORDER BY a)", Some((ClusterVersion::V4, "WITHIN GROUP in rank"))),
             ("a[2:]", Some((ClusterVersion::V4, "a[2:]"))),
