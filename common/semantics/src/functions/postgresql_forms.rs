@@ -24,7 +24,7 @@ use super::{
     scalar::{
         Scalar,
         Takes::{Any, Text},
-        bad_argument, text_column,
+        bad_argument, text_at, text_column, written_column,
     },
 };
 
@@ -43,6 +43,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             map_elements(&a[0], |values| text_form(slice::from_ref(values), values.len()))
         })
         .returning(|given| Ok(with_elements(&given[0], Utf8View))),
+        Scalar::new("ancho_pg_row_text", &[Any], Utf8View, |a, _| map_elements(&a[0], row_texts))
+            .returning(|given| Ok(with_elements(&given[0], Utf8View))),
         Scalar::new("ancho_pg_round_elements", &[Any], Float64, |a, _| map_elements(&a[0], rounded))
             .returning(|given| Ok(with_elements(&given[0], Float64))),
     ];
@@ -90,6 +92,32 @@ fn compare(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 
 fn rounded(values: &ArrayRef) -> Result<ArrayRef> {
     Ok(Arc::new(cast(values, &Float64)?.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::round_ties_even)))
+}
+
+/// Structs as rows, such as `(1,,"a b")`. Other values stay.
+fn row_texts(values: &ArrayRef) -> Result<ArrayRef> {
+    let Some(rows) = values.as_struct_opt() else { return Ok(Arc::clone(values)) };
+    let text_of = |field: &ArrayRef| text_form(&[map_elements(field, row_texts)?], field.len());
+    let fields = rows.columns().iter().map(text_of).collect::<Result<Vec<_>>>()?;
+    written_column(rows.len(), &mut |row, text| {
+        if rows.is_null(row) {
+            return Ok(false);
+        }
+        for (at, field) in fields.iter().enumerate() {
+            text.push(if at == 0 { '(' } else { ',' });
+            match text_at(field.as_string_view(), row) {
+                Some(own)
+                    if own.is_empty()
+                        || own.contains(|c: char| matches!(c, '"' | '\\' | '(' | ')' | ',' | ' ' | '\t'..='\r')) =>
+                {
+                    text.extend(["\"", own.replace('\\', "\\\\").replace('"', "\"\"").as_str(), "\""]);
+                }
+                own => text.push_str(own.unwrap_or_default()),
+            }
+        }
+        text.push(')');
+        Ok(true)
+    })
 }
 
 fn with_elements(list: &DataType, element: DataType) -> DataType {

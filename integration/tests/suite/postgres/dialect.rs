@@ -58,8 +58,6 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             "SELECT 'a' ~ '(?=a)'",
             "SELECT json_object('{a}', '{1}')",
             "SET timezone = '+09:00'",
-            "SELECT ROW(1, 2)",
-            "SELECT json_each('{}')",
             "SELECT INTERVAL(0) '1.5 s'",
             "CREATE TABLE spans (i INTERVAL[])",
             "CREATE TABLE spans (i INTERVAL(3))",

@@ -71,6 +71,24 @@ SELECT count(*) FROM (SELECT j FROM declared UNION SELECT '{"a":{"b":2}}') q
 WITH RECURSIVE r AS (SELECT k, v, j FROM declared WHERE k = 1 UNION ALL SELECT d.k, r.v || d.v, r.j || d.j FROM declared d JOIN r ON d.k = r.k + 1) SELECT k, v::text, j::text FROM r ORDER BY k
 SELECT jsonb_extract_path_text(j, VARIADIC ARRAY['a', 'b']) AS a, jsonb_extract_path_text(j, VARIADIC '{z}') AS b, concat_ws('-', VARIADIC l) AS d FROM (SELECT k, j, ARRAY[v::text, 'x'] AS l FROM declared) q ORDER BY k
 SELECT k, r.z, r.a::text FROM declared, jsonb_to_record(j) AS r (z INT, a JSONB) ORDER BY k
+-- Rows as values
+CREATE TABLE links (a INT, b INT, note TEXT)
+INSERT INTO links VALUES (1, 2, 'x "y"'), (2, 3, ''), (3, 1, NULL), (NULL, NULL, NULL)
+SELECT l::text, ROW(l.*, true, ARRAY[a, b], (b, 'z'))::text AS r, ARRAY[l]::text AS s, concat(l, '!'), l IS NULL AS n, l IS NOT NULL AS m FROM links l ORDER BY a
+SELECT ROW(a, b) = ROW(1, NULL) AS e, ROW(a, b) = ANY (ARRAY[ROW(2, 3)]) AS f, (SELECT links::text) AS r FROM links ORDER BY a
+SELECT n, l::text, count(l.*) OVER () FROM generate_series(1, 2) g(n) LEFT JOIN links l ON g = 1 AND l.a IS NULL ORDER BY n
+SELECT json_each_text('{"a":"b c"}')::text AS pair
+-- Nested joins and grouping sets, SEARCH and CYCLE
+SELECT x.k, y.a, z.a FROM links x (k) LEFT JOIN links y JOIN links z ON z.a = y.b AND z.a > 1 ON y.a = x.b ORDER BY 1
+SELECT a, b, count(*) FROM links GROUP BY GROUPING SETS (ROLLUP (a, b), GROUPING SETS (((a, b)), CUBE (b))) ORDER BY 1, 2, 3
+SELECT a, b, count(*) FROM links GROUP BY DISTINCT ROLLUP (a), ROLLUP (a, b) ORDER BY 1, 2, 3
+SELECT k, v::text FROM docs GROUP BY GROUPING SETS ((k, ts), (k)) ORDER BY 1
+SELECT count(*) FROM (TABLE links UNION ALL TABLE links) q
+WITH RECURSIVE r AS (SELECT * FROM links WHERE a = 1 UNION ALL SELECT l.* FROM links l JOIN r ON l.a = r.b) SEARCH DEPTH FIRST BY a SET s CYCLE a, b SET c USING p SELECT a, c, p::text FROM r ORDER BY s
+WITH RECURSIVE r (n) AS (SELECT 2 UNION SELECT 3 - n FROM r) SEARCH BREADTH FIRST BY n SET s CYCLE n SET c TO 'y' DEFAULT 'n' USING p SELECT n, c, s::text FROM r ORDER BY r.s
+WITH r AS (SELECT 1 AS n) CYCLE n SET c USING p SELECT * FROM r
+SELECT a, sum(b) OVER (ORDER BY a RANGE BETWEEN 1::int8 PRECEDING AND 1::int2 FOLLOWING EXCLUDE CURRENT ROW) FROM links ORDER BY a
+SELECT a, generate_series(5, 7) FROM links ORDER BY a LIMIT 4
 -- The elements of JSON[] are JSON, and those of JSONB[] compare by value
 CREATE TABLE json_lists (k INT, ws JSON[], js JSONB[])
 INSERT INTO json_lists VALUES (1, '{"[1]",NULL,true}', '{10,"[1.0]"}'), (2, NULL, '{9,NULL}'), (3, '{2}', '{9,"null"}')

@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Condition, Error, Refinement, Result},
     ignored::note,
     partition,
-    walk::{Walk, walk_expressions, walk_relations},
+    walk::{Walk, walk_relations},
 };
 use ancho_semantics::functions::functions;
 use datafusion::{
@@ -28,7 +28,10 @@ use datafusion::{
 #[doc(hidden)]
 pub use self::statements::resolve_drop;
 use super::{file_calls, sampling, set_functions};
-use crate::parse::parse_query;
+use crate::parse::{
+    parse_query,
+    query_forms::{BREADTH, CYCLE, DEPTH},
+};
 
 const OPTIMIZER_HINT: &str = "an optimizer hint inside a statement";
 
@@ -141,7 +144,10 @@ fn of_query(query: &mut Query) -> Result<()> {
     };
     refuse(&[
         (query.for_clause.is_some(), "FOR JSON, FOR XML or FOR BROWSE"),
-        (query.settings.is_some(), "SETTINGS"),
+        (
+            query.settings.iter().flatten().any(|own| ![BREADTH, CYCLE, DEPTH].contains(&own.key.value.as_str())),
+            "SETTINGS",
+        ),
         (query.format_clause.is_some(), "FORMAT"),
         (query.fetch.as_ref().is_some_and(|fetch| fetch.percent), "FETCH with PERCENT"),
         (query.pipe_operators.iter().any(is_ordered), "ASC or DESC in |> AGGREGATE"),
@@ -199,7 +205,6 @@ fn of_select(select: &mut Select) -> Result<()> {
         (select.into.is_some(), "SELECT INTO (write CREATE TABLE … AS)"),
         (!select.connect_by.is_empty(), "CONNECT BY (write WITH RECURSIVE)"),
         (select.projection.iter().any(has_pattern), "* ILIKE"),
-        (counts_outer_rows(select), "count(table.*) over an outer join (count one of its columns)"),
         (select.exclude.is_some(), "EXCLUDE after the select list"),
         (select.value_table_mode.is_some(), "SELECT AS STRUCT or AS VALUE"),
         (select.select_modifiers.is_some(), "a MySQL modifier of SELECT"),
@@ -221,21 +226,6 @@ fn of_select(select: &mut Select) -> Result<()> {
         });
     }
     of_groups(&mut select.group_by)
-}
-
-/// The planner takes `count(t.*)` for `count(*)`, which also counts the rows that an outer join found no `t` for.
-fn counts_outer_rows(select: &Select) -> bool {
-    use JoinOperator::{FullOuter, Left, LeftOuter, Right, RightOuter};
-    let mut joins = select.from.iter().flat_map(|table| &table.joins).map(|join| &join.join_operator);
-    let is_qualified = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
-    let find = |expr: &Expr| match expr {
-        Expr::Function(Function { args: FunctionArguments::List(list), .. }) if list.args.iter().any(is_qualified) => {
-            ControlFlow::Break(())
-        }
-        _ => ControlFlow::Continue(()),
-    };
-    joins.any(|join| matches!(join, Left(_) | LeftOuter(_) | Right(_) | RightOuter(_) | FullOuter(_)))
-        && (walk_expressions(&select.projection, find).is_break() || walk_expressions(&select.having, find).is_break())
 }
 
 /// `GROUP BY a, b WITH ROLLUP` is `GROUP BY ROLLUP (a, b)`.

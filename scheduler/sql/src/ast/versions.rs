@@ -9,7 +9,10 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::{clauses::RECORD_FUNCTIONS, postgres_calls, set_functions, shorthands};
-use crate::{parse::has_array_in_parentheses, syntax::function_name};
+use crate::{
+    parse::{has_array_in_parentheses, has_query_form},
+    syntax::function_name,
+};
 
 const V3_PREFIXES: [&str; 5] = ["has_", "jsonb_", "justify_", "pg_", "to_reg"];
 #[rustfmt::skip]
@@ -54,6 +57,10 @@ pub fn required(node: &impl Walk) -> Option<(ClusterVersion, String)> {
 /// The same for SQL that is stored as it is written, where `ARRAY(INT)` has not become `ARRAY<INT>`.
 #[must_use]
 pub fn required_as_written(node: &impl Walk, sql: &str) -> Option<(ClusterVersion, String)> {
+    if has_query_form(sql) {
+        let forms = "SEARCH, CYCLE, TABLE, GROUP BY DISTINCT, nested GROUPING SETS or nested joins without parentheses";
+        return Some((ClusterVersion::V4, forms.to_owned()));
+    }
     has_array_in_parentheses(sql).then(|| (ClusterVersion::V4, "ARRAY(type)".to_owned())).or_else(|| required(node))
 }
 

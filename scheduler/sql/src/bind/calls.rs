@@ -296,6 +296,9 @@ impl Binder<'_> {
                 let elements = self.exprs(&array.elem, scope)?;
                 self.adapted(self.function("make_array")?.call(elements), scope)
             }
+            Sql::Tuple(values) if !values.is_empty() && self.is_postgresql() => {
+                self.written_row(&Vec::from_iter(values.iter().cloned().map(syntax::argument)), scope)
+            }
             Sql::Tuple(values) if !values.is_empty() => self.row(values, scope),
             Sql::Struct { values, fields } if fields.is_empty() => self.row(values, scope),
             Sql::Dictionary(fields) => {

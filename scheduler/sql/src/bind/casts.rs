@@ -26,7 +26,6 @@ use super::{
     Binder,
     error::{At, Result, unsupported},
     expr::argument,
-    forms::check_shown,
     scope::Scope,
 };
 use crate::{
@@ -92,9 +91,6 @@ impl Binder<'_> {
                 value = *rounded.expr;
             }
             return self.adapted(Expr::TryCast(TryCast::new_from_field(Box::new(value), to)), scope);
-        }
-        if self.is_postgresql() && to.data_type().is_string() {
-            check_shown(&value)?;
         }
         // An integer counts seconds.
         if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = to.data_type()

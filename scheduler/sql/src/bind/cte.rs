@@ -24,6 +24,7 @@ use super::{
     error::{At, Result, invalid},
     query::Role,
     scope::{Relation, Scope, project},
+    search::Added,
     types::SqlType,
 };
 
@@ -43,9 +44,17 @@ impl Binder<'_> {
                 {
                     let start = self.body(left, Role::Start, outer)?;
                     let start = self.with_common_types(start, left)?.renamed(&cte.alias.columns)?;
-                    self.recursion(&name, start, *set_quantifier, right, outer).at(|| right.span())?
+                    self.check_names(&cte.alias, &start)?;
+                    let added = Added::of(&cte.query, if self.is_postgresql() { "f1" } else { "c0" })?;
+                    let (start, carrying) = (self.with_first_values(start, &added, outer)?, added.carrying(right)?);
+                    let step = carrying.as_ref().unwrap_or(right.as_ref());
+                    self.recursion(&name, start, *set_quantifier, step, &added, outer).at(|| right.span())?
                 }
-                _ => self.query(&cte.query, Role::Inner, outer)?.renamed(&cte.alias.columns)?,
+                _ => {
+                    let rows = self.query(&cte.query, Role::Inner, outer)?;
+                    self.check_names(&cte.alias, &rows)?;
+                    rows.renamed(&cte.alias.columns)?
+                }
             };
             self.ctes.push((name.clone(), rows.settled().called(&name)?));
         }
@@ -58,9 +67,10 @@ impl Binder<'_> {
         mut start: Relation,
         quantifier: SetQuantifier,
         step: &SetExpr,
+        added: &Added,
         outer: Option<&Scope<'_>>,
     ) -> Result<Relation> {
-        let (mut next, is_recursive) = self.recursive_term(name, &start, step, outer)?;
+        let (mut next, is_recursive) = self.recursive_term(name, &start, step, added, outer)?;
         if !is_recursive {
             return self.set_operation(start, SetOperator::Union, quantifier, next);
         }
@@ -76,7 +86,7 @@ impl Binder<'_> {
         if fields.any(|(first, second)| first.metadata() != second.metadata()) {
             if start.plan.schema().fields().iter().any(|field| is_marked(field)) {
                 start.plan = without_metadata(start.plan)?;
-                next = self.recursive_term(name, &start, step, outer)?.0;
+                next = self.recursive_term(name, &start, step, added, outer)?.0;
             }
             next.plan = without_metadata(next.plan)?;
         }
@@ -96,6 +106,7 @@ impl Binder<'_> {
         name: &str,
         start: &Relation,
         step: &SetExpr,
+        added: &Added,
         outer: Option<&Scope<'_>>,
     ) -> Result<(Relation, bool)> {
         let fields = start.plan.schema().fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
@@ -107,10 +118,11 @@ impl Binder<'_> {
         for own in previous.columns.iter_mut().filter(|own| matches!(own.sql_type, SqlType::VarChar(_))) {
             own.sql_type = SqlType::Arrow;
         }
+        added.hide(&mut previous);
         self.ctes.push((name.to_owned(), previous));
         let next = self.body(step, Role::Inner, outer);
         self.ctes.pop();
-        let next = next?;
+        let next = self.with_next_values(next?, start, added, outer)?;
         let is_recursive = next
             .plan
             .exists(|node| Ok(matches!(node, LogicalPlan::TableScan(scan) if Arc::ptr_eq(&scan.source, &source))))?;

@@ -199,10 +199,11 @@ impl Binder<'_> {
     }
 
     /// Applies the typed rules of the dialect to a node.
-    pub(super) fn adapted(&self, expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
+    pub(super) fn adapted(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
         if !self.is_postgresql() {
             return Ok(expr);
         }
+        self.show_operands(&mut expr, scope.schema)?;
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
         Ok(self.with_registered_type(typed::adapt(expr, scope.schema, zone)?, scope.schema))
     }
@@ -242,8 +243,8 @@ impl Binder<'_> {
             Sql::Subquery(_) | Sql::Exists { .. } | Sql::InSubquery { .. } => self.subquery(written, scope),
             Sql::AnyOp { left, compare_op, right, .. } => self.quantified(left, compare_op, right, false, scope),
             Sql::AllOp { left, compare_op, right } => self.quantified(left, compare_op, right, true, scope),
-            Sql::IsNull(value) => Ok(self.expr(value, scope)?.is_null()),
-            Sql::IsNotNull(value) => Ok(self.expr(value, scope)?.is_not_null()),
+            Sql::IsNull(value) => self.null_test(value, false, scope),
+            Sql::IsNotNull(value) => self.null_test(value, true, scope),
             Sql::IsUnknown(value) => Ok(self.expr(value, scope)?.is_unknown()),
             Sql::IsNotUnknown(value) => Ok(self.expr(value, scope)?.is_not_unknown()),
             Sql::IsTrue(value) => Ok(self.condition(value, scope)?.is_true()),

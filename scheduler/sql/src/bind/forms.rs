@@ -3,7 +3,6 @@ use ancho_core::{
     dialect::folded,
     error::{Condition, Error},
     limits::chain_sql::Link,
-    release::ClusterVersion,
 };
 use ancho_semantics::{
     functions::{attempt, dates::Unit, json},
@@ -27,13 +26,12 @@ use super::{
     error::{Result, invalid, unsupported},
     expr::{has, is_unnest},
     literals::Numbers,
+    rows::as_tuple,
     scope::{HIDDEN, Scope, table_name},
     unnest::check_unnested,
 };
 use crate::{
-    ast::{
-        catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span, versions::Storing,
-    },
+    ast::{catalog_forms::cast_as_call, shorthands, time_forms::TAKE_UNIT, typed_operators::is_span},
     dialect::numbers::{text_of, type_of},
     syntax::{argument, function, function_name, plain, string},
 };
@@ -41,16 +39,6 @@ use crate::{
 /// The standard's definition, for periods from `_1` to `_2` and from `_3` to `_4` whose known or earlier bound is first.
 const OVERLAPS: &str = "CASE WHEN _1 > _3 THEN _1 < _4 OR _2 < _4 WHEN _3 > _1 THEN _3 < _2 OR _4 < _2 \
                         WHEN _2 IS NOT NULL AND _4 IS NOT NULL THEN TRUE END";
-
-/// A row has JSON for its text.
-pub(super) fn check_shown(value: &Expr) -> Result<()> {
-    match value {
-        Expr::ScalarFunction(row) if row.name() == "named_struct" && has(value, is_unnest) => {
-            Err(Error::unsupported("the text of a row is not supported; select its fields, or use to_json").into())
-        }
-        _ => Ok(()),
-    }
-}
 
 impl Binder<'_> {
     /// The same expression in a spelling that has one meaning.
@@ -86,6 +74,12 @@ impl Binder<'_> {
                 let is_column = matches!(&**left, ast::Expr::Identifier(name) if is_input(name));
                 Some(ast::Expr::clone(if is_column { left } else { right }))
             }
+            ast::Expr::BinaryOp { left, op, right }
+                if self.is_postgresql() && [left, right].iter().any(|own| matches!(***own, ast::Expr::Function(_))) =>
+            {
+                let rows = as_tuple(left).map(Box::new).zip(as_tuple(right).map(Box::new));
+                rows.map(|(left, right)| ast::Expr::BinaryOp { left, op: op.clone(), right })
+            }
             _ => None,
         })
     }
@@ -107,9 +101,7 @@ impl Binder<'_> {
                 if self.is_column_of_units(name, folded(unit), rest.len(), scope) {
                     return Ok(None);
                 }
-                if let Some(cluster) = self.session.config().get_extension::<Storing>() {
-                    cluster.0.require(ClusterVersion::V4, &format!("storing a unit without quotes in {name}"))?;
-                }
+                self.since_v4(&format!("a unit without quotes in {name}"))?;
                 self.naming.is_as_written = true;
                 Some(with(string(&folded(unit)), rest))
             }
@@ -156,6 +148,9 @@ impl Binder<'_> {
                 self.with_registered_type(element, scope.schema)
             }
             ("unnest" | "unnest_outer", None) => return Err(Error::invalid(format!("{name} takes one list")).into()),
+            ("row", _) if self.is_postgresql() && !arguments_of(call).is_empty() => {
+                self.written_row(arguments_of(call), scope)?
+            }
             ("make_map", _) => {
                 let pairs = self.arguments(name, self.function("map")?.signature(), call, scope)?;
                 self.map_of_pairs(pairs)?
@@ -316,7 +311,7 @@ impl Binder<'_> {
         self.expr(&ast::Expr::Function(call.clone()), scope)
     }
 
-    /// A row that an outer join did not find cannot be told from one of NULLs, so both are NULL.
+    /// Unless it is written `t.*`, a row of NULLs is taken for one that an outer join did not find.
     fn whole_row(&mut self, argument: &FunctionArg, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let table = match argument {
             FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => table_name(table)?,
@@ -341,6 +336,9 @@ impl Binder<'_> {
         let columns = self.columns_of_table(&table, scope)?;
         let members = columns.iter().flat_map(|own| [lit(&own.name), own.value()]);
         let object = json::call("jsonb_build_object", members.collect())?;
+        if let Some(found) = columns[0].found.clone().filter(|_| plain(argument).is_none()) {
+            return Ok(Some(when(Expr::Column(found).is_not_null(), object).end()?));
+        }
         Ok(Some(match disjunction(columns.iter().map(|own| own.value().is_not_null())) {
             Some(is_found) if scope.has_outer_join => when(is_found, object).end()?,
             _ => object,

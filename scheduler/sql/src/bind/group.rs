@@ -1,5 +1,5 @@
 //! `GROUP BY`, and the aggregates of a query.
-use std::{mem::take, sync::Arc};
+use std::{collections::HashSet, mem::take, slice::from_ref, sync::Arc};
 
 use ancho_core::{dialect::folded, error::Condition, limits::too_complex, tree::Tree};
 use ancho_semantics::{
@@ -12,11 +12,13 @@ use datafusion::{
     logical_expr::{
         Aggregate, Expr, GroupingSet, LogicalPlan, lit,
         sqlparser::ast::{self, GroupByExpr, Spanned},
+        utils::enumerate_grouping_sets,
     },
 };
 
 use super::{
     Binder,
+    calls::arguments_of,
     error::{At, Result, invalid, unsupported},
     expr::{Bound, has, is_aggregate, is_unnest, is_window, unnested},
     items::Taken,
@@ -24,9 +26,14 @@ use super::{
     scope::{Scope, ScopeColumn},
     select::{Selected, innermost, rebase},
 };
+use crate::{
+    parse::query_forms::DISTINCT,
+    syntax::{function_name, plain},
+};
 
 /// Most elements of a `CUBE` that is written out. They make 4,096 sets, the most that DataFusion combines with other keys.
 const MAX_CUBE: usize = 12;
+const MAX_SETS: usize = 1 << MAX_CUBE;
 
 /// The keys of a query.
 #[derive(Debug, Default)]
@@ -75,14 +82,35 @@ impl Grouping {
 
     /// Whether the keys decide on a column: they hold its table's primary key, or the keys of a subquery's groups.
     fn determines(&self, column: &ScopeColumn, schema: &DFSchema) -> bool {
-        let is_key = |part: &Column| self.keys.iter().any(|key| key.try_as_col() == Some(part));
+        let is_key = |part: &Column| {
+            self.listed.iter().any(|listed| match listed {
+                Expr::GroupingSet(GroupingSet::GroupingSets(sets)) => {
+                    sets.iter().all(|set| set.iter().any(|key| key.try_as_col() == Some(part)))
+                }
+                key => key.try_as_col() == Some(part),
+            })
+        };
         let at = schema.maybe_index_of_column(&column.column);
         let mut dependencies =
             schema.functional_dependencies().iter().filter(|own| at.is_some_and(|at| own.target_indices.contains(&at)));
-        !self.has_sets()
-            && (column.key.as_ref().is_some_and(|key| key.iter().all(is_key))
-                || dependencies
+        column.key.as_ref().is_some_and(|key| key.iter().all(is_key))
+            || (!self.has_sets()
+                && dependencies
                     .any(|own| own.source_indices.iter().all(|at| is_key(&schema.qualified_field(*at).into()))))
+    }
+
+    /// `GROUP BY DISTINCT`.
+    fn drop_repeated_sets(&mut self) -> Result<()> {
+        self.listed = enumerate_grouping_sets(take(&mut self.listed))?;
+        match self.listed.as_mut_slice() {
+            [Expr::GroupingSet(GroupingSet::GroupingSets(sets))] => {
+                let (mut seen, keys) = (HashSet::new(), &self.keys);
+                sets.retain(|set| seen.insert(Vec::from_iter(keys.iter().map(|key| set.contains(key)))));
+            }
+            [] => self.listed.push(Expr::GroupingSet(GroupingSet::GroupingSets(vec![Vec::new()]))),
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Each key, where it is listed.
@@ -96,6 +124,13 @@ impl Grouping {
     }
 }
 
+/// The elements of a `ROLLUP` or `CUBE` among `GROUPING SETS`, which is parsed as a call, and whether it is a `CUBE`.
+fn inner_sets(written: &ast::Expr) -> Option<(Vec<&ast::Expr>, bool)> {
+    let ast::Expr::Function(call) = written else { return None };
+    let name = function_name(call).filter(|name| name == "rollup" || name == "cube")?;
+    Some((arguments_of(call).iter().map(plain).collect::<Option<Vec<_>>>()?, name == "cube"))
+}
+
 /// The written keys that are neither names nor literals.
 pub(super) fn computed_keys(group_by: Option<&GroupByExpr>) -> Vec<&ast::Expr> {
     let Some(GroupByExpr::Expressions(listed, _)) = group_by else { return Vec::new() };
@@ -107,7 +142,10 @@ pub(super) fn computed_keys(group_by: Option<&GroupByExpr>) -> Vec<&ast::Expr> {
                 pending.extend(sets.iter().flatten())
             }
             ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) | ast::Expr::Value(_) => {}
-            computed => keys.push(computed),
+            computed => match inner_sets(computed) {
+                Some((elements, _)) => pending.extend(elements),
+                None => keys.push(computed),
+            },
         }
     }
     keys
@@ -115,7 +153,7 @@ pub(super) fn computed_keys(group_by: Option<&GroupByExpr>) -> Vec<&ast::Expr> {
 
 impl Binder<'_> {
     pub(super) fn grouping(&mut self, group_by: Option<&GroupByExpr>, scope: &Scope<'_>) -> Result<Grouping> {
-        let mut grouping = Grouping::default();
+        let (mut grouping, mut is_distinct) = (Grouping::default(), false);
         match group_by {
             None => {}
             Some(GroupByExpr::All(_)) => {
@@ -124,7 +162,8 @@ impl Binder<'_> {
                     values.filter(|value| !has(value, |part| is_aggregate(part) || is_window(part))).cloned().collect();
             }
             Some(GroupByExpr::Expressions(listed, _)) => {
-                for key in listed {
+                is_distinct = matches!(listed.first(), Some(ast::Expr::Identifier(first)) if first.value == DISTINCT);
+                for key in &listed[usize::from(is_distinct)..] {
                     let keys = self.listed(key, scope).at(|| key.span())?;
                     grouping.listed.extend(keys);
                     grouping.by_other_name.extend(by_other_name(key, scope));
@@ -135,18 +174,37 @@ impl Binder<'_> {
         grouping.listed.retain(|key| matches!(key, Expr::GroupingSet(_)) || push_new(&mut seen, key));
         let mut keys = Vec::new();
         grouping.members().into_iter().for_each(|key| _ = push_new(&mut keys, key));
-        Ok(Grouping { is_present: !grouping.listed.is_empty(), keys, ..grouping })
+        grouping.keys = keys;
+        if is_distinct {
+            grouping.drop_repeated_sets()?;
+        }
+        Ok(Grouping { is_present: !grouping.listed.is_empty(), ..grouping })
     }
 
     fn listed(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Vec<Expr>> {
         let (ast::Expr::Rollup(sets) | ast::Expr::Cube(sets) | ast::Expr::GroupingSets(sets)) = written else {
-            let keys =
-                if let ast::Expr::Tuple(keys) = written { keys.as_slice() } else { std::slice::from_ref(written) };
+            let keys = if let ast::Expr::Tuple(keys) = written { keys.as_slice() } else { from_ref(written) };
             return keys.iter().map(|key| self.key(key, false, scope)).collect();
         };
-        let mut bind =
-            |set: &Vec<ast::Expr>| set.iter().map(|key| self.key(key, true, scope)).collect::<Result<Vec<_>>>();
-        let elements = sets.iter().map(&mut bind).collect::<Result<Vec<_>>>()?;
+        let mut elements = Vec::new();
+        for set in sets {
+            let inner = if let ([only], ast::Expr::GroupingSets(_)) = (set.as_slice(), written) {
+                inner_sets(only)
+            } else {
+                None
+            };
+            let Some((inner, is_cube)) = inner else {
+                elements.push(self.keys_of_set(set, self.is_postgresql(), scope)?);
+                continue;
+            };
+            self.since_v4("ROLLUP or CUBE inside of GROUPING SETS")?;
+            let inner = inner.into_iter().map(|element| self.keys_of_set(from_ref(element), true, scope));
+            let inner = inner.collect::<Result<Vec<_>>>()?;
+            elements.extend(self.written_sets(&inner, is_cube)?);
+            if elements.len() > MAX_SETS {
+                return Err(too_complex(format!("the statement exceeds the limit of {MAX_SETS} grouping sets")).into());
+            }
+        }
         let mut keys = Vec::new();
         let is_simple =
             elements.iter().all(|element| matches!(element.as_slice(), [only] if push_new(&mut keys, only)));
@@ -156,6 +214,21 @@ impl Binder<'_> {
             ast::Expr::Cube(_) if is_simple => GroupingSet::Cube(keys),
             _ => GroupingSet::GroupingSets(self.written_sets(&elements, matches!(written, ast::Expr::Cube(_)))?),
         })])
+    }
+
+    /// `has_lists`: keys in parentheses are several keys, and no row.
+    fn keys_of_set(&mut self, set: &[ast::Expr], has_lists: bool, scope: &Scope<'_>) -> Result<Vec<Expr>> {
+        let mut keys = Vec::new();
+        for key in set {
+            match unnested(key) {
+                ast::Expr::Tuple(list) if has_lists => {
+                    self.since_v4("a list inside of a grouping set")?;
+                    keys.extend(self.keys_of_set(list, true, scope)?);
+                }
+                _ => keys.push(self.key(key, true, scope)?),
+            }
+        }
+        Ok(keys)
     }
 
     /// The sets of a `ROLLUP` or `CUBE` with composite or repeated elements, finest first. Equal sets stay.
@@ -221,9 +294,13 @@ impl Binder<'_> {
         }
         for (value, span) in selected.values() {
             for column in grouping.ungrouped(value)? {
-                match columns.iter().find(|own| own.column == column) {
+                match columns.iter().find(|own| own.column == column || own.found.as_ref() == Some(&column)) {
                     Some(own) if grouping.determines(own, plan.schema()) => {
-                        grouping.listed.extend(push_new(&mut grouping.keys, &own.value()).then(|| own.value()));
+                        if grouping.has_sets() {
+                            self.since_v4("a column that the keys of grouping sets decide on")?;
+                        }
+                        let key = Expr::Column(column);
+                        grouping.listed.extend(push_new(&mut grouping.keys, &key).then_some(key));
                     }
                     Some(own) => {
                         let name = Column::new(own.table.clone(), &own.name);

@@ -29,7 +29,6 @@ use super::{
     Binder,
     error::{At, Result, invalid, invalid_in_postgresql, unsupported},
     expr::{Bound, has},
-    forms::check_shown,
     group::Grouping,
     order::Key,
     query::Role,
@@ -198,9 +197,7 @@ impl Binder<'_> {
         if is_planned {
             value = value.unalias_nested().data;
         }
-        if self.is_postgresql() && clauses.role == Role::Result {
-            check_shown(&value)?;
-        } else if self.is_postgresql() && clauses.role == Role::Start {
+        if self.is_postgresql() && clauses.role == Role::Start {
             value = unconstrained(value, scope.schema);
         }
         let other_name = (is_planned && last.is_none()).then(|| names::of_expr(written));
@@ -249,6 +246,7 @@ impl Binder<'_> {
             Some(table) => self.columns_of_table(table, scope)?,
             None => scope.columns.iter().filter(|own| own.reach != Reach::Qualified).collect(),
         };
+        columns.retain(|own| own.reach != Reach::Named);
         if columns.is_empty() {
             return invalid_in_postgresql(Condition::Syntax, "SELECT * with no tables specified is not valid");
         }

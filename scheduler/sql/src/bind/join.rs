@@ -82,8 +82,10 @@ impl Binder<'_> {
             JoinOperator::CrossJoin(ast::JoinConstraint::None) => (JoinType::Inner, None),
             _ => return unsupported("this kind of join"),
         };
-        let right = self.beside(&left, &join.relation, before, outer)?;
-        let (right, is_lateral) = self.apart(&left, right).at(|| join.relation.span())?;
+        let (right, is_lateral) = self.beside(&left, &join.relation, before, outer)?;
+        let right = if matches!(kind, JoinType::Left | JoinType::Full) { self.with_found(right)? } else { right };
+        let left = if matches!(kind, JoinType::Right | JoinType::Full) { self.with_found(left)? } else { left };
+        let (right, is_lateral) = self.apart(&left, (right, is_lateral)).at(|| join.relation.span())?;
         if is_lateral && matches!(kind, JoinType::Right | JoinType::Full | JoinType::RightSemi | JoinType::RightAnti) {
             return unsupported("a RIGHT or FULL join with a LATERAL table that refers to others");
         }

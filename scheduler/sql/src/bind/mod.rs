@@ -1,10 +1,10 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
 //! * `scope` says what a name means, `types` and `registered` which SQL type a value has, and `error` where a statement is wrong.
-//! * `statement`, `query`, `cte`, `set_ops` and `values` bind whole queries.
+//! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
-//! * `expr` binds expressions, with `literals`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas` and `forms`.
+//! * `expr` binds expressions, with `literals`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `rows` and `forms`.
 //!
 //! Each node gets the typed rules of its [dialect](crate::dialect). A form that is short for another one is expanded where
 //! it is met; the statement's tree never changes. Plan columns keep their written names, unless two would clash.
@@ -26,7 +26,9 @@ mod order;
 mod pivot;
 mod query;
 mod registered;
+mod rows;
 mod scope;
+mod search;
 mod select;
 mod set_ops;
 mod statement;
@@ -37,9 +39,12 @@ mod unnest;
 mod values;
 mod window;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
-use ancho_core::dialect::SqlDialect;
+use ancho_core::{dialect::SqlDialect, release::ClusterVersion};
 use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{ResolvedTableReference, TableReference},
@@ -58,6 +63,7 @@ use self::{
     scope::{Relation, Scope},
     types::SqlType,
 };
+use crate::ast::versions::Storing;
 
 /// What the binder asks of the catalog besides the session's tables and functions. A session has one as the extension
 /// `Box<dyn Catalog>`, or else has no keys and no SQL functions.
@@ -137,6 +143,10 @@ struct Binder<'a> {
     subquery_types: Vec<(Arc<LogicalPlan>, SqlType)>,
     /// The calls without an alias in the `FROM` that is being bound.
     calls_in_from: Vec<String>,
+    /// The names by which the query of that `FROM` may mean the rows of its tables.
+    whole_rows: HashSet<String>,
+    /// The names of the fields of each kind of row that the statement makes.
+    row_types: HashSet<Vec<String>>,
     numbers: Numbers,
     naming: Naming,
     budget: Budget,
@@ -166,6 +176,8 @@ impl<'a> Binder<'a> {
             has_text_types: false,
             subquery_types: Vec::new(),
             calls_in_from: Vec::new(),
+            whole_rows: HashSet::new(),
+            row_types: HashSet::new(),
             numbers: Numbers::Exact,
             naming: Naming::default(),
             budget: Budget::default(),
@@ -180,6 +192,14 @@ impl<'a> Binder<'a> {
 
     fn is_postgresql(&self) -> bool {
         self.dialect.is_postgresql()
+    }
+
+    /// Refuses a form in SQL that is to be stored, if a scheduler of the cluster might not know it.
+    fn since_v4(&self, form: &str) -> Result<()> {
+        if let Some(cluster) = self.session.config().get_extension::<Storing>() {
+            cluster.0.require(ClusterVersion::V4, &format!("storing {form}"))?;
+        }
+        Ok(())
     }
 
     fn defined_function(&self, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {

@@ -301,6 +301,13 @@ impl Binder<'_> {
             Some(text) => cast(lit(text), array_strings::list_of(&value.get_type(scope.schema)?)),
             None => self.expr(right, scope)?,
         };
+        if is_membership && self.row_fields(&value, scope.schema).is_some() {
+            // The usual search for a NULL element cannot compare structs.
+            let test = "CASE WHEN empty(_2) THEN FALSE \
+                        ELSE array_has(_2, _1) OR (cardinality(array_compact(_2)) < cardinality(_2) AND NULL) END";
+            let is_found = self.template(test, vec![value, list], scope)?;
+            return Ok(if is_all { not(is_found) } else { is_found });
+        }
         if !is_membership {
             type_parameter(&mut list, || Some(DataType::new_list(value.get_type(scope.schema).ok()?, true)));
         } else if let Some(common) = typed_operators::common_decimal(&value, &list, scope.schema) {

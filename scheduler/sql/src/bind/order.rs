@@ -96,6 +96,16 @@ impl Binder<'_> {
                 order.push(Key { sort: sort_key(key.sort.expr, written)?, ..key });
             }
         }
+        // A limit keeps the first of the rows that a function returns for one row.
+        if self.is_postgresql()
+            && clauses.distinct.is_none()
+            && clauses.ordering.fetch.is_some()
+            && !(order.is_empty() || grouping.is_present || clauses.ordering.with_ties)
+            && let Some(position) = self.position_in_lists(scope)?
+        {
+            let first = output_key(0, Span::empty(), scope);
+            order.push(Key { sort: position.sort(true, false), output: None, sql_type: SqlType::Arrow, ..first });
+        }
         Ok((on, order))
     }
 

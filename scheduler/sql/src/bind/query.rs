@@ -57,14 +57,24 @@ impl Binder<'_> {
     }
 
     fn query_in_scope(&mut self, query: &ast::Query, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
+        if query.settings.is_some() {
+            return invalid(Condition::Syntax, "SEARCH and CYCLE need a recursive WITH query");
+        }
         if let Some(with) = &query.with {
             self.define(with, outer)?;
         }
         let mut body = query.body.as_ref();
         // `(SELECT …) ORDER BY …` is the same without the parentheses.
         while let SetExpr::Query(inner) = body
-            && let ast::Query { with: None, order_by: None, limit_clause: None, fetch: None, pipe_operators, .. } =
-                &**inner
+            && let ast::Query {
+                with: None,
+                order_by: None,
+                limit_clause: None,
+                fetch: None,
+                settings: None,
+                pipe_operators,
+                ..
+            } = &**inner
             && pipe_operators.is_empty()
             && inner.body.as_select().is_none_or(|select| select.top.is_none())
         {

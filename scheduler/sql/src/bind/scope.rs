@@ -41,6 +41,8 @@ pub(super) struct ScopeColumn {
     pub(super) reach: Reach,
     /// The primary key of its table.
     pub(super) key: Option<Arc<[Column]>>,
+    /// NULL just where an outer join has found no row of its table.
+    pub(super) found: Option<Column>,
 }
 
 /// How a column can be referred to.
@@ -51,12 +53,14 @@ pub(super) enum Reach {
     Qualified,
     /// Only by `*`, since it repeats an earlier column.
     Wildcard,
+    /// Not by `*`, since `SEARCH` or `CYCLE` adds it.
+    Named,
 }
 
 impl ScopeColumn {
     pub(super) fn new(column: Column, sql_type: SqlType) -> Self {
         let (table, name) = (column.relation.clone(), column.name.clone());
-        Self { table, name, other_name: None, column, sql_type, reach: Reach::Any, key: None }
+        Self { table, name, other_name: None, column, sql_type, reach: Reach::Any, key: None, found: None }
     }
 
     pub(super) fn value(&self) -> Expr {
@@ -126,17 +130,19 @@ impl Relation {
         self
     }
 
-    /// With these names for its columns, if there are any.
+    /// With these names for its first columns.
     pub(super) fn renamed(self, names: &[ast::TableAliasColumnDef]) -> Result<Self> {
         if names.is_empty() {
             return Ok(self);
         }
-        if names.len() != self.columns.len() {
+        if names.len() > self.columns.len() {
             let (has, given) = (self.columns.len(), names.len());
             let message = format!("the table has {has} columns, but {given} names are given for them");
             return invalid_in_postgresql(Condition::BadPosition, message).at(|| names[0].name.span);
         }
-        self.with_names(names.iter().map(|column| folded(&column.name)).collect()).at(|| names[0].name.span)
+        let others = self.columns[names.len()..].iter().map(|own| own.name.clone());
+        let all = names.iter().map(|column| folded(&column.name)).chain(others).collect();
+        self.with_names(all).at(|| names[0].name.span)
     }
 
     pub(super) fn with_names(self, names: Vec<String>) -> Result<Self> {
@@ -349,6 +355,11 @@ impl Binder<'_> {
             if let Some((column, used)) = level.column(parts, true)? {
                 return Ok(with_fields(self.reference(column, &parts[used - 1], level, depth)?, used));
             }
+        }
+        if let Some(table) = bare.filter(|_| self.is_postgresql())
+            && let Some(row) = self.table_row(table, scope)?
+        {
+            return Ok(row);
         }
         if parts.len() > 4 { unsupported(format!("the name {}", parts.join("."))) } else { Err(scope.unknown(parts)) }
     }

@@ -139,7 +139,11 @@ impl Binder<'_> {
         if self.is_postgresql() {
             refusals::check_grouping_sets(select)?;
         }
+        let has_outer_join = select.from.iter().any(has_outer_join);
+        let whole_rows = if has_outer_join { self.row_names(select, ordering.keys) } else { HashSet::new() };
+        let outer_rows = std::mem::replace(&mut self.whole_rows, whole_rows);
         let (rows, windows) = (self.from(&select.from, outer)?, named_windows::defined(select)?);
+        self.whole_rows = outer_rows;
         let is_planned = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(own) if contains(own, |part| matches!(part, ast::Expr::Cast { .. })));
         let outer_casts = take(&mut self.naming.casts);
         if !self.is_postgresql() && select.projection.iter().any(is_planned) {
@@ -155,7 +159,7 @@ impl Binder<'_> {
             windows: Some(&windows),
             ordering: ordering.clone(),
             role,
-            has_outer_join: select.from.iter().any(has_outer_join),
+            has_outer_join,
             ..Clauses::of(&select.projection)
         };
         let rows = self.select_from(rows, &clauses, outer);

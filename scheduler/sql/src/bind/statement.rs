@@ -23,10 +23,7 @@ use super::{
     query::Role,
     scope::{Relation, of_names, project, table_name},
 };
-use crate::{
-    dialect::{input_order, refusals},
-    logical::text_types,
-};
+use crate::{dialect::input_order, logical::text_types};
 
 impl Binder<'_> {
     pub(super) async fn statement(&mut self, statement: Statement) -> Result<LogicalPlan> {
@@ -36,10 +33,8 @@ impl Binder<'_> {
         };
         match *sql {
             Sql::Query(query) => {
-                if self.is_postgresql() {
-                    refusals::check_result(&query.body).at(|| query.span())?;
-                }
-                Ok(self.rows(&query, Role::Result)?.plan)
+                let rows = self.rows(&query, Role::Result)?;
+                self.shown(rows.plan)
             }
             Sql::Insert(insert) => self.insert(&insert).at(|| insert.span()),
             Sql::CreateTable(create) if create.query.is_some() => self.create_table(create).await,

@@ -270,7 +270,7 @@ impl Binder<'_> {
                 .chain(defaults.map(|own| ast::TableAliasColumnDef { name: quoted(&own), data_type: None })),
         );
         let mut rows = rows.renamed(&all)?;
-        if is_one && names.is_empty() {
+        if is_one && (names.is_empty() || (self.is_postgresql() && !is_numbered)) {
             rows.columns[0].other_name = Some(own_name.to_owned());
         }
         rows.called(own_name)
@@ -288,6 +288,11 @@ impl Binder<'_> {
                 string(column.name.unwrap_or_default()),
                 filled(column.value, &[function("unnest", vec![column.list])])?,
             ]);
+        }
+        if fields.len() > 2 && self.is_postgresql() {
+            self.row_types.insert(
+                fields.iter().step_by(2).filter_map(crate::ast::shorthands::literal).map(str::to_owned).collect(),
+            );
         }
         let value = if fields.len() == 2 { fields.remove(1) } else { function("named_struct", fields) };
         let values = self.typed_arguments(name, &written, scope)?;

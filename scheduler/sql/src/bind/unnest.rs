@@ -1,10 +1,10 @@
 //! `unnest` in expressions. The lists of one level are unnested side by side.
 use ancho_core::{error::Error, tree::Tree};
-use ancho_semantics::workarounds::correlated::{outer_column, outer_references, subquery_of};
+use ancho_semantics::workarounds::correlated::{has_subquery, outer_column, outer_references, subquery_of};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, NullHandling, RecursionUnnestOption, UnnestOptions, tree_node::TreeNodeRecursion},
-    logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder},
+    logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, cast, expr::Unnest},
 };
 
 use super::{
@@ -34,6 +34,30 @@ fn list_of(mut call: &Expr) -> (&Expr, usize) {
 }
 
 impl Binder<'_> {
+    /// Numbers the rows that the select list makes of one row, if it unnests one level of lists that can be computed twice.
+    pub(super) fn position_in_lists(&self, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        let (mut calls, mut lengths) = (Vec::new(), Vec::new());
+        for item in scope.outputs {
+            item.expr.apply(|part| {
+                calls.extend(is_unnest(part).then(|| part.clone()));
+                Ok(TreeNodeRecursion::Continue)
+            })?;
+        }
+        for call in calls {
+            let Expr::Unnest(Unnest { expr: list, outer: false }) = call else { return Ok(None) };
+            let is_list = matches!(list.get_type(scope.schema)?, DataType::List(_));
+            if !is_list || has(&list, is_unnest) || list.is_volatile() || has_subquery(&list)? {
+                return Ok(None);
+            }
+            lengths.push(cast(self.function("array_length")?.call(vec![*list]), DataType::Int64));
+        }
+        if lengths.is_empty() {
+            return Ok(None);
+        }
+        let positions = self.function("range")?.call(vec![self.function("greatest")?.call(lengths)]);
+        Ok(Some(Expr::Unnest(Unnest { expr: Box::new(positions), outer: false })))
+    }
+
     /// Replaces the calls by columns. The plan keeps only the columns that the expressions need.
     pub(super) fn unnest(&mut self, mut plan: LogicalPlan, mut exprs: Vec<&mut Expr>) -> Result<LogicalPlan> {
         while exprs.iter().any(|expr| has(expr, is_unnest)) {

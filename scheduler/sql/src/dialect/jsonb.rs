@@ -5,7 +5,10 @@ use ancho_core::{dialect::Declared, error::Error, text_types::TextType, tree::Tr
 use ancho_semantics::functions::{json, postgresql::call};
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{DFSchema, tree_node::Transformed},
+    common::{
+        DFSchema,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     error::Result,
     logical_expr::{Expr, ExprSchemable, cast, lit},
 };
@@ -97,9 +100,17 @@ fn constructed(name: &str, values: &mut [Expr], schema: &DFSchema) -> Result<Exp
 /// An argument of a constructor. Written calls are replaced by now, so a `jsonb_build_object` is the row of a table.
 fn member(mut value: Expr, schema: &DFSchema) -> Result<Expr> {
     pad(&mut value, schema)?;
-    let rewritten = value.transform_up(|part| {
+    let rewritten = value.transform_down(|part| {
         let mut members = match part {
+            Expr::ScalarFunction(text) if text.name() == "ancho_pg_row_text" => {
+                return Ok(Transformed::new(Expr::ScalarFunction(text), false, TreeNodeRecursion::Jump));
+            }
             Expr::ScalarFunction(row) if row.name() == "jsonb_build_object" => row.args,
+            Expr::ScalarFunction(row)
+                if row.name() == "named_struct" && row.args.first().and_then(text_of) == Some("f1") =>
+            {
+                row.args
+            }
             Expr::ScalarFunction(row) if row.name() == "struct" => {
                 row.args.into_iter().enumerate().flat_map(|(at, field)| [lit(format!("f{}", at + 1)), field]).collect()
             }

@@ -3,34 +3,13 @@ use ancho_core::{
     dialect::folded,
     error::{Error, Result},
 };
-use datafusion::logical_expr::sqlparser::ast::{DataType, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr};
+use datafusion::logical_expr::sqlparser::ast::{DataType, Expr, GroupByExpr, Ident, Select, SelectItem};
 
-use crate::syntax::{contains, function_name};
-
-fn calls(expr: &Expr, name: &str) -> bool {
-    matches!(expr, Expr::Function(call) if function_name(call).as_deref() == Some(name))
-}
-
-/// A row has JSON for its text.
-fn check_shown(value: &Expr) -> Result<()> {
-    let is_row_of_set = calls(value, "named_struct") && contains(value, |part| calls(part, "unnest"));
-    if is_row_of_set || calls(value, "row") || matches!(value, Expr::Tuple(_)) {
-        return Err(Error::unsupported("the text of a row is not supported; select its fields, or use to_json"));
-    }
-    Ok(())
-}
-
-pub(crate) fn check_result(body: &SetExpr) -> Result<()> {
-    body.as_select().iter().flat_map(|select| &select.projection).try_for_each(|item| match item {
-        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => check_shown(expr),
-        _ => Ok(()),
-    })
-}
+use crate::syntax::contains;
 
 pub(crate) fn check_cast(expr: &Expr) -> Result<()> {
-    let Expr::Cast { expr: value, data_type, .. } = expr else { return Ok(()) };
+    let Expr::Cast { data_type, .. } = expr else { return Ok(()) };
     match data_type {
-        DataType::Text | DataType::Varchar(_) => check_shown(value),
         DataType::Interval { precision: Some(_), .. } | DataType::Interval { fields: Some(_), .. } => {
             Err(Error::unsupported(format!("type {data_type} is not supported; use INTERVAL")))
         }

@@ -12,6 +12,7 @@ pub mod identity;
 pub mod like;
 pub mod precedence;
 mod quantified_values;
+pub(crate) mod query_forms;
 #[doc(hidden)]
 pub mod spellings;
 #[doc(hidden)]
@@ -86,14 +87,21 @@ pub(crate) fn has_array_in_parentheses(sql: &str) -> bool {
     angles(&written) < angles(&builtin_names::rewritten(written))
 }
 
+/// Whether the text has a form that the syntax tree does not show, and that only [`query_forms`] makes readable.
+pub(crate) fn has_query_form(sql: &str) -> bool {
+    let written = limits::with_dialect(sql.len(), |dialect| tokens(dialect, sql)).and_then(asof_join::marked);
+    !query_forms::replacements(&written.unwrap_or_default()).is_empty()
+}
+
 fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
     parser_over(dialect, rewritten(tokens)?)
 }
 
 fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     let tokens = builtin_names::rewritten(tokens);
-    let tokens = asof_join::marked(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens))))?;
-    Ok(quantified_values::wrapped(spellings::rewritten(tokens)))
+    let tokens = asof_join::marked(identity::rewritten(definitions::prepared(tokens)))?;
+    let tokens = frame_exclusion::moved(spellings::rewritten(tokens));
+    Ok(query_forms::rewritten(quantified_values::wrapped(tokens)))
 }
 
 fn parser_over(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
