@@ -27,7 +27,6 @@ use super::{
     Binder,
     error::{At, Result, unsupported},
     expr::argument,
-    forms::check_shown,
     scope::Scope,
 };
 use crate::{
@@ -97,9 +96,6 @@ impl Binder<'_> {
                 value = *rounded.expr;
             }
             return self.adapted(Expr::TryCast(TryCast::new_from_field(Box::new(value), to)), scope);
-        }
-        if self.is_postgresql() && to.data_type().is_string() {
-            check_shown(&value)?;
         }
         if self.is_postgresql()
             && PgType::of(&to).base == Base::Char
