@@ -12,7 +12,6 @@ pub mod analyzer;
 mod angles;
 #[doc(hidden)]
 pub mod attempt;
-mod backtracking;
 mod bitwise;
 mod braces;
 pub mod broadcast;

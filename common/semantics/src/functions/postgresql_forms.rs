@@ -31,11 +31,7 @@ use super::{
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let all = [
         Scalar::new("ancho_pg_pattern", &[Text, Text], Utf8View, |a, n| {
-            map_to_texts(a, n, |row| Ok(Some(translated(row.text(0), row.text(1), false)?)))
-        })
-        .optional(1),
-        Scalar::new("ancho_pg_regexp_pattern", &[Text, Text], Utf8View, |a, n| {
-            map_to_texts(a, n, |row| Ok(Some(translated(row.text(0), row.text(1), true)?)))
+            map_to_texts(a, n, |row| Ok(Some(translated(row.text(0), row.text(1))?)))
         })
         .optional(1),
         Scalar::new("ancho_pg_zone", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| zone(row.text(0)).map(Some))),

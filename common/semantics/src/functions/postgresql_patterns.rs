@@ -3,8 +3,6 @@ use std::str::Chars;
 
 use ancho_core::error::{Error, Result};
 
-use super::backtracking::MARK;
-
 /// The others have only ASCII characters.
 const CLASSES: [(&str, &str); 6] = [
     ("alnum", r"\p{Alphabetic}0-9"),
@@ -15,8 +13,8 @@ const CLASSES: [(&str, &str); 6] = [
     ("word", r"\w"),
 ];
 
-/// A malformed pattern stays malformed. One that needs backtracking gets its mark, or is refused.
-pub(super) fn translated(pattern: &str, flags: &str, may_backtrack: bool) -> Result<String> {
+/// A malformed pattern stays malformed.
+pub(super) fn translated(pattern: &str, flags: &str) -> Result<String> {
     if let Some(literal) = pattern.strip_prefix("***=") {
         return Ok(regex::escape(literal));
     }
@@ -28,30 +26,22 @@ pub(super) fn translated(pattern: &str, flags: &str, may_backtrack: bool) -> Res
     }
     let by_lines = flags.contains(['m', 'n']) || options.contains(['m', 'n']);
     let mut out = if options.is_empty() { String::new() } else { format!("(?{})", options.replace('n', "m")) };
-    let (mut letters, mut backtracks) = (pattern.chars(), false);
+    let mut letters = pattern.chars();
     while let Some(letter) = letters.next() {
         let rest = letters.as_str();
         match letter {
-            '\\' if rest.bytes().take_while(u8::is_ascii_digit).count() == 1 && !rest.starts_with('0') => {
-                backtracks = true;
-                out.push(letter);
-            }
             '\\' => escape(&mut letters, &mut out)?,
             '[' => bracket(&mut letters, by_lines, &mut out)?,
             '.' if !by_lines => out.push_str("(?s:.)"),
             '{' if !rest.starts_with(|next: char| next.is_ascii_digit()) => out.push_str(r"\{"),
             '{' if is_fixed_and_lazy(rest) => return Err(refusal("a lazy quantifier of two equal counts")),
             '(' if ["?=", "?!", "?<=", "?<!"].into_iter().any(|start| rest.starts_with(start)) => {
-                backtracks = true;
-                out.push(letter);
+                return Err(refusal("lookahead or lookbehind"));
             }
             other => out.push(other),
         }
     }
-    if backtracks && !may_backtrack {
-        return Err(Error::unsupported("back references and lookaround are supported only in a literal pattern"));
-    }
-    Ok(if backtracks { format!("{MARK}{out}") } else { out })
+    Ok(out)
 }
 
 /// `{1,1}?`, after its brace. Its only effect is to make what it follows prefer the shortest match.
@@ -77,7 +67,7 @@ fn escape(letters: &mut Chars<'_>, out: &mut String) -> Result<()> {
         Some('e') => out.push_str(r"\x1b"),
         Some('d') => out.push_str("[0-9]"),
         Some('D') => out.push_str("[^0-9]"),
-        Some('0'..='9') => return Err(refusal("an octal escape")),
+        Some('0'..='9') => return Err(refusal("a back reference or octal escape")),
         Some(plain @ ('<' | '>' | '\u{80}'..)) => out.push(plain),
         Some(other) => out.extend(['\\', other]),
         None => out.push('\\'),

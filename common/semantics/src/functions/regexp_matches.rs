@@ -1,5 +1,5 @@
 //! PostgreSQL's functions over all matches of a regular expression, with its flags.
-use std::{ops::Range, sync::Arc};
+use std::{iter, sync::Arc};
 
 use ancho_core::{
     convert::quoted,
@@ -11,10 +11,9 @@ use arrow::{
     datatypes::DataType,
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
-use regex::Regex;
+use regex::{Captures, Match, Regex};
 
 use super::{
-    backtracking::{Groups, MARK, Program},
     row::{Row, map_rows, map_to_lists, map_to_texts},
     scalar::{
         Previous, Scalar,
@@ -31,7 +30,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("regexp_split_to_array", &[Text, Text, Text], list_of_texts(), split).optional(1),
         Scalar::new("regexp_substr", &[Text, Text, Integer, Integer, Text, Integer], DataType::Utf8View, substring)
             .optional(4),
-        Scalar::new("ancho_pg_regexp_count", &[Text, Text, Integer, Text], DataType::Int32, count).optional(2),
         Scalar::new(
             "ancho_pg_regexp_instr",
             &[Text, Text, Integer, Integer, Integer, Text, Integer],
@@ -51,12 +49,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     all.into_iter().map(Scalar::function).collect()
 }
 
-enum Pattern {
-    Linear(Arc<Regex>),
-    Backtracking(Program),
-}
-
-fn compile(pattern: &str, flags: &str) -> Result<Pattern> {
+fn compile(pattern: &str, flags: &str) -> Result<Arc<Regex>> {
     let (mut case, mut lines, mut spaces) = ("", "s", "");
     for flag in flags.chars() {
         match flag {
@@ -69,67 +62,31 @@ fn compile(pattern: &str, flags: &str) -> Result<Pattern> {
             other => return Err(bad_argument(format!("the regular expression flag '{other}' is not supported here"))),
         }
     }
-    let flags = [case, lines, spaces].concat();
-    if let Some(pattern) = pattern.strip_prefix(MARK) {
-        return Ok(Pattern::Backtracking(Program::new(pattern, &flags)?));
-    }
-    regexes::compiled(pattern, &flags).map(Pattern::Linear).ok_or_else(|| {
+    regexes::compiled(pattern, &[case, lines, spaces].concat()).ok_or_else(|| {
         let message = format!("{} is not a valid regular expression", quoted(pattern));
         Error::invalid(message).with(Condition::BadPattern).into()
     })
 }
 
 /// Unlike the library's iterator, it includes an empty match right after another match.
-struct Matches<'a> {
-    pattern: &'a Pattern,
-    text: &'a str,
-    start: usize,
-    steps: usize,
+fn matches<'a>(regex: &Regex, text: &'a str, skipped_characters: usize) -> impl Iterator<Item = Captures<'a>> {
+    let mut start = text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(skipped_characters).unwrap_or(usize::MAX);
+    iter::from_fn(move || {
+        text.get(start..)?;
+        let groups = regex.captures_at(text, start)?;
+        let whole = groups.get(0)?;
+        start = whole.end();
+        if whole.is_empty() {
+            start += text[start..].chars().next().map_or(1, char::len_utf8);
+        }
+        Some(groups)
+    })
 }
 
-impl<'a> Matches<'a> {
-    /// Those after so many characters.
-    fn new(pattern: &'a Pattern, text: &'a str, skipped: usize) -> Self {
-        let start = text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(skipped);
-        Self { pattern, text, start: start.unwrap_or(usize::MAX), steps: 0 }
-    }
-
-    /// The next match, and its groups.
-    fn advance(&mut self) -> Result<Option<(Range<usize>, Groups)>> {
-        let (text, start) = (self.text, self.start);
-        let groups: Option<Groups> = match self.pattern {
-            _ if start > text.len() => None,
-            Pattern::Linear(regex) if regex.captures_len() == 1 => {
-                regex.find_at(text, start).map(|whole| vec![Some(whole.range())])
-            }
-            Pattern::Linear(regex) => {
-                regex.captures_at(text, start).map(|all| all.iter().map(|group| group.map(|own| own.range())).collect())
-            }
-            Pattern::Backtracking(program) => program.find(text, start, &mut self.steps)?,
-        };
-        let Some(groups) = groups else { return Ok(None) };
-        let whole = groups[0].clone().unwrap_or_default();
-        self.start = whole.end;
-        if whole.is_empty() {
-            self.start += text[whole.end..].chars().next().map_or(1, char::len_utf8);
-        }
-        Ok(Some((whole, groups)))
-    }
-
-    /// A group of the match after `skipped` others. A pattern without groups is its own first group.
-    fn group(mut self, mut skipped: usize, group: usize) -> Result<Option<Range<usize>>> {
-        while let Some((whole, groups)) = self.advance()? {
-            if skipped == 0 {
-                return Ok(if group == 1 && groups.len() == 1 {
-                    Some(whole)
-                } else {
-                    groups.into_iter().nth(group).flatten()
-                });
-            }
-            skipped -= 1;
-        }
-        Ok(None)
-    }
+/// A group of the match after `nth` others. A pattern without groups is its own first group.
+fn group_of<'a>(regex: &Regex, text: &'a str, skipped: usize, nth: usize, group: usize) -> Option<Match<'a>> {
+    let group = if group == 1 && regex.captures_len() == 1 { 0 } else { group };
+    matches(regex, text, skipped).nth(nth)?.get(group)
 }
 
 /// An argument that counts from `first`, which is also its default, as an index from 0.
@@ -143,20 +100,15 @@ fn groups(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let (mut previous, mut bytes) = (Previous::new(), 0);
     for index in 0..rows {
         if let Some(row) = Row::new(arguments, index) {
-            let (text, pattern, flags) = (row.text(0), row.text(1), row.text(2));
-            let pattern: &Pattern = previous.get((pattern, flags), || compile(pattern, &flags.replace('g', "")))?;
-            let mut matches = Matches::new(pattern, text, 0);
-            while let Some((_, found)) = matches.advance()? {
-                let skipped = usize::from(found.len() > 1);
-                for group in found.into_iter().skip(skipped).map(|group| text.get(group?)) {
-                    bytes += (size_of::<u128>() + group.map_or(0, str::len)) as u64;
+            let (pattern, flags) = (row.text(1), row.text(2));
+            let regex: &Arc<Regex> = previous.get((pattern, flags), || compile(pattern, &flags.replace('g', "")))?;
+            for found in matches(regex, row.text(0), 0).take(if flags.contains('g') { usize::MAX } else { 1 }) {
+                for group in found.iter().skip(usize::from(found.len() > 1)) {
+                    bytes += (size_of::<u128>() + group.map_or(0, |group| group.len())) as u64;
                     memory::check("regexp_matches", bytes, rows)?;
-                    column.values().values().append_option(group);
+                    column.values().values().append_option(group.map(|group| group.as_str()));
                 }
                 column.values().append(true);
-                if !flags.contains('g') {
-                    break;
-                }
             }
         }
         column.append(true);
@@ -168,13 +120,12 @@ fn groups(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 fn split(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let mut previous = Previous::new();
     map_to_lists(arguments, rows, |row, push| {
-        let pattern: &Pattern = previous.get((row.text(1), row.text(2)), || compile(row.text(1), row.text(2)))?;
+        let regex: &Arc<Regex> = previous.get((row.text(1), row.text(2)), || compile(row.text(1), row.text(2)))?;
         let (text, mut start) = (row.text(0), 0);
-        let mut matches = Matches::new(pattern, text, 0);
-        while let Some((found, _)) = matches.advance()? {
-            if found.end > start && found.start < text.len() {
-                push(Some(&text[start..found.start]))?;
-                start = found.end;
+        for found in regex.find_iter(text) {
+            if found.end() > start && found.start() < text.len() {
+                push(Some(&text[start..found.start()]))?;
+                start = found.end();
             }
         }
         push(Some(&text[start..]))
@@ -186,20 +137,8 @@ fn substring(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     map_to_texts(arguments, rows, |row| {
         let index = |at: usize, first: i64| index_of(row, at, first, "regexp_substr");
         let (text, skipped, nth, group) = (row.text(0), index(2, 1)?, index(3, 1)?, index(5, 0)?);
-        let pattern: &Pattern = previous.get((row.text(1), row.text(4)), || compile(row.text(1), row.text(4)))?;
-        Ok(Matches::new(pattern, text, skipped).group(nth, group)?.map(|found| text[found].to_owned()))
-    })
-}
-
-fn count(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-    let mut previous = Previous::new();
-    map_rows::<Int32Array, i32>(arguments, rows, |row| {
-        let pattern: &Pattern = previous.get((row.text(1), row.text(3)), || compile(row.text(1), row.text(3)))?;
-        let (mut matches, mut count) = (Matches::new(pattern, row.text(0), index_of(row, 2, 1, "regexp_count")?), 0);
-        while matches.advance()?.is_some() {
-            count += 1;
-        }
-        Ok(Some(count))
+        let regex: &Arc<Regex> = previous.get((row.text(1), row.text(4)), || compile(row.text(1), row.text(4)))?;
+        Ok(group_of(regex, text, skipped, nth, group).map(|found| found.as_str().to_owned()))
     })
 }
 
@@ -211,9 +150,9 @@ fn position(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         if side > 1 {
             return Err(bad_argument("argument 5 of regexp_instr must be 0 or 1".to_owned()));
         }
-        let pattern: &Pattern = previous.get((row.text(1), row.text(5)), || compile(row.text(1), row.text(5)))?;
-        let found = Matches::new(pattern, text, skipped).group(nth, group)?;
-        let offset = found.map(|found| if side == 0 { found.start } else { found.end });
+        let regex: &Arc<Regex> = previous.get((row.text(1), row.text(5)), || compile(row.text(1), row.text(5)))?;
+        let found = group_of(regex, text, skipped, nth, group);
+        let offset = found.map(|found| if side == 0 { found.start() } else { found.end() });
         Ok(Some(offset.map_or(0, |offset| text[..offset].chars().count() as i32 + 1)))
     })
 }
@@ -229,15 +168,13 @@ fn replace(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
                 "regexp_replace takes a start of at least 1, and a match of at least 0".to_owned(),
             ));
         }
-        let pattern: &Pattern = previous.get((pattern, flags), || compile(pattern, &flags.replace('g', "")))?;
-        let mut matches = Matches::new(pattern, text, (start - 1) as usize);
-        let (mut out, mut copied, mut number) = (String::new(), 0, 0_i64);
-        while let Some((whole, groups)) = matches.advance()? {
-            number += 1;
-            if number >= wanted {
-                out.push_str(&text[copied..whole.start]);
-                expand(row.text(2), text, &groups, &mut out)?;
-                copied = whole.end;
+        let regex: &Arc<Regex> = previous.get((pattern, flags), || compile(pattern, &flags.replace('g', "")))?;
+        let (mut out, mut copied) = (String::new(), 0);
+        for (groups, number) in matches(regex, text, (start - 1) as usize).zip(1_i64..) {
+            if let Some(whole) = groups.get(0).filter(|_| number >= wanted) {
+                out.push_str(&text[copied..whole.start()]);
+                expand(row.text(2), &groups, &mut out)?;
+                copied = whole.end();
             }
             if number == wanted {
                 break;
@@ -248,8 +185,8 @@ fn replace(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
-fn expand(mut replacement: &str, text: &str, groups: &[Option<Range<usize>>], out: &mut String) -> Result<()> {
-    let group = |number: u8| groups.get(usize::from(number)).and_then(|own| text.get(own.clone()?)).unwrap_or("");
+fn expand(mut replacement: &str, groups: &Captures<'_>, out: &mut String) -> Result<()> {
+    let group = |number: u8| groups.get(usize::from(number)).map_or("", |own| own.as_str());
     while let Some((before, after)) = replacement.split_once('\\') {
         let (written, read) = match after.bytes().next() {
             Some(digit @ b'1'..=b'9') => (group(digit - b'0'), 1),
@@ -270,13 +207,13 @@ fn marked_part(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     let mut previous = Previous::new();
     map_to_texts(arguments, rows, |row| {
         let (text, written, escape) = (row.text(0), row.text(1), row.text(2));
-        let pattern: &Pattern = previous.get((written, escape), || {
-            let regex = similar_to::with_marked_group(written, escape).map_err(|reason| {
+        let regex: &Arc<Regex> = previous.get((written, escape), || {
+            let marked = similar_to::with_marked_group(written, escape).map_err(|reason| {
                 Error::invalid(format!("invalid SIMILAR pattern {}: {reason}", quoted(written)))
                     .with(Condition::BadPattern)
             })?;
-            compile(&regex, "")
+            compile(&marked, "")
         })?;
-        Ok(Matches::new(pattern, text, 0).group(0, 1)?.map(|found| text[found].to_owned()))
+        Ok(group_of(regex, text, 0, 0, 1).map(|found| found.as_str().to_owned()))
     })
 }

@@ -54,8 +54,8 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             concat!(include_str!("dialect.sql"), include_str!("dialect_forms.sql"), include_str!("intervals.sql"));
         assert_same_answers(&ancho, &oracle, statements).await;
         for sql in [
-            r"SELECT 'aa' ~ '\141'",
-            "SELECT 'a' ~ ('(?' || '=a)')",
+            r"SELECT 'aa' ~ '(a)\1'",
+            "SELECT 'a' ~ '(?=a)'",
             "SELECT 'a' ~ 'a{1,1}?'",
             "SET timezone = '+09:00'",
             "SELECT INTERVAL(0) '1.5 s'",

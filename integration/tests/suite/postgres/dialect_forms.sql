@@ -35,9 +35,8 @@ CREATE TABLE assigned (k INT PRIMARY KEY, j JSONB)
 INSERT INTO assigned VALUES (1, '{"a":[5]}'), (2, NULL)
 UPDATE assigned SET j['a'][2]['b'] = CASE WHEN k = 1 THEN '1e1'::jsonb END WHERE k > 0
 SELECT * FROM assigned ORDER BY k
--- Back references, lookaround and positions
-SELECT 'go go' ~ '^(\w+) \1$', 'go Go' ~* '^(\w+) \1$', 'go no' !~ '(\w\w) \1', 'a1' ~ '^(?=.*\d)(?!.*[A-Z]).{2,}$', regexp_match('x=12', '(?<=x=)\d+?'), regexp_split_to_array('oneTwoSix', '(?=[A-Z])'), regexp_count('aabcc', '(.)\1'), regexp_like('ab', '(?<!a|c)b')
-SELECT regexp_replace('1234567', '(\d)(?=(\d{3})+$)', '\1,', 'g'), regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
+-- Positions in regular expressions
+SELECT regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
 -- Bytes
 SELECT substring(b FROM 0 FOR 3), overlay(b PLACING '\x01' FROM 2), position('\x5c' IN b), trim(LEADING '\x00' FROM b), get_byte(b, 1), get_bit(b, 9), set_byte(b, 0, 257), set_bit(b, 8, 0), encode(b, 'escape'), decode(encode(b, 'escape'), 'escape') FROM (SELECT '\x00ff5c41'::bytea AS b) q
 SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::text, unistr('\00e9\\\+01F600\d83d\de00')

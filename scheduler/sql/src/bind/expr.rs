@@ -206,10 +206,10 @@ impl Binder<'_> {
         self.show_operands(&mut expr, scope.schema)?;
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
         let expr = typed::adapt(expr, scope.schema, zone)?;
-        if let Some(cluster) = self.session.config().get_extension::<versions::Storing>()
+        if self.session.config().get_extension::<versions::Storing>().is_some()
             && has(&expr, |part| matches!(part, Expr::ScalarFunction(call) if versions::is_bound_since_v4(call.name())))
         {
-            cluster.0.require(ancho_core::release::ClusterVersion::V4, "storing a call with these arguments")?;
+            self.since_v4("a call with these arguments")?;
         }
         Ok(self.with_registered_type(expr, scope.schema))
     }

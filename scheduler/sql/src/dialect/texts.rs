@@ -15,8 +15,6 @@ use super::{
 };
 
 const PATTERN: &str = "ancho_pg_pattern";
-/// The same, and it takes back references and lookaround.
-const ANY_PATTERN: &str = "ancho_pg_regexp_pattern";
 
 pub(super) fn pad(value: &mut Expr, schema: &DFSchema) -> Result<()> {
     if let Some(Declared::Char(length)) = declared(value, schema) {
@@ -27,7 +25,7 @@ pub(super) fn pad(value: &mut Expr, schema: &DFSchema) -> Result<()> {
 
 pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
     use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
-    if let Some(own) = with_own_matcher(expr, schema)? {
+    if let Some(own) = with_positions(expr, schema)? {
         *expr = own;
         return Ok(());
     }
@@ -74,56 +72,25 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
-/// Whether it is a literal that seems to have a back reference or lookaround.
-fn backtracks(pattern: &Expr) -> bool {
-    let Some(text) = text_of(pattern) else { return false };
-    ["(?=", "(?!", "(?<=", "(?<!"].into_iter().any(|start| text.contains(start))
-        || text.as_bytes().windows(2).any(|pair| matches!(pair, [b'\\', b'1'..=b'9']))
-}
-
-/// The forms that the engine's functions lack: such patterns, and the arguments that are positions.
-fn with_own_matcher(expr: &mut Expr, schema: &DFSchema) -> Result<Option<Expr>> {
-    use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
-    let position = |text: Expr, mut pattern: Expr, mut flags: Expr| -> Result<Expr> {
-        translate(&mut pattern, Some(&mut flags))?;
-        call("ancho_pg_regexp_instr", vec![text, pattern, lit(1_i64), lit(1_i64), lit(0_i64), flags])
-    };
-    let function = match expr {
-        Expr::BinaryExpr(BinaryExpr { left, op, right })
-            if matches!(*op, RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch) && backtracks(right) =>
-        {
-            pad(left, schema)?;
-            let flags = lit(if matches!(*op, RegexIMatch | RegexNotIMatch) { "i" } else { "" });
-            let (found, none) = (position(take(left.as_mut()), take(right.as_mut()), flags)?, lit(0_i32));
-            return Ok(Some(if matches!(*op, RegexMatch | RegexIMatch) { found.gt(none) } else { found.eq(none) }));
-        }
-        Expr::ScalarFunction(function) if function.name().starts_with("regexp_") => function,
-        _ => return Ok(None),
-    };
+/// The calls with positions among their arguments, which the engine's functions lack.
+fn with_positions(expr: &mut Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    let Expr::ScalarFunction(function) = expr else { return Ok(None) };
     let (name, values) = (function.name().to_owned(), &mut function.args);
     let is_integer = |at: usize| values.get(at).is_some_and(|value| type_of(value, schema).is_integer());
-    let (has_start, has_end, needs_it) = (is_integer(3), is_integer(4), values.get(1).is_some_and(backtracks));
-    let (own, flags) = match (name.as_str(), values.as_mut_slice()) {
-        ("regexp_like", [text, pattern, flags @ ..]) if needs_it && flags.len() < 2 => {
-            let flags = flags.first_mut().map_or_else(|| lit(""), take);
-            return Ok(Some(position(take(text), take(pattern), flags)?.gt(lit(0_i32))));
-        }
-        ("regexp_match", _) if needs_it => ("ancho_regexp_matches", 0),
-        ("regexp_count", _) if needs_it => ("ancho_pg_regexp_count", 1),
-        ("regexp_instr", all) if needs_it || has_end || all.len() > 6 => ("ancho_pg_regexp_instr", 3),
-        ("regexp_replace", all) if needs_it || has_start || all.len() > 4 => ("ancho_pg_regexp_replace", 1),
+    let (own, flags) = match name.as_str() {
+        "regexp_instr" if is_integer(4) || values.len() > 6 => ("ancho_pg_regexp_instr", 3),
+        "regexp_replace" if is_integer(3) || values.len() > 4 => ("ancho_pg_regexp_replace", 1),
         _ => return Ok(None),
     };
     // Its flags come before the positions.
-    if name == "regexp_replace" && (has_start || values.len() > 4) {
+    if name == "regexp_replace" {
         let flags = if values.len() > 5 { values.remove(5) } else { lit("") };
         values.insert(3, flags);
     }
     if let [_, pattern, rest @ ..] = values.as_mut_slice() {
         translate(pattern, rest.get_mut(flags))?;
     }
-    let result = call(own, take(values))?;
-    Ok(Some(if name == "regexp_match" { call("array_element", vec![result, lit(1_i64)])? } else { result }))
+    Ok(Some(call(own, take(values))?))
 }
 
 /// Such a filter can still be pushed into a scan.
@@ -139,7 +106,6 @@ fn replaced(text: Expr, from: &str, to: &str) -> Result<Expr> {
 }
 
 fn translate(pattern: &mut Expr, flags: Option<&mut Expr>) -> Result<()> {
-    let name = if backtracks(pattern) { ANY_PATTERN } else { PATTERN };
     let mut arguments = vec![take(pattern)];
     // A copy of anything more could double at each level of nesting.
     if let Some(flags) =
@@ -148,6 +114,6 @@ fn translate(pattern: &mut Expr, flags: Option<&mut Expr>) -> Result<()> {
         arguments.push(flags.clone());
         *flags = replaced(take(flags), "n", "m")?;
     }
-    *pattern = call(name, arguments)?;
+    *pattern = call(PATTERN, arguments)?;
     Ok(())
 }

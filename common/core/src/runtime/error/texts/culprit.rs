@@ -24,6 +24,19 @@ impl Error {
         token(&self.message).or_else(|| self.unresolved_name().map(Culprit::Name))
     }
 
+    /// The same error at another column of its line, if it has a position.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at_column(mut self, column: usize) -> Self {
+        if let Some(Culprit::Token(line, old, _)) = token(&self.message) {
+            let position = |column: usize| format!(" at Line: {line}, Column: {column}");
+            if let Some((before, after)) = self.message.rsplit_once(position(old).as_str()) {
+                self.message = format!("{before}{}{after}", position(column));
+            }
+        }
+        self
+    }
+
     /// The unknown or ambiguous name, whether or not the error has a position.
     #[doc(hidden)]
     #[must_use]
