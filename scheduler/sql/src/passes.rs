@@ -23,7 +23,7 @@ use datafusion::{
 use futures::FutureExt;
 
 #[doc(hidden)]
-pub use crate::bind::{Catalog, SqlFunction};
+pub use crate::bind::{Catalog, SqlFunction, without_row_texts};
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{
     ast::{catalog_forms, clauses},

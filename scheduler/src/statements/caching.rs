@@ -114,7 +114,7 @@ impl StatementContext {
         statement: &DfStatement,
     ) -> Result<Query> {
         counter!("ancho_scheduler_plan_cache_misses_total").increment(1);
-        let mut plan = attempt.logical(resolved(attempt, state, statement).await?, None).await?;
+        let mut plan = attempt.logical_for(resolved(attempt, state, statement).await?, None, true).await?;
         let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
         let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
             Key::of(self.scope(), self.dialect(), call.sql, values)
@@ -126,7 +126,7 @@ impl StatementContext {
         if binds_late {
             plan = bind(plan, values)?;
         } else if values.is_some() {
-            plan = attempt.logical(resolved(attempt, state, statement).await?, values).await?;
+            plan = attempt.logical_for(resolved(attempt, state, statement).await?, values, true).await?;
         }
         let closed = if is_open { None } else { reusable(&plan, values) };
         let schema = match (values.is_none() && !wanted.fields().is_empty(), &closed) {

@@ -102,7 +102,7 @@ impl StatementContext {
         let statement = self.parse(sql, state)?;
         self.admit_in_state(&statement, state)?;
         let Statement::Query(query) = &statement else { return Ok(None) };
-        attempt.logical(resolved(attempt, state, query).await?, row).await.map(Some)
+        attempt.logical_for(resolved(attempt, state, query).await?, row, true).await.map(Some)
     }
 }
 

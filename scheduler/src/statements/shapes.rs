@@ -122,7 +122,7 @@ impl StatementContext {
         if matches!(&statement, DfStatement::Statement(sql) if has_unnamed_subqueries(sql)) {
             return None;
         }
-        let plan = Box::pin(attempt.logical(statement.clone(), None)).await.ok()?;
+        let plan = Box::pin(attempt.logical_for(statement.clone(), None, true)).await.ok()?;
         let (session, types) = (attempt.session(), parameter_schema(&plan).ok()?);
         // Proves that the parser saw each literal where the shape did.
         if !types.fields().iter().map(|field| field.name().clone()).eq((1..=count).map(|n| format!("${n}"))) {

@@ -15,7 +15,12 @@ use ancho_planner::{
     },
     optimizer::rules,
 };
-use ancho_sql::{ast::parameters_in_values, logical::parameters::bind, parse::parse_query, passes::of_query};
+use ancho_sql::{
+    ast::parameters_in_values,
+    logical::parameters::bind,
+    parse::parse_query,
+    passes::{of_query, without_row_texts},
+};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::{Field, Schema, SchemaRef},
@@ -73,7 +78,7 @@ async fn plan_reading(
         error.message = error.message.replace(&format!("\"{INPUT}\"."), "");
         error
     })?;
-    bind(rules::rewrite(plan, &session)?, parameters)
+    bind(rules::rewrite(without_row_texts(plan), &session)?, parameters)
 }
 
 /// The rows as a table.

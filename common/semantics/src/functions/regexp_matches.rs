@@ -70,7 +70,8 @@ fn compile(pattern: &str, flags: &str) -> Result<Arc<Regex>> {
 
 /// Unlike the library's iterator, it includes an empty match right after another match.
 fn matches<'a>(regex: &Regex, text: &'a str, skipped_characters: usize) -> impl Iterator<Item = Captures<'a>> {
-    let mut start = text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(skipped_characters).unwrap_or(usize::MAX);
+    let mut start =
+        text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(skipped_characters).unwrap_or(usize::MAX);
     iter::from_fn(move || {
         text.get(start..)?;
         let groups = regex.captures_at(text, start)?;

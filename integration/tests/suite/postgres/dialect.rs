@@ -65,6 +65,12 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
         ] {
             assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");
         }
+        // Views and tables keep a row as the struct that earlier releases stored.
+        for (kind, name) in [("VIEW", "row_view"), ("TABLE", "row_table")] {
+            ancho.batch_execute(&format!("CREATE {kind} {name} AS SELECT r FROM (SELECT ROW(1, 2) AS r) q")).await?;
+            let row = ancho.query_one(&format!("SELECT r.c0, (r).f2 FROM {name}"), &[]).await?;
+            assert_eq!((row.get::<_, i64>(0), row.get::<_, i64>(1)), (1, 2), "{kind}");
+        }
         cluster.stop().await
     });
 }

@@ -196,10 +196,27 @@ impl Attempt {
     ///
     /// # Errors
     /// The statement is wrong or does not fit the parameters.
-    pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+    pub async fn logical(&self, statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+        // Its type is erased, since callers nest futures up to the compiler's limit.
+        futures::FutureExt::boxed(self.logical_for(statement, parameters, false)).await
+    }
+
+    /// The same. Only a result that `is_for_client` has the text of PostgreSQL's rows in place of structs.
+    ///
+    /// # Errors
+    /// As [`Self::logical`].
+    #[doc(hidden)]
+    pub async fn logical_for(
+        &self,
+        mut statement: DfStatement,
+        parameters: Option<&RecordBatch>,
+        is_for_client: bool,
+    ) -> Result<LogicalPlan> {
         let _span = Span::child("analyze");
         parameters_in_values::rewrite(&mut statement, parameters);
-        bind(rules::rewrite(files::plan(&self.session, statement).await?, &self.session)?, parameters)
+        let plan = files::plan(&self.session, statement).await?;
+        let plan = if is_for_client { plan } else { ancho_sql::passes::without_row_texts(plan) };
+        bind(rules::rewrite(plan, &self.session)?, parameters)
     }
 
     /// Columns of the plan's rows: those after type coercion, which decides for instance what a `UNION` of two integer

@@ -8,7 +8,9 @@ use datafusion::logical_expr::sqlparser::ast::{
     FunctionArguments, Query, Select, Subscript, TableFactor, TypedString, Visitor,
 };
 
-use super::{array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands, time_forms};
+use super::{
+    array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands, time_forms,
+};
 use crate::{
     dialect::{arrays::dimensions, spellings::element_by_name},
     parse::{has_array_in_parentheses, has_query_form},

@@ -45,7 +45,7 @@ impl Binder<'_> {
                     let start = self.body(left, Role::Start, outer)?;
                     let start = self.with_common_types(start, left)?.renamed(&cte.alias.columns)?;
                     self.check_names(&cte.alias, &start)?;
-                    let added = Added::of(&cte.query, if self.is_postgresql() { "f1" } else { "c0" })?;
+                    let added = Added::of(&cte.query)?;
                     let (start, carrying) = (self.with_first_values(start, &added, outer)?, added.carrying(right)?);
                     let step = carrying.as_ref().unwrap_or(right.as_ref());
                     self.recursion(&name, start, *set_quantifier, step, &added, outer).at(|| right.span())?

@@ -55,6 +55,8 @@ use datafusion::{
 };
 
 pub(crate) use self::error::BindError;
+#[doc(hidden)]
+pub use self::rows::without_row_texts;
 use self::{
     error::Result,
     expr::Budget,

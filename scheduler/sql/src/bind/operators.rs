@@ -234,7 +234,10 @@ impl Binder<'_> {
             return unsupported("a slice of several dimensions");
         }
         for step in chain {
-            let field_access = self.step_of(step, scope)?;
+            let mut field_access = self.step_of(step, scope)?;
+            if let GetFieldAccess::NamedStructField { name: ScalarValue::Utf8(Some(name)) } = &mut field_access {
+                *name = self.field_name(&value, name, scope.schema)?;
+            }
             // The typed rules see a `JSONB` only in a call that returns one.
             let is_jsonb = matches!(field_access, GetFieldAccess::ListIndex { .. })
                 && self.is_postgresql()
@@ -318,6 +321,11 @@ impl Binder<'_> {
             None => self.expr(right, scope)?,
         };
         if is_membership && self.row_fields(&value, scope.schema).is_some() {
+            if let DataType::List(item) = list.get_type(scope.schema)?
+                && let Some(common) = comparison_coercion(&value.get_type(scope.schema)?, item.data_type())
+            {
+                (value, list) = (cast(value, common.clone()), cast(list, DataType::new_list(common, true)));
+            }
             // The usual search for a NULL element cannot compare structs.
             let test = "CASE WHEN empty(_2) THEN FALSE \
                         ELSE array_has(_2, _1) OR (cardinality(array_compact(_2)) < cardinality(_2) AND NULL) END";

@@ -1,5 +1,5 @@
 //! Rows as values, in PostgreSQL's dialect: `ROW(…)`, and the name of a table. They are structs with a text of their own.
-use std::{collections::HashSet, mem::take, ops::ControlFlow};
+use std::{collections::HashSet, mem::take, ops::ControlFlow, sync::Arc};
 
 use ancho_core::{dialect::folded, error::Condition, walk::walk_expressions};
 use arrow::datatypes::DataType;
@@ -24,11 +24,26 @@ use crate::{
     syntax::{function_name, plain_arguments},
 };
 
+const ROW_TEXT: &str = "ancho_pg_row_text";
 /// Functions that take the text of their arguments.
 const OF_TEXTS: [&str; 6] = ["array_to_string", "concat", "concat_ws", "format", "quote_literal", "quote_nullable"];
 
 fn element(own: &DataType) -> &DataType {
     if let DataType::List(item) = own { element(item.data_type()) } else { own }
+}
+
+/// The plan of a query whose result is for no client, so that its rows stay structs.
+#[doc(hidden)]
+#[must_use]
+pub fn without_row_texts(plan: LogicalPlan) -> LogicalPlan {
+    let is_shown = |value: &Expr| {
+        let Expr::Alias(alias) = value else { return false };
+        matches!(alias.expr.as_ref(), Expr::ScalarFunction(call) if call.name() == ROW_TEXT && call.args.len() == 2)
+    };
+    match plan {
+        LogicalPlan::Projection(top) if top.expr.iter().any(is_shown) => Arc::unwrap_or_clone(top.input),
+        other => other,
+    }
 }
 
 /// `ROW(a, b)` as `(a, b)`, which is compared field by field.
@@ -98,12 +113,12 @@ impl Binder<'_> {
         Ok(Some(if depth == 0 { row } else { self.as_outer(row, level)? }))
     }
 
-    /// `ROW(…)`, whose fields are `f1`, `f2`, ….
+    /// `ROW(…)`. Its fields are `c0`, `c1`, …, which is how tables and views have stored them.
     pub(super) fn written_row(&mut self, fields: &[FunctionArg], scope: &Scope<'_>) -> Result<Expr> {
         let mut values = Vec::new();
         for field in fields {
             match field {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => values.push(self.output_value(value, scope)?),
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => values.push(self.expr(value, scope)?),
                 FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => {
                     self.since_v4("table.* in a row")?;
                     values.extend(self.columns_of_table(&table_name(table)?, scope)?.iter().map(|own| own.value()));
@@ -111,7 +126,22 @@ impl Binder<'_> {
                 other => return invalid(Condition::Syntax, format!("a row does not take {other}")),
             }
         }
-        self.row_of(values.into_iter().enumerate().map(|(at, value)| (format!("f{}", at + 1), value)).collect())
+        self.row_types.insert((0..values.len()).map(|at| format!("c{at}")).collect());
+        Ok(self.function("struct")?.call(values))
+    }
+
+    /// The name that a field has in the struct. PostgreSQL calls those of a row `f1`, `f2`, ….
+    pub(super) fn field_name(&self, value: &Expr, name: &str, schema: &DFSchema) -> Result<String> {
+        if self.is_postgresql()
+            && let Some(at) = name.strip_prefix('f').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1))
+            && let DataType::Struct(fields) = type_of(value, schema)
+            && at < fields.len()
+            && fields.iter().enumerate().all(|(index, field)| *field.name() == format!("c{index}"))
+        {
+            self.since_v4(&format!("the field {name} of a row"))?;
+            return Ok(format!("c{at}"));
+        }
+        Ok(name.to_owned())
     }
 
     fn row_of(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {
@@ -146,13 +176,9 @@ impl Binder<'_> {
         Ok(if is_negated { value.is_not_null().and(all) } else { value.is_null().or(all) })
     }
 
-    /// Replaces a row, or those in an array, by text. Tells whether it did.
-    fn show(&self, value: &mut Expr, schema: &DFSchema) -> Result<bool> {
-        let is_row = !self.row_types.is_empty() && self.fields_of(element(&type_of(value, schema))).is_some();
-        if is_row {
-            *value = self.function("ancho_pg_row_text")?.call(vec![take(value)]);
-        }
-        Ok(is_row)
+    /// Whether it is a row, or an array of them.
+    fn has_rows(&self, value: &Expr, schema: &DFSchema) -> bool {
+        !self.row_types.is_empty() && self.fields_of(element(&type_of(value, schema))).is_some()
     }
 
     /// Gives a node the text of those rows that it would convert itself.
@@ -170,17 +196,20 @@ impl Binder<'_> {
             _ => Vec::new(),
         };
         for operand in operands {
-            self.show(operand, schema)?;
+            if self.has_rows(operand, schema) {
+                *operand = self.function(ROW_TEXT)?.call(vec![take(operand)]);
+            }
         }
         Ok(())
     }
 
-    /// A result has the text of its rows.
+    /// A result has the text of its rows. The second argument marks the calls for [`without_row_texts`].
     pub(super) fn shown(&self, result: LogicalPlan) -> Result<LogicalPlan> {
         let (mut values, mut has_rows) = (columns_of(&result), false);
         for (value, (table, field)) in values.iter_mut().zip(result.schema().iter()) {
-            if self.show(value, result.schema())? {
-                *value = take(value).alias_qualified(table.cloned(), field.name());
+            if self.has_rows(value, result.schema()) {
+                let text = self.function(ROW_TEXT)?.call(vec![take(value), lit(true)]);
+                *value = text.alias_qualified(table.cloned(), field.name());
                 has_rows = true;
             }
         }

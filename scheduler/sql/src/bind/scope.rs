@@ -318,16 +318,21 @@ pub(super) fn table_name(name: &ast::ObjectName) -> Result<TableReference> {
 impl Binder<'_> {
     /// The value that a name of one or more parts stands for.
     pub(super) fn name(&mut self, parts: &[String], scope: &Scope<'_>) -> Result<Expr> {
-        let with_fields = |value: Expr, used: usize| parts[used..].iter().fold(value, get_field);
+        let with_fields = |value: Expr, used: usize, binder: &Self| -> Result<Expr> {
+            parts[used..].iter().try_fold(value, |whole, part| {
+                let name = binder.field_name(&whole, part, scope.schema)?;
+                Ok(get_field(whole, name))
+            })
+        };
         // A parameter after the name of its function.
         if let [function, parameter, ..] = parts
             && self.calls_deep > 0
             && let Some(local) = scope.local(&format!("{function}.{parameter}"))
         {
-            return Ok(with_fields(self.copy(local)?, 2));
+            return with_fields(self.copy(local)?, 2, self);
         }
         if let Some(local) = scope.local(&parts[0]) {
-            return Ok(with_fields(self.copy(local)?, 1));
+            return with_fields(self.copy(local)?, 1, self);
         }
         let bare = if let [name] = parts { Some(name.as_str()) } else { None };
         for (depth, level) in scope.levels().enumerate() {
@@ -342,7 +347,7 @@ impl Binder<'_> {
                 return if depth == 0 { Ok(value) } else { self.as_outer(value, level) };
             }
             if let Some((column, used)) = input? {
-                return Ok(with_fields(self.reference(column, &column.name, level, depth)?, used));
+                return with_fields(self.reference(column, &column.name, level, depth)?, used, self);
             }
         }
         // A copy of a volatile value would be another value.
@@ -353,7 +358,7 @@ impl Binder<'_> {
         }
         for (depth, level) in scope.levels().enumerate() {
             if let Some((column, used)) = level.column(parts, true)? {
-                return Ok(with_fields(self.reference(column, &parts[used - 1], level, depth)?, used));
+                return with_fields(self.reference(column, &parts[used - 1], level, depth)?, used, self);
             }
         }
         if let Some(table) = bare.filter(|_| self.is_postgresql())

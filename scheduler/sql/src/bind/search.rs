@@ -44,8 +44,7 @@ fn previous_name(at: usize) -> String {
 }
 
 impl Added {
-    /// `first_field`: the name of that of a row.
-    pub(super) fn of(query: &ast::Query, first_field: &str) -> Result<Self> {
+    pub(super) fn of(query: &ast::Query) -> Result<Self> {
         use ast::Expr::Identifier;
         let mut added = Self::default();
         for ast::Setting { key, value } in query.settings.iter().flatten() {
@@ -54,7 +53,7 @@ impl Added {
                 (DEPTH, [Identifier(name), keys @ ..]) => added.add_path(folded(name), keys),
                 (BREADTH, [own @ Identifier(name), keys @ ..]) => {
                     let row = |depth: ast::Expr| function("row", [&[depth][..], keys].concat());
-                    let next = filled("get_field($1, $2) + 1", &[own.clone(), string(first_field)])?;
+                    let next = filled("get_field($1, $2) + 1", &[own.clone(), string("c0")])?;
                     added.columns.push((folded(name), row(filled("CAST(0 AS BIGINT)", &[])?), row(next)));
                 }
                 (CYCLE, [mark @ Identifier(name), to, default, path @ Identifier(path_name), keys @ ..]) => {

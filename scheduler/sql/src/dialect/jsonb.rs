@@ -112,11 +112,6 @@ fn member(mut value: Expr, schema: &DFSchema) -> Result<Expr> {
                 return Ok(Transformed::new(Expr::ScalarFunction(text), false, TreeNodeRecursion::Jump));
             }
             Expr::ScalarFunction(row) if row.name() == "jsonb_build_object" => row.args,
-            Expr::ScalarFunction(row)
-                if row.name() == "named_struct" && row.args.first().and_then(text_of) == Some("f1") =>
-            {
-                row.args
-            }
             Expr::ScalarFunction(row) if row.name() == "struct" => {
                 row.args.into_iter().enumerate().flat_map(|(at, field)| [lit(format!("f{}", at + 1)), field]).collect()
             }

@@ -150,7 +150,7 @@ async fn plan(
     table: Option<&Arc<Table>>,
 ) -> Option<Template> {
     let attempt = engine.attempt(state, PlanOptions::default()).ok()?;
-    let unbound = attempt.logical(statement, None).await.ok()?;
+    let unbound = attempt.logical_for(statement, None, true).await.ok()?;
     let parameters = parameter_schema(&unbound).ok()?;
     // Proves that the parser saw each literal where the shape did.
     if !parameters.fields().iter().map(|field| field.name().clone()).eq((1..=counts.all).map(|n| format!("${n}"))) {
