@@ -39,6 +39,8 @@ mod named;
 #[doc(hidden)]
 pub mod parts;
 #[doc(hidden)]
+pub mod positions;
+#[doc(hidden)]
 pub mod postgres;
 mod probes;
 mod query_stream;

@@ -134,7 +134,8 @@ impl Statements {
     /// # Errors
     /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
-        let sql = &*self.checked(sql, expanded(sql, self.context.session.as_ref()))?;
+        let full = self.checked(sql, expanded(sql, self.context.session.as_ref()))?;
+        let (is_expanded, sql) = (*full != *sql, &*full);
         let (sql, names) = if self.is_for_postgres {
             (Text::new(sql), Vec::new())
         } else {
@@ -148,7 +149,8 @@ impl Statements {
             let schema = self.script_schema(&script).await.unwrap_or_else(|| Arc::clone(&none));
             return Ok(Prepared { handle, schema, parameters: none });
         }
-        let prepared = self.plan(&sql, transaction.as_deref(), None).await?;
+        let prepared = self.plan(&sql, transaction.as_deref(), None).await;
+        let prepared = prepared.map_err(|error| if is_expanded { crate::positions::removed(error) } else { error })?;
         let schema = match prepared.kind {
             StatementKind::Query => announced_schema(&prepared.schema, !prepared.parameters.fields().is_empty()),
             StatementKind::Update if sql.may_return() => announced_schema(&prepared.schema, true),

@@ -1,7 +1,7 @@
 //! The way from a syntax tree to a logical plan: passes over the statement, the binder, and passes over the plan.
 //!
-//! `ast::file_calls` runs before the binder, since opening files waits. `ast::parameters_in_values` and
-//! `logical::parameters::bind` run only once parameters have values, and `logical::result_types` only for writes.
+//! `ast::file_calls` runs before the binder, since opening files waits.
+//! `logical::parameters::bind` runs only once parameters have values, and `logical::result_types` only for writes.
 use ancho_core::{
     dialect::SqlDialect,
     error::{Error, Result},
@@ -23,7 +23,7 @@ use datafusion::{
 use futures::FutureExt;
 
 #[doc(hidden)]
-pub use crate::bind::{Catalog, SqlFunction};
+pub use crate::bind::{Catalog, SqlFunction, has_parameter_in_values, with_parameter_types};
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{
     ast::{catalog_forms, clauses},

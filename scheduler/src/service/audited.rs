@@ -3,6 +3,7 @@ use ancho_common::error::{ErrorKind, Result};
 use ancho_sql::redact::{redacted, redacted_error};
 use serde_json::Value;
 
+use super::positions::with_position;
 use crate::{authorization::actions::is_audited, context::StatementContext};
 
 impl StatementContext {
@@ -18,7 +19,7 @@ impl StatementContext {
     }
 
     fn audited<T>(&self, sql: &str, has_run: bool, outcome: Result<T>) -> Result<T> {
-        let outcome = outcome.map_err(|error| redacted_error(self.with_near_table(error), sql));
+        let outcome = outcome.map_err(|error| redacted_error(with_position(self.with_near_table(error), sql), sql));
         let event = self.permit.lock().event;
         if (has_run && event.is_some()) || is_denial(&outcome) {
             self.record(event.unwrap_or("statement"), &redacted(sql), &outcome);

@@ -10,6 +10,7 @@ mod copied;
 mod execute;
 mod hints;
 mod listing;
+mod positions;
 mod run;
 mod statement;
 mod transaction;

@@ -13,12 +13,12 @@ use ancho_planner::{
     reuse::{ReusablePlan, basis::Basis},
 };
 use ancho_sql::{
-    ast::parameters_in_values,
     logical::parameters::{bind, without_aliased},
+    passes::has_parameter_in_values,
 };
 use arrow::{
     array::RecordBatch,
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    datatypes::{Schema, SchemaRef},
 };
 use datafusion::{logical_expr::LogicalPlan, sql::parser::Statement as DfStatement};
 use metrics::counter;
@@ -120,7 +120,7 @@ impl StatementContext {
             Key::of(self.scope(), self.dialect(), call.sql, values)
                 .and_then(|_| ReusablePlan::of(attempt.session(), state, statement, plan))
         };
-        let binds_late = !wanted.fields().is_empty() && !has_parameters_in_values(statement, call.sql);
+        let binds_late = !wanted.fields().is_empty() && !is_planned_for_values(statement, call.sql);
         let open = if binds_late { reusable(&plan, None) } else { None };
         let (is_open, values) = (open.is_some(), call.parameters.filter(|_| open.is_none()));
         if binds_late {
@@ -224,9 +224,7 @@ impl StatementContext {
     }
 }
 
-/// Whether a list of `VALUES` may have a parameter. Such a list is planned with the types of the values.
-fn has_parameters_in_values(statement: &DfStatement, sql: &Text) -> bool {
-    let count = sql.placeholders().len();
-    let row = RecordBatch::new_empty(Arc::new(Schema::new(vec![Field::new("", DataType::Int64, true); count])));
-    sql.placeholders().last() != Some(&count) || parameters_in_values::rewrite(&mut statement.clone(), Some(&row))
+/// Whether it has a parameter in a list of `VALUES`, or leaves out the number of one.
+fn is_planned_for_values(statement: &DfStatement, sql: &Text) -> bool {
+    sql.placeholders().last() != Some(&sql.placeholders().len()) || has_parameter_in_values(statement)
 }

@@ -17,8 +17,9 @@ use ancho_planner::{
     optimizer::rules,
 };
 use ancho_sql::{
-    ast::{duplicate_columns, parameters_in_values},
+    ast::duplicate_columns,
     logical::{parameters::bind, result_types},
+    passes::with_parameter_types,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -69,9 +70,9 @@ pub async fn create_request(
     let written: Vec<_> = create.columns.iter().map(|column| column.data_type.clone()).collect();
     let arrow_types = arrow_types::take(&mut create)?;
     let text_types: Vec<_> = create.columns.iter_mut().map(super::text_columns::take).collect();
-    let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
-    parameters_in_values::rewrite(&mut statement, parameters);
-    let plan = files::plan(session, statement).await?;
+    let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
+    let typed = with_parameter_types(session, &statement, parameters);
+    let plan = files::plan(typed.as_deref().unwrap_or(session), statement).await?;
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };

@@ -15,7 +15,11 @@ use ancho_planner::{
     },
     optimizer::rules,
 };
-use ancho_sql::{ast::parameters_in_values, logical::parameters::bind, parse::parse_query, passes::of_query};
+use ancho_sql::{
+    logical::parameters::bind,
+    parse::parse_query,
+    passes::{of_query, with_parameter_types},
+};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::{Field, Schema, SchemaRef},
@@ -66,8 +70,8 @@ async fn plan_reading(
 ) -> Result<LogicalPlan> {
     let mut session = Box::new(session.clone());
     session.register_udtf(INPUT.trim_end_matches("()"), Arc::new(Input(rows)));
-    let mut statement = of_query(query)?;
-    parameters_in_values::rewrite(&mut statement, parameters);
+    let statement = of_query(query)?;
+    let session = with_parameter_types(&session, &statement, parameters).unwrap_or(session);
     let plan = Box::pin(files::plan(&session, statement)).await.map_err(|mut error| {
         // Errors list columns with their relation, whose name means nothing to users.
         error.message = error.message.replace(&format!("\"{INPUT}\"."), "");

@@ -153,7 +153,12 @@ INSERT INTO p (id, name) VALUES (3, 'c') RETURNING nope
 INSERT INTO o (id) VALUES (9)
 INSERT INTO o (twice) VALUES (9)
 UPDATE nope SET a = 1
-UPDATE p SET nope = 1
+^ UPDATE p SET nope = 1
+^ SELECT 1, 'a'::int
+^ SELECT * FROM nope a JOIN nope b USING (id)
+^ PREPARE located (int) AS SELECT $1, nope FROM p
+^ DECLARE located CURSOR FOR SELECT nope FROM p
+^ COPY (SELECT nope FROM p) TO STDOUT
 UPDATE p SET age = 1 WHERE nope
 UPDATE p SET age = 1, age = 2
 UPDATE p SET age = max(age)

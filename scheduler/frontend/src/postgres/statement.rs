@@ -19,6 +19,7 @@ use crate::{
     block::{Block, Deallocate, deallocates},
     handle::StatementHandle,
     metrics::{Measured, StatementMeter},
+    positions::moved,
     service::StatementKind,
 };
 
@@ -80,7 +81,10 @@ impl Connection {
             Verb::Close => Some(Statement::Close(self.statements().checked(sql, cursor::close(sql))?, sql.to_owned())),
             Verb::Declare => {
                 let (declare, query) = self.statements().checked(sql, cursor::declare(sql))?;
-                let planned = self.plan(query, declared).await?;
+                let planned = self.plan(query, declared).await.map_err(|mut failure| {
+                    failure.cause = moved(failure.cause, query, sql, |at| at + sql.len() - query.len());
+                    failure
+                })?;
                 if planned.handle.kind != StatementKind::Query {
                     let error = Error::unsupported("a cursor needs a query that changes nothing");
                     return self.statements().checked(sql, Err(error.into()));

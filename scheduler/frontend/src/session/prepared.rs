@@ -11,6 +11,7 @@ use super::{
     Session,
     commands::{Deallocate, arguments, name, syntax_error},
 };
+use crate::positions::moved;
 
 const MAX_STATEMENTS: usize = 1000;
 /// Of all statements of a session, and of one with its arguments.
@@ -22,6 +23,18 @@ pub struct NamedStatement {
     /// With a cast around each placeholder whose type was declared.
     pub sql: String,
     parameters: usize,
+    /// Until the session keeps it.
+    written: Option<Box<Written>>,
+}
+
+/// What a statement was made of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Written {
+    /// All of the `PREPARE`.
+    sql: String,
+    /// Where the statement begins in that.
+    start: usize,
+    casts: Vec<String>,
 }
 
 impl NamedStatement {
@@ -33,8 +46,23 @@ impl NamedStatement {
         let is_allowed = matches!(Verb::of(body), Select | With | Values | Table | Insert | Update | Delete | Merge);
         let parameters = pieces(body).filter_map(|(_, number)| number).fold(types.len(), usize::max);
         let casts = types.iter().enumerate().map(|(at, name)| format!("CAST(${} AS {})", at + 1, text_of(sql, name)));
-        let sql = substituted(body, &casts.collect::<Vec<_>>()).ok()?;
-        is_allowed.then_some(Self { sql, parameters })
+        let written = Written { sql: sql.to_owned(), start: tokens.get(at + 1)?.start, casts: casts.collect() };
+        let sql = substituted(body, &written.casts).ok()?;
+        is_allowed.then_some(Self { sql, parameters, written: Some(Box::new(written)) })
+    }
+
+    /// Moves the position of an error in its `sql` to where that token is in the `PREPARE`.
+    #[must_use]
+    pub fn located(&self, error: Error) -> Error {
+        let Some(written) = &self.written else { return error };
+        moved(error, &self.sql, &written.sql, |at| {
+            let mut planned = 0;
+            let before = replaced(&written.sql[written.start..], &written.casts).take_while(|(_, value)| {
+                planned += value.len();
+                planned <= at
+            });
+            written.start + before.map(|(piece, _)| piece.len()).sum::<usize>()
+        })
     }
 }
 
@@ -58,7 +86,7 @@ impl Session {
                 "a session may PREPARE {MAX_STATEMENTS} statements, of {MAX_BYTES} bytes in all"
             )));
         }
-        state.prepared.insert(name, statement);
+        state.prepared.insert(name, NamedStatement { written: None, ..statement });
         Ok(())
     }
 
@@ -128,9 +156,10 @@ fn pieces(sql: &str) -> impl Iterator<Item = (&str, Option<usize>)> {
     })
 }
 
-fn substituted(sql: &str, values: &[String]) -> Result<String> {
-    let (mut text, mut before) = (String::new(), "");
-    for (piece, number) in pieces(sql) {
+/// Each piece of a text, and what takes its place.
+fn replaced<'a>(sql: &'a str, values: &'a [String]) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let mut before = "";
+    pieces(sql).map(move |(piece, number)| {
         let mut value = number.and_then(|number| values.get(number.checked_sub(1)?)).map(String::as_str);
         // The count of `FETCH` may have neither a cast nor parentheses.
         if ["first", "next"].iter().any(|word| before.eq_ignore_ascii_case(word)) {
@@ -139,7 +168,14 @@ fn substituted(sql: &str, values: &[String]) -> Result<String> {
         if !piece.trim().is_empty() {
             before = piece;
         }
-        text.push_str(value.unwrap_or(piece));
+        (piece, value.unwrap_or(piece))
+    })
+}
+
+fn substituted(sql: &str, values: &[String]) -> Result<String> {
+    let mut text = String::new();
+    for (_, value) in replaced(sql, values) {
+        text.push_str(value);
         if text.len() > MAX_BYTES {
             return Err(too_large(format!("a prepared statement with its values exceeds {MAX_BYTES} bytes")));
         }
@@ -174,6 +210,15 @@ fn list<'a, 'b>(tokens: &'a [Token<'b>]) -> Option<Vec<&'a [Token<'b>]>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn positions_count_from_the_start_of_prepare() {
+        let sql = "PREPARE q (int) AS\n  SELECT $1, nope";
+        let statement = NamedStatement::parse(sql, &arguments(sql)[1..]).unwrap();
+        assert_eq!(statement.sql, "SELECT CAST($1 AS int), nope");
+        let error = statement.located(Error::invalid("no at Line: 1, Column: 25"));
+        assert_eq!(error.message, "no at Line: 2, Column: 14");
+    }
 
     #[test]
     fn the_count_of_fetch_stays_bare() {

@@ -30,6 +30,7 @@ use ancho_common::{
 use ancho_sql::{
     ast::duplicate_columns,
     logical::{client_types, parameters::bind, result_types},
+    passes::with_parameter_types,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -62,7 +63,6 @@ use crate::{
     statistics::{self, Estimator, Generations},
     subqueries,
 };
-use ancho_sql::ast::parameters_in_values;
 
 /// A session that sees one state of the cluster.
 pub struct Attempt {
@@ -196,10 +196,11 @@ impl Attempt {
     ///
     /// # Errors
     /// The statement is wrong or does not fit the parameters.
-    pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+    pub async fn logical(&self, statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
         let _span = Span::child("analyze");
-        parameters_in_values::rewrite(&mut statement, parameters);
-        bind(rules::rewrite(files::plan(&self.session, statement).await?, &self.session)?, parameters)
+        let typed = with_parameter_types(&self.session, &statement, parameters);
+        let plan = files::plan(typed.as_deref().unwrap_or(&self.session), statement).await?;
+        bind(rules::rewrite(plan, &self.session)?, parameters)
     }
 
     /// Columns of the plan's rows: those after type coercion, which decides for instance what a `UNION` of two integer

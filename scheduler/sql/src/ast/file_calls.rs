@@ -9,7 +9,7 @@ use ancho_core::{
     walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Statement, TableAlias, TableFactor,
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Spanned, Statement, TableAlias, TableFactor,
     TableFunctionArgs, Value, VisitorMut,
 };
 
@@ -94,7 +94,7 @@ pub(super) fn call_for_file_name(table: &mut TableFactor) {
         *alias = Some(TableAlias { explicit: true, name: Ident::with_quote('"', stem), columns: Vec::new(), at: None });
     }
     *args = Some(TableFunctionArgs { args: vec![argument(string(location))], settings: None });
-    *name = ObjectName::from(vec![Ident::new(function)]);
+    *name = ObjectName::from(vec![Ident::with_span(name.span(), function)]);
 }
 
 struct Calls(Vec<FileCall>);
@@ -129,7 +129,7 @@ impl Calls {
         if index == self.0.len() {
             self.0.push(call);
         }
-        *name = ObjectName::from(vec![Ident::new(stand_in(index))]);
+        *name = ObjectName::from(vec![Ident::with_span(name.span(), stand_in(index))]);
         arguments.clear();
         if alias.is_none() {
             *alias = Some(TableAlias { explicit: true, name: Ident::new(function), columns: Vec::new(), at: None });

@@ -12,7 +12,6 @@ pub mod duplicate_columns;
 pub mod file_calls;
 pub(crate) mod frame_exclusion;
 pub mod named_windows;
-pub mod parameters_in_values;
 mod postgres_calls;
 pub mod row_values;
 pub mod sampling;
@@ -24,4 +23,4 @@ pub(crate) mod typed_operators;
 #[doc(hidden)]
 pub mod versions;
 
-pub use crate::compat::{case_in_values, forms, inner_values, join_using, key_groups};
+pub use crate::compat::{case_in_values, forms, inner_values, join_using, key_groups, parameters_in_values};

@@ -228,7 +228,7 @@ pub(crate) fn literal(expr: &Expr) -> Option<&str> {
     if let Value::SingleQuotedString(text) = &value.value { Some(text) } else { None }
 }
 
-pub(super) fn cast(value: Expr, data_type: DataType) -> Expr {
+pub(crate) fn cast(value: Expr, data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr: Box::new(value), data_type, array: false, format: None }
 }
 

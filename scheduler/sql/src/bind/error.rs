@@ -18,7 +18,7 @@ pub(super) type Result<T> = std::result::Result<T, BindError>;
 impl BindError {
     /// The error with its position. Only a client's own text has positions: Ancho's SQL and stored SQL are parsed without.
     ///
-    /// A missing table gets none, since it must read like one that authorization hides. Its name locates it.
+    /// A missing table gets none, since it must read like one that authorization hides. The scheduler locates both.
     pub(crate) fn with_position(mut self) -> Error {
         let is_in_text = matches!(self.error.kind, ErrorKind::Invalid | ErrorKind::Unsupported | ErrorKind::OutOfRange);
         if is_in_text && self.span != Span::empty() {

@@ -11,6 +11,7 @@ use ancho_core::{
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},
+    error::DataFusionError,
     logical_expr::{
         Between, Case, Expr, ExprSchemable, Operator, binary_expr,
         expr::InList,
@@ -18,6 +19,7 @@ use datafusion::{
             ast::{self, Spanned},
             tokenizer::Span,
         },
+        type_coercion::other::get_coerce_type_for_case_expression,
     },
 };
 
@@ -364,16 +366,52 @@ impl Bound {
 
 /// The error of an operator or call that takes no such operands. The analyzer decides on types that it converts first.
 fn type_error(expr: &Expr, schema: &DFSchema) -> Option<Error> {
-    let (culprit, error) = mistyped(expr, schema, false)?;
-    let is_settled = |operand: &Expr| {
-        let own = numbers::type_of(operand, schema);
-        let is_plain = own.is_integer() || own.is_string() || matches!(own, DataType::Boolean | DataType::Float64);
-        (is_plain || own == DataType::Date32) && !has(operand, |part| matches!(part, Expr::Case(_)))
-    };
+    let Some((culprit, error)) = mistyped(expr, schema, false) else { return mixed_case(expr, schema) };
+    let is_settled = |operand: &Expr| is_plain(&numbers::type_of(operand, schema)) && !has_case(operand);
     let unsettled = culprit.apply_children(|operand| {
         Ok(if is_settled(operand) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
     });
     matches!(unsettled, Ok(TreeNodeRecursion::Continue)).then_some(error)
+}
+
+/// Whether no later rule converts this type.
+fn is_plain(own: &DataType) -> bool {
+    own.is_integer() || own.is_string() || matches!(own, DataType::Boolean | DataType::Float64 | DataType::Date32)
+}
+
+/// Until it is coerced, a `CASE` has the type of its first branch.
+fn has_case(expr: &Expr) -> bool {
+    has(expr, |part| matches!(part, Expr::Case(_)))
+}
+
+/// The error of a `CASE` whose results have no common type.
+fn mixed_case(expr: &Expr, schema: &DFSchema) -> Option<Error> {
+    let of_case = |case: &Case| {
+        let results = || case.when_then_expr.iter().map(|(_, then)| then.as_ref()).chain(case.else_expr.as_deref());
+        // A string literal may yet be read as another type.
+        if results().any(|result| has_case(result) || numbers::text_of(result).is_some()) {
+            return None;
+        }
+        let types = Vec::from_iter(results().map(|result| numbers::type_of(result, schema)));
+        let is_settled =
+            |own: &DataType| is_plain(own) || matches!(own, DataType::List(of) if is_plain(of.data_type()));
+        let (thens, otherwise) = types.split_at(case.when_then_expr.len());
+        if !types.iter().all(is_settled) || get_coerce_type_for_case_expression(thens, otherwise.first()).is_some() {
+            return None;
+        }
+        let thens = Vec::from_iter(thens.iter().map(DataType::to_string)).join(", ");
+        let otherwise = otherwise.first().cloned().unwrap_or(DataType::Null);
+        // The analyzer's words, which decide on the SQLSTATE.
+        let message =
+            format!("Failed to coerce then ({thens}) and else ({otherwise}) to common types in CASE WHEN expression");
+        Some(Error::from(DataFusionError::Plan(message)))
+    };
+    let mut error = None;
+    let _ = expr.apply(|part| {
+        error = if let Expr::Case(case) = part { of_case(case) } else { None };
+        Ok(if error.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    error
 }
 
 /// The innermost operator or call without a type. Finding the type of one checks its operands of these kinds too.

@@ -125,7 +125,8 @@ impl Binder<'_> {
                 }
                 None => {
                     self.has_parameters = true;
-                    Ok(Expr::Placeholder(Placeholder::new_with_field(name.clone(), self.parameters.get(name).cloned())))
+                    let parameter = Placeholder::new_with_field(name.clone(), self.parameters.get(name).cloned());
+                    self.with_given_type(Expr::Placeholder(parameter), name, scope)
                 }
             },
             other => Err(Error::invalid(format!("the literal {other} is not supported")).into()),

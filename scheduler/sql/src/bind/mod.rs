@@ -1,10 +1,10 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
-//! * `scope` says what a name means, `types` and `registered` which SQL type a value has, and `error` where a statement is wrong.
+//! * `scope` says what a name means, `types`, `uuid_lists` and `registered` which SQL type a value has, and `error` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
-//! * `expr` binds expressions, with `literals`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas` and `forms`.
+//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas` and `forms`.
 //!
 //! Each node gets the typed rules of its [dialect](crate::dialect). A form that is short for another one is expanded where
 //! it is met; the statement's tree never changes. Plan columns keep their written names, unless two would clash.
@@ -23,6 +23,7 @@ mod lambdas;
 mod literals;
 mod operators;
 mod order;
+mod parameters;
 mod pivot;
 mod query;
 mod registered;
@@ -34,6 +35,7 @@ mod subqueries;
 mod table_functions;
 mod types;
 mod unnest;
+mod uuid_lists;
 mod values;
 mod window;
 
@@ -50,12 +52,15 @@ use datafusion::{
 };
 
 pub(crate) use self::error::BindError;
+pub use self::parameters::{has_parameter_in_values, with_parameter_types};
 use self::{
     error::Result,
     expr::Budget,
     items::Naming,
     literals::Numbers,
+    parameters::GivenTypes,
     scope::{Relation, Scope},
+    statement::Insertion,
     types::SqlType,
 };
 
@@ -131,6 +136,10 @@ struct Binder<'a> {
     /// The types that an `INSERT` gives its parameters.
     parameters: HashMap<String, FieldRef>,
     has_parameters: bool,
+    given_types: Option<Arc<GivenTypes>>,
+    /// Inside a `VALUES` that no table gives its types.
+    is_in_values: bool,
+    insertion: Insertion,
     /// Whether any value so far has a type that DataFusion takes for a plain string.
     has_text_types: bool,
     /// The type of each scalar subquery that has such a type.
@@ -163,6 +172,9 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
             parameters: HashMap::new(),
             has_parameters: false,
+            given_types: session.config().get_extension(),
+            is_in_values: false,
+            insertion: Insertion::default(),
             has_text_types: false,
             subquery_types: Vec::new(),
             calls_in_from: Vec::new(),

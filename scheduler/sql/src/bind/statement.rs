@@ -28,6 +28,22 @@ use crate::{
     logical::text_types,
 };
 
+/// What is special about the rows of an `INSERT`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Insertion {
+    /// They are a plain `VALUES`.
+    pub(super) is_list: bool,
+    /// They may lack the last columns, and so does the plan then. The scheduler adds their defaults.
+    may_be_short: bool,
+}
+
+impl Insertion {
+    /// The columns that rows of this width are for.
+    pub(super) fn given(self, columns: &[FieldRef], width: usize) -> &[FieldRef] {
+        columns.get(..width).filter(|_| self.may_be_short && width > 0).unwrap_or(columns)
+    }
+}
+
 impl Binder<'_> {
     pub(super) async fn statement(&mut self, statement: Statement) -> Result<LogicalPlan> {
         let sql = match statement {
@@ -96,13 +112,18 @@ impl Binder<'_> {
             targets = schema.fields().to_vec();
         }
         self.type_parameters(source, &targets);
+        self.insertion = Insertion {
+            is_list: matches!(source.body.as_ref(), SetExpr::Values(_)),
+            may_be_short: insert.columns.is_empty() && self.is_postgresql(),
+        };
         let rows = self.rows(source, Role::Rows(&targets))?;
+        let targets = self.insertion.given(&targets, rows.columns.len());
         if rows.columns.len() != targets.len() {
             let (columns, values) = (targets.len(), rows.columns.len());
             return invalid(Condition::Syntax, format!("INSERT has {columns} columns, but {values} values for them"));
         }
         let mut values = Vec::new();
-        for field in schema.fields() {
+        for field in self.insertion.given(schema.fields(), targets.len()) {
             let value = match targets.iter().position(|target| Arc::ptr_eq(target, field)) {
                 Some(at) => rows.columns[at].value(),
                 None => table.get_column_default(field.name()).cloned().unwrap_or_else(|| lit(ScalarValue::Null)),

@@ -20,7 +20,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Subquery, cast, lit},
 };
 
-use super::{Binder, scope::Scope};
+use super::{Binder, scope::Scope, uuid_lists::read_uuid};
 use crate::{
     dialect::numbers::{self, text_of},
     logical::text_types::{self, CHOOSERS, declared},
@@ -46,6 +46,8 @@ pub(super) enum SqlType {
         is_declared: bool,
     },
     Uuid,
+    /// A list that the statement makes of UUIDs.
+    UuidList,
     Char(u32),
     VarChar(Option<u32>),
 }
@@ -89,6 +91,7 @@ impl SqlType {
         match self {
             Self::JsonList { is_jsonb: true, is_declared: true } => Self::Jsonb,
             Self::JsonList { is_jsonb: false, is_declared: true } => Self::Json,
+            Self::UuidList => Self::Uuid,
             _ => Self::Arrow,
         }
     }
@@ -105,7 +108,7 @@ impl SqlType {
         let field = field.clone();
         match self {
             _ if !field.data_type().is_string() => field,
-            Self::Arrow | Self::Untyped | Self::JsonList { .. } => field,
+            Self::Arrow | Self::Untyped | Self::JsonList { .. } | Self::UuidList => field,
             Self::Json => TextType::Json.mark(field),
             Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
             Self::Uuid => TextType::Uuid.mark(field),
@@ -151,6 +154,7 @@ impl Binder<'_> {
         let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
         let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope) {
             own if own.is_json() => SqlType::JsonList { is_jsonb: own == SqlType::Jsonb, is_declared: false },
+            SqlType::Uuid => SqlType::UuidList,
             _ => SqlType::Arrow,
         };
         let chosen = |name: &str, values: &[Expr]| match first(values) {
@@ -192,6 +196,7 @@ impl Binder<'_> {
                 name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
                 json::ARRAY_CAST => SqlType::JsonList { is_jsonb: false, is_declared: true },
                 json::JSONB_ARRAY_CAST => SqlType::JsonList { is_jsonb: true, is_declared: true },
+                uuids::ARRAY_CAST => SqlType::UuidList,
                 ELEMENT => first(&call.args).element(),
                 name if json::returns_jsonb(name) => SqlType::Jsonb,
                 name if json::returns_json(name) => SqlType::Json,
@@ -201,6 +206,7 @@ impl Binder<'_> {
                 // Such as `array_slice`.
                 _ => match first(&call.args) {
                     own if own.is_json_list() && is_list_of_texts(&numbers::type_of(expr, scope.schema)) => own,
+                    own if self.returns_uuids(call, own, scope) => SqlType::UuidList,
                     _ => SqlType::Arrow,
                 },
             },
@@ -248,6 +254,7 @@ impl Binder<'_> {
                 self.adapt_jsonb(&mut part, scope)?;
                 self.adapt_jsonb_lists(&mut part, scope)?;
             }
+            self.adapt_uuid_lists(&mut part, scope);
             self.adapt_texts(&mut part, scope)?;
             self.adapt_element(&mut part, scope)?;
             Ok(Transformed::yes(part))
@@ -455,15 +462,15 @@ impl Binder<'_> {
         self.type_of(value, scope) != SqlType::Uuid && numbers::type_of(value, scope.schema).is_string()
     }
 
-    fn compare_with_elements(&self, value: &Expr, array: &mut Expr, scope: &Scope<'_>) -> Result<()> {
+    fn compare_with_elements(&self, value: &mut Expr, array: &mut Expr, scope: &Scope<'_>) -> Result<()> {
         let is_null = |expr: &Expr| expr.as_literal().is_some_and(|literal| literal.is_null());
         match array {
+            _ if self.type_of(array, scope) == SqlType::UuidList => read_uuid(value),
             _ if self.type_of(value, scope) != SqlType::Uuid || is_null(array) => {}
             Expr::ScalarFunction(call) if call.name() == "make_array" => {
                 let is_other = |element: &&mut Expr| !is_null(element) && self.type_of(element, scope) != SqlType::Uuid;
                 call.args.iter_mut().filter(is_other).for_each(to_uuid);
             }
-            Expr::ScalarFunction(call) if call.name() == uuids::ARRAY_CAST => {}
             Expr::Placeholder(_) => *array = uuids::cast_to_uuid_array(take(array)),
             _ => {
                 return Err(Error::unsupported(
@@ -493,7 +500,7 @@ impl Binder<'_> {
     }
 }
 
-fn is_list_of_texts(own: &DataType) -> bool {
+pub(super) fn is_list_of_texts(own: &DataType) -> bool {
     matches!(own, DataType::List(item) if item.data_type().is_string())
 }
 

@@ -1,5 +1,5 @@
 //! `VALUES`.
-use std::collections::HashMap;
+use std::{collections::HashMap, mem::replace};
 
 use ancho_core::{
     error::{Condition, Error},
@@ -22,14 +22,26 @@ use crate::dialect::numbers::{text_of, type_of, unconstrained};
 
 impl Binder<'_> {
     pub(super) fn values(&mut self, list: &ast::Values, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
+        let has_table_types = matches!(role, Role::Rows(_)) && self.insertion.is_list;
+        let outside = replace(&mut self.is_in_values, !has_table_types);
+        let rows = self.listed_rows(list, role, outer);
+        self.is_in_values = outside;
+        rows
+    }
+
+    fn listed_rows(&mut self, list: &ast::Values, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
         if list.value_keyword {
             let error = Error::unsupported("VALUE is not supported; write VALUES");
             return Err(error.in_postgresql(Condition::Syntax).into());
         }
-        let targets = if let Role::Rows(targets) = role { Some(targets) } else { None };
-        let width = targets.map_or_else(|| list.rows.first().map_or(0, |row| row.content.len()), <[_]>::len);
+        let written = list.rows.first().map_or(0, |row| row.content.len());
+        let targets = if let Role::Rows(all) = role { Some(self.insertion.given(all, written)) } else { None };
+        let width = targets.map_or(written, <[_]>::len);
         // Beside a float, a decimal would decide on the column's type.
-        let has_float = |at: usize| list.rows.iter().filter_map(|row| row.content.get(at)).any(is_float);
+        let has_float = |at: usize| {
+            let mut cells = list.rows.iter().filter_map(|row| row.content.get(at));
+            cells.any(|cell| is_float(cell) || self.is_float_parameter(cell))
+        };
         let numbers =
             (0..width).map(|at| if targets.is_none() && has_float(at) { Numbers::Terms } else { Numbers::Exact });
         let (numbers, none) = (Vec::from_iter(numbers), DFSchema::empty());

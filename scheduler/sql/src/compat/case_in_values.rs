@@ -8,7 +8,8 @@ use std::ops::ControlFlow;
 use ancho_core::walk::{Walk, walk_expressions_mut};
 use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Value};
 
-use crate::{ast::parameters_in_values::each_list, syntax::function};
+use super::parameters_in_values::each_list;
+use crate::syntax::function;
 
 /// Types the `CASE`s of all `VALUES` in a statement.
 pub fn rewrite(statement: &mut impl Walk) {

@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Condition, Culprit, Error},
     release::ClusterVersion,
 };
-use arrow::array::{Int64Array, RecordBatch};
+use arrow::array::{Float64Array, Int64Array, RecordBatch};
 use datafusion::{
     logical_expr::sqlparser::{
         ast::{DataType, Statement as Sql},
@@ -101,6 +101,49 @@ async fn the_position_of_an_error_reaches_clients() {
     let error = rows(&database(SqlDialect::Ancho).await, "SELECT id,\n  nme FROM x").await.unwrap_err().with_position();
     assert!(error.has_condition(Condition::UnknownColumn));
     assert!(matches!(error.culprit(), Some(Culprit::Token(2, 3, _))), "{error}");
+}
+
+#[tokio::test]
+async fn a_case_of_mixed_types_has_a_position() {
+    let database = database(SqlDialect::Ancho).await;
+    let sql = "SELECT id,\n  NOT CASE WHEN id = 1 THEN true ELSE ARRAY[1] END FROM x";
+    let BindError { error, span } = database.plan(sql).await.unwrap_err();
+    assert!(error.message.contains("common types in CASE"), "{error}");
+    assert_eq!((span.start.line, span.start.column), (2, 7));
+}
+
+#[tokio::test]
+async fn a_parameter_in_values_has_the_type_of_its_value() {
+    let database = database(SqlDialect::Ancho).await;
+    let given = RecordBatch::try_from_iter([("$1", Arc::new(Float64Array::from(vec![2.5])) as _)]).unwrap();
+    for (sql, expected) in [
+        ("VALUES ($1), (2)", Some(["2.5", "2.0"])),
+        ("SELECT * FROM (VALUES (-$1), (0.25)) t", Some(["-2.5", "0.25"])),
+        ("SELECT $1 FROM (VALUES (1)) t", None),
+        ("INSERT INTO x (id) VALUES ($1)", None),
+    ] {
+        let statement = database.parse(sql).unwrap().0;
+        let session = passes::with_parameter_types(&database.session, &statement, Some(&given));
+        assert_eq!(session.is_some(), expected.is_some(), "{sql}");
+        if let Some((session, expected)) = session.zip(expected) {
+            let plan = passes::run_on_plan(passes::plan(&session, statement).await.unwrap()).unwrap();
+            let found = lines(&database.run(&bind(plan, Some(&given)).unwrap()).await.unwrap());
+            let number = |text: &str| text.parse::<f64>().ok();
+            assert_eq!(Vec::from_iter(found.iter().map(|own| number(own))), expected.map(number), "{sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_postgresql_inserts_fewer_values_than_columns() {
+    let (ancho, postgresql) = (database(SqlDialect::Ancho).await, database(SqlDialect::PostgreSql).await);
+    for source in ["SELECT * FROM (SELECT name, tags FROM x) q", "VALUES ('a', 'b')", "(VALUES ('a', 'b'))"] {
+        let sql = format!("INSERT INTO sales {source}");
+        assert_eq!(postgresql.plan(&sql).await.unwrap().schema().field_names(), ["shop", "month"]);
+        assert!(ancho.plan(&sql).await.unwrap_err().error.has_condition(Condition::Syntax));
+        let listed = format!("INSERT INTO sales (shop, month, amount) {source}");
+        assert!(postgresql.plan(&listed).await.unwrap_err().error.has_condition(Condition::Syntax));
+    }
 }
 
 #[tokio::test]

@@ -20,8 +20,8 @@ use datafusion::{
     logical_expr::{
         LogicalPlanBuilder,
         sqlparser::ast::{
-            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SelectItem,
-            SetExpr, SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
+            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
+            SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
         },
     },
     sql::parser::Statement as DfStatement,
@@ -219,26 +219,32 @@ pub(crate) async fn plan_apart(
         _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
     };
     let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
-    let (overriding, mut unchecked) = (Overriding::take(&mut insert.columns), Vec::new());
-    if insert.columns.is_empty() && SqlDialect::of(attempt.session().config()).is_postgresql() {
-        insert.columns = Box::pin(leading_columns(attempt, state, insert, parameters)).await.unwrap_or_default();
-    }
+    let overriding = Overriding::take(&mut insert.columns);
+    let is_query = insert.source.as_mut().is_some_and(|source| list_of(&mut source.body).is_none());
     if let TableObject::TableName(name) = &insert.table
         && let Some(table) = object_name(name).ok().and_then(|name| state.table(&name))
         && table.generates()
     {
-        unchecked = check_values(insert, table, overriding, parameters)?;
+        check_values(insert, table, overriding, parameters)?;
     }
     resolve_defaults(insert, state)?;
     let listed = insert.columns.clone();
-    let named: Vec<String> = insert.columns.iter().filter_map(column_name).collect();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
     if SqlDialect::of(attempt.session().config()).is_postgresql() {
         rows = ancho_sql::dialect::assign_inserted(rows)?;
     }
-    rows = without_nulls(&table, rows, &unchecked)?;
     let (mut given, generation) = (given_columns(&table, &listed), table.generation()?);
+    // The plan lacks the last columns if the source does.
+    let width = rows.schema().fields().len();
+    let has_names = !listed.is_empty() || width < given.len();
+    given.truncate(width);
+    let named = if has_names { given.clone() } else { Vec::new() };
+    if is_query {
+        given.iter().try_for_each(|column| check_value(&generation, column, None, Some(overriding)))?;
+        let unchecked = given.iter().filter(|column| refuses_null(&generation, column, Some(overriding)));
+        rows = without_nulls(&table, rows, &Vec::from_iter(unchecked.cloned()))?;
+    }
     given.retain(|column| !overriding.ignores(&generation, column));
     if given.len() < table.schema.0.fields().len() {
         rows = Box::pin(defaults::complete(attempt.session(), &table, rows, &given)).await?;
@@ -254,31 +260,6 @@ pub(crate) async fn plan_apart(
     })
 }
 
-/// The first columns of the table, if the source has too few values for all. Planning the statement reports mistakes.
-async fn leading_columns(
-    attempt: &Attempt,
-    state: &ClusterState,
-    insert: &Insert,
-    parameters: Option<&RecordBatch>,
-) -> Option<Vec<ObjectName>> {
-    let (TableObject::TableName(name), Some(source)) = (&insert.table, &insert.source) else { return None };
-    let is_value = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. });
-    let written = match source.body.as_ref() {
-        SetExpr::Values(values) => values.rows.first().map(|row| row.content.len()),
-        SetExpr::Select(select) => select.projection.iter().all(is_value).then_some(select.projection.len()),
-        _ => None,
-    };
-    let width = match written.filter(|_| source.pipe_operators.is_empty()) {
-        Some(width) => width,
-        None => {
-            let query = DfStatement::Statement(Box::new(Sql::Query(source.clone())));
-            Box::pin(attempt.logical(query, parameters)).await.ok()?.schema().fields().len()
-        }
-    };
-    let columns = given_columns(state.table(&object_name(name).ok()?)?, &[]);
-    (width < columns.len()).then(|| columns[..width].iter().map(|name| ObjectName::from(vec![quoted(name)])).collect())
-}
-
 fn column_name(name: &ObjectName) -> Option<String> {
     name.0.last().and_then(|part| part.as_ident()).map(folded)
 }
@@ -291,20 +272,15 @@ fn given_columns(table: &Table, listed: &[ObjectName]) -> Vec<String> {
     }
 }
 
-/// Refuses values that identity and generated columns do not take. Returns the columns in which a query must give no NULL.
+/// Refuses listed values that identity and generated columns do not take.
 fn check_values(
     insert: &mut Insert,
     table: &Table,
     overriding: Overriding,
     parameters: Option<&RecordBatch>,
-) -> Result<Vec<String>> {
-    let (mut given, generation) = (given_columns(table, &insert.columns), table.generation()?);
-    let Some(source) = &mut insert.source else { return Ok(Vec::new()) };
-    let Some(values) = list_of(source.body.as_mut()) else {
-        given.iter().try_for_each(|column| check_value(&generation, column, None, Some(overriding)))?;
-        given.retain(|column| refuses_null(&generation, column, Some(overriding)));
-        return Ok(given);
-    };
+) -> Result<()> {
+    let (given, generation) = (given_columns(table, &insert.columns), table.generation()?);
+    let Some(values) = insert.source.as_mut().and_then(|source| list_of(&mut source.body)) else { return Ok(()) };
     // Otherwise parameters stay bare, so that they get the column's type and the statement a template.
     let binds_null = parameters.is_some_and(|bound| bound.columns().iter().any(|values| values.is_nullable()));
     for (position, column) in given.iter().enumerate().filter(|(_, column)| generation.has(column)) {
@@ -317,7 +293,7 @@ fn check_values(
             }
         }
     }
-    Ok(Vec::new())
+    Ok(())
 }
 
 fn list_of(mut body: &mut SetExpr) -> Option<&mut Values> {

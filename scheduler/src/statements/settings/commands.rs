@@ -22,7 +22,9 @@ impl StatementContext {
                 Err(Error::invalid("savepoints exist only inside a transaction").refined(Refinement::NoTransaction))
             }
             (SessionCommand::Prepare(name, statement), _) => {
-                self.for_request(&self.request).plan_statement(&Text::new(&statement.sql), None).boxed().await?;
+                let planned =
+                    self.for_request(&self.request).plan_statement(&Text::new(&statement.sql), None).boxed().await;
+                planned.map_err(|error| statement.located(error))?;
                 self.session()?.prepare(name, statement)
             }
             (SessionCommand::Deallocate(which), _) => self.session()?.deallocate(&which),

@@ -34,6 +34,7 @@ use self::{
 };
 use crate::{
     caller::RequestId,
+    positions::moved,
     service::{CopiedTable, Ingest, WhereMissing, WhereThere},
     statements::Statements,
 };
@@ -59,7 +60,10 @@ impl CopyStatement {
     pub(crate) async fn start(&self, statements: &Statements, transaction: Option<String>) -> Result<Started> {
         let (columns, transfer) = match &self.rows {
             Rows::IntoTable(target) => self.start_in(statements, target, transaction).await?,
-            Rows::OfQuery(query) => self.start_out(statements, query, transaction).await?,
+            Rows::OfQuery(query, start) => {
+                let started = self.start_out(statements, query, transaction).await;
+                started.map_err(|error| moved(error, query, &self.sql, |at| start + at))?
+            }
             Rows::OfTable(target) => {
                 let query = query_of(statements, target, transaction.as_deref()).await?;
                 self.start_out(statements, &query, transaction).await?

@@ -32,7 +32,8 @@ pub struct CopyStatement {
 pub(super) enum Rows {
     IntoTable(Target),
     OfTable(Target),
-    OfQuery(String),
+    /// With its offset in the statement.
+    OfQuery(String, usize),
 }
 
 #[derive(Debug, Clone)]
@@ -50,7 +51,8 @@ impl CopyStatement {
         let mut options = parse_all(rest, options)?;
         let rows = match (significant(subject).next(), significant(subject).last()) {
             (Some(open), Some(close)) if open.is("(") && close.is(")") && !is_in => {
-                Rows::OfQuery(subject[open.start + 1..close.start].to_owned())
+                let start = subject.as_ptr().addr() - sql.as_ptr().addr() + open.start + 1;
+                Rows::OfQuery(subject[open.start + 1..close.start].to_owned(), start)
             }
             _ => {
                 let (is_binary, target) =

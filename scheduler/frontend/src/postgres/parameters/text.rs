@@ -2,10 +2,12 @@
 use std::{borrow::Cow, collections::HashMap};
 
 use ancho_core::{
-    error::{Culprit, Error},
+    error::Error,
     postgres::{Base, PgType},
-    sql_text::{Kind, position_of, significant},
+    sql_text::{Kind, significant},
 };
+
+use crate::positions::moved;
 
 /// Words before a parenthesis that are not the name of a function.
 const NOT_CALLS: [&str; 12] =
@@ -90,17 +92,12 @@ pub(super) fn with_casts<'a>(sql: &'a str, declared: &[Option<PgType>]) -> Cow<'
 }
 
 /// Moves the position of an error in `typed`, which is `sql` [`with_casts`], to where the client wrote that token.
-pub(super) fn relocated(mut error: Error, sql: &str, typed: &str) -> Error {
-    let Some(Culprit::Token(line, column, _)) = error.culprit() else { return error };
-    let Some(at) = position_of(typed, Culprit::Token(line, column, None)) else { return error };
-    // The texts are the same from there to the next parameter.
-    let next = places(sql).zip(places(typed)).find(|(_, place)| place.start >= at);
-    let added = next.map_or(typed.len() - sql.len(), |(written, place)| place.start - written.start);
-    let before = sql.get(..at.saturating_sub(added)).unwrap_or_default();
-    let written = before.chars().rev().take_while(|own| *own != '\n').count() + 1;
-    let position = |column: usize| format!("Line: {line}, Column: {column}");
-    error.message = error.message.replace(&position(column), &position(written));
-    error
+pub(super) fn relocated(error: Error, sql: &str, typed: &str) -> Error {
+    moved(error, typed, sql, |at| {
+        // The texts are the same from there to the next parameter.
+        let next = places(sql).zip(places(typed)).find(|(_, place)| place.start >= at);
+        at.saturating_sub(next.map_or(typed.len() - sql.len(), |(written, place)| place.start - written.start))
+    })
 }
 
 /// The types that casts and row counts give parameters, by index. In the plan a cast may have become a call.
@@ -143,6 +140,8 @@ fn named_type<'a>(tokens: impl Iterator<Item = &'a str>) -> Option<PgType> {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::error::Culprit;
+
     use super::*;
 
     #[test]

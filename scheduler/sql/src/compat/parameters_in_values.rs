@@ -13,8 +13,7 @@ use datafusion::{
     sql::parser::Statement,
 };
 
-use super::shorthands;
-use crate::syntax::function;
+use crate::{ast::shorthands, syntax::function};
 
 /// Casts each such parameter to the type of its value, and tells whether there was one. Strings and NULLs stay: they take
 /// the type of the other rows.
