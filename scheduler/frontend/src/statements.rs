@@ -26,6 +26,7 @@ use super::{
     handle::StatementHandle,
     named,
     parts::LocatedPart,
+    positions,
     request::RequestContext,
     returned::ReturnedRows,
     script::Script,
@@ -150,7 +151,7 @@ impl Statements {
             return Ok(Prepared { handle, schema, parameters: none });
         }
         let prepared = self.plan(&sql, transaction.as_deref(), None).await;
-        let prepared = prepared.map_err(|error| if is_expanded { crate::positions::removed(error) } else { error })?;
+        let prepared = prepared.map_err(|error| if is_expanded { positions::removed(error) } else { error })?;
         let schema = match prepared.kind {
             StatementKind::Query => announced_schema(&prepared.schema, !prepared.parameters.fields().is_empty()),
             StatementKind::Update if sql.may_return() => announced_schema(&prepared.schema, true),

@@ -9,8 +9,10 @@
 //!   DataFusion lacks.
 #[doc(hidden)]
 pub mod analyzer;
+mod angles;
 #[doc(hidden)]
 pub mod attempt;
+mod backtracking;
 mod bitwise;
 mod braces;
 pub mod broadcast;
@@ -41,8 +43,11 @@ pub mod ordered;
 pub mod parse_time;
 #[doc(hidden)]
 pub mod postgresql;
+mod postgresql_bytes;
 mod postgresql_forms;
 mod postgresql_patterns;
+#[doc(hidden)]
+pub mod postgresql_times;
 #[doc(hidden)]
 pub mod quoting;
 mod regexp_extract;
@@ -109,11 +114,12 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     all.extend([unnest::function(), like::function(false), like::function(true)]);
     all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
     all.extend([dates::functions(), date_formats::functions()].concat());
-    all.extend([postgresql::functions(), postgresql_forms::functions()].concat());
+    all.extend([postgresql::functions(), postgresql_bytes::functions(), postgresql_forms::functions()].concat());
     all.extend(
         [lists::functions(), make_time::functions(), quoting::functions(), regexp_matches::functions()].concat(),
     );
     all.extend([to_number::function(), series::function(), width_bucket::function()]);
+    all.extend(angles::functions());
     all.extend([bitwise::functions(), bytes::functions(), conversions::functions(), epochs::functions()].concat());
     all.extend([time_bucket::function(), try_to_number::function()]);
     all.extend(marker::Marker::ALL.map(marker::Marker::function));

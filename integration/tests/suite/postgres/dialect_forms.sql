@@ -28,12 +28,44 @@ SELECT max(c), max(v) FROM docs
 SELECT 'a b' ~ 'a\b', 'a b' ~ '\ma\M \yb\Z', E'a\nb' ~ 'a.b', E'a\nb' ~ '(?n)a.b', '[&' ~ '^[[&&]+$', '{<' ~ '{\<', 'a1' ~* '^[[:upper:]][\d]', 'ab' ~ '***=a.'
 SELECT regexp_replace('abc', '(b)', '$1\&\1x'), regexp_replace(E'a\nb', '^[^x]+', 'y', 'gn'), substring(E'a\nb' FROM 'a.'), regexp_split_to_array('a b', '\y \y'), regexp_count('a.b', '[.]'), regexp_matches('ab cd', '\m(.)', 'g')
 SELECT encode(repeat('a', 57)::bytea, 'base64'), encode(repeat('a', 113)::bytea, 'base64'), decode(E'YW\nJj', 'base64')
+-- Paths, constructors and subscripts of JSON
+SELECT j @? '$.aa[*] ? (@ > 1)', j @@ '$.n > 0', j @@ '$.n', j @? 'strict $.x', jsonb_pretty(j) FROM docs ORDER BY k
+SELECT json_object('{b,1,a,NULL}'), jsonb_object('{bb,c}', '{1,2}'), jsonb_pretty('[{},[]]'), json_build_array(VARIADIC '{1,2}'::int[]), jsonb_build_object(VARIADIC '{a,b}'::text[]), json_build_object(VARIADIC NULL::text[]), format('%s-%s', VARIADIC string_to_array('a b', ' '))
+CREATE TABLE assigned (k INT PRIMARY KEY, j JSONB)
+INSERT INTO assigned VALUES (1, '{"a":[5]}'), (2, NULL)
+UPDATE assigned SET j['a'][2]['b'] = CASE WHEN k = 1 THEN '1e1'::jsonb END WHERE k > 0
+SELECT * FROM assigned ORDER BY k
+-- Back references, lookaround and positions
+SELECT 'go go' ~ '^(\w+) \1$', 'go Go' ~* '^(\w+) \1$', 'go no' !~ '(\w\w) \1', 'a1' ~ '^(?=.*\d)(?!.*[A-Z]).{2,}$', regexp_match('x=12', '(?<=x=)\d+?'), regexp_split_to_array('oneTwoSix', '(?=[A-Z])'), regexp_count('aabcc', '(.)\1'), regexp_like('ab', '(?<!a|c)b')
+SELECT regexp_replace('1234567', '(\d)(?=(\d{3})+$)', '\1,', 'g'), regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
+-- Bytes
+SELECT substring(b FROM 0 FOR 3), overlay(b PLACING '\x01' FROM 2), position('\x5c' IN b), trim(LEADING '\x00' FROM b), get_byte(b, 1), get_bit(b, 9), set_byte(b, 0, 257), set_bit(b, 8, 0), encode(b, 'escape'), decode(encode(b, 'escape'), 'escape') FROM (SELECT '\x00ff5c41'::bytea AS b) q
+SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::text, unistr('\00e9\\\+01F600\d83d\de00')
 -- Times
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
 SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', 'epoch'::timestamp, 'tomorrow'::date - 'today'::date, 'now'::timestamptz = now()
+SELECT DATE 'March 15, 44 BC', '0001-12-31 bc'::date + 1, DATE 'J2460000', DATE '12000-02-29', TIMESTAMP '0300-02-03 04:05:06.5 BC', TIMESTAMPTZ 'J2460000T101112-03', TIMESTAMPTZ '2021-05-06 07:08 UTC+3:30'
+SELECT extract(year FROM DATE '0044-03-15 BC'), extract(julian FROM DATE '2024-02-29'), extract(month FROM DATE '-infinity'), date_trunc('decade', TIMESTAMP '0044-03-15 BC')
+SELECT extract(day FROM d) AS a, date_part('dow', d) AS b FROM (VALUES (DATE 'infinity'), (DATE '2024-02-29'), (NULL)) t(d) ORDER BY d
+SELECT v::time AS a, TIME '101112' AS b FROM (VALUES ('T0708'), ('4:05PM PST'), ('2024-01-31 10:11:12.5+02'), ('10:11:12-03')) t(v) ORDER BY 1
+SELECT TIMESTAMP 'tomorrow 07:30' - TIMESTAMP '06:00 yesterday' AS a, INTERVAL '2 days - 3 hours' AS b, INTERVAL '7:08.25' AS c
+SELECT INTERVAL '-7:08' MINUTE TO SECOND AS a, INTERVAL '3 4' DAY TO HOUR AS b, INTERVAL '3 4:05:06.789' DAY TO SECOND(1) AS c, INTERVAL '3 4:05:06' DAY TO MINUTE AS d, INTERVAL '-2.55' SECOND(1) AS e, INTERVAL '14 months 3 days' YEAR AS f
+SELECT to_date('2,024th ii 29', 'Y,YYYth RM DD') AS a, to_date('300 b.c. 7', 'YYYY b.c. MM') AS b, to_date('024107', 'IYYIWID') AS c, to_date('2024060', 'YYYYDDD') AS d, to_date('20 69', 'CC YY') AS e, to_date('2460000', 'J') AS f, to_date('2024-01-01 23 -05', 'YYYY-MM-DD HH24 TZH') AS g
+SELECT to_timestamp('2024y 3m9 7:08 p.m. -03:30', 'YYYYzMMzDD HH:MI a.m. TZH:TZM') AS a, to_timestamp('2024 4000.567', 'YYYY SSSS.FF2') AS b, to_timestamp('Friday 1 Mar 24', 'Day DD Mon YY') AS c
 SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years ago', INTERVAL '0.0000017 s', INTERVAL '1.5' DAY, INTERVAL '1 day -01:02:03.5', INTERVAL 'P0.5W', INTERVAL '1 day' = '24 hours'
 -- Arrays
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')
+SELECT (ARRAY[1, 2, 3])[k:], (ARRAY[1, 2, 3])[:k], (ARRAY[1, 2, 3])[-1:2], '{{1},{2}}'::int[], cardinality('{ {{a,b}}, {{c,d}} }'::text[]), '{1}'::_int8 FROM docs ORDER BY k
+SELECT array_fill(7, ARRAY[2, k - 1]), array_fill('a'::text, '{2}'), array_fill(1, '{}'), array_remove(ARRAY[1.0, 2.5], k), array_append(ARRAY[1.5], 100)::float8[], array_position(ARRAY[1.5, 2.0], k) FROM docs ORDER BY k
+SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k - 1)::float8, '{-1,0,NaN}'), width_bucket(ts, ARRAY[DATE '2020-06-01']) FROM docs ORDER BY k
+-- Numbers
+SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
+SELECT div(1.5, 0)
+SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
+SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x
+SELECT asind(2)
+SELECT rank(2) WITHIN GROUP (ORDER BY x), dense_rank(2, 'b') WITHIN GROUP (ORDER BY x DESC, y NULLS FIRST), cume_dist(NULL) WITHIN GROUP (ORDER BY y), percent_rank(2) WITHIN GROUP (ORDER BY x) FILTER (WHERE y > 'a') FROM (VALUES (1, 'b'), (2, NULL), (2, NULL), (2, 'c'), (NULL, 'a')) v(x, y)
+SELECT rank(1) WITHIN GROUP (ORDER BY k), percent_rank(1) WITHIN GROUP (ORDER BY k), cume_dist(1) WITHIN GROUP (ORDER BY k) FROM docs WHERE k > 9
 -- Quoted numbers
 SELECT p = '1.005', p > '1.005', -p < ' -1005e-3', p < '99999999999999', p BETWEEN '1.011' AND '2', p IN ('1.005', '2'), p = ANY('{1.005}'), p IS DISTINCT FROM '1.005', CASE p WHEN '1.005' THEN 1 END, nullif(p, '1.005') IS NULL FROM (SELECT 1.01::numeric(10,2) AS p) q
 SELECT p = ANY(ARRAY[1.1, 2]), p = ANY(ARRAY[1, 2]), p <> ALL(ARRAY[2.001]), p::int = ANY(ARRAY[2, 3]) FROM (VALUES (2::numeric(10,2)), (1.01::numeric(10,2))) v(p)

@@ -5,11 +5,11 @@ use ancho_core::{
     dialect::{NUMERIC_SCALE, SqlDialect},
     walk::{Walk, walk_expressions_mut},
 };
-use ancho_semantics::dialect::time::written_intervals::spread_fractions;
+use ancho_semantics::dialect::time::written_intervals::{spread_fractions, with_fields};
 use datafusion::logical_expr::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, BinaryOperator, DataType, DateTimeField,
-    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TypedString,
-    UnaryOperator, Value,
+    ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Interval, SetExpr, Statement, TimezoneInfo,
+    TypedString, UnaryOperator, Value,
 };
 
 use super::jsonb::CANONICAL;
@@ -103,6 +103,21 @@ fn of_stored(expr: &mut Expr) {
 pub(crate) fn of_interval(interval: &mut Interval) {
     let Expr::Value(literal) = interval.value.as_mut() else { return };
     let Value::SingleQuotedString(text) = &mut literal.value else { return };
+    let is_second = interval.leading_field == Some(DateTimeField::Second);
+    let digits = if is_second { interval.leading_precision } else { interval.fractional_seconds_precision };
+    if let Some(last) = interval.last_field.as_ref().or(interval.leading_field.as_ref())
+        && (is_second || interval.leading_precision.is_none())
+        && (interval.last_field.is_some() || digits.is_some() || text.trim().parse::<f64>().is_err())
+    {
+        let last = last.to_string().to_lowercase();
+        let is_minute_to_second = interval.leading_field == Some(DateTimeField::Minute) && last == "second";
+        if let Some(spelled) = with_fields(text, &last, is_minute_to_second, digits.unwrap_or(6).min(6) as u32) {
+            *text = spelled;
+            (interval.leading_field, interval.last_field) = (None, None);
+            (interval.leading_precision, interval.fractional_seconds_precision) = (None, None);
+            return;
+        }
+    }
     let spelled = match (&interval.leading_field, &interval.last_field) {
         (None, _) => spread_fractions(text),
         (Some(DateTimeField::Second), _) | (_, Some(_)) => None,
@@ -143,7 +158,31 @@ fn of_column(data_type: &mut DataType) {
     }
 }
 
+/// The element of an array type that has its name in the catalog, such as `_int4`.
+pub(crate) fn element_by_name(data_type: &DataType) -> Option<DataType> {
+    let DataType::Custom(name, sizes) = data_type else { return None };
+    Some(match name.to_string().to_lowercase().strip_prefix('_').filter(|_| sizes.is_empty())? {
+        "bool" => DataType::Boolean,
+        "bytea" => DataType::Bytea,
+        "date" => DataType::Date,
+        "float4" => DataType::Real,
+        "float8" => DataType::DoublePrecision,
+        "int2" => DataType::SmallInt(None),
+        "int4" => DataType::Int(None),
+        "int8" => DataType::BigInt(None),
+        "numeric" => DataType::Numeric(ExactNumberInfo::None),
+        "text" => DataType::Text,
+        "timestamp" => DataType::Timestamp(None, TimezoneInfo::None),
+        "timestamptz" => DataType::Timestamp(None, TimezoneInfo::Tz),
+        "varchar" => DataType::Varchar(None),
+        _ => return None,
+    })
+}
+
 pub(crate) fn of_type(data_type: &mut DataType) {
+    if let Some(element) = element_by_name(data_type) {
+        *data_type = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(element), None));
+    }
     match data_type {
         DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {
             *data_type = DataType::DoublePrecision;
