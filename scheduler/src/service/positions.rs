@@ -2,33 +2,31 @@
 //!
 //! They are found in the text, so a table that authorization hides reads exactly like one that is missing.
 use ancho_common::{
-    error::{Condition, Culprit, Error, ErrorKind},
+    error::{Culprit, Error, ErrorKind},
     sql_text::{Kind, Token, Verb, position_of, significant},
 };
-use ancho_frontend::positions::place;
+use ancho_frontend::positions::at_offset;
 
 /// Adds a position to a missing table, an unknown column to be written, and a literal that its cast cannot read.
-pub(super) fn with_position(mut error: Error, sql: &str) -> Error {
+pub(super) fn with_position(error: Error, sql: &str) -> Error {
     use Verb::{Delete, Insert, Merge, Select, Table, Update, Values, With};
     let has_query = matches!(Verb::of(sql), Select | With | Values | Table | Insert | Update | Delete | Merge);
-    if has_query && let Some(at) = culprit(&error, sql) {
-        error.message += &place(sql, at);
+    match culprit(&error, sql).filter(|_| has_query) {
+        Some(at) => at_offset(error, sql, at),
+        None => error,
     }
-    error
 }
 
 fn culprit(error: &Error, sql: &str) -> Option<usize> {
-    match (error.culprit(), error.condition) {
-        (Some(Culprit::Name(table)), _) if error.kind == ErrorKind::NotFound => {
+    match error.culprit() {
+        Some(Culprit::Name(table)) if error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["from", "join", "into", "update", "using"])
         }
-        (None, Some(Condition::UnknownColumn)) => {
-            name_after(sql, error.message.split_once(" has no column ")?.1, &["set", ","])
-        }
-        (None, Some(Condition::BadCast | Condition::BadDateTime)) => {
-            cast_literal(sql, error.message.rsplit_once(" cannot be read as ")?.0)
-        }
-        _ => None,
+        Some(_) => None,
+        None => match error.unknown_target() {
+            Some(column) => name_after(sql, column, &["set", ","]),
+            None => cast_literal(sql, error.unreadable_value()?),
+        },
     }
 }
 
@@ -72,6 +70,8 @@ fn cast_literal(sql: &str, literal: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use ancho_common::error::Condition;
+
     use super::*;
 
     #[test]

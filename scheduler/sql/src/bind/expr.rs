@@ -201,16 +201,17 @@ impl Binder<'_> {
     }
 
     /// Applies the typed rules of the dialect to a node.
-    pub(super) fn adapted(&self, expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
+    pub(super) fn adapted(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
         if !self.is_postgresql() {
             return Ok(expr);
         }
+        self.show_operands(&mut expr, scope.schema)?;
         let zone = self.session.config_options().execution.time_zone.as_deref().unwrap_or("+00:00");
         let expr = typed::adapt(expr, scope.schema, zone)?;
-        if let Some(cluster) = self.session.config().get_extension::<versions::Storing>()
+        if self.session.config().get_extension::<versions::Storing>().is_some()
             && has(&expr, |part| matches!(part, Expr::ScalarFunction(call) if versions::is_bound_since_v4(call.name())))
         {
-            cluster.0.require(ancho_core::release::ClusterVersion::V4, "storing a call with these arguments")?;
+            self.since_v4("a call with these arguments")?;
         }
         Ok(self.with_registered_type(expr, scope.schema))
     }
@@ -250,8 +251,8 @@ impl Binder<'_> {
             Sql::Subquery(_) | Sql::Exists { .. } | Sql::InSubquery { .. } => self.subquery(written, scope),
             Sql::AnyOp { left, compare_op, right, .. } => self.quantified(left, compare_op, right, false, scope),
             Sql::AllOp { left, compare_op, right } => self.quantified(left, compare_op, right, true, scope),
-            Sql::IsNull(value) => Ok(self.expr(value, scope)?.is_null()),
-            Sql::IsNotNull(value) => Ok(self.expr(value, scope)?.is_not_null()),
+            Sql::IsNull(value) => self.null_test(value, false, scope),
+            Sql::IsNotNull(value) => self.null_test(value, true, scope),
             Sql::IsUnknown(value) => Ok(self.expr(value, scope)?.is_unknown()),
             Sql::IsNotUnknown(value) => Ok(self.expr(value, scope)?.is_not_unknown()),
             Sql::IsTrue(value) => Ok(self.condition(value, scope)?.is_true()),
