@@ -30,6 +30,7 @@ use ancho_common::{
 use ancho_sql::{
     ast::duplicate_columns,
     logical::{client_types, parameters::bind, result_types},
+    passes::{with_parameter_types, without_row_texts},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -62,7 +63,6 @@ use crate::{
     statistics::{self, Estimator, Generations},
     subqueries,
 };
-use ancho_sql::ast::parameters_in_values;
 
 /// A session that sees one state of the cluster.
 pub struct Attempt {
@@ -208,14 +208,14 @@ impl Attempt {
     #[doc(hidden)]
     pub async fn logical_for(
         &self,
-        mut statement: DfStatement,
+        statement: DfStatement,
         parameters: Option<&RecordBatch>,
         is_for_client: bool,
     ) -> Result<LogicalPlan> {
         let _span = Span::child("analyze");
-        parameters_in_values::rewrite(&mut statement, parameters);
-        let plan = files::plan(&self.session, statement).await?;
-        let plan = if is_for_client { plan } else { ancho_sql::passes::without_row_texts(plan) };
+        let typed = with_parameter_types(&self.session, &statement, parameters);
+        let plan = files::plan(typed.as_deref().unwrap_or(&self.session), statement).await?;
+        let plan = if is_for_client { plan } else { without_row_texts(plan) };
         bind(rules::rewrite(plan, &self.session)?, parameters)
     }
 

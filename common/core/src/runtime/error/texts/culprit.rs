@@ -24,17 +24,34 @@ impl Error {
         token(&self.message).or_else(|| self.unresolved_name().map(Culprit::Name))
     }
 
-    /// The same error at another column of its line, if it has a position.
+    /// The same error at another line and column, or at none.
     #[doc(hidden)]
     #[must_use]
-    pub fn at_column(mut self, column: usize) -> Self {
-        if let Some(Culprit::Token(line, old, _)) = token(&self.message) {
-            let position = |column: usize| format!(" at Line: {line}, Column: {column}");
-            if let Some((before, after)) = self.message.rsplit_once(position(old).as_str()) {
-                self.message = format!("{before}{}{after}", position(column));
-            }
-        }
+    pub fn at_position(mut self, position: Option<(usize, usize)>) -> Self {
+        let words = |(line, column): (usize, usize)| format!(" at Line: {line}, Column: {column}");
+        let old = match token(&self.message) {
+            Some(Culprit::Token(line, column, _)) => self.message.rsplit_once(words((line, column)).as_str()),
+            _ => None,
+        };
+        let (before, after) = old.unwrap_or((self.message.as_str(), ""));
+        self.message = format!("{before}{}{after}", position.map(words).unwrap_or_default());
         self
+    }
+
+    /// The column that a statement would write, and that its table lacks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unknown_target(&self) -> Option<&str> {
+        let (_, name) = self.message.split_once(" has no column ")?;
+        (self.condition == Some(Condition::UnknownColumn)).then_some(name)
+    }
+
+    /// The value that a cast cannot read, with its quotes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unreadable_value(&self) -> Option<&str> {
+        let (value, _) = self.message.rsplit_once(" cannot be read as ")?;
+        matches!(self.condition, Some(Condition::BadCast | Condition::BadDateTime)).then_some(value)
     }
 
     /// The unknown or ambiguous name, whether or not the error has a position.
