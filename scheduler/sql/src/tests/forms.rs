@@ -137,7 +137,7 @@ async fn a_parameter_in_values_has_the_type_of_its_value() {
 #[tokio::test]
 async fn only_postgresql_inserts_fewer_values_than_columns() {
     let (ancho, postgresql) = (database(SqlDialect::Ancho).await, database(SqlDialect::PostgreSql).await);
-    for source in ["SELECT * FROM (SELECT name, tags FROM x) q", "VALUES ('a', 'b')", "(VALUES ('a', 'b'))"] {
+    for source in ["SELECT * FROM (SELECT name, tags FROM x) q", "VALUES ('a', 'b')", "(SELECT 'a', 'b')"] {
         let sql = format!("INSERT INTO sales {source}");
         assert_eq!(postgresql.plan(&sql).await.unwrap().schema().field_names(), ["shop", "month"]);
         assert!(ancho.plan(&sql).await.unwrap_err().error.has_condition(Condition::Syntax));
