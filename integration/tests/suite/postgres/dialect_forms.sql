@@ -118,6 +118,14 @@ SELECT k, v::text FROM docs GROUP BY GROUPING SETS ((k, ts), (k)) ORDER BY 1
 SELECT count(*) FROM (TABLE links UNION ALL TABLE links) q
 WITH RECURSIVE r AS (SELECT * FROM links WHERE a = 1 UNION ALL SELECT l.* FROM links l JOIN r ON l.a = r.b) SEARCH DEPTH FIRST BY a SET s CYCLE a, b SET c USING p SELECT a, c, p::text FROM r ORDER BY s
 WITH RECURSIVE r (n) AS (SELECT 2 UNION SELECT 3 - n FROM r) SEARCH BREADTH FIRST BY n SET s CYCLE n SET c TO 'y' DEFAULT 'n' USING p SELECT n, c, s::text FROM r ORDER BY r.s
+WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT (n + 1) % 3 FROM r) CYCLE n SET c USING p SELECT n, c, p::text FROM r ORDER BY n, c
+WITH RECURSIVE r (n, c, i) AS (SELECT 1, false, 0 UNION ALL SELECT n + 1, CASE WHEN n > 1 THEN true ELSE false END, (n > 1 IS TRUE)::int FROM r WHERE n < 3) SELECT * FROM r ORDER BY n
+SELECT a, rank(a) WITHIN GROUP (ORDER BY b), rank(2) WITHIN GROUP (ORDER BY b) FROM links GROUP BY a, ROLLUP (note) ORDER BY 1, 2, 3
+SELECT to_json(r) AS a, row_to_json(q) AS b FROM (SELECT a, ROW(a, ROW(note)) AS r FROM links) q ORDER BY q.a
+SELECT jsonb_agg(r ORDER BY a) FROM (SELECT a, ROW(a, note) AS r FROM links) q
+SELECT n, to_json(l) FROM generate_series(1, 2) g(n) LEFT JOIN links l ON n = 1 AND l.a IS NULL ORDER BY n
+SELECT * FROM (VALUES ('2018-11-02 12:34:56'::timestamptz, '2018-11-02', true), ('2018-11-02 12:34:56.78', DATE '2018-11-03', 'f'), (NULL, NULL, NULL)) v ORDER BY 1
+SELECT regexp_instr('abc abd', '^a', 5) AS a, regexp_instr('abc bd', '\mb', 2, 1) AS b
 WITH r AS (SELECT 1 AS n) CYCLE n SET c USING p SELECT * FROM r
 SELECT a, sum(b) OVER (ORDER BY a RANGE BETWEEN 1::int8 PRECEDING AND 1::int2 FOLLOWING EXCLUDE CURRENT ROW) FROM links ORDER BY a
 SELECT a, generate_series(5, 7) FROM links ORDER BY a LIMIT 4

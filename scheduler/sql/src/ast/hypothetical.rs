@@ -6,7 +6,7 @@ use ancho_core::{
 use datafusion::logical_expr::sqlparser::ast::{Expr, Function, Value};
 
 use super::{shorthands::has_no_clauses, templates::filled};
-use crate::syntax::{function, plain_arguments};
+use crate::syntax::{function, plain_arguments, string};
 
 /// `$1` holds for the rows before the given one, and `$2` for all that count. `$3` is their keys.
 const FORMULAS: [(&str, &str); 4] = [
@@ -16,6 +16,8 @@ const FORMULAS: [(&str, &str); 4] = [
     ("rank", "count(*) FILTER (WHERE $1) + 1"),
 ];
 const MAX_KEYS: usize = 16;
+/// The only field of a struct that holds the given values.
+pub(crate) const GIVEN: &str = "__ancho_given_row";
 
 pub(super) fn formula(name: &str, call: &Function) -> Option<&'static str> {
     FORMULAS.iter().find(|(known, _)| *known == name && !call.within_group.is_empty()).map(|(_, formula)| *formula)
@@ -46,5 +48,6 @@ pub(super) fn expanded(name: &str, formula: &str, call: &Function) -> Result<Exp
     let keys = function("struct", keys.iter().map(|key| key.expr.clone()).collect());
     // Outside of an aggregate, the values are checked to be the same for a whole group.
     let checked = format!("CASE WHEN $4 IS NOT NULL THEN {formula} END");
-    filled(&checked, &[is_before, counts, keys, function("struct", values)])
+    let given = function("named_struct", vec![string(GIVEN), function("struct", values)]);
+    filled(&checked, &[is_before, counts, keys, given])
 }

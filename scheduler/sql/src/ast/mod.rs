@@ -11,7 +11,7 @@ pub mod clauses;
 pub mod duplicate_columns;
 pub mod file_calls;
 pub(crate) mod frame_exclusion;
-mod hypothetical;
+pub(crate) mod hypothetical;
 pub mod named_windows;
 mod postgres_calls;
 pub mod row_values;

@@ -14,14 +14,16 @@ use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
     logical_expr::{
-        LogicalPlan, LogicalPlanBuilder,
+        Expr, LogicalPlan, LogicalPlanBuilder,
         sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned},
+        try_cast,
     },
 };
 
 use super::{
     Binder,
     error::{At, Result, invalid},
+    expr::has,
     query::Role,
     scope::{Relation, Scope, project},
     search::Added,
@@ -95,6 +97,7 @@ impl Binder<'_> {
             .iter_mut()
             .zip(&next.columns)
             .for_each(|(own, other)| own.sql_type = own.sql_type.common(other.sql_type));
+        next.plan = with_nullable_tests(next.plan, &start.plan)?;
         let is_distinct = !matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
         let plan = LogicalPlanBuilder::from(start.plan).to_recursive_query(name.to_owned(), next.plan, is_distinct)?;
         Ok(Relation::in_plan(start.columns, plan.build()?))
@@ -136,6 +139,27 @@ fn reads(body: &SetExpr, name: &str) -> bool {
         _ => ControlFlow::Continue(()),
     });
     search.is_break()
+}
+
+/// `IS TRUE` and its kin are never NULL, but DataFusion's physical plan says that they may be, and then refuses the term.
+fn with_nullable_tests(next: LogicalPlan, start: &LogicalPlan) -> Result<LogicalPlan> {
+    use Expr::{Case, IsFalse, IsNotFalse, IsNotTrue, IsNotUnknown, IsTrue, IsUnknown};
+    // A `CASE` may be simplified to such a test.
+    let is_test = |part: &Expr| {
+        matches!(part, Case(_) | IsFalse(_) | IsNotFalse(_) | IsNotTrue(_) | IsNotUnknown(_) | IsTrue(_) | IsUnknown(_))
+    };
+    if !next.exists(|node| Ok(node.expressions().iter().any(|value| has(value, is_test))))? {
+        return Ok(next);
+    }
+    let values = next.schema().iter().zip(start.schema().fields().iter()).map(|((table, field), first)| {
+        let (column, own) = (Expr::from((table, field)), field.data_type());
+        match field.is_nullable() || first.is_nullable() || own.is_nested() || !field.metadata().is_empty() {
+            true => column,
+            false => try_cast(column, own.clone()).alias_qualified(table.cloned(), field.name()),
+        }
+    });
+    let values = Vec::from_iter(values);
+    if values.iter().all(|value| matches!(value, Expr::Column(_))) { Ok(next) } else { project(next, values) }
 }
 
 fn is_marked(field: &Field) -> bool {

@@ -282,7 +282,8 @@ impl Binder<'_> {
             (None, Some(value)) => self.expr(value, scope),
             (None, None) => invalid(Condition::UnknownFunction, format!("{name} does not take {argument}")),
         };
-        arguments_of(call).iter().map(member).collect()
+        let values = arguments_of(call).iter().map(member).collect::<Result<Vec<_>>>()?;
+        values.into_iter().map(|value| self.json_member(value, scope.schema)).collect()
     }
 
     fn inner_member(&mut self, call: &ast::Function, scope: &Scope<'_>) -> Result<Expr> {
@@ -290,6 +291,13 @@ impl Binder<'_> {
             (Some("array_agg"), [element]) => {
                 let row = match (self.whole_row(element, scope)?, plain(element)) {
                     (None, Some(ast::Expr::Function(inner))) => Some(self.inner_member(inner, scope)?),
+                    (None, Some(name @ (ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_))))
+                        if !self.row_types.is_empty() =>
+                    {
+                        let value = self.expr(name, scope)?;
+                        let is_row = self.row_fields(&value, scope.schema).is_some();
+                        if is_row { Some(self.json_member(value, scope.schema)?) } else { None }
+                    }
                     (row, _) => row,
                 };
                 if let Some(row) = row {
@@ -311,7 +319,7 @@ impl Binder<'_> {
         self.expr(&ast::Expr::Function(call.clone()), scope)
     }
 
-    /// Unless it is written `t.*`, a row of NULLs is taken for one that an outer join did not find.
+    /// In the dialect `ancho`, unless it is written `t.*`, a row of NULLs is taken for one that an outer join did not find.
     fn whole_row(&mut self, argument: &FunctionArg, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let table = match argument {
             FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) => table_name(table)?,
@@ -334,9 +342,12 @@ impl Binder<'_> {
             _ => return Ok(None),
         };
         let columns = self.columns_of_table(&table, scope)?;
-        let members = columns.iter().flat_map(|own| [lit(&own.name), own.value()]);
-        let object = json::call("jsonb_build_object", members.collect())?;
-        if let Some(found) = columns[0].found.clone().filter(|_| plain(argument).is_none()) {
+        let mut members = Vec::new();
+        for own in &columns {
+            members.extend([lit(&own.name), self.json_member(own.value(), scope.schema)?]);
+        }
+        let object = json::call("jsonb_build_object", members)?;
+        if let Some(found) = columns[0].found.clone().filter(|_| self.is_postgresql() || plain(argument).is_none()) {
             return Ok(Some(when(Expr::Column(found).is_not_null(), object).end()?));
         }
         Ok(Some(match disjunction(columns.iter().map(|own| own.value().is_not_null())) {

@@ -27,6 +27,8 @@ use super::{
     select::{Selected, innermost, rebase},
 };
 use crate::{
+    ast::hypothetical::GIVEN,
+    dialect::numbers::text_of,
     parse::query_forms::DISTINCT,
     syntax::{function_name, plain},
 };
@@ -78,6 +80,14 @@ impl Grouping {
 
     fn has_sets(&self) -> bool {
         self.listed.iter().any(|key| matches!(key, Expr::GroupingSet(_)))
+    }
+
+    /// Whether it is the values of a hypothetical rank, and some grouping sets may lack a key that they use.
+    fn is_given_by_sets(&self, expr: &Expr) -> bool {
+        let is_in_all = |column: &Column| self.listed.iter().any(|key| key.try_as_col() == Some(column));
+        self.has_sets()
+            && matches!(expr, Expr::ScalarFunction(call) if call.args.first().and_then(text_of) == Some(GIVEN))
+            && !expr.column_refs().into_iter().all(is_in_all)
     }
 
     /// Whether the keys decide on a column: they hold its table's primary key, or the keys of a subquery's groups.
@@ -293,6 +303,10 @@ impl Binder<'_> {
             return Ok(plan);
         }
         for (value, span) in selected.values() {
+            // The counts would see the key's value where the group has NULL.
+            if has(value, |part| grouping.is_given_by_sets(part)) {
+                return unsupported("a key of grouping sets as the value of a rank WITHIN GROUP").at(|| span);
+            }
             for column in grouping.ungrouped(value)? {
                 match columns.iter().find(|own| own.column == column || own.found.as_ref() == Some(&column)) {
                     Some(own) if grouping.determines(own, plan.schema()) => {

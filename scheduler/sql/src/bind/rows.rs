@@ -15,8 +15,8 @@ use datafusion::{
 use super::{
     Binder,
     calls::arguments_of,
-    error::{Result, invalid},
-    expr::unnested,
+    error::{Result, invalid, unsupported},
+    expr::{has, unnested},
     scope::{Relation, Scope, ScopeColumn, columns_of, project, table_name},
 };
 use crate::{
@@ -142,6 +142,29 @@ impl Binder<'_> {
             return Ok(format!("c{at}"));
         }
         Ok(name.to_owned())
+    }
+
+    /// A member of a JSON value. A row from a subquery is built again, so that its fields become `f1`, `f2`, ….
+    pub(super) fn json_member(&mut self, value: Expr, schema: &DFSchema) -> Result<Expr> {
+        if !self.is_postgresql() || self.row_types.is_empty() {
+            return Ok(value);
+        }
+        let own = type_of(&value, schema);
+        let is_numbered = |names: &Vec<String>| names.iter().enumerate().all(|(at, name)| *name == format!("c{at}"));
+        let Some(names) = self.fields_of(element(&own)).filter(is_numbered) else { return Ok(value) };
+        if has(&value, |part| matches!(part, Expr::ScalarFunction(call) if call.name() == "struct")) {
+            return Ok(value);
+        }
+        if matches!(own, DataType::List(_)) {
+            return unsupported("converting an array of ROW values from a subquery to JSON");
+        }
+        let mut fields = Vec::new();
+        for name in names {
+            let whole = self.copy(&value)?;
+            let field = self.function("get_field")?.call(vec![whole, lit(name)]);
+            fields.push(self.json_member(field, schema)?);
+        }
+        Ok(when(value.is_not_null(), self.function("struct")?.call(fields)).end()?)
     }
 
     fn row_of(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {

@@ -43,6 +43,9 @@ impl Binder<'_> {
                 format!("{op} queries have different numbers of columns: {first} and {second}"),
             );
         }
+        if left.columns.is_empty() && op != SetOperator::Union {
+            return unsupported(format!("{op} of queries without columns"));
+        }
         self.read_branch(&mut left, &right)?;
         self.read_branch(&mut right, &left)?;
         if op == SetOperator::Union {

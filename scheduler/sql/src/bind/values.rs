@@ -1,13 +1,19 @@
 //! `VALUES`.
-use std::{collections::HashMap, mem::replace};
+use std::{
+    collections::HashMap,
+    mem::{replace, take},
+};
 
 use ancho_core::{
     error::{Condition, Error},
     tree::Tree,
 };
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::Transformed},
-    logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, cast, sqlparser::ast},
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlanBuilder, cast, sqlparser::ast, type_coercion::binary::type_union_coercion,
+    },
 };
 
 use super::{
@@ -66,6 +72,11 @@ impl Binder<'_> {
                 self.read_literals(rows.iter_mut().map(|row| &mut row[at]).collect(), scope);
             }
         }
+        if self.is_postgresql() && targets.is_none() {
+            for at in 0..width {
+                self.read_times_and_booleans(rows.iter_mut().map(|row| &mut row[at]).collect(), scope)?;
+            }
+        }
         let types =
             Vec::from_iter((0..width).map(|at| self.common_type(rows.iter().map(|row| &row[at]).collect(), scope)));
         let plan = match targets {
@@ -78,6 +89,22 @@ impl Binder<'_> {
         let mut list = Relation::new(plan.build()?);
         list.columns.iter_mut().zip(types).for_each(|(own, sql_type)| own.sql_type = sql_type);
         Ok(list)
+    }
+
+    /// Gives the string literals of a column the type of its other values, where DataFusion does not.
+    fn read_times_and_booleans(&self, cells: Vec<&mut Expr>, scope: &Scope<'_>) -> Result<()> {
+        let (literals, others): (Vec<_>, Vec<_>) = cells.into_iter().partition(|cell| text_of(cell).is_some());
+        if literals.is_empty() {
+            return Ok(());
+        }
+        let types = others.iter().map(|cell| type_of(cell, scope.schema)).filter(|own| !own.is_null());
+        let common = types.map(Some).reduce(|all, own| type_union_coercion(&all?, &own?)).flatten();
+        if let Some(common) = common.filter(|own| own.is_temporal() || *own == DataType::Boolean) {
+            for cell in literals {
+                *cell = self.adapted(cast(take(cell), common.clone()), scope)?;
+            }
+        }
+        Ok(())
     }
 
     /// The columns are typed before coercion, when a `CASE` would still have the type of its first branch.
@@ -96,7 +123,7 @@ impl Binder<'_> {
                 if nulls.len() > 1 {
                     let common = coalesce.call(nulls).get_type(&none)?;
                     for result in results.into_iter().filter(|result| type_of(result, &none) != common) {
-                        *result = cast(std::mem::take(result), common.clone());
+                        *result = cast(take(result), common.clone());
                     }
                 }
             }

@@ -78,6 +78,10 @@ fn with_positions(expr: &mut Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     let (name, values) = (function.name().to_owned(), &mut function.args);
     let is_integer = |at: usize| values.get(at).is_some_and(|value| type_of(value, schema).is_integer());
     let (own, flags) = match name.as_str() {
+        // The engine's function cuts off the text before the start.
+        "regexp_instr" if is_integer(2) && values.len() <= 4 && text_of(&values[1]).is_none_or(looks_back) => {
+            ("ancho_pg_regexp_instr", 3)
+        }
         "regexp_instr" if is_integer(4) || values.len() > 6 => ("ancho_pg_regexp_instr", 3),
         "regexp_replace" if is_integer(3) || values.len() > 4 => ("ancho_pg_regexp_replace", 1),
         _ => return Ok(None),
@@ -91,6 +95,12 @@ fn with_positions(expr: &mut Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         translate(pattern, rest.get_mut(flags))?;
     }
     Ok(Some(call(own, take(values))?))
+}
+
+/// Whether a pattern may depend on the text before its match.
+fn looks_back(pattern: &str) -> bool {
+    pattern.replace("[^", "").contains('^')
+        || [r"\A", r"\m", r"\M", r"\y", r"\Y"].iter().any(|own| pattern.contains(*own))
 }
 
 /// Such a filter can still be pushed into a scan.
