@@ -223,7 +223,7 @@ fn the_shell_explains_and_helps() {
         (format!("\\i {}", script.display()).as_str(), "OK, 3 rows"),
         ("select sum(customer_id) * 111 from cus\t;", "999"),
         ("select * from custmers;", "did you mean customers?"),
-        ("select frobnicate(1);", "frobnicate does not exist ["),
+        ("select frobnicate(1);", "frobnicate does not exist at Line: 1, Column: 8 ["),
         ("select 1 2;", "line 1: select 1 2\r\n                 ^"),
         ("explain select 1;", "─── logical_plan ───\r\nProjection"),
         ("select * from generate_series(1, 500);", "500 rows, 100 shown"),

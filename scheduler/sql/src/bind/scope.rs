@@ -135,6 +135,11 @@ impl Relation {
         if names.is_empty() {
             return Ok(self);
         }
+        // A client may name only the first columns. The list of an expanded form says how many there must be.
+        if names.len() < self.columns.len() && names[0].name.value.starts_with(HIDDEN) {
+            let message = format!("the subquery has too many columns: it must have {}", names.len());
+            return invalid_in_postgresql(Condition::Syntax, message);
+        }
         if names.len() > self.columns.len() {
             let (has, given) = (self.columns.len(), names.len());
             let message = format!("the table has {has} columns, but {given} names are given for them");
