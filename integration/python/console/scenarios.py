@@ -229,7 +229,7 @@ def an_error_is_underlined(world: World) -> None:
     for sql, underlined in [
         ("SELECT 1;\nSELECT '😀😀', n.nope FROM nation AS n", "n.nope"),
         ("SELECT 1\nFROM nation WHERE )", ")"),
-        ("SELECT nope, nope FROM nation", ""),
+        ("SELECT nope, nope FROM nation", "nope"),
     ]:
         tab.run(sql)
         expect(tab.result.get_by_role("alert")).to_be_visible()
