@@ -4,11 +4,14 @@ use std::sync::Arc;
 use ancho_common::{
     compute::workload::Workload,
     dialect::SqlDialect,
-    error::{Condition, Error, Result},
+    error::{Condition, Error, ErrorKind, Result},
     plan::row_checks::{KeyList, RowChecks},
     release::ClusterVersion,
 };
-use ancho_control::state::{Constraint, Table};
+use ancho_control::{
+    sessions::wait::wait_loaded,
+    state::{Constraint, Table},
+};
 use ancho_planner::{
     attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
     refusal::PlanResult,
@@ -23,6 +26,7 @@ use datafusion::{
     physical_plan::PhysicalExpr,
     prelude::ident,
 };
+use tokio::time::Instant;
 
 use super::{
     WriteKind, Writer,
@@ -127,13 +131,21 @@ impl Writer {
         filter: Option<Expr>,
         workload: Workload,
     ) -> Result<()> {
-        let mut options = PlanOptions::default();
+        let (mut options, deadline) = (PlanOptions::default(), Instant::now() + self.partition_wait);
         loop {
-            let (session, running) =
-                self.sessions()?.open_as(&self.node.state(), options, Arc::clone(staged), workload)?;
+            let state = self.node.state();
+            let (session, running) = self.sessions()?.open_as(&state, options, Arc::clone(staged), workload)?;
             let attempt = Box::new(Attempt::new(session, running));
             let verified = Box::pin(find_violation(&attempt, table, name, constraint, filter.clone())).await;
             let Err(failure) = verified else { return Ok(()) };
+            drop(attempt);
+            // A transaction or an ingestion cannot run again once its rows are sealed.
+            if failure.error.kind == ErrorKind::Unavailable {
+                let partitions = Vec::from_iter(table.partitions.keys().copied());
+                if Box::pin(wait_loaded(self.node.watch(), &state, table.id, &partitions, deadline)).await {
+                    continue;
+                }
+            }
             options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?;
         }
     }

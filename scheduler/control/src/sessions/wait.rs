@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, ErrorKind},
-    ids::TableId,
+    ids::{PartitionId, TableId},
     partition::Partitioner,
 };
 use tokio::{sync::watch, time::Instant};
@@ -71,6 +71,32 @@ pub async fn wait_served(
         Some(partition) => Err(unserved(&state, table, partition)),
         None => Ok(state),
     }
+}
+
+/// The primary of a partition, if it is up and has yet to report whether it can serve it. It takes the rows of a new
+/// partition before that report, and they may even be committed.
+#[doc(hidden)]
+#[must_use]
+pub fn loading_primary<'a>(state: &'a ClusterState, partition: &Partition) -> Option<&'a Executor> {
+    let primary = state.executors.get(partition.owners.first()?)?;
+    let has_reported = state.serving_primary(partition).is_some() || primary.hindered.contains_key(&partition.id);
+    (primary.liveness == Liveness::Up && !has_reported).then_some(primary)
+}
+
+/// Whether any of these partitions has a [`loading_primary`] in `seen`, and none has by the deadline.
+#[doc(hidden)]
+pub async fn wait_loaded(
+    watch: watch::Receiver<Arc<ClusterState>>,
+    seen: &ClusterState,
+    table: TableId,
+    partitions: &[PartitionId],
+    deadline: Instant,
+) -> bool {
+    let is_settled = |state: &ClusterState| {
+        let Some(table) = state.tables.get(&table) else { return true };
+        partitions.iter().filter_map(|id| table.partitions.get(id)).all(|p| loading_primary(state, p).is_none())
+    };
+    !is_settled(seen) && wait_until(watch, is_settled, deadline).await.is_ok()
 }
 
 fn first_unserved<'a>(
@@ -145,7 +171,7 @@ pub fn hindrance(state: &ClusterState, partition: &Partition) -> (bool, String) 
 mod tests {
     use std::{collections::BTreeMap, time::Duration};
 
-    use ancho_core::ids::{PartitionId, RequestId};
+    use ancho_core::ids::RequestId;
 
     use super::*;
     use crate::state::{
@@ -158,6 +184,31 @@ mod tests {
             let request = Request { id: RequestId::new(), now_ms: 0, command };
             Arc::make_mut(state).apply(request).outcome.unwrap();
         });
+    }
+
+    #[tokio::test]
+    async fn only_a_primary_that_is_up_and_has_not_reported_is_waited_for() {
+        let (sender, receiver) = watch::channel(Arc::new(ClusterState::default()));
+        apply(&sender, register("a", "1"));
+        apply(&sender, Command::CreateTable(Box::new(new_table("t", 1, &["a"]))));
+        let loading = Arc::clone(&sender.borrow());
+        let partitions = [*loading.tables[&TableId(1)].partitions.keys().next().unwrap()];
+        let later = Instant::now() + Duration::from_secs(20);
+        assert!(!wait_loaded(receiver.clone(), &loading, TableId(1), &partitions, Instant::now()).await);
+        let report =
+            |loaded, hindered| Command::ReportLoaded { executor: id("a"), incarnation: "1".into(), loaded, hindered };
+        for end in [
+            report(BTreeMap::from([(partitions[0], 1)]), BTreeMap::new()),
+            report(BTreeMap::new(), BTreeMap::from([(partitions[0], "no room".into())])),
+            Command::ExecutorDown { executor: id("a"), incarnation: "1".into() },
+        ] {
+            sender.send_replace(Arc::clone(&loading));
+            let waiting = wait_loaded(receiver.clone(), &loading, TableId(1), &partitions, later);
+            let (has_waited, ()) = tokio::join!(waiting, async { apply(&sender, end) });
+            assert!(has_waited);
+            let ended = Arc::clone(&sender.borrow());
+            assert!(!wait_loaded(receiver.clone(), &ended, TableId(1), &partitions, later).await);
+        }
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use ancho_common::{
     trace,
 };
 use ancho_control::{
-    sessions::unserved,
+    sessions::{unserved, wait::loading_primary},
     state::{ClusterState, Executor, ReadVersions, StagedPart, Table, TableName, ViewRead},
 };
 use ancho_planner::reads::{Changed, TableReads};
@@ -267,6 +267,8 @@ fn owner_of<'a>(state: &'a ClusterState, table: &Table, changed: &Changed<'_>) -
     let (partition, read) = (changed.partition, changed.read_version);
     let has_both = |owner: &&ExecutorId| read == 0 || partition.joined_at.get(*owner).is_none_or(|at| *at <= read);
     let owner = partition.owners.iter().filter(has_both).find_map(|owner| state.serving(owner, partition));
+    // A new partition may be committed to before its primary has reported it.
+    let owner = owner.or_else(|| loading_primary(state, partition).filter(|_| read == 0));
     // Any other one says that the version is gone.
     owner.or_else(|| state.serving_owner(partition)).ok_or_else(|| unserved(state, table, partition))
 }
