@@ -23,7 +23,9 @@ use datafusion::{
 use futures::FutureExt;
 
 #[doc(hidden)]
-pub use crate::bind::{Catalog, SqlFunction, has_parameter_in_values, with_parameter_types, without_row_texts};
+pub use crate::bind::{
+    Catalog, FoundFunction, SqlFunction, has_parameter_in_values, reference_of, with_parameter_types, without_row_texts,
+};
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{
     ast::{catalog_forms, clauses},

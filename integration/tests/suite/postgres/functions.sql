@@ -9,6 +9,11 @@ SELECT f(k), f(k, 10), greet(s), lax(s), greet('long'), public.f('7') FROM t ORD
 SELECT proname, pg_get_function_arguments(oid), pg_get_function_result(oid), provolatile, proisstrict FROM pg_proc WHERE proname IN ('f', 'lax') AND pg_function_is_visible(oid) ORDER BY proname, pronargs
 SELECT routine_schema, routine_type, data_type FROM information_schema.routines WHERE routine_name = 'lax'
 SELECT coalesce(pg_get_function_sqlbody(oid), prosrc) FROM pg_proc WHERE proname = 'lax'
+-- CHAR is not cut, and its trailing spaces do not count.
+CREATE FUNCTION blanks(a char(3)) RETURNS text RETURN a || length(a)::text || (a = 'ab ')::text || (a LIKE '%f')::text
+CREATE FUNCTION fixed(a text) RETURNS character(3) RETURN a
+SELECT blanks('ab  '), blanks('abcdef'), fixed('abcde'), fixed('a ') = 'a  ', fixed('a ') || '|'
+SELECT pg_get_function_arguments(oid), pg_get_function_result(oid) FROM pg_proc WHERE proname IN ('blanks', 'fixed') ORDER BY proname
 -- An aggregate that the body ignores still decides the rows.
 CREATE FUNCTION ones(a bigint) RETURNS int[] RETURN ARRAY[1]
 SELECT ones(sum(k)) FROM t

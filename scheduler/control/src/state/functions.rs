@@ -328,3 +328,35 @@ impl ClusterState {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn function(name: &str, arity: usize) -> Function {
+        let int = FunctionType { sql: "INT".to_owned(), oid: 23 };
+        Function {
+            name: TableName { schema: "public".to_owned(), table: name.to_owned() },
+            parameters: vec![Parameter { name: None, data_type: int.clone() }; arity],
+            returns: int,
+            volatility: Volatility::Volatile,
+            is_strict: false,
+            sql: "SELECT 1".to_owned(),
+            bindings: Bindings::new(),
+            owner: None,
+        }
+    }
+
+    #[test]
+    fn functions_and_their_parameters_are_limited() {
+        let mut state = ClusterState::default();
+        let is_too_large = |outcome: Result<()>| outcome.unwrap_err().has_condition(Condition::LimitExceeded);
+        assert!(is_too_large(state.create_function(function("wide", 101), false)));
+        state.create_function(function("wide", 100), false).unwrap();
+        for number in 1..1000 {
+            state.create_function(function(&format!("f{number}"), 0), false).unwrap();
+        }
+        assert!(is_too_large(state.create_function(function("another", 0), false)));
+        state.create_function(Function { is_strict: true, ..function("f1", 0) }, true).unwrap();
+    }
+}

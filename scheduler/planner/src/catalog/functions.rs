@@ -4,7 +4,7 @@
 use std::{fmt, ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
-    dialect::{SqlDialect, folded, quoted},
+    dialect::{SqlDialect, quoted},
     error::{Error, Result},
     walk::Walk,
 };
@@ -15,7 +15,7 @@ use ancho_control::state::{
 use ancho_semantics::functions::quoting::quote_ident;
 use ancho_sql::{
     parse::parse_unlocated,
-    passes::{self, SqlFunction},
+    passes::{self, FoundFunction, SqlFunction, reference_of},
 };
 use datafusion::{
     common::TableReference,
@@ -48,8 +48,8 @@ impl FunctionName {
     /// # Errors
     /// It has too many parts.
     pub fn of(name: &ObjectName, scope: &Scope) -> Result<Self> {
-        let written = reference(name).ok_or_else(|| Error::invalid(format!("{name} is not the name of a function")))?;
-        Ok(Self::new(written, scope))
+        let wrong = || Error::invalid(format!("{name} is not the name of a function"));
+        Ok(Self::new(reference_of(name).ok_or_else(wrong)?, scope))
     }
 
     fn new(written: TableReference, scope: &Scope) -> Self {
@@ -78,16 +78,6 @@ impl FunctionName {
             }
         }
         found
-    }
-}
-
-fn reference(name: &ObjectName) -> Option<TableReference> {
-    let parts: Vec<String> = name.0.iter().map(|part| part.as_ident().map(folded)).collect::<Option<_>>()?;
-    match parts.as_slice() {
-        [own] => Some(TableReference::bare(own.as_str())),
-        [schema, own] => Some(TableReference::partial(schema.as_str(), own.as_str())),
-        [catalog, schema, own] => Some(TableReference::full(catalog.as_str(), schema.as_str(), own.as_str())),
-        _ => None,
     }
 }
 
@@ -128,9 +118,9 @@ fn find(session: &SessionState, name: TableReference, arity: usize) -> Option<Ar
 }
 
 /// The function that a call in this session means, for the binder.
-pub(super) fn resolve(session: &SessionState, name: &TableReference, arity: usize) -> Option<Arc<SqlFunction>> {
-    // It was parsed like this when it was created.
-    parsed(&*find(session, name.clone(), arity)?).ok().map(Arc::new)
+pub(super) fn resolve(session: &SessionState, name: &TableReference, arity: usize) -> FoundFunction {
+    let Some(function) = find(session, name.clone(), arity) else { return Ok(None) };
+    Ok(Some(Arc::new(parsed(&function).map_err(|error| error.context(&format!("function {}", function.name)))?)))
 }
 
 fn parsed(function: &Function) -> Result<SqlFunction> {
@@ -193,7 +183,7 @@ impl Visitor for Refusals {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<String> {
         if let Expr::Function(call) = expr
-            && let Some(TableReference::Bare { table: name }) = reference(&call.name)
+            && let Some(TableReference::Bare { table: name }) = reference_of(&call.name)
             && (&*name == "set_config" || postgres::has_function(&name))
         {
             return ControlFlow::Break(format!("function {name}"));
@@ -246,7 +236,7 @@ pub(super) fn qualify(node: &mut impl Walk, bindings: &Bindings, also_public: bo
         return;
     }
     let _ = node.walk_mut(&mut Calls(&mut |name, arity| {
-        if let Some(TableReference::Bare { table: own }) = reference(name)
+        if let Some(TableReference::Bare { table: own }) = reference_of(name)
             && let Some(schema) = bindings.get(&call_key(None, &own, arity))
             && (also_public || schema != DEFAULT_SCHEMA)
         {
@@ -264,7 +254,7 @@ pub fn called(session: &SessionState, node: &mut impl Walk) -> Vec<Arc<Function>
     let mut all = Vec::new();
     if state_with_functions(session).is_some() {
         let _ = node.walk_mut(&mut Calls(&mut |name, arity| {
-            all.extend(reference(name).and_then(|name| find(session, name, arity)));
+            all.extend(reference_of(name).and_then(|name| find(session, name, arity)));
         }));
     }
     all

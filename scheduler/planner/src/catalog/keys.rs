@@ -1,8 +1,6 @@
 //! What the binder asks of the cluster state: the primary keys that a query may rely on, and SQL functions.
-use std::sync::Arc;
-
 use ancho_common::table_options::TableOptions;
-use ancho_sql::passes::{Catalog, SqlFunction};
+use ancho_sql::passes::{Catalog, FoundFunction};
 use datafusion::{common::TableReference, execution::SessionState};
 
 use super::{functions, table_name};
@@ -23,7 +21,7 @@ impl Catalog for Definitions {
         is_unique.then(|| table.primary_key.clone())
     }
 
-    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
+    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction {
         functions::resolve(session, name, arguments)
     }
 }

@@ -280,18 +280,6 @@ impl SchemaProvider for SystemSchema {
 /// # Errors
 /// It has too many parts, or names another catalog or a reserved schema.
 pub fn object_name(name: &ObjectName) -> CommonResult<TableName> {
-    let parts: Option<Vec<String>> = name
-        .0
-        .iter()
-        .map(|part| {
-            part.as_ident().map(|i| if i.quote_style.is_some() { i.value.clone() } else { i.value.to_lowercase() })
-        })
-        .collect();
-    let reference = match parts.as_deref() {
-        Some([table]) => TableReference::bare(table.clone()),
-        Some([schema, table]) => TableReference::partial(schema.clone(), table.clone()),
-        Some([catalog, schema, table]) => TableReference::full(catalog.clone(), schema.clone(), table.clone()),
-        _ => return Err(Error::invalid(format!("{name} is not a table name"))),
-    };
-    table_name(&reference)
+    let reference = ancho_sql::passes::reference_of(name);
+    table_name(&reference.ok_or_else(|| Error::invalid(format!("{name} is not a table name")))?)
 }

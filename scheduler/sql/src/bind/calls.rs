@@ -13,6 +13,7 @@ use ancho_semantics::{
 };
 use arrow::datatypes::DataType;
 use datafusion::{
+    common::TableReference,
     functions::{core::overlay, datetime::date_part, unicode},
     functions_nested::expr_fn::make_array,
     logical_expr::{
@@ -33,7 +34,7 @@ use super::{
 use crate::{
     ast::{shorthands, time_forms},
     dialect::calls::extract,
-    syntax::{self, contains, is_subquery, plain},
+    syntax::{self, contains, plain},
 };
 
 /// Functions that approximate anyway, several of which take no decimals.
@@ -82,10 +83,10 @@ impl Binder<'_> {
             self.scalar(&name, function, call, scope)?
         } else if let Some(bound) = self.over_rows(&name, call, scope)? {
             bound
-        } else if let Some(function) =
-            table_name(&call.name).ok().and_then(|full| self.defined_function(&full, arguments_of(call).len()))
+        } else if let Ok(full) = table_name(&call.name)
+            && let Some(function) = self.defined_function(&full, arguments_of(call).len())?
         {
-            return self.sql_function(&name, &function, written, scope);
+            return self.sql_function(&full, &function, written, scope);
         } else if call.args == ast::FunctionArguments::None {
             return self.name(&[name], scope);
         } else {
@@ -187,7 +188,7 @@ impl Binder<'_> {
     /// The body of a function, with the arguments in place of its parameters.
     fn sql_function(
         &mut self,
-        name: &str,
+        name: &TableReference,
         function: &SqlFunction,
         written: &ast::Expr,
         scope: &Scope<'_>,
@@ -197,11 +198,8 @@ impl Binder<'_> {
         let Some(arguments) = arguments.filter(|_| shorthands::has_no_clauses(call)) else {
             return unsupported(format!("a named argument or a clause in a call of {name}"));
         };
-        if self.calls_deep > MAX_CALL_DEPTH {
+        if self.calls_deep >= MAX_CALL_DEPTH {
             return Err(too_complex(format!("function {name} calls itself, or is nested too deep")).into());
-        }
-        if contains(&function.body, is_subquery) {
-            return unsupported(format!("a subquery in the body of function {name}"));
         }
         self.naming.is_as_written = true;
         let values = self.exprs(arguments, scope)?;
@@ -215,25 +213,23 @@ impl Binder<'_> {
 
     fn function_body(
         &mut self,
-        name: &str,
+        name: &TableReference,
         function: &SqlFunction,
         values: Vec<Expr>,
         written: &ast::Expr,
         scope: &Scope<'_>,
     ) -> Result<Expr> {
-        let ast::Expr::Function(call) = written else { return self.expr(written, scope) };
-        let (full, mut locals, mut nulls) = (table_name(&call.name)?, Vec::new(), Vec::new());
+        let (mut locals, mut nulls, mut shaping) = (Vec::new(), Vec::new(), Vec::new());
         let shapes_rows = |part: &Expr| is_aggregate(part) || is_window(part);
-        let mut shaping = Vec::new();
         for (at, (value, (own, data_type))) in values.into_iter().zip(&function.parameters).enumerate() {
             // Each use of the parameter would get another value.
             if value.is_volatile() {
                 return unsupported(format!("a volatile argument of function {name}"));
             }
-            let value = self.cast_to(value, data_type, scope)?;
+            let value = self.cast_for_function(value, data_type, scope)?;
             nulls.extend(function.is_strict.then(|| value.clone().is_null()));
             shaping.extend(has(&value, shapes_rows).then(|| value.clone().is_null()));
-            let names = [own.clone(), format!("{}.{own}", full.table()), format!("${}", at + 1)];
+            let names = [own.clone(), format!("{}.{own}", name.table()), format!("${}", at + 1)];
             locals.extend(names.map(|known| (known, value.clone())));
         }
         let session = self.session;
@@ -246,7 +242,7 @@ impl Binder<'_> {
         }
         let inside = Scope { locals: &locals, ..Scope::new(&[], scope.schema, None) };
         let value = self.in_place_of(written, &function.body, &inside).map_err(Error::from)?;
-        let value = self.cast_to(value, &function.returns, scope)?;
+        let value = self.cast_for_function(value, &function.returns, scope)?;
         if let Some(has_null) = nulls.into_iter().reduce(Expr::or) {
             return self.template("CASE WHEN NOT _1 THEN _2 END", vec![has_null, value], scope);
         }

@@ -74,6 +74,16 @@ impl Binder<'_> {
         self.with_arguments(&written, vec![value], scope)
     }
 
+    /// Casts an argument or the result of a SQL function, where PostgreSQL's `CHAR` has no length.
+    pub(super) fn cast_for_function(&mut self, value: Expr, to: &ast::DataType, scope: &Scope<'_>) -> Result<Expr> {
+        if !(self.is_postgresql() && matches!(to, ast::DataType::Char(_))) {
+            return self.cast_to(value, to, scope);
+        }
+        let text = self.template("rtrim(CAST(_1 AS TEXT))", vec![value], scope)?;
+        self.has_text_types = true;
+        Ok(named_cast().call(vec![text, lit(cast_label(Declared::Char(0)))]))
+    }
+
     /// The type of a timestamp depends on how its literal is spelled.
     fn respelled_literal(&self, written: &ast::Expr) -> Option<Box<ast::Expr>> {
         if matches!(written, ast::Expr::Cast { expr, .. } if !matches!(**expr, ast::Expr::Value(_))) {

@@ -128,11 +128,13 @@ impl Binder<'_> {
 
     /// One more use of a bound expression.
     pub(super) fn copy(&mut self, expr: &Expr) -> Result<Expr> {
+        // In a SQL function, where each level of calls may double the value, it must stay in proportion to the statement.
+        let in_proportion = self.budget.copied + GROWTH * self.budget.nodes + self.budget.listed;
         expr.apply(|_| {
             self.budget.copied += 1;
             Ok(TreeNodeRecursion::Continue)
         })?;
-        if self.budget.copied > MAX_COPIED {
+        if self.budget.copied > MAX_COPIED || (self.calls_deep > 0 && self.budget.copied > in_proportion) {
             let message = "aliases and repeated arguments stand for too large an expression; compute it in a subquery";
             return Err(too_complex(message).into());
         }

@@ -42,11 +42,11 @@ mod values;
 mod window;
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{HashMap, HashSet, hash_map::Entry},
     sync::Arc,
 };
 
-use ancho_core::{dialect::SqlDialect, release::ClusterVersion};
+use ancho_core::{dialect::SqlDialect, error::Error, release::ClusterVersion};
 use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{ResolvedTableReference, TableReference},
@@ -70,6 +70,7 @@ use self::{
 pub use self::{
     parameters::{has_parameter_in_values, with_parameter_types},
     rows::without_row_texts,
+    scope::reference_of,
 };
 use crate::ast::versions::Storing;
 
@@ -80,8 +81,11 @@ pub trait Catalog: Send + Sync {
     fn primary_key(&self, session: &SessionState, table: &TableReference) -> Option<Vec<String>>;
 
     /// The function in the language SQL that has this name and so many parameters.
-    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>>;
+    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction;
 }
+
+/// An error if its stored definition cannot be parsed.
+pub type FoundFunction = std::result::Result<Option<Arc<SqlFunction>>, Error>;
 
 /// A function whose body is an expression.
 #[derive(Debug)]
@@ -138,6 +142,7 @@ struct Binder<'a> {
     session: &'a SessionState,
     catalog: Option<Arc<Box<dyn Catalog>>>,
     tables: HashMap<ResolvedTableReference, Arc<dyn TableSource>>,
+    functions: HashMap<(TableReference, usize), Option<Arc<SqlFunction>>>,
     /// That of the session, or of the innermost `in_dialect` or SQL function.
     dialect: SqlDialect,
     /// The `WITH` queries in scope, innermost last.
@@ -181,6 +186,7 @@ impl<'a> Binder<'a> {
             session,
             catalog: session.config().get_extension(),
             tables: HashMap::new(),
+            functions: HashMap::new(),
             dialect: SqlDialect::of(session.config()),
             ctes: Vec::new(),
             parameters: HashMap::new(),
@@ -217,8 +223,12 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    fn defined_function(&self, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
-        self.catalog.as_ref()?.function(self.session, name, arguments)
+    fn defined_function(&mut self, name: &TableReference, arguments: usize) -> FoundFunction {
+        let Some(catalog) = &self.catalog else { return Ok(None) };
+        Ok(match self.functions.entry((name.clone(), arguments)) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(catalog.function(self.session, name, arguments)?).clone(),
+        })
     }
 
     fn resolved(&self, table: TableReference) -> ResolvedTableReference {

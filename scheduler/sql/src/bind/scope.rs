@@ -314,10 +314,15 @@ pub(super) fn table_reference(parts: &[String]) -> Option<TableReference> {
     }
 }
 
+/// What the name of a table or function refers to, if it has one to three parts.
+#[must_use]
+pub fn reference_of(name: &ast::ObjectName) -> Option<TableReference> {
+    table_reference(&name.0.iter().map(|part| part.as_ident().map(folded)).collect::<Option<Vec<_>>>()?)
+}
+
 pub(super) fn table_name(name: &ast::ObjectName) -> Result<TableReference> {
-    let parts = Vec::from_iter(name.0.iter().filter_map(|part| part.as_ident()).map(folded));
-    let table = table_reference(&parts).filter(|_| parts.len() == name.0.len());
-    Ok(table.ok_or_else(|| Error::invalid(format!("{name} is no name of a table, which has one to three parts")))?)
+    let wrong = || Error::invalid(format!("{name} is no name of a table, which has one to three parts"));
+    Ok(reference_of(name).ok_or_else(wrong)?)
 }
 
 impl Binder<'_> {

@@ -145,9 +145,10 @@ impl Binder<'_> {
         outer: Option<&Scope<'_>>,
     ) -> Result<Relation> {
         let full = table_name(name)?;
-        let written =
-            set_functions::arguments_of(table).filter(|all| self.defined_function(&full, all.len()).is_some());
-        let Some(written) = written else { return unknown(&name.to_string()) };
+        let written = match set_functions::arguments_of(table) {
+            Some(all) if self.defined_function(&full, all.len())?.is_some() => all,
+            _ => return unknown(&name.to_string()),
+        };
         let mut expr = function(full.table(), written);
         if let ast::Expr::Function(call) = &mut expr {
             call.name.clone_from(name);
@@ -242,7 +243,7 @@ impl Binder<'_> {
         scope: &Scope<'_>,
     ) -> Result<Relation> {
         let is_scalar = self.session.scalar_functions().contains_key(name)
-            || self.defined_function(&TableReference::bare(name), written.len()).is_some();
+            || self.defined_function(&TableReference::bare(name), written.len())?.is_some();
         let (rows, defaults) = if returns_rows(name) {
             let columns = set_functions::columns(name, &Vec::from_iter((1..=written.len()).map(argument)))?;
             let lists = Vec::from_iter(columns.iter().map(|column| column.list.clone()));

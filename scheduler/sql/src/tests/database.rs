@@ -33,7 +33,7 @@ use datafusion::{
 
 use crate::{
     ast::{catalog_forms::CatalogTypes, duplicate_columns},
-    bind::{self, BindError, Catalog, SqlFunction},
+    bind::{self, BindError, Catalog, FoundFunction, SqlFunction},
     dialect, limits,
     logical::{client_types, parameters, result_types},
     parse::statement::standard,
@@ -57,8 +57,8 @@ impl Catalog for Definitions {
         self.keys.get(table.table()).cloned()
     }
 
-    fn function(&self, _: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
-        self.functions.get(name.table()).filter(|own| own.parameters.len() == arguments).cloned()
+    fn function(&self, _: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction {
+        Ok(self.functions.get(name.table()).filter(|own| own.parameters.len() == arguments).cloned())
     }
 }
 

@@ -233,6 +233,34 @@ fn forms_that_repeat_their_arguments_cannot_grow_without_bound() {
     });
 }
 
+#[test]
+fn sql_functions_are_limited_in_depth_and_growth() {
+    on_large_stack(|| async {
+        let mut definitions = Definitions::default();
+        let chain = (2..=33).map(|level| (format!("f{level}"), format!("f{}(n)", level - 1)));
+        let others = [("f1", "n"), ("twice", "n + n")].map(|(name, body)| (name.to_owned(), body.to_owned()));
+        for (name, body) in chain.chain(others) {
+            let function = SqlFunction {
+                parameters: vec![("n".to_owned(), DataType::Int(None))],
+                returns: DataType::Int(None),
+                is_strict: false,
+                dialect: SqlDialect::PostgreSql,
+                body: Parser::new(&GenericDialect).try_with_sql(&body).unwrap().parse_expr().unwrap(),
+            };
+            definitions.functions.insert(name, Arc::new(function));
+        }
+        let mut database = Database::new(SqlDialect::Ancho);
+        database.define(definitions);
+        let doubled = |levels: usize| format!("SELECT {}1{}", "twice(".repeat(levels), ")".repeat(levels));
+        assert_eq!(rows(&database, "SELECT f32(7)").await.unwrap(), ["7"]);
+        assert_eq!(rows(&database, &doubled(6)).await.unwrap(), ["64"]);
+        for sql in ["SELECT f33(7)", &doubled(14)] {
+            let error = Error::from(database.plan(sql).await.unwrap_err());
+            assert!(error.has_condition(Condition::TooComplex), "{error}");
+        }
+    });
+}
+
 /// Statements of few tokens are planned on a thread's own stack.
 #[tokio::test]
 async fn a_short_statement_of_many_levels_fits_a_small_stack() {

@@ -206,11 +206,8 @@ fn function_type(data_type: DataType) -> Result<FunctionType> {
     let data_type = match data_type {
         other if !SqlDialect::parsing().is_postgresql() => other,
         // PostgreSQL neither cuts nor rounds arguments and results.
-        DataType::Varchar(_)
-        | DataType::CharacterVarying(_)
-        | DataType::CharVarying(_)
-        | DataType::Char(_)
-        | DataType::Character(_) => DataType::Varchar(None),
+        DataType::Varchar(_) | DataType::CharacterVarying(_) | DataType::CharVarying(_) => DataType::Varchar(None),
+        DataType::Char(_) | DataType::Character(_) => DataType::Char(None),
         DataType::Numeric(_) | DataType::Decimal(_) => DataType::Numeric(ExactNumberInfo::None),
         other => other,
     };
@@ -251,6 +248,16 @@ mod tests {
         let each = function.parameters.iter().map(|own| (own.name.as_deref(), own.data_type.sql.as_str()));
         assert_eq!(Vec::from_iter(each), [(Some("date"), "DATE"), (None, "DOUBLE PRECISION"), (Some("A"), "INT[]")]);
         assert_eq!((function.sql.as_str(), function.is_strict), ("SELECT - -$2", true));
+    }
+
+    #[test]
+    fn a_statement_may_have_32_kib() {
+        let of_size = |bytes: usize| {
+            let head = "CREATE FUNCTION f() RETURNS text RETURN '";
+            parsed(&format!("{head}{}'", "x".repeat(bytes - head.len() - 1)))
+        };
+        of_size(32 << 10).unwrap();
+        assert!(of_size((32 << 10) + 1).unwrap_err().has_condition(Condition::LimitExceeded));
     }
 
     #[test]

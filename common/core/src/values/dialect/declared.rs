@@ -38,7 +38,7 @@ const LENGTH_KEY: &str = "ancho.max_length";
 pub enum Declared {
     /// With the most characters that a value may have.
     VarChar(Option<u32>),
-    /// Stored without its padding, which comparisons and functions ignore anyway.
+    /// Stored without its padding, which comparisons and functions ignore anyway. 0 stands for any length.
     Char(u32),
     /// Stored in the form of [`jsonb`].
     Jsonb,
@@ -88,7 +88,7 @@ impl Declared {
     pub fn length(self) -> Option<u32> {
         match self {
             Self::VarChar(length) => length,
-            Self::Char(length) => Some(length),
+            Self::Char(length) => (length > 0).then_some(length),
             Self::Jsonb => None,
         }
     }

@@ -71,5 +71,5 @@ pub(crate) fn of_cast(call: &ScalarFunction) -> Option<Declared> {
     let label = call.args.last().filter(|_| call.name() == named_cast::NAME)?.as_literal()?.try_as_str()??;
     let (name, length) = label.split_once(':')?;
     let length = length.parse::<u32>().ok().filter(|length| (1..=Declared::MAX_LENGTH).contains(length));
-    if name == "char" { length.map(Declared::Char) } else { Some(Declared::VarChar(length)) }
+    Some(if name == "char" { Declared::Char(length.unwrap_or(0)) } else { Declared::VarChar(length) })
 }
