@@ -13,12 +13,14 @@ use datafusion::{
     common::{JoinSide, JoinType, ScalarValue, tree_node::Transformed},
     error::Result,
     logical_expr::{
-        ColumnarValue, Expr, Join, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        ColumnarValue, Expr, Join, LogicalPlan, ScalarFunctionArgs, ScalarUDF, Signature, Volatility,
         utils::split_conjunction,
     },
     physical_expr::{PhysicalExpr, ScalarFunctionExpr, utils},
     physical_plan::joins::utils::JoinFilter,
 };
+
+use crate::udf::Udf;
 
 /// What the parser adds to the condition of an `ASOF JOIN`. Its argument is `true`, or the inequality.
 pub const INNER: &str = "__ancho_asof_inner";
@@ -30,7 +32,7 @@ pub const NEAREST: &str = "ancho_asof";
 /// The marker of one of these names.
 #[must_use]
 pub fn function(name: &'static str) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(AsofMarker { name, signature: Signature::variadic_any(Volatility::Volatile) }))
+    Udf::new(name, Signature::variadic_any(Volatility::Volatile), |_| Ok(DataType::Boolean), invoke).function()
 }
 
 #[must_use]
@@ -75,30 +77,10 @@ pub(crate) fn eliminate_outer_join(
     if matches!(input, LogicalPlan::Join(join) if is_asof(join)) { Ok(Transformed::no(node)) } else { eliminate(node) }
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct AsofMarker {
-    name: &'static str,
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for AsofMarker {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        match args.args.as_slice() {
-            // An inequality that was folded, as with a NULL parameter, matches nothing.
-            [never @ ColumnarValue::Scalar(ScalarValue::Boolean(None | Some(false))), ..] => Ok(never.clone()),
-            _ => Err(Error::unsupported("ASOF JOIN is not supported on this inequality; compare two columns").into()),
-        }
+fn invoke(args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    match args.args.as_slice() {
+        // An inequality that was folded, as with a NULL parameter, matches nothing.
+        [never @ ColumnarValue::Scalar(ScalarValue::Boolean(None | Some(false))), ..] => Ok(never.clone()),
+        _ => Err(Error::unsupported("ASOF JOIN is not supported on this inequality; compare two columns").into()),
     }
 }

@@ -9,8 +9,10 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, plan_err},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature, Volatility},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, Signature, TypeSignature, Volatility},
 };
+
+use crate::udf::Udf;
 
 /// What stands for a message that was not given.
 const NO_MESSAGE: &str = "gate expression was false or NULL";
@@ -23,49 +25,30 @@ pub fn assert() -> Arc<ScalarUDF> {
         TypeSignature::Exact(vec![DataType::Boolean, DataType::Utf8]),
     ];
     // Volatile: it must be neither left out nor computed for other rows than those that it is written for.
-    Arc::new(ScalarUDF::from(Assert { signature: Signature::one_of(forms, Volatility::Volatile) }))
+    Udf::new("assert", Signature::one_of(forms, Volatility::Volatile), |_| Ok(DataType::Boolean), invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Assert {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for Assert {
-    fn name(&self) -> &'static str {
-        "assert"
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let arrays = args.args.iter().map(|arg| arg.to_array(args.number_rows)).collect::<Result<Vec<_>>>()?;
-        let Some((condition, message)) = arrays.split_first() else {
-            return plan_err!("assert takes a condition");
+fn invoke(args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let arrays = args.args.iter().map(|arg| arg.to_array(args.number_rows)).collect::<Result<Vec<_>>>()?;
+    let Some((condition, message)) = arrays.split_first() else {
+        return plan_err!("assert takes a condition");
+    };
+    let Some(condition) = condition.as_boolean_opt() else {
+        return plan_err!("assert takes a condition");
+    };
+    if let Some(row) = (0..condition.len()).find(|row| !condition.is_valid(*row) || !condition.value(*row)) {
+        let text = match message.first() {
+            None => None,
+            Some(message) => {
+                let texts = cast(message, &DataType::Utf8)?;
+                let texts = texts.as_string::<i32>();
+                texts.is_valid(row).then(|| texts.value(row).to_owned())
+            }
         };
-        let Some(condition) = condition.as_boolean_opt() else {
-            return plan_err!("assert takes a condition");
-        };
-        if let Some(row) = (0..condition.len()).find(|row| !condition.is_valid(*row) || !condition.value(*row)) {
-            let text = match message.first() {
-                None => None,
-                Some(message) => {
-                    let texts = cast(message, &DataType::Utf8)?;
-                    let texts = texts.as_string::<i32>();
-                    texts.is_valid(row).then(|| texts.value(row).to_owned())
-                }
-            };
-            let text = text.as_deref().unwrap_or(NO_MESSAGE);
-            return Err(Error::invalid(format!("assertion failed: {text}")).into());
-        }
-        Ok(ColumnarValue::Array(Arc::new(BooleanArray::from(vec![true; args.number_rows]))))
+        let text = text.as_deref().unwrap_or(NO_MESSAGE);
+        return Err(Error::invalid(format!("assertion failed: {text}")).into());
     }
+    Ok(ColumnarValue::Array(Arc::new(BooleanArray::from(vec![true; args.number_rows]))))
 }
 
 #[cfg(test)]

@@ -16,4 +16,5 @@ pub mod functions;
 mod regexes;
 #[doc(hidden)]
 pub mod sealed;
+mod udf;
 pub mod workarounds;

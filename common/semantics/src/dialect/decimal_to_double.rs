@@ -11,15 +11,16 @@ use ancho_core::{
 use arrow::{
     array::{ArrayRef, AsArray, Float64Array},
     compute::cast,
-    datatypes::{DataType, Decimal128Type, Decimal256Type, Field, FieldRef},
+    datatypes::{DataType, Decimal128Type, Decimal256Type},
 };
 use datafusion::{
     common::{DFSchema, Result, exec_err, tree_node::Transformed, utils::take_function_args},
     logical_expr::{
-        Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs,
-        ScalarUDF, ScalarUDFImpl, Signature, TryCast, Volatility,
+        Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ScalarFunctionArgs, ScalarUDF, TryCast,
     },
 };
+
+use crate::udf::Udf;
 
 const NAME: &str = "ancho_decimal_to_double";
 
@@ -70,38 +71,14 @@ fn keep_correlated_column(expr: &mut Expr) {
 }
 
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(DecimalToDouble { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any(NAME, 1, |_| Ok(DataType::Float64), invoke).adding_no_nulls().function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct DecimalToDouble {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for DecimalToDouble {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Float64)
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let is_nullable = arguments.arg_fields.iter().any(|field| field.is_nullable());
-        Ok(Arc::new(Field::new(self.name(), DataType::Float64, is_nullable)))
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |operands| {
-            let [decimals] = take_function_args(self.name(), operands)?;
-            Ok(Arc::new(doubles(decimals)?))
-        })
-    }
+fn invoke(arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&arguments.args, |operands| {
+        let [decimals] = take_function_args(NAME, operands)?;
+        Ok(Arc::new(doubles(decimals)?))
+    })
 }
 
 fn doubles(decimals: &ArrayRef) -> Result<Float64Array> {

@@ -16,10 +16,12 @@ use arrow::{
 use datafusion::{
     common::{Result, tree_node::Transformed, utils::take_function_args},
     logical_expr::{
-        ColumnarValue, Expr, Like, LogicalPlan, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-        Volatility, binary_expr, lit,
+        ColumnarValue, Expr, Like, LogicalPlan, Operator, ScalarFunctionArgs, ScalarUDF, Signature, Volatility,
+        binary_expr, lit,
     },
 };
+
+use crate::udf::Udf;
 
 const NAME: &str = "ancho_similar_to_regex";
 
@@ -38,40 +40,21 @@ fn as_regex_match(expr: Expr) -> Transformed<Expr> {
 /// The function from a pattern and its escape character to a regular expression.
 pub(super) fn function() -> Arc<ScalarUDF> {
     let signature = Signature::exact(vec![DataType::Utf8, DataType::Utf8], Volatility::Immutable);
-    Arc::new(ScalarUDF::from(Translate { signature }))
+    Udf::new(NAME, signature, |_| Ok(DataType::Utf8), invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Translate {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for Translate {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Utf8)
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |arrays| {
-            let [patterns, escapes] = take_function_args(NAME, arrays)?;
-            let rows = patterns.as_string::<i32>().iter().zip(escapes.as_string::<i32>()).map(|row| {
-                let (Some(pattern), Some(escape)) = row else { return Ok(None) };
-                translate(pattern, escape.chars().next()).map(Some).map_err(|reason| {
-                    let message = format!("invalid SIMILAR TO pattern '{pattern}': {reason}");
-                    Error::invalid(message).with(Condition::BadPattern).into()
-                })
-            });
-            Ok(Arc::new(rows.collect::<Result<StringArray>>()?))
-        })
-    }
+fn invoke(arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&arguments.args, |arrays| {
+        let [patterns, escapes] = take_function_args(NAME, arrays)?;
+        let rows = patterns.as_string::<i32>().iter().zip(escapes.as_string::<i32>()).map(|row| {
+            let (Some(pattern), Some(escape)) = row else { return Ok(None) };
+            translate(pattern, escape.chars().next()).map(Some).map_err(|reason| {
+                let message = format!("invalid SIMILAR TO pattern '{pattern}': {reason}");
+                Error::invalid(message).with(Condition::BadPattern).into()
+            })
+        });
+        Ok(Arc::new(rows.collect::<Result<StringArray>>()?))
+    })
 }
 
 /// What is wrong with a pattern.

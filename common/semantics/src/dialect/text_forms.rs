@@ -5,29 +5,18 @@ use std::sync::Arc;
 use ancho_core::{
     expressions::{columns_of, try_changed},
     literals,
-    tree::PlanTree,
 };
-use arrow::{
-    array::ArrayRef,
-    compute::cast,
-    datatypes::{DataType, Field, FieldRef},
-};
+use arrow::{array::ArrayRef, compute::cast, datatypes::DataType};
 use datafusion::{
-    common::{
-        DFSchema, ScalarValue,
-        tree_node::{Transformed, TransformedResult},
-        utils::take_function_args,
-    },
-    config::ConfigOptions,
+    common::{DFSchema, ScalarValue, tree_node::Transformed, utils::take_function_args},
     error::Result,
     logical_expr::{
-        Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
-        ScalarUDFImpl, Signature, TryCast, Volatility, lit,
+        Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarFunctionArgs, ScalarUDF, TryCast, lit,
     },
-    optimizer::AnalyzerRule,
 };
 
 use super::spellings::respell;
+use crate::udf::Udf;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     [Mode::Strict, Mode::Lenient, Mode::Verbatim].map(Mode::function).into()
@@ -42,27 +31,15 @@ pub(crate) enum ReadTextForms {
     Implicit,
 }
 
-impl AnalyzerRule for ReadTextForms {
-    fn name(&self) -> &'static str {
-        match self {
-            Self::Explicit => "ancho_read_text_forms",
-            Self::Implicit => "ancho_read_coerced_text_forms",
-        }
-    }
-
-    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_plans_up(|node| {
-            let schema = columns_of(&node)?;
-            try_changed(node, |mut expr| {
-                let is_changed = self.read_operand(&mut expr, &schema)?;
-                Ok(Transformed::new_transformed(expr, is_changed))
-            })
-        })
-        .data()
-    }
-}
-
 impl ReadTextForms {
+    pub(crate) fn analyze(&self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        let schema = columns_of(&node)?;
+        try_changed(node, |mut expr| {
+            let is_changed = self.read_operand(&mut expr, &schema)?;
+            Ok(Transformed::new_transformed(expr, is_changed))
+        })
+    }
+
     fn read_operand(&self, expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
         let (operand, to, mode) = match expr {
             Expr::Cast(Cast { expr, field }) => (expr.as_mut(), field.data_type(), Mode::Strict),
@@ -107,8 +84,16 @@ enum Mode {
 }
 
 impl Mode {
+    /// Takes a string, and a NULL of the result's type.
     fn function(self) -> Arc<ScalarUDF> {
-        Arc::new(ScalarUDF::from(Read { mode: self, signature: Signature::any(2, Volatility::Immutable) }))
+        let name = match self {
+            Self::Strict => "ancho_read_text",
+            Self::Lenient => "ancho_try_read_text",
+            Self::Verbatim => "ancho_verbatim_text",
+        };
+        Udf::of_any(name, 2, move |types| return_type(name, types), move |call| invoke(name, self, call))
+            .nullable_if(move |fields| fields[0].is_nullable() || self == Self::Lenient)
+            .function()
     }
 
     fn read(self, strings: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
@@ -123,42 +108,16 @@ impl Mode {
     }
 }
 
-/// Takes a string, and a NULL of the result's type.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Read {
-    mode: Mode,
-    signature: Signature,
+fn return_type(name: &str, types: &[DataType]) -> Result<DataType> {
+    let [_, to] = take_function_args(name, types)?;
+    Ok(to.clone())
 }
 
-impl ScalarUDFImpl for Read {
-    fn name(&self) -> &str {
-        match self.mode {
-            Mode::Strict => "ancho_read_text",
-            Mode::Lenient => "ancho_try_read_text",
-            Mode::Verbatim => "ancho_verbatim_text",
-        }
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        let [_, to] = take_function_args(self.name(), types)?;
-        Ok(to.clone())
-    }
-
-    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
-        let [text, to] = take_function_args(self.name(), args.arg_fields)?;
-        Ok(Arc::new(Field::new(self.name(), to.data_type().clone(), text.is_nullable() || self.mode == Mode::Lenient)))
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [text, _] = take_function_args(self.name(), &args.args)?;
-        match text {
-            ColumnarValue::Scalar(text) => self.mode.read_one(text, args.return_type()).map(ColumnarValue::Scalar),
-            ColumnarValue::Array(texts) => self.mode.read(texts, args.return_type()).map(ColumnarValue::Array),
-        }
+fn invoke(name: &str, mode: Mode, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let [text, _] = take_function_args(name, &args.args)?;
+    match text {
+        ColumnarValue::Scalar(text) => mode.read_one(text, args.return_type()).map(ColumnarValue::Scalar),
+        ColumnarValue::Array(texts) => mode.read(texts, args.return_type()).map(ColumnarValue::Array),
     }
 }
 

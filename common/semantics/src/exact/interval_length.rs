@@ -4,44 +4,29 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Result, plan_err},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
 
-use crate::dialect::time::interval_choices::lengths;
+use crate::{dialect::time::interval_choices::lengths, udf::Udf};
 
 /// The function: the nanoseconds of an interval or a duration, with 30 days for a month and 24 hours for a day.
 #[must_use]
 pub fn interval_length() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(IntervalLength { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any("ancho_interval_length", 1, return_type, invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct IntervalLength {
-    signature: Signature,
+fn return_type(args: &[DataType]) -> Result<DataType> {
+    match args {
+        // The widest length has 25 digits.
+        [DataType::Interval(_) | DataType::Duration(_)] => Ok(DataType::Decimal128(26, 0)),
+        other => plan_err!("ancho_interval_length takes one interval, not {other:?}"),
+    }
 }
 
-impl ScalarUDFImpl for IntervalLength {
-    fn name(&self) -> &str {
-        "ancho_interval_length"
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, args: &[DataType]) -> Result<DataType> {
-        match args {
-            // The widest length has 25 digits.
-            [DataType::Interval(_) | DataType::Duration(_)] => Ok(DataType::Decimal128(26, 0)),
-            other => plan_err!("ancho_interval_length takes one interval, not {other:?}"),
-        }
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [interval] = args.args.as_slice() else { return plan_err!("ancho_interval_length takes one interval") };
-        let intervals = interval.to_array(args.number_rows)?;
-        Ok(ColumnarValue::Array(lengths(&intervals)?))
-    }
+fn invoke(args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let [interval] = args.args.as_slice() else { return plan_err!("ancho_interval_length takes one interval") };
+    let intervals = interval.to_array(args.number_rows)?;
+    Ok(ColumnarValue::Array(lengths(&intervals)?))
 }
 
 #[cfg(test)]

@@ -12,8 +12,10 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, plan_err},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
+
+use crate::udf::Udf;
 
 /// What a scalar subquery with several rows is refused with.
 pub const TOO_MANY_ROWS: &str =
@@ -22,46 +24,31 @@ pub const TOO_MANY_ROWS: &str =
 /// The function: a list's only element, NULL for a list that is empty or NULL.
 #[must_use]
 pub fn only_value() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(OnlyValue { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any("only_value", 1, return_type, invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct OnlyValue {
-    signature: Signature,
+fn return_type(args: &[DataType]) -> Result<DataType> {
+    match args {
+        [DataType::List(item)] => Ok(item.data_type().clone()),
+        other => plan_err!("only_value takes one list, not {other:?}"),
+    }
 }
 
-impl ScalarUDFImpl for OnlyValue {
-    fn name(&self) -> &str {
-        "only_value"
+fn invoke(args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let arrays = ColumnarValue::values_to_arrays(&args.args)?;
+    let Some(lists) = arrays.first().and_then(|array| array.as_list_opt::<i32>()) else {
+        return plan_err!("only_value takes one list");
+    };
+    let mut positions = Vec::with_capacity(lists.len());
+    for row in 0..lists.len() {
+        let count = if lists.is_null(row) { 0 } else { lists.value_length(row) };
+        positions.push(match count {
+            0 => None,
+            1 => Some(lists.value_offsets()[row] as u64),
+            _ => return Err(Error::invalid(TOO_MANY_ROWS).with(Condition::TooManyRows).into()),
+        });
     }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, args: &[DataType]) -> Result<DataType> {
-        match args {
-            [DataType::List(item)] => Ok(item.data_type().clone()),
-            other => plan_err!("only_value takes one list, not {other:?}"),
-        }
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let arrays = ColumnarValue::values_to_arrays(&args.args)?;
-        let Some(lists) = arrays.first().and_then(|array| array.as_list_opt::<i32>()) else {
-            return plan_err!("only_value takes one list");
-        };
-        let mut positions = Vec::with_capacity(lists.len());
-        for row in 0..lists.len() {
-            let count = if lists.is_null(row) { 0 } else { lists.value_length(row) };
-            positions.push(match count {
-                0 => None,
-                1 => Some(lists.value_offsets()[row] as u64),
-                _ => return Err(Error::invalid(TOO_MANY_ROWS).with(Condition::TooManyRows).into()),
-            });
-        }
-        Ok(ColumnarValue::Array(take(lists.values(), &UInt64Array::from(positions), None)?))
-    }
+    Ok(ColumnarValue::Array(take(lists.values(), &UInt64Array::from(positions), None)?))
 }
 
 #[cfg(test)]

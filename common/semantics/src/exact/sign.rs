@@ -9,44 +9,31 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, plan_err, utils::take_function_args},
-    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
 };
+
+use crate::udf::Udf;
 
 const NAME: &str = "sign";
 
 /// The function: an `INT` for an exact number and a `DOUBLE` for a float.
 pub(crate) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Sign { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any(NAME, 1, return_type, invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Sign {
-    signature: Signature,
+fn return_type(types: &[DataType]) -> Result<DataType> {
+    let [number] = take_function_args(NAME, types)?;
+    result_type(number)
 }
 
-impl ScalarUDFImpl for Sign {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        let [number] = take_function_args(NAME, types)?;
-        result_type(number)
-    }
-
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&call.args, |arrays| {
-            let [numbers] = take_function_args(NAME, arrays)?;
-            // No integer or decimal is so small that it becomes zero.
-            let doubles = cast(numbers, &DataType::Float64)?;
-            let signs: Int32Array = doubles.as_primitive::<Float64Type>().unary(sign);
-            Ok(cast(&signs, call.return_type())?)
-        })
-    }
+fn invoke(call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&call.args, |arrays| {
+        let [numbers] = take_function_args(NAME, arrays)?;
+        // No integer or decimal is so small that it becomes zero.
+        let doubles = cast(numbers, &DataType::Float64)?;
+        let signs: Int32Array = doubles.as_primitive::<Float64Type>().unary(sign);
+        Ok(cast(&signs, call.return_type())?)
+    })
 }
 
 fn result_type(number: &DataType) -> Result<DataType> {

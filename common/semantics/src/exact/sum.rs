@@ -10,7 +10,6 @@ use std::sync::{Arc, LazyLock};
 use ancho_core::error::{DECIMAL_ADVICE, Error};
 use arrow::{
     array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, Decimal128Array, PrimitiveArray},
-    buffer::NullBuffer,
     compute::{CastOptions, cast_with_options},
     datatypes::{
         DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, DurationMicrosecondType, DurationMillisecondType,
@@ -418,13 +417,8 @@ where
     T::Native: Into<i128>,
 {
     let values: &PrimitiveArray<T> = values.as_primitive();
-    let kept = filter.map(|f| match f.nulls() {
-        Some(nulls) => NullBuffer::new(nulls.inner() & f.values()),
-        None => NullBuffer::new(f.values().clone()),
-    });
     let wide: PrimitiveArray<Decimal128Type> = values.unary(Into::into);
-    let (_, totals, nulls) = wide.into_parts();
-    let totals = Decimal128Array::new(totals, NullBuffer::union(nulls.as_ref(), kept.as_ref()));
+    let totals = Decimal128Array::new(wide.into_parts().1, kept_rows(values, filter));
     Ok(vec![Arc::new(totals.with_data_type(data_type))])
 }
 

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use ancho_core::tree::{PlanTree, Tree};
-use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
     common::{
         Result,
@@ -15,21 +14,18 @@ use datafusion::{
     config::ConfigOptions,
     functions::datetime::date_part,
     logical_expr::{
-        ColumnarValue, Documentation, Expr, ExpressionPlacement, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs,
-        ScalarUDF, ScalarUDFImpl, Signature,
-        expr::ScalarFunction,
-        interval_arithmetic::Interval,
-        preimage::PreimageResult,
-        simplify::{ExprSimplifyResult, SimplifyContext},
-        sort_properties::{ExprProperties, SortProperties},
+        ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, expr::ScalarFunction,
+        preimage::PreimageResult, simplify::SimplifyContext,
     },
     optimizer::AnalyzerRule,
 };
 
+use crate::workarounds::functions::Patch;
+
 /// The function, under the engine's name.
 #[must_use]
 pub fn date_part_within_bounds() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(DatePart { engine: date_part() }))
+    DatePart.on(date_part())
 }
 
 /// Puts the function in the place of the engine's, which `extract` refers to by itself.
@@ -56,32 +52,10 @@ fn replaced(expr: Expr) -> Transformed<Expr> {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct DatePart {
-    engine: Arc<ScalarUDF>,
-}
+struct DatePart;
 
-impl ScalarUDFImpl for DatePart {
-    fn name(&self) -> &str {
-        self.engine.name()
-    }
-
-    fn aliases(&self) -> &[String] {
-        self.engine.aliases()
-    }
-
-    fn signature(&self) -> &Signature {
-        self.engine.signature()
-    }
-
-    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        self.engine.return_type(arguments)
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        self.engine.return_field_from_args(arguments)
-    }
-
-    fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+impl Patch for DatePart {
+    fn invoke(&self, engine: &ScalarUDF, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if let Some(parts) = super::date_kernels::parts(&arguments) {
             return Ok(parts);
         }
@@ -91,39 +65,21 @@ impl ScalarUDFImpl for DatePart {
         }
         crate::dialect::time::extract::of_interval(&arguments)
             .or_else(|| crate::dialect::time::extract::of_era(&arguments))
-            .unwrap_or_else(|| self.engine.invoke_with_args(arguments))
+            .unwrap_or_else(|| engine.invoke_with_args(arguments))
     }
 
-    fn simplify(&self, arguments: Vec<Expr>, context: &SimplifyContext) -> Result<ExprSimplifyResult> {
-        self.engine.simplify(arguments, context)
-    }
-
-    fn preimage(&self, arguments: &[Expr], literal: &Expr, context: &SimplifyContext) -> Result<PreimageResult> {
-        Ok(match self.engine.inner().preimage(arguments, literal, context)? {
+    fn preimage(
+        &self,
+        engine: &ScalarUDF,
+        arguments: &[Expr],
+        literal: &Expr,
+        context: &SimplifyContext,
+    ) -> Result<PreimageResult> {
+        Ok(match engine.inner().preimage(arguments, literal, context)? {
             PreimageResult::Range { interval, .. } if interval.lower().is_null() || interval.upper().is_null() => {
                 PreimageResult::None
             }
             range => range,
         })
-    }
-
-    fn evaluate_bounds(&self, arguments: &[&Interval]) -> Result<Interval> {
-        self.engine.evaluate_bounds(arguments)
-    }
-
-    fn output_ordering(&self, arguments: &[ExprProperties]) -> Result<SortProperties> {
-        self.engine.output_ordering(arguments)
-    }
-
-    fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
-        self.engine.coerce_types(arguments)
-    }
-
-    fn placement(&self, arguments: &[ExpressionPlacement]) -> ExpressionPlacement {
-        self.engine.placement(arguments)
-    }
-
-    fn documentation(&self) -> Option<&Documentation> {
-        self.engine.documentation()
     }
 }

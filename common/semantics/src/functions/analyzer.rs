@@ -15,7 +15,10 @@ use datafusion::{
     },
 };
 
-use crate::{dialect, exact, workarounds};
+use crate::{
+    dialect::{self, text_forms::ReadTextForms},
+    exact, workarounds,
+};
 
 /// The rules that decide on types.
 #[must_use]
@@ -30,7 +33,7 @@ pub fn coercing() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
         Arc::new(EachNode("standard_similar_to", dialect::similar_to::analyze)),
         Arc::new(EachNode("casts_of_differences", dialect::time::intervals::analyze)),
         Arc::new(EachNode("ancho_fence_calls", workarounds::functions::fence_calls)),
-        Arc::new(dialect::text_forms::ReadTextForms::Explicit),
+        Arc::new(EachNode("ancho_read_text_forms", |node| ReadTextForms::Explicit.analyze(node))),
         Arc::new(workarounds::group_by::NameSetMembers),
         Arc::new(TypeCoercion::new()),
     ]
@@ -59,7 +62,7 @@ pub fn typed_for(
         Arc::new(EachNode("ancho_fence_arguments", workarounds::functions::fence_arguments)),
         Arc::new(EachNode("float_comparisons", dialect::floats::comparisons::analyze)),
         Arc::new(EachNode("decimal_to_double", dialect::decimal_to_double::analyze)),
-        Arc::new(dialect::text_forms::ReadTextForms::Implicit),
+        Arc::new(EachNode("ancho_read_coerced_text_forms", |node| ReadTextForms::Implicit.analyze(node))),
         Arc::new(exact::year_bounds::YearsWithinBounds),
         Arc::new(exact::rule::ExactArithmetic),
         Arc::new(exact::case::BranchesOfCase),

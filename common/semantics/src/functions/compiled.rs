@@ -10,7 +10,7 @@ use std::{
 use ancho_core::schema;
 use arrow::{
     array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array},
-    compute::{CastOptions, cast_with_options, is_null, kernels::zip::zip},
+    compute::{is_null, kernels::zip::zip},
     datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
 };
 use datafusion::{
@@ -26,7 +26,7 @@ use parking_lot::RwLock;
 use prost::Message;
 use xxhash_rust::xxh64::xxh64;
 
-use super::session::CONTEXT;
+use super::{scalar::strict_cast, session::CONTEXT};
 use crate::sealed;
 
 const NAME: &str = "ancho_compiled";
@@ -64,10 +64,7 @@ pub(super) fn call(
 
 /// The array in the type that was planned for it. Folding constants can change the type of an argument afterwards.
 pub(super) fn as_type(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
-    if array.data_type() == data_type {
-        return Ok(array);
-    }
-    Ok(cast_with_options(&array, data_type, &CastOptions { safe: false, ..CastOptions::default() })?)
+    if array.data_type() == data_type { Ok(array) } else { strict_cast(&array, data_type) }
 }
 
 /// The columns as a program reads them: the optimizer may move its call to where they can be NULL.

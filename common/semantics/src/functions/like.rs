@@ -9,20 +9,18 @@ use ancho_kernels::like::{fold_case, is_match};
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanBuilder},
     compute::{cast, kernels::comparison},
-    datatypes::{DataType, Field, FieldRef},
+    datatypes::DataType,
 };
 use datafusion::{
     common::{
         Result,
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
-    logical_expr::{
-        ColumnarValue, Expr, Like, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
-        Signature, Volatility,
-    },
+    logical_expr::{ColumnarValue, Expr, Like, LogicalPlan, ScalarFunctionArgs, ScalarUDF},
 };
 
 use super::scalar::text_at;
+use crate::udf::Udf;
 
 /// The function for `LIKE`.
 pub const NAME: &str = "ancho_like";
@@ -32,7 +30,8 @@ const MAX_STEPS: usize = 1 << 20;
 
 #[must_use]
 pub fn function(ignores_case: bool) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(VaryingLike { ignores_case, signature: Signature::any(2, Volatility::Immutable) }))
+    let name = if ignores_case { "ancho_ilike" } else { NAME };
+    Udf::of_any(name, 2, |_| Ok(DataType::Boolean), move |call| invoke(ignores_case, call)).adding_no_nulls().function()
 }
 
 /// The plan with calls in place of those operators. Filters that a source evaluates stay.
@@ -60,53 +59,27 @@ pub fn match_directly(plan: LogicalPlan) -> Result<LogicalPlan> {
     .data()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct VaryingLike {
-    ignores_case: bool,
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for VaryingLike {
-    fn name(&self) -> &str {
-        if self.ignores_case { "ancho_ilike" } else { NAME }
+fn invoke(ignores_case: bool, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    // A constant stays one row.
+    let strings = |at: usize| -> Result<ArrayRef> { Ok(cast(&call.args[at].to_array(1)?, &DataType::Utf8View)?) };
+    let (texts, patterns) = (strings(0)?, strings(1)?);
+    let (texts, patterns) = (texts.as_string_view(), patterns.as_string_view());
+    let (mut matches, mut folded) = (BooleanBuilder::with_capacity(call.number_rows), (String::new(), String::new()));
+    for row in 0..call.number_rows {
+        let rows = (row.min(texts.len() - 1), row.min(patterns.len() - 1));
+        matches.append_option(match text_at(texts, rows.0).zip(text_at(patterns, rows.1)) {
+            None => None,
+            Some((text, pattern)) if text.len().saturating_mul(pattern.len()) > MAX_STEPS => {
+                let kernel = if ignores_case { comparison::ilike } else { comparison::like };
+                Some(kernel(&texts.slice(rows.0, 1), &patterns.slice(rows.1, 1))?.value(0))
+            }
+            Some((text, pattern)) if ignores_case => {
+                Some(is_match(fold_case(text, &mut folded.0), fold_case(pattern, &mut folded.1)))
+            }
+            Some((text, pattern)) => Some(is_match(text, pattern)),
+        });
     }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn return_field_from_args(&self, call: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let nullable = call.arg_fields.iter().any(|field| field.is_nullable());
-        Ok(Arc::new(Field::new(self.name(), DataType::Boolean, nullable)))
-    }
-
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        // A constant stays one row.
-        let strings = |at: usize| -> Result<ArrayRef> { Ok(cast(&call.args[at].to_array(1)?, &DataType::Utf8View)?) };
-        let (texts, patterns) = (strings(0)?, strings(1)?);
-        let (texts, patterns) = (texts.as_string_view(), patterns.as_string_view());
-        let (mut matches, mut folded) =
-            (BooleanBuilder::with_capacity(call.number_rows), (String::new(), String::new()));
-        for row in 0..call.number_rows {
-            let rows = (row.min(texts.len() - 1), row.min(patterns.len() - 1));
-            matches.append_option(match text_at(texts, rows.0).zip(text_at(patterns, rows.1)) {
-                None => None,
-                Some((text, pattern)) if text.len().saturating_mul(pattern.len()) > MAX_STEPS => {
-                    let kernel = if self.ignores_case { comparison::ilike } else { comparison::like };
-                    Some(kernel(&texts.slice(rows.0, 1), &patterns.slice(rows.1, 1))?.value(0))
-                }
-                Some((text, pattern)) if self.ignores_case => {
-                    Some(is_match(fold_case(text, &mut folded.0), fold_case(pattern, &mut folded.1)))
-                }
-                Some((text, pattern)) => Some(is_match(text, pattern)),
-            });
-        }
-        Ok(ColumnarValue::Array(Arc::new(matches.finish())))
-    }
+    Ok(ColumnarValue::Array(Arc::new(matches.finish())))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use ancho_core::{
 };
 use arrow::{
     array::{ArrayRef, AsArray},
-    compute::{CastOptions, cast, cast_with_options},
+    compute::cast,
     datatypes::{DataType, Float64Type},
 };
 use datafusion::{
@@ -15,7 +15,7 @@ use datafusion::{
     logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF},
 };
 
-use super::scalar::{Scalar, Takes, bad_argument};
+use super::scalar::{Scalar, Takes, bad_argument, strict_cast};
 
 /// Leaves the type of a bitwise operator's result to its other operand.
 const WHOLE: DataType = DataType::Decimal128(38, 0);
@@ -30,7 +30,7 @@ fn whole(arguments: &[ArrayRef], _: usize) -> Result<ArrayRef> {
     if let Some(number) = numbers.as_primitive::<Float64Type>().iter().flatten().find(|number| number.fract() != 0.0) {
         return Err(bad_argument(format!("a bitwise operator takes whole numbers, not {number}")));
     }
-    Ok(cast_with_options(&arguments[0], &WHOLE, &CastOptions { safe: false, ..CastOptions::default() })?)
+    strict_cast(&arguments[0], &WHOLE)
 }
 
 /// The rule. It runs before type coercion.

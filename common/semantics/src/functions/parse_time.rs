@@ -12,10 +12,10 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, plan_err},
-    logical_expr::{
-        ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, ident, lit,
-    },
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ident, lit},
 };
+
+use crate::udf::Udf;
 
 /// The time zone of the results, and of strings without an offset.
 pub const ZONE: &str = "+00:00";
@@ -27,38 +27,19 @@ pub fn call(column: &str) -> Expr {
 }
 
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(ParseTime { signature: Signature::any(2, Volatility::Immutable) }))
+    Udf::of_any("ancho_parse_time", 2, |_| Ok(result_type()), invoke).function()
 }
 
 fn result_type() -> DataType {
     DataType::Timestamp(TimeUnit::Microsecond, Some(ZONE.into()))
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct ParseTime {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for ParseTime {
-    fn name(&self) -> &str {
-        "ancho_parse_time"
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(result_type())
-    }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [values, ColumnarValue::Scalar(column)] = args.args.as_slice() else {
-            return plan_err!("ancho_parse_time takes a column and its name");
-        };
-        let strings = cast(&values.to_array(args.number_rows)?, &DataType::Utf8View)?;
-        let times = convert::parse(strings.as_string_view().iter(), &result_type(), &TextRules::default());
-        let times = times.map_err(|bad| Error::invalid(format!("column `{column}`: {}", bad.message)))?;
-        Ok(ColumnarValue::Array(times))
-    }
+fn invoke(args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let [values, ColumnarValue::Scalar(column)] = args.args.as_slice() else {
+        return plan_err!("ancho_parse_time takes a column and its name");
+    };
+    let strings = cast(&values.to_array(args.number_rows)?, &DataType::Utf8View)?;
+    let times = convert::parse(strings.as_string_view().iter(), &result_type(), &TextRules::default());
+    let times = times.map_err(|bad| Error::invalid(format!("column `{column}`: {}", bad.message)))?;
+    Ok(ColumnarValue::Array(times))
 }

@@ -10,16 +10,15 @@ use ancho_core::calendar::{
 use arrow::{
     array::{ArrayRef, AsArray, PrimitiveArray},
     compute::cast,
-    datatypes::{ArrowPrimitiveType, DataType, Decimal128Type, Field, FieldRef, Int64Type},
+    datatypes::{ArrowPrimitiveType, DataType, Decimal128Type, Int64Type},
 };
 use datafusion::{
     common::{Result, ScalarValue, internal_err, utils::take_function_args},
-    logical_expr::{
-        ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
-    },
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, lit},
 };
 
 use super::distant::{INFINITY, parse};
+use crate::udf::Udf;
 
 const NAME: &str = "ancho_timestamp_bound";
 
@@ -77,7 +76,7 @@ fn unstorable(resolution: i64) -> i64 {
 
 /// The function.
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Bound { signature: Signature::any(3, Volatility::Immutable) }))
+    Udf::of_any(NAME, 3, return_type, invoke).nullable_if(|fields| fields[0].is_nullable()).function()
 }
 
 /// A date, timestamp or string as a value of `target`, which is a timestamp type or [`EXACT`].
@@ -93,46 +92,26 @@ pub(super) fn argument(expr: &Expr) -> Option<&Expr> {
     }
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Bound {
-    signature: Signature,
+fn return_type(arguments: &[DataType]) -> Result<DataType> {
+    let [_, _, target] = take_function_args(NAME, arguments)?;
+    Ok(target.clone())
 }
 
-impl ScalarUDFImpl for Bound {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        let [_, _, target] = take_function_args(NAME, arguments)?;
-        Ok(target.clone())
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let [value, _, target] = take_function_args(NAME, arguments.arg_fields)?;
-        Ok(Arc::new(Field::new(NAME, target.data_type().clone(), value.is_nullable())))
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [_, ColumnarValue::Scalar(name), target] = arguments.args.as_slice() else {
-            return internal_err!("{NAME} takes a value, a constant rounding and a type");
-        };
-        let Some(rounding) = Rounding::ALL.into_iter().find(|r| name.try_as_str() == Some(Some(r.name()))) else {
-            return internal_err!("{NAME} has no rounding {name}");
-        };
-        let target = target.data_type();
-        on_arrays(&arguments.args[..1], |values| match resolution(&target) {
-            Some(resolution) => {
-                let bounds = mapped::<Int64Type>(&values[0], |value| rounding.apply(value, resolution))?;
-                Ok(cast(&bounds, &target)?)
-            }
-            None => Ok(Arc::new(mapped::<Decimal128Type>(&values[0], |value| value)?.with_precision_and_scale(38, 0)?)),
-        })
-    }
+fn invoke(arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let [_, ColumnarValue::Scalar(name), target] = arguments.args.as_slice() else {
+        return internal_err!("{NAME} takes a value, a constant rounding and a type");
+    };
+    let Some(rounding) = Rounding::ALL.into_iter().find(|r| name.try_as_str() == Some(Some(r.name()))) else {
+        return internal_err!("{NAME} has no rounding {name}");
+    };
+    let target = target.data_type();
+    on_arrays(&arguments.args[..1], |values| match resolution(&target) {
+        Some(resolution) => {
+            let bounds = mapped::<Int64Type>(&values[0], |value| rounding.apply(value, resolution))?;
+            Ok(cast(&bounds, &target)?)
+        }
+        None => Ok(Arc::new(mapped::<Decimal128Type>(&values[0], |value| value)?.with_precision_and_scale(38, 0)?)),
+    })
 }
 
 /// Maps the nanoseconds since 1970 of dates, timestamps or strings.

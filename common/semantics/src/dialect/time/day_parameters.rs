@@ -8,10 +8,10 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, Result, plan_err, utils::take_function_args},
-    logical_expr::{
-        ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
-    },
+    logical_expr::{ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF},
 };
+
+use crate::udf::Udf;
 
 const NAME: &str = "ancho_days";
 
@@ -25,41 +25,21 @@ pub(super) fn count_days(operand: &mut Expr, other: &Expr, schema: &DFSchema) {
 
 /// The function.
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Days { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any(NAME, 1, return_type, invoke).named_as_argument().function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Days {
-    signature: Signature,
+fn return_type(types: &[DataType]) -> Result<DataType> {
+    let [bound] = take_function_args(NAME, types)?;
+    // Clients are told that a parameter without a type is text.
+    if bound.is_integer() || bound.is_null() || bound.is_string() {
+        return Ok(DataType::Int64);
+    }
+    plan_err!("a parameter that is added to a date is a whole number of days, not {bound}; cast it to its type")
 }
 
-impl ScalarUDFImpl for Days {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn schema_name(&self, arguments: &[Expr]) -> Result<String> {
-        let [parameter] = take_function_args(NAME, arguments)?;
-        Ok(parameter.schema_name().to_string())
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        let [bound] = take_function_args(NAME, types)?;
-        // Clients are told that a parameter without a type is text.
-        if bound.is_integer() || bound.is_null() || bound.is_string() {
-            return Ok(DataType::Int64);
-        }
-        plan_err!("a parameter that is added to a date is a whole number of days, not {bound}; cast it to its type")
-    }
-
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [days] = take_function_args(NAME, &call.args)?;
-        days.cast_to(&DataType::Int64, None)
-    }
+fn invoke(call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let [days] = take_function_args(NAME, &call.args)?;
+    days.cast_to(&DataType::Int64, None)
 }
 
 #[cfg(test)]

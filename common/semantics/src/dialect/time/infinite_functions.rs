@@ -11,14 +11,14 @@ use ancho_core::{
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, ListArray},
     compute::{cast, kernels::numeric, nullif},
-    datatypes::{DataType, Field, FieldRef, TimeUnit},
+    datatypes::{DataType, Field, TimeUnit},
 };
 use datafusion::{
     common::{Result, ScalarValue, utils::take_function_args},
-    logical_expr::{
-        ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
-    },
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, Signature, Volatility, lit},
 };
+
+use crate::udf::Udf;
 
 /// What is done with the first argument. The second is an interval, or else a NULL of the result's type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -34,8 +34,27 @@ pub enum Operation {
 }
 
 impl Operation {
-    pub(super) fn function(self) -> ScalarUDF {
-        ScalarUDF::from(Function { operation: self, signature: Signature::variadic_any(Volatility::Immutable) })
+    fn name(self) -> &'static str {
+        match self {
+            Self::Add => "ancho_add_to_time",
+            Self::Subtract => "ancho_subtract_from_time",
+            Self::Cast => "ancho_cast_time",
+            Self::TryCast => "ancho_try_cast_time",
+            Self::Round => "ancho_round_time",
+            Self::Finite => "ancho_finite_time",
+        }
+    }
+
+    fn shifts(self) -> bool {
+        matches!(self, Self::Add | Self::Subtract)
+    }
+
+    pub(super) fn function(self) -> Arc<ScalarUDF> {
+        let signature = Signature::variadic_any(Volatility::Immutable);
+        let adds_nulls = move |other: &Field| self == Self::TryCast || (self.shifts() && other.is_nullable());
+        Udf::new(self.name(), signature, move |types| return_type(self, types), move |call| invoke(self, call))
+            .nullable_if(move |fields| fields[0].is_nullable() || adds_nulls(fields[1].as_ref()))
+            .function()
     }
 
     /// The call with a result of this type.
@@ -52,63 +71,27 @@ impl Operation {
 
 pub(super) fn functions() -> [Arc<ScalarUDF>; 6] {
     use Operation::{Add, Cast, Finite, Round, Subtract, TryCast};
-    [Add, Subtract, Cast, TryCast, Round, Finite].map(|operation| Arc::new(operation.function()))
+    [Add, Subtract, Cast, TryCast, Round, Finite].map(Operation::function)
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Function {
-    operation: Operation,
-    signature: Signature,
+fn return_type(operation: Operation, arguments: &[DataType]) -> Result<DataType> {
+    let [value, other] = take_function_args(operation.name(), arguments.iter().take(2))?;
+    Ok(if operation.shifts() { value.clone() } else { other.clone() })
 }
 
-impl Function {
-    fn shifts(&self) -> bool {
-        matches!(self.operation, Operation::Add | Operation::Subtract)
-    }
-}
-
-impl ScalarUDFImpl for Function {
-    fn name(&self) -> &str {
-        match self.operation {
-            Operation::Add => "ancho_add_to_time",
-            Operation::Subtract => "ancho_subtract_from_time",
-            Operation::Cast => "ancho_cast_time",
-            Operation::TryCast => "ancho_try_cast_time",
-            Operation::Round => "ancho_round_time",
-            Operation::Finite => "ancho_finite_time",
+fn invoke(operation: Operation, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    let to = arguments.return_type();
+    on_arrays(arguments.args.get(..2).unwrap_or_default(), |arrays| {
+        let [values, other] = take_function_args(operation.name(), arrays)?;
+        match operation {
+            Operation::Add => Ok(infinity::around(values, |finite| numeric::add(finite, other))?),
+            Operation::Subtract => Ok(infinity::around(values, |finite| numeric::sub(finite, other))?),
+            Operation::Cast => strict(values, to),
+            Operation::TryCast => lenient(values, to),
+            Operation::Round => infinity::around(values, |finite| rounded(finite, to)),
+            Operation::Finite => Ok(infinity::refuse(values).map(|()| Arc::clone(values))?),
         }
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        let [value, other] = take_function_args(self.name(), arguments.iter().take(2))?;
-        Ok(if self.shifts() { value.clone() } else { other.clone() })
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let [value, other] = take_function_args(self.name(), arguments.arg_fields.iter().take(2))?;
-        let data_type = self.return_type(&[value.data_type().clone(), other.data_type().clone()])?;
-        let adds_nulls = self.operation == Operation::TryCast || (self.shifts() && other.is_nullable());
-        Ok(Arc::new(Field::new(self.name(), data_type, value.is_nullable() || adds_nulls)))
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let to = arguments.return_type();
-        on_arrays(arguments.args.get(..2).unwrap_or_default(), |arrays| {
-            let [values, other] = take_function_args(self.name(), arrays)?;
-            match self.operation {
-                Operation::Add => Ok(infinity::around(values, |finite| numeric::add(finite, other))?),
-                Operation::Subtract => Ok(infinity::around(values, |finite| numeric::sub(finite, other))?),
-                Operation::Cast => strict(values, to),
-                Operation::TryCast => lenient(values, to),
-                Operation::Round => infinity::around(values, |finite| rounded(finite, to)),
-                Operation::Finite => Ok(infinity::refuse(values).map(|()| Arc::clone(values))?),
-            }
-        })
-    }
+    })
 }
 
 fn holds_infinity(data_type: &DataType) -> bool {

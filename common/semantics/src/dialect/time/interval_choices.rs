@@ -19,12 +19,12 @@ use arrow::{
 use datafusion::{
     common::{Result, exec_err, plan_err, tree_node::Transformed},
     logical_expr::{
-        ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
-        Volatility,
+        ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarFunctionArgs, ScalarUDF, Signature, Volatility,
     },
 };
 
 use super::intervals::to_intervals;
+use crate::udf::Udf;
 
 pub(crate) const DAY: i128 = 24 * 3_600 * 1_000_000_000;
 pub(crate) const MONTH: i128 = 30 * DAY;
@@ -91,41 +91,27 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 3] {
 }
 
 fn function(choice: Choice) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(IntervalChoice { choice, signature: Signature::variadic_any(Volatility::Immutable) }))
+    let name = match choice {
+        Choice::Greatest => "ancho_greatest_interval",
+        Choice::Least => "ancho_least_interval",
+        Choice::NullIf => "ancho_nullif_interval",
+    };
+    let signature = Signature::variadic_any(Volatility::Immutable);
+    Udf::new(name, signature, move |types| return_type(name, types), move |call| invoke(name, choice, call)).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct IntervalChoice {
-    choice: Choice,
-    signature: Signature,
+fn return_type(name: &str, types: &[DataType]) -> Result<DataType> {
+    match types {
+        [first @ DataType::Interval(_), ..] => Ok(first.clone()),
+        other => plan_err!("{name} takes intervals, not {other:?}"),
+    }
 }
 
-impl ScalarUDFImpl for IntervalChoice {
-    fn name(&self) -> &str {
-        match self.choice {
-            Choice::Greatest => "ancho_greatest_interval",
-            Choice::Least => "ancho_least_interval",
-            Choice::NullIf => "ancho_nullif_interval",
-        }
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        match types {
-            [first @ DataType::Interval(_), ..] => Ok(first.clone()),
-            other => plan_err!("{} takes intervals, not {other:?}", self.name()),
-        }
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |operands| {
-            let [first, rest @ ..] = operands else { return exec_err!("{} takes intervals", self.name()) };
-            rest.iter().try_fold(Arc::clone(first), |chosen, next| self.choice.apply(&chosen, next))
-        })
-    }
+fn invoke(name: &str, choice: Choice, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&arguments.args, |operands| {
+        let [first, rest @ ..] = operands else { return exec_err!("{name} takes intervals") };
+        rest.iter().try_fold(Arc::clone(first), |chosen, next| choice.apply(&chosen, next))
+    })
 }
 
 #[cfg(test)]

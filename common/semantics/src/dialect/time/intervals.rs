@@ -14,16 +14,13 @@ use ancho_core::{
 use arrow::{
     array::{ArrayRef, AsArray, IntervalMonthDayNanoArray},
     compute::{CastOptions, cast_with_options, try_binary},
-    datatypes::{
-        DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimeUnit,
-    },
+    datatypes::{DataType, Field, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimeUnit},
     error::ArrowError,
 };
 use datafusion::{
     common::{DFSchema, DataFusionError, Result, ScalarValue, tree_node::Transformed, utils::take_function_args},
     logical_expr::{
-        ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
-        ScalarUDFImpl, Signature, Volatility, cast,
+        ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ScalarFunctionArgs, ScalarUDF, cast,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
         sqlparser::ast::BinaryOperator,
         utils::merge_schema,
@@ -31,7 +28,7 @@ use datafusion::{
 };
 
 use super::{day_parameters::count_days, expressions::branches};
-use crate::workarounds::time_units;
+use crate::{udf::Udf, workarounds::time_units};
 
 const STRICT: CastOptions<'static> =
     CastOptions { safe: false, format_options: arrow::util::display::FormatOptions::new() };
@@ -206,72 +203,42 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 3] {
 }
 
 fn function(operation: Operation) -> Arc<ScalarUDF> {
-    let signature = Signature::any(if operation == Operation::Convert { 1 } else { 2 }, Volatility::Immutable);
-    Arc::new(ScalarUDF::from(IntervalOperator { operation, signature }))
+    let operands = if operation == Operation::Convert { 1 } else { 2 };
+    Udf::of_any(operation.name(), operands, |_| Ok(INTERVAL), move |call| invoke(operation, call))
+        .named_as_operator(if operation == Operation::Divide { " / " } else { " * " })
+        .adding_no_nulls()
+        .function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct IntervalOperator {
-    operation: Operation,
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for IntervalOperator {
-    fn name(&self) -> &str {
-        self.operation.name()
-    }
-
-    fn schema_name(&self, operands: &[Expr]) -> Result<String> {
-        let names: Vec<String> = operands.iter().map(|operand| operand.schema_name().to_string()).collect();
-        Ok(names.join(if self.operation == Operation::Divide { " / " } else { " * " }))
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(INTERVAL)
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        Ok(Arc::new(Field::new(self.name(), INTERVAL, arguments.arg_fields.iter().any(|field| field.is_nullable()))))
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |operands| {
-            if let [difference] = operands {
-                return Ok(Arc::new(to_intervals(difference)?));
-            }
-            let [a, b] = take_function_args(self.name(), operands)?;
-            let (intervals, numbers) = if is_span(a.data_type()) { (a, b) } else { (b, a) };
-            let intervals = to_intervals(intervals)?;
-            let result = if self.operation == Operation::Multiply && numbers.data_type().is_integer() {
-                let factors = cast_with_options(numbers, &DataType::Int64, &STRICT)?;
-                // The error has no text, so that the loop stays small.
-                let product = |i: IntervalMonthDayNano, n: i64| {
-                    times(i, n).ok_or_else(|| ArrowError::ArithmeticOverflow(String::new()))
-                };
-                try_binary::<_, _, _, IntervalMonthDayNanoType>(
-                    &intervals,
-                    factors.as_primitive::<Int64Type>(),
-                    product,
-                )
-                .map_err(|_| DataFusionError::from(out_of_range()))
-            } else {
-                let numbers = cast_with_options(numbers, &DataType::Float64, &STRICT)?;
-                each(&intervals, numbers.as_primitive::<Float64Type>(), |interval, number| {
-                    let result = match self.operation {
-                        Operation::Divide if number == 0.0 => return Err(ArrowError::DivideByZero.into()),
-                        Operation::Divide => scaled(interval, |part| part / number),
-                        _ => scaled(interval, |part| part * number),
-                    };
-                    Ok(result.ok_or_else(out_of_range)?)
-                })
+fn invoke(operation: Operation, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&arguments.args, |operands| {
+        if let [difference] = operands {
+            return Ok(Arc::new(to_intervals(difference)?));
+        }
+        let [a, b] = take_function_args(operation.name(), operands)?;
+        let (intervals, numbers) = if is_span(a.data_type()) { (a, b) } else { (b, a) };
+        let intervals = to_intervals(intervals)?;
+        let result = if operation == Operation::Multiply && numbers.data_type().is_integer() {
+            let factors = cast_with_options(numbers, &DataType::Int64, &STRICT)?;
+            // The error has no text, so that the loop stays small.
+            let product = |i: IntervalMonthDayNano, n: i64| {
+                times(i, n).ok_or_else(|| ArrowError::ArithmeticOverflow(String::new()))
             };
-            Ok(Arc::new(result?))
-        })
-    }
+            try_binary::<_, _, _, IntervalMonthDayNanoType>(&intervals, factors.as_primitive::<Int64Type>(), product)
+                .map_err(|_| DataFusionError::from(out_of_range()))
+        } else {
+            let numbers = cast_with_options(numbers, &DataType::Float64, &STRICT)?;
+            each(&intervals, numbers.as_primitive::<Float64Type>(), |interval, number| {
+                let result = match operation {
+                    Operation::Divide if number == 0.0 => return Err(ArrowError::DivideByZero.into()),
+                    Operation::Divide => scaled(interval, |part| part / number),
+                    _ => scaled(interval, |part| part * number),
+                };
+                Ok(result.ok_or_else(out_of_range)?)
+            })
+        };
+        Ok(Arc::new(result?))
+    })
 }
 
 fn each<N>(

@@ -12,20 +12,16 @@ use ancho_core::{
     expressions::rewrite_expressions,
     tree::Tree,
 };
-use arrow::{
-    array::Int64Array,
-    compute::cast,
-    datatypes::{DataType, Field, FieldRef},
-};
+use arrow::{array::Int64Array, compute::cast, datatypes::DataType};
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, internal_err, tree_node::Transformed, utils::take_function_args},
     logical_expr::{
-        BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ReturnFieldArgs, ScalarFunctionArgs,
-        ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        BinaryExpr, ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, ScalarFunctionArgs, ScalarUDF,
     },
 };
 
 use super::intervals::to_intervals;
+use crate::udf::Udf;
 
 /// The rule. It runs after type coercion.
 pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -70,54 +66,27 @@ pub(super) fn functions() -> [Arc<ScalarUDF>; 2] {
 }
 
 fn function(sign: i64) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(LocalSum { sign, signature: Signature::any(2, Volatility::Immutable) }))
+    let name = if sign > 0 { "ancho_add_in_zone" } else { "ancho_subtract_in_zone" };
+    let sum = Udf::of_any(name, 2, |operands| Ok(operands[0].clone()), move |call| invoke(name, sign, call));
+    sum.adding_no_nulls().strict().function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct LocalSum {
-    sign: i64,
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for LocalSum {
-    fn name(&self) -> &str {
-        if self.sign > 0 { "ancho_add_in_zone" } else { "ancho_subtract_in_zone" }
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, operands: &[DataType]) -> Result<DataType> {
-        Ok(operands[0].clone())
-    }
-
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        let is_nullable = arguments.arg_fields.iter().any(|field| field.is_nullable());
-        Ok(Arc::new(Field::new(self.name(), arguments.arg_fields[0].data_type().clone(), is_nullable)))
-    }
-
-    fn is_strict(&self) -> bool {
-        true
-    }
-
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        on_arrays(&arguments.args, |operands| {
-            let [times, intervals] = take_function_args(self.name(), operands)?;
-            let Some(zone) = changing_zone(times.data_type()) else {
-                return internal_err!("{} takes a timestamp in a named zone", self.name());
-            };
-            let ((ticks, tick), intervals) = (ticks(times)?, to_intervals(intervals)?);
-            let sums = ticks.iter().zip(&intervals).map(|(time, interval)| {
-                let Some((time, interval)) = time.zip(interval) else { return Ok(None) };
-                if is_infinite(time, times.data_type()) {
-                    return Ok(Some(time));
-                }
-                to_ticks(add_in_zone(&zone, nanoseconds(time, tick), interval, self.sign)?, tick).map(Some)
-            });
-            Ok(cast(&sums.collect::<Result<Int64Array>>()?, times.data_type())?)
-        })
-    }
+fn invoke(name: &str, sign: i64, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    on_arrays(&arguments.args, |operands| {
+        let [times, intervals] = take_function_args(name, operands)?;
+        let Some(zone) = changing_zone(times.data_type()) else {
+            return internal_err!("{name} takes a timestamp in a named zone");
+        };
+        let ((ticks, tick), intervals) = (ticks(times)?, to_intervals(intervals)?);
+        let sums = ticks.iter().zip(&intervals).map(|(time, interval)| {
+            let Some((time, interval)) = time.zip(interval) else { return Ok(None) };
+            if is_infinite(time, times.data_type()) {
+                return Ok(Some(time));
+            }
+            to_ticks(add_in_zone(&zone, nanoseconds(time, tick), interval, sign)?, tick).map(Some)
+        });
+        Ok(cast(&sums.collect::<Result<Int64Array>>()?, times.data_type())?)
+    })
 }
 
 #[cfg(test)]

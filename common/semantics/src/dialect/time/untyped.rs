@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{Result, plan_err, utils::take_function_args},
-    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+    common::{Result, plan_err},
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF},
 };
 
 use super::distant::parse;
+use crate::udf::Udf;
 
 /// Its name.
 pub const NAME: &str = "ancho_untyped";
@@ -23,7 +24,7 @@ pub fn may_be_timestamp(string: &str) -> bool {
 
 /// The function.
 pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Untyped { signature: Signature::any(1, Volatility::Immutable) }))
+    Udf::of_any(NAME, 1, |_| Ok(DataType::Null), invoke).named_as_argument().function()
 }
 
 /// The literal inside a call of the function.
@@ -34,32 +35,8 @@ pub(super) fn literal(expr: &Expr) -> Option<&Expr> {
     }
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Untyped {
-    signature: Signature,
-}
-
-impl ScalarUDFImpl for Untyped {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn schema_name(&self, arguments: &[Expr]) -> Result<String> {
-        let [literal] = take_function_args(NAME, arguments)?;
-        Ok(literal.schema_name().to_string())
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Null)
-    }
-
-    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        plan_err!("a date or timestamp is written as a string where its type is not known; add a cast")
-    }
+fn invoke(_: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    plan_err!("a date or timestamp is written as a string where its type is not known; add a cast")
 }
 
 #[cfg(test)]

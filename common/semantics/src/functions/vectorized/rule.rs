@@ -20,6 +20,7 @@ use super::{
     function::{MAX_KEYS, Method, Options, decoded, function, own_order},
     order::is_supported,
 };
+use crate::workarounds::logical::unaliased;
 
 /// The plan with the same output columns. Its float keys must be canonical already.
 ///
@@ -41,13 +42,6 @@ pub fn vectorize(plan: LogicalPlan) -> Result<LogicalPlan> {
         _ => Ok(Transformed::no(node)),
     })
     .data()
-}
-
-fn unaliased(mut expr: &Expr) -> &Expr {
-    while let Expr::Alias(alias) = expr {
-        expr = alias.expr.as_ref();
-    }
-    expr
 }
 
 fn are_same(a: &Expr, b: &Expr) -> bool {

@@ -1,5 +1,5 @@
 //! `ORDER BY`, `DISTINCT`, `FILTER` and default arguments in calls of aggregate functions.
-use ancho_core::{expressions::may_fail, tree::Tree};
+use ancho_core::expressions::may_fail;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, not_impl_err, tree_node::Transformed},
@@ -7,6 +7,8 @@ use datafusion::{
     functions_aggregate::first_last::first_value_udaf,
     logical_expr::{Case, Expr, ExprSchemable, cast, expr::NullTreatment, lit},
 };
+
+use crate::workarounds::correlated::has_subquery;
 
 /// The arguments that a window function with `EXCLUDE` takes before those of its aggregate.
 pub(crate) const EXCLUSION_ARGUMENTS: usize = 3;
@@ -141,10 +143,7 @@ pub(super) fn guard_filtered_arguments(mut expr: Expr, schema: &DFSchema) -> Tra
 }
 
 fn can_repeat(filter: &Expr) -> bool {
-    let is_subquery = |expr: &Expr| {
-        Ok(matches!(expr, Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_)))
-    };
-    !filter.is_volatile() && matches!(filter.exists(is_subquery), Ok(false))
+    !filter.is_volatile() && matches!(has_subquery(filter), Ok(false))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use arrow::{
     compute::{is_not_null, kernels::zip::zip},
-    datatypes::{DataType, Field},
+    datatypes::DataType,
 };
 use datafusion::{
     common::{internal_err, utils::take_function_args},
@@ -12,11 +12,10 @@ use datafusion::{
     logical_expr::{
         ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF,
         simplify::{ExprSimplifyResult, SimplifyContext},
-        type_coercion::functions::fields_with_udf,
     },
 };
 
-use super::patched::Patch;
+use super::patched::{Patch, coerced};
 use crate::workarounds::time_units::unified;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -80,8 +79,7 @@ impl Patch for Nvl {
         {
             return Ok(common);
         }
-        let fields: Vec<_> = types.iter().map(|t| Arc::new(Field::new("", t.clone(), true))).collect();
-        Ok(fields_with_udf(&fields, builtin)?.iter().map(|field| field.data_type().clone()).collect())
+        coerced(builtin, types)
     }
 
     fn simplify(&self, builtin: &ScalarUDF, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {

@@ -37,6 +37,7 @@ use datafusion::{
 pub(crate) use self::clauses::{EXCLUSION_ARGUMENTS, EXCLUSION_PREFIX};
 use self::identity::Identity;
 pub(crate) use self::namesakes::{array_remove, array_replace, upper_hex};
+pub(crate) use self::patched::Patch;
 pub(crate) use self::results::interpolate;
 #[doc(hidden)]
 pub use self::signed::{rank, row_number, window_functions};

@@ -12,6 +12,8 @@ use datafusion::{
     logical_expr::{Case, Expr, ExprSchemable, LogicalPlan, SortExpr, WindowFrameBound, WindowFrameUnits, cast, lit},
 };
 
+use crate::workarounds::casts::converts_exactly;
+
 /// Keeps the bounds of `RANGE` frames from overflowing unnoticed: an integer key is widened, and for a date or timestamp it
 /// is an error. All functions of the node get the new key, as they share a sort.
 ///
@@ -193,12 +195,10 @@ pub(super) fn fit_default(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr
 }
 
 fn loses_digits(constant: &ScalarValue, target: &DataType) -> bool {
-    let own = constant.data_type();
-    if !own.is_numeric() || !target.is_numeric() || target.is_floating() {
-        return false;
-    }
-    let back = constant.cast_to(target).and_then(|there| there.cast_to(&own));
-    back.ok().as_ref() != Some(constant)
+    constant.data_type().is_numeric()
+        && target.is_numeric()
+        && !target.is_floating()
+        && !converts_exactly(constant, target)
 }
 
 /// Leaves the cast to type coercion, because the type of `value` is not settled before it.

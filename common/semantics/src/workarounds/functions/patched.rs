@@ -16,7 +16,7 @@ use datafusion::{
 /// The methods that can be replaced. Each gets the built-in function and delegates to it by default.
 ///
 /// A patched function promises nothing about the order or the bounds of its results.
-pub(super) trait Patch: Debug + Eq + Hash + Send + Sync + Sized + 'static {
+pub(crate) trait Patch: Debug + Eq + Hash + Send + Sync + Sized + 'static {
     /// Whether [`coerce`](Self::coerce) decides the argument types instead of the built-in signature.
     const COERCES: bool = false;
 

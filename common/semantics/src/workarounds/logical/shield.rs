@@ -7,10 +7,10 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::internal_datafusion_err,
     error::Result,
-    logical_expr::{
-        ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, expr::ScalarFunction,
-    },
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, Signature, Volatility, expr::ScalarFunction},
 };
+
+use crate::udf::Udf;
 
 /// Hides the form of an expression, and that it is not nullable. A constant is still folded.
 pub(super) fn hide_form(expr: Expr) -> Expr {
@@ -35,28 +35,13 @@ pub(super) fn take_argument(expr: &mut Expr) -> Option<Expr> {
 const NAME: &str = "ancho_shield";
 
 fn function(volatility: Volatility) -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(Shield { signature: Signature::any(1, volatility) }))
+    Udf::new(NAME, Signature::any(1, volatility), return_type, invoke).function()
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Shield {
-    signature: Signature,
+fn return_type(arguments: &[DataType]) -> Result<DataType> {
+    arguments.first().cloned().ok_or_else(|| internal_datafusion_err!("{NAME} takes one argument"))
 }
 
-impl ScalarUDFImpl for Shield {
-    fn name(&self) -> &str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        arguments.first().cloned().ok_or_else(|| internal_datafusion_err!("{NAME} takes one argument"))
-    }
-
-    fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        arguments.args.pop().ok_or_else(|| internal_datafusion_err!("{NAME} takes one argument"))
-    }
+fn invoke(mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    arguments.args.pop().ok_or_else(|| internal_datafusion_err!("{NAME} takes one argument"))
 }
