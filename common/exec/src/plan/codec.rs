@@ -6,7 +6,6 @@ use ancho_core::{
     ids::{PartitionId, TableId, WriteId},
     partition::{PartitionSpec, route::Route},
     schema,
-    snapshot::StoredObject,
 };
 use ancho_proto::v1;
 use ancho_semantics::{
@@ -31,7 +30,7 @@ use super::{
     aggregate_scan::AggregateScan,
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
-    exchange::{ReceiveExec, SendExec},
+    exchange::{ReceiveExec, SendExec, only_input},
     file_scan::FileScanExec,
     file_write::FileWriteExec,
     group_top_n::GroupTopNExec,
@@ -227,11 +226,7 @@ fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {
         partition_id: part.partition.0,
         version: part.version,
         rows: part.rows,
-        manifest: Some(v1::StoredObject {
-            key: part.manifest.key.clone(),
-            bytes: part.manifest.bytes,
-            sha256: part.manifest.sha256.clone(),
-        }),
+        manifest: Some((&part.manifest).into()),
     };
     let node = v1::SnapshotScanNode {
         table: source.table.clone(),
@@ -263,11 +258,7 @@ fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
             partition: PartitionId(part.partition_id),
             version: part.version,
             rows: part.rows,
-            manifest: StoredObject {
-                key: manifest.key.clone(),
-                bytes: manifest.bytes,
-                sha256: manifest.sha256.clone(),
-            },
+            manifest: manifest.into(),
         })
     };
     let parts = node.parts.iter().map(part).collect::<ancho_core::error::Result<Vec<_>>>()?;
@@ -319,32 +310,16 @@ pub(super) fn decode_target(bytes: &[u8]) -> Result<WriteTarget> {
 }
 
 fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let [input] = inputs else {
-        return Err(Error::internal(format!("a write node has {} inputs, not one", inputs.len())).into());
-    };
     let target = decode_target(bytes)?;
     let checks = Arc::new(RowChecks::decode(bytes, &target.schema)?);
-    Ok(Arc::new(PartitionWriteExec::checked(Arc::clone(input), Arc::new(target), checks)?))
-}
-
-fn decode_barrier(hides: Hides, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let [input] = inputs else { return Err(Error::internal("a barrier needs one input").into()) };
-    Ok(Arc::new(BarrierExec::new(Arc::clone(input), hides)))
+    Ok(Arc::new(PartitionWriteExec::checked(only_input(inputs)?, Arc::new(target), checks)?))
 }
 
 /// Its indexes follow as JSON, if it has any.
 fn decode_join_keys(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let [input] = inputs else { return Err(Error::internal("JoinKeysExec needs one input").into()) };
     let indexes = if bytes.is_empty() { Ok(Vec::new()) } else { serde_json::from_slice(bytes) };
     let indexes = indexes.map_err(|e| Error::internal(format!("the indexes of a join cannot be decoded: {e}")))?;
-    Ok(Arc::new(JoinKeysExec::new(Arc::clone(input)).with_indexes(indexes)))
-}
-
-fn decode_pace(pace: Pace, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
-    let [input] = inputs else {
-        return Err(Error::internal(format!("a pace has {} inputs, not one", inputs.len())).into());
-    };
-    Ok(Arc::new(PacedExec::new(Arc::clone(input), pace)))
+    Ok(Arc::new(JoinKeysExec::new(only_input(inputs)?).with_indexes(indexes)))
 }
 
 fn decode_csv(
@@ -381,16 +356,18 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SEALED, rest)) => super::task_functions::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&FILE_WRITE, rest)) => Ok(Arc::new(FileWriteExec::decode(rest, inputs)?)),
-            Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
-            Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
-            Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
+            Some((&TURNS, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Turns))),
+            Some((&ORDER_BARRIER, _)) => Ok(Arc::new(BarrierExec::new(only_input(inputs)?, Hides::Order))),
+            Some((&FULL_BARRIER, _)) => {
+                Ok(Arc::new(BarrierExec::new(only_input(inputs)?, Hides::OrderAndPartitioning)))
+            }
             Some((&JOIN_KEYS, rest)) => decode_join_keys(rest, inputs),
             Some((&GROUP_TOP_N, rest)) => GroupTopNExec::decode(rest, inputs, context, converter),
             Some((&SALT, rest)) => Ok(Arc::new(SaltExec::decode(rest, inputs)?)),
             Some((&SEND, rest)) => Ok(Arc::new(SendExec::decode(rest, inputs)?)),
             Some((&RECEIVE, rest)) => Ok(Arc::new(ReceiveExec::decode(rest, inputs, context, converter)?)),
-            Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
-            Some((&SLICES, _)) => decode_pace(Pace::Slices, inputs),
+            Some((&POLLED, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Polled))),
+            Some((&SLICES, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Slices))),
             Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
             Some((&CSV_QUOTED_IS_NULL, rest)) => decode_csv(rest, true, context, converter),
             _ => Err(Error::internal("an unknown plan node arrived; are all processes of one release?").into()),
@@ -403,73 +380,58 @@ impl PhysicalExtensionCodec for AnchoCodec {
         out: &mut Vec<u8>,
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<()> {
-        if let Some(scan) = node.downcast_ref::<CayenneScanExec>() {
+        let (tag, bytes) = if let Some(scan) = node.downcast_ref::<CayenneScanExec>() {
             let bytes = encode_scan(scan, converter)?;
-            let (tag, bytes) = match scan.aggregate() {
+            match scan.aggregate() {
                 Some(aggregate) => (AGGREGATE_SCAN, aggregate.encode(bytes, converter)?),
                 None => (SCAN, bytes),
-            };
-            out.push(tag);
-            out.extend(bytes);
-        } else if let Some(scan) = node.downcast_ref::<SnapshotScanExec>() {
-            out.push(SNAPSHOT);
-            out.extend(encode_snapshot(scan)?);
-        } else if let Some(scan) = node.downcast_ref::<FileScanExec>() {
-            out.push(FILES);
-            out.extend(scan.encode()?);
-        } else if let Some(scan) = node.downcast_ref::<SourceScanExec>() {
-            out.push(SOURCE);
-            out.extend(scan.encode()?);
-        } else if let Some(scan) = node.downcast_ref::<StableScanExec>() {
-            out.push(STABLE_SCAN);
-            out.extend(scan.encode());
-        } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
-            out.push(SMALL_TABLE);
-            out.extend(table.encode(converter)?);
-        } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
-            out.push(WRITE);
-            out.extend(encode_target(write.target()));
-            out.extend(write.checks.encode(&write.target().schema)?);
-        } else if let Some(write) = node.downcast_ref::<FileWriteExec>() {
-            out.push(FILE_WRITE);
-            out.extend(write.encode()?);
-        } else if let Some(paced) = node.downcast_ref::<PacedExec>() {
-            out.push(match paced.pace() {
-                Pace::Turns => TURNS,
-                Pace::Slices => SLICES,
-                Pace::Polled => POLLED,
-            });
-        } else if let Some(send) = node.downcast_ref::<SendExec>() {
-            out.push(SEND);
-            out.extend(send.encode());
-        } else if let Some(receive) = node.downcast_ref::<ReceiveExec>() {
-            out.push(RECEIVE);
-            out.extend(receive.encode(converter)?);
-        } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
-            out.push(SALT);
-            out.extend(salt.encode());
-        } else if let Some(keys) = node.downcast_ref::<JoinKeysExec>() {
-            out.push(JOIN_KEYS);
-            if !keys.indexes().is_empty() {
-                let indexes = serde_json::to_vec(keys.indexes());
-                out.extend(indexes.map_err(|e| Error::internal(format!("the indexes of a join: {e}")))?);
             }
+        } else if let Some(scan) = node.downcast_ref::<SnapshotScanExec>() {
+            (SNAPSHOT, encode_snapshot(scan)?)
+        } else if let Some(scan) = node.downcast_ref::<FileScanExec>() {
+            (FILES, scan.encode()?)
+        } else if let Some(scan) = node.downcast_ref::<SourceScanExec>() {
+            (SOURCE, scan.encode()?)
+        } else if let Some(scan) = node.downcast_ref::<StableScanExec>() {
+            (STABLE_SCAN, scan.encode())
+        } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
+            (SMALL_TABLE, table.encode(converter)?)
+        } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
+            (WRITE, [encode_target(write.target()), write.checks.encode(&write.target().schema)?].concat())
+        } else if let Some(write) = node.downcast_ref::<FileWriteExec>() {
+            (FILE_WRITE, write.encode()?)
+        } else if let Some(paced) = node.downcast_ref::<PacedExec>() {
+            match paced.pace() {
+                Pace::Turns => (TURNS, Vec::new()),
+                Pace::Slices => (SLICES, Vec::new()),
+                Pace::Polled => (POLLED, Vec::new()),
+            }
+        } else if let Some(send) = node.downcast_ref::<SendExec>() {
+            (SEND, send.encode())
+        } else if let Some(receive) = node.downcast_ref::<ReceiveExec>() {
+            (RECEIVE, receive.encode(converter)?)
+        } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
+            (SALT, salt.encode())
+        } else if let Some(keys) = node.downcast_ref::<JoinKeysExec>() {
+            let indexes = if keys.indexes().is_empty() { Ok(Vec::new()) } else { serde_json::to_vec(keys.indexes()) };
+            (JOIN_KEYS, indexes.map_err(|e| Error::internal(format!("the indexes of a join: {e}")))?)
         } else if let Some(top) = node.downcast_ref::<GroupTopNExec>() {
-            out.push(GROUP_TOP_N);
-            out.extend(top.encode(converter)?);
+            (GROUP_TOP_N, top.encode(converter)?)
         } else if let Some(barrier) = node.downcast_ref::<BarrierExec>() {
-            out.push(match barrier.hides() {
-                Hides::Order => ORDER_BARRIER,
-                Hides::OrderAndPartitioning => FULL_BARRIER,
-            });
+            match barrier.hides() {
+                Hides::Order => (ORDER_BARRIER, Vec::new()),
+                Hides::OrderAndPartitioning => (FULL_BARRIER, Vec::new()),
+            }
         } else if let Some((scan, source)) = WholeCsvSource::of(node.as_ref()) {
-            out.push(if source.quoted_is_null() { CSV_QUOTED_IS_NULL } else { CSV });
+            let tag = if source.quoted_is_null() { CSV_QUOTED_IS_NULL } else { CSV };
             let plain = WholeCsvSource::plain(scan, source);
-            out.extend(converter.execution_plan_to_proto(&plain, &DefaultPhysicalExtensionCodec {})?.encode_to_vec());
+            (tag, converter.execution_plan_to_proto(&plain, &DefaultPhysicalExtensionCodec {})?.encode_to_vec())
         } else {
             // The list of codecs is tried in order; this one knows only its own nodes.
             return Err(DataFusionError::NotImplemented(format!("{} cannot be sent to another process", node.name())));
-        }
+        };
+        out.push(tag);
+        out.extend(bytes);
         Ok(())
     }
 }
