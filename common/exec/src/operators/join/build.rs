@@ -15,7 +15,7 @@ use datafusion::{
     error::{DataFusionError, Result},
     execution::{
         TaskContext,
-        memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
+        memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation},
     },
     physical_expr::expressions::Column,
 };
@@ -30,7 +30,7 @@ use super::{
     table::{Finds, MAX_ROWS, Table},
     unequal::Unequal,
 };
-use crate::operators::optional_memory;
+use crate::operators::{optional_memory, spill::pool_limit};
 
 /// Rows of a build side that are not indexed yet.
 ///
@@ -114,10 +114,7 @@ impl Collected {
     }
 
     fn limit(&self) -> usize {
-        match self.pool.memory_limit() {
-            MemoryLimit::Finite(limit) => limit,
-            MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
-        }
+        pool_limit(self.pool.as_ref())
     }
 
     /// What a join gets even from a full pool, so that it makes headway.

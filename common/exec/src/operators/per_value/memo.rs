@@ -20,13 +20,13 @@ use arrow::{
 };
 use datafusion::{
     error::Result,
-    execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
+    execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation},
     physical_expr::PhysicalExpr,
     physical_plan::metrics::{Count, Metric, MetricValue},
 };
 use parking_lot::Mutex;
 
-use crate::operators::optional_memory;
+use crate::operators::{optional_memory, spill::pool_limit};
 
 /// Smaller batches are evaluated as they are, and larger ones are looked up in steps.
 const MIN_ROWS: usize = 16;
@@ -119,10 +119,7 @@ struct Memo {
 
 impl Memo {
     fn new(pool: &Arc<dyn MemoryPool>) -> Self {
-        let max_bytes = match pool.memory_limit() {
-            MemoryLimit::Finite(limit) => MAX_BYTES.min(limit / POOL_SHARE),
-            MemoryLimit::Infinite | MemoryLimit::Unknown => MAX_BYTES,
-        };
+        let max_bytes = MAX_BYTES.min(pool_limit(pool.as_ref()) / POOL_SHARE);
         let memory = MemoryConsumer::new("results by value").register(pool);
         Self { table: None, memory, max_bytes, gain: Gain::default(), paused_rows: 0, next_pause: FIRST_PAUSE_ROWS }
     }

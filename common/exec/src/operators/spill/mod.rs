@@ -34,7 +34,7 @@ pub(super) use self::{
     file::{Spilled, Writer},
     offload::offload,
     partitioner::Partitioner,
-    share::Share,
+    share::{Share, pool_limit},
     splitter::Splitter,
     timer::Timer,
 };

@@ -19,7 +19,8 @@ pub(in crate::operators) struct Share {
     guaranteed: usize,
 }
 
-fn limit(pool: &dyn MemoryPool) -> usize {
+/// `usize::MAX` for a pool without a limit.
+pub(in crate::operators) fn pool_limit(pool: &dyn MemoryPool) -> usize {
     match pool.memory_limit() {
         MemoryLimit::Finite(limit) => limit,
         MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
@@ -29,7 +30,7 @@ fn limit(pool: &dyn MemoryPool) -> usize {
 impl Share {
     pub(in crate::operators) fn new(name: &str, context: &TaskContext) -> Self {
         let pool = Arc::clone(context.memory_pool());
-        let guaranteed = GUARANTEED_BYTES.min(limit(pool.as_ref()) / 16);
+        let guaranteed = GUARANTEED_BYTES.min(pool_limit(pool.as_ref()) / 16);
         let reservation = MemoryConsumer::new(name).with_can_spill(true).register(&pool);
         Self { pool, reservation, guaranteed }
     }
@@ -41,7 +42,7 @@ impl Share {
             return true;
         }
         // A query's limit changes as others come and go.
-        let limit = limit(self.pool.as_ref());
+        let limit = pool_limit(self.pool.as_ref());
         self.pool.reserved().saturating_add(bytes) <= limit - limit / 4 && self.reservation.try_grow(bytes).is_ok()
     }
 
