@@ -1,7 +1,7 @@
 //! The parameters of a Debezium source: a Kafka topic with change events.
 use std::fmt;
 
-use super::{Problem, Remote, kind::RemoteKind, schema_registry};
+use super::{Problem, Remote, kind::RemoteKind, rules, schema_registry};
 use crate::{
     runtime::error::{Error, Result},
     table::source::secret,
@@ -281,13 +281,12 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
         problems.push(Problem { param: None, message });
     }
     if !remote.params.contains_key(SERVERS) {
-        problems
-            .push(Problem { param: Some(SERVERS.to_owned()), message: "name the brokers, as host:port".to_owned() });
+        problems.push(rules::at(SERVERS, "name the brokers, as host:port"));
     }
     for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key) && !is_registry_key(key)) {
         let checked = value.check().and_then(|()| match value.resolve_with(|_| None) {
             _ if (key == PASSWORD || key == CLIENT_SECRET) && !value.is_reference() => {
-                Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
+                Err(rules::NOT_A_REFERENCE.to_owned())
             }
             // A value with references is checked when it is resolved.
             Err(_) if is_known(key) => Ok(()),

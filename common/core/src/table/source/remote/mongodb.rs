@@ -1,7 +1,7 @@
 //! The parameters of a MongoDB source, which together make one connection string.
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::{Declaration, Problem, Remote};
+use super::{Declaration, Problem, Remote, rules};
 use crate::{
     runtime::{
         error::{Error, Result},
@@ -227,11 +227,7 @@ pub fn collection_name(remote: &Remote) -> Result<(Option<String>, String)> {
 }
 
 fn problems(remote: &Remote) -> Vec<Problem> {
-    let name = collection_name(remote).err().map(|error| Problem { param: None, message: error.message });
-    let params = remote.params.iter().filter_map(|(key, value)| {
-        check_param(key, value).err().map(|message| Problem { param: Some(key.clone()), message })
-    });
-    name.into_iter().chain(params).collect()
+    rules::checked(remote, collection_name(remote).err(), check_param)
 }
 
 fn check_param(key: &str, value: &Secret) -> Result<(), String> {
@@ -247,7 +243,7 @@ fn check_param(key: &str, value: &Secret) -> Result<(), String> {
             if options.password.is_empty() || options.password == probe {
                 return Ok(());
             }
-            Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
+            Err(rules::NOT_A_REFERENCE.to_owned())
         }),
         // A value with references is checked when it is resolved.
         _ => value.resolve_with(|_| None).map_or(Ok(()), |text| Options::defaults().set(key, &text)),

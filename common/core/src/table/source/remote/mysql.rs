@@ -7,7 +7,7 @@ use std::fmt;
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-use super::{Problem, Remote};
+use super::{Problem, Remote, rules};
 use crate::{
     runtime::error::{Error, Result},
     table::source::Secret,
@@ -247,11 +247,7 @@ pub fn is_ignored(key: &str) -> bool {
 /// What is wrong with the declaration.
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
-    let name = table_name(remote).err().map(|error| Problem { param: None, message: error.message });
-    let params = remote.params.iter().filter_map(|(key, value)| {
-        check_param(key, value).err().map(|message| Problem { param: Some(key.clone()), message })
-    });
-    name.into_iter().chain(params).collect()
+    rules::checked(remote, table_name(remote).err(), check_param)
 }
 
 fn check_param(key: &str, value: &Secret) -> Result<(), String> {
@@ -259,9 +255,7 @@ fn check_param(key: &str, value: &Secret) -> Result<(), String> {
     match key {
         PASSWORD | CONNECTION_STRING if value.is_reference() => Ok(()),
         CONNECTION_STRING if password_is_reference(value) => Ok(()),
-        PASSWORD | CONNECTION_STRING => {
-            Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
-        }
+        PASSWORD | CONNECTION_STRING => Err(rules::NOT_A_REFERENCE.to_owned()),
         _ if is_ignored(key) => Ok(()),
         _ => match value.resolve_with(|_| None) {
             Ok(text) => ConnectOptions::defaults().set(key, &text),

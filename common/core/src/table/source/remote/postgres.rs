@@ -8,6 +8,7 @@ use std::{fmt, ops::Deref, time::Duration};
 use super::{
     Problem, Remote,
     mapping::{CHAR_PADDING, Switch, TYPES},
+    rules,
 };
 use crate::{
     runtime::error::{Error, Result},
@@ -271,14 +272,11 @@ pub fn wants_event_triggers(remote: &Remote) -> bool {
 /// What is wrong with the declaration.
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
-    let name = table_name(remote).err().map(|error| Problem { param: None, message: error.message });
-    let params = remote.params.iter().filter_map(|(key, value)| {
-        let setting = PARAMS.iter().find(|(known, _)| known == key).map(|(_, setting)| *setting);
-        let checked = value.check().and_then(|()| match (key.as_str(), setting) {
+    rules::checked(remote, table_name(remote).err(), |key, value| {
+        let setting = PARAMS.iter().find(|(known, _)| *known == key).map(|(_, setting)| *setting);
+        value.check().and_then(|()| match (key, setting) {
             ("pg_pass" | CONNECTION_STRING, _) if value.is_reference() => Ok(()),
-            ("pg_pass" | CONNECTION_STRING, _) => {
-                Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
-            }
+            ("pg_pass" | CONNECTION_STRING, _) => Err(rules::NOT_A_REFERENCE.to_owned()),
             _ if key == CHAR_PADDING.key => CHAR_PADDING.check(value),
             _ if key == EVENT_TRIGGERS.key => EVENT_TRIGGERS.check(value),
             _ if key == TYPES.key => TYPES.check(value),
@@ -291,8 +289,6 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
                 "unknown key; expected {}, pg_char_padding, pg_event_triggers, pg_types or {CONNECTION_STRING}",
                 PARAMS.map(|(key, _)| key).join(", ")
             )),
-        });
-        checked.err().map(|message| Problem { param: Some(key.clone()), message })
-    });
-    name.into_iter().chain(params).collect()
+        })
+    })
 }

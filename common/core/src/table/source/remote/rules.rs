@@ -12,6 +12,8 @@ use crate::{
     table::{fields::alternatives, source::Secret},
 };
 
+pub(super) const NOT_A_REFERENCE: &str = "a secret must be a reference: write ${secrets:NAME} or ${env:NAME}";
+
 /// The values of a parameter.
 #[derive(Clone, Copy)]
 pub(super) enum Rule {
@@ -32,9 +34,7 @@ impl Rule {
         let text = value.resolve_with(|_| None).ok();
         let literal = text.as_deref().unwrap_or_default();
         match self {
-            Self::Secret if !value.is_reference() => {
-                Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
-            }
+            Self::Secret if !value.is_reference() => Err(NOT_A_REFERENCE.to_owned()),
             Self::OneOf(values) if !values.contains(&literal) => Err(format!("write {}", alternatives(values))),
             Self::Number(min, max) if !literal.parse::<usize>().is_ok_and(|number| (min..=max).contains(&number)) => {
                 Err(format!("write a number from {min} to {max}"))
@@ -50,11 +50,17 @@ impl Rule {
 
 /// The unknown parameters and the wrong values.
 pub(super) fn problems(remote: &Remote, rule: impl Fn(&str) -> Option<Rule>) -> Vec<Problem> {
-    let problem = |(key, value): (&String, &Secret)| {
-        let message = rule(key).map_or_else(|| Some("unknown parameter".to_owned()), |rule| rule.check(value).err())?;
-        Some(at(key, &message))
-    };
-    remote.params.iter().filter_map(problem).collect()
+    checked(remote, None, |key, value| rule(key).ok_or("unknown parameter")?.check(value))
+}
+
+/// The error of `from`, if it has one, and then the parameters that `check` refuses.
+pub(super) fn checked(
+    remote: &Remote,
+    from: Option<Error>,
+    check: impl Fn(&str, &Secret) -> Result<(), String>,
+) -> Vec<Problem> {
+    let params = remote.params.iter().filter_map(|(key, value)| Some(at(key, &check(key, value).err()?)));
+    from.map(|error| Problem { param: None, message: error.message }).into_iter().chain(params).collect()
 }
 
 pub(super) fn at(key: &str, message: &str) -> Problem {
