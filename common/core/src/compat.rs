@@ -1,9 +1,57 @@
 //! Released items that the product no longer uses.
+use std::collections::BTreeMap;
+
+use arrow::array::RecordBatch;
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value, ValueWithSpan,
 };
 
-use crate::values::limits::chain_sql::{Link, NAME};
+use crate::{
+    runtime::error::{Error, Result},
+    table::{
+        partition::spec::{Kind, PartitionExpr, Partitioner},
+        table_options::TableOptions,
+    },
+    values::{
+        limits::chain_sql::{Link, NAME},
+        row_ids::{FILE_COLUMN, ROW_COLUMN},
+    },
+};
+
+/// The columns that compaction sorts rows by.
+#[must_use]
+pub fn sort_columns(params: &BTreeMap<String, String>) -> Vec<String> {
+    TableOptions::parse(params).sort_columns
+}
+
+/// The columns that compaction clusters rows by.
+#[must_use]
+pub fn cluster_columns(params: &BTreeMap<String, String>) -> Vec<String> {
+    TableOptions::parse(params).cluster_by
+}
+
+/// The columns of a batch that name rows in the storage engine of one partition.
+///
+/// # Errors
+/// `Internal` if they are not there.
+pub fn in_partition(batch: &RecordBatch) -> Result<RecordBatch> {
+    let index = |name: &str| {
+        batch.schema().index_of(name).map_err(|_| Error::internal(format!("rows to delete come without {name}")))
+    };
+    let columns = [index(FILE_COLUMN)?, index(ROW_COLUMN)?];
+    batch.project(&columns).map_err(|e| Error::internal(format!("names of rows: {e}")))
+}
+
+impl Partitioner {
+    /// `(buckets, column index)` if the only expression is a bucket.
+    #[must_use]
+    pub fn single_bucket(&self) -> Option<(u32, usize)> {
+        match self.expressions() {
+            [PartitionExpr { kind: Kind::Bucket(n), column: Some(c), .. }] => Some((*n, *c)),
+            _ => None,
+        }
+    }
+}
 
 /// The operands of a chain that are, or are in a sum or product that is, an operand of a division. `divided`: the whole
 /// chain is one. Empty for other expressions.

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use serde_norway::{Mapping, Value};
 
+pub use crate::compat::{cluster_columns, sort_columns};
 pub use crate::table::table_options::{
     CONFLICT_DETECTION, IN_MEMORY, INDEXES, MEMORY_LIMIT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TIME_COLUMN,
     UnsupportedTypeAction, check_param, check_table_option, index_list, is_of_snapshots, parse_indexes,
@@ -70,18 +71,6 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
 #[must_use]
 pub fn keeps_repeats(params: &BTreeMap<String, String>) -> bool {
     !TableOptions::parse(params).detects_conflicts
-}
-
-/// The columns that compaction sorts rows by.
-#[must_use]
-pub fn sort_columns(params: &BTreeMap<String, String>) -> Vec<String> {
-    TableOptions::parse(params).sort_columns
-}
-
-/// The columns that compaction clusters rows by.
-#[must_use]
-pub fn cluster_columns(params: &BTreeMap<String, String>) -> Vec<String> {
-    TableOptions::parse(params).cluster_by
 }
 
 /// The columns of each secondary index.

@@ -3,11 +3,9 @@
 //! A row is named by its partition, its data file and its position in the file. A name holds as long as the file does.
 use std::sync::{Arc, LazyLock};
 
-use arrow::{
-    array::RecordBatch,
-    datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
-};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
+pub use crate::compat::in_partition;
 use crate::runtime::error::{Error, Result};
 
 /// Id of the partition: `UInt64`.
@@ -64,18 +62,6 @@ pub fn check_names(schema: &Schema) -> Result<()> {
             field.name()
         ))),
     }
-}
-
-/// The columns of a batch that name rows in the storage engine of one partition.
-///
-/// # Errors
-/// `Internal` if they are not there.
-pub fn in_partition(batch: &RecordBatch) -> Result<RecordBatch> {
-    let index = |name: &str| {
-        batch.schema().index_of(name).map_err(|_| Error::internal(format!("rows to delete come without {name}")))
-    };
-    let columns = [index(FILE_COLUMN)?, index(ROW_COLUMN)?];
-    batch.project(&columns).map_err(|e| Error::internal(format!("names of rows: {e}")))
 }
 
 #[cfg(test)]

@@ -150,15 +150,6 @@ impl Partitioner {
         &self.expressions
     }
 
-    /// `(buckets, column index)` if the only expression is a bucket.
-    #[must_use]
-    pub fn single_bucket(&self) -> Option<(u32, usize)> {
-        match self.expressions.as_slice() {
-            [PartitionExpr { kind: Kind::Bucket(n), column: Some(c), .. }] => Some((*n, *c)),
-            _ => None,
-        }
-    }
-
     /// Whether all expressions are buckets, so that the keys do not grow with the rows.
     #[must_use]
     pub fn is_bucketed(&self) -> bool {
