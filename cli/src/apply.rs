@@ -1,6 +1,5 @@
 //! The action `ancho.apply` and its reply.
 use ancho_common::error::{Error, ErrorKind};
-use anyhow::Context;
 use serde::Deserialize;
 
 use crate::connection::Connection;
@@ -68,6 +67,5 @@ pub(crate) struct Applied {
 }
 
 pub(crate) async fn send_spec(connection: &mut Connection, yaml: &str) -> anyhow::Result<Applied> {
-    let reply = connection.act("ancho.apply", yaml).await?;
-    serde_json::from_slice(&reply).context("read the cluster's answer")
+    connection.ask("ancho.apply", yaml).await
 }

@@ -105,34 +105,6 @@ pub struct ExecutorStatus {
     pub streams: u64,
 }
 
-/// The part of the same reply that names the executors, and says which are slow or unreachable.
-#[derive(Debug, Deserialize)]
-pub(crate) struct ExecutorDetails {
-    #[serde(default)]
-    executors: Vec<ExecutorDetail>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ExecutorDetail {
-    id: String,
-    #[serde(default)]
-    name: Option<String>,
-    url: String,
-    #[serde(default)]
-    problem: Option<String>,
-}
-
-impl ExecutorDetails {
-    pub(crate) fn name(&self, id: &str) -> Option<&str> {
-        self.executors.iter().find(|executor| executor.id == id)?.name.as_deref()
-    }
-
-    /// A line for each executor with a problem.
-    pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
-        self.executors.iter().filter_map(|e| Some(format!("AVOIDED: executor {} is {}", e.url, e.problem.as_ref()?)))
-    }
-}
-
 /// A table.
 #[derive(Debug, Clone, Deserialize)]
 pub struct TableStatus {

@@ -14,6 +14,7 @@ use ancho_common::{
     sql_text::{Group, Verb, transaction_word},
 };
 use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
+use anyhow::Context;
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
     Action, FlightEndpoint, FlightInfo,
@@ -26,14 +27,12 @@ use arrow_flight::{
 };
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use serde::de::DeserializeOwned;
 use tonic::transport::Channel;
 
 pub(crate) use self::access::{Access, Credentials};
 pub use self::link::channel;
-use self::{
-    link::{Client, Link},
-    session::Session,
-};
+use self::{link::Link, session::Session};
 use crate::{cluster_status::ClusterStatus, output::escaped};
 
 /// Where clients look for a scheduler when nothing else is said.
@@ -145,6 +144,19 @@ impl Connection {
         self.run_as(sql, None).await
     }
 
+    /// Runs a statement that gives rows.
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Rows> {
+        match Box::pin(self.run(sql)).await? {
+            Outcome::Rows(rows) => Ok(rows),
+            Outcome::Changed(_) => Err(Error::internal(format!("the cluster gives no rows for {sql}"))),
+        }
+    }
+
+    /// As [`Connection::query`], for a small result.
+    pub(crate) async fn query_all(&mut self, sql: &str) -> Result<Vec<RecordBatch>> {
+        self.query(sql).await?.collect().await
+    }
+
     /// As [`Connection::run`], with the statement's ID in `system.queries`. With an ID, its notices are kept.
     pub(crate) async fn run_as(&mut self, sql: &str, id: Option<&str>) -> Result<Outcome> {
         if let Some((word, _)) = transaction_word(sql) {
@@ -183,7 +195,7 @@ impl Connection {
     /// Prepares and runs a statement. The inner error is that of running it.
     async fn start(&mut self, sql: &str, id: Option<&str>) -> Result<Result<Started>> {
         // Callers of `run` may have set headers on `client()`, which cannot be copied to another client.
-        let Some(id) = id else { return Ok(start!(self.prepare(sql, None).await?)) };
+        let Some(id) = id else { return Ok(start!(self.prepare(sql).await?)) };
         let (transaction, notices) = (self.transaction.clone(), self.notices.clone());
         let preparing = self.read_on(|link| {
             let (mut client, sql, transaction) = (link.noticing(&notices), sql.to_owned(), transaction.clone());
@@ -211,10 +223,10 @@ impl Connection {
         open
     }
 
-    pub(crate) async fn prepare(&mut self, sql: &str, id: Option<&str>) -> Result<PreparedStatement<Channel>> {
+    pub(crate) async fn prepare(&mut self, sql: &str) -> Result<PreparedStatement<Channel>> {
         let transaction = self.transaction.clone();
-        self.read(|client| {
-            let (mut client, sql, transaction) = (with_query_id(client, id), sql.to_owned(), transaction.clone());
+        self.read(|mut client| {
+            let (sql, transaction) = (sql.to_owned(), transaction.clone());
             async move { client.prepare(sql, transaction).await }
         })
         .await
@@ -249,7 +261,7 @@ impl Connection {
 
     async fn roll_back(&mut self, id: Bytes) -> Result<()> {
         let notices = self.notices.clone();
-        self.call_on(|link| {
+        self.call(|link| {
             let (mut client, id) = (link.noticing(&notices), id.clone());
             async move { client.end_transaction(id, EndTransaction::Rollback).await }
         })
@@ -257,8 +269,8 @@ impl Connection {
     }
 
     async fn commit(&mut self, id: Bytes) -> Result<()> {
-        self.call(|mut client| {
-            let id = id.clone();
+        self.call(|link| {
+            let (mut client, id) = (link.client, id.clone());
             async move { client.end_transaction(id, EndTransaction::Commit).await }
         })
         .await
@@ -293,8 +305,11 @@ impl Connection {
 
     async fn open_endpoint(&mut self, endpoint: FlightEndpoint, id: Option<&str>) -> Result<FlightRecordBatchStream> {
         let ticket = endpoint.ticket.ok_or_else(|| Error::internal("the server gave an endpoint without a ticket"))?;
-        self.call(|client| {
-            let (mut client, ticket) = (with_query_id(client, id), ticket.clone());
+        self.call(|link| {
+            let (mut client, ticket) = (link.client, ticket.clone());
+            if let Some(id) = id {
+                client.set_header(QUERY_ID_HEADER, id);
+            }
             async move { client.do_get(ticket).await }
         })
         .await
@@ -306,8 +321,8 @@ impl Connection {
     /// What the cluster answers.
     pub async fn act(&mut self, name: &str, body: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
         let action = Action { r#type: name.to_owned(), body: body.into().into() };
-        let asked = self.call(|mut client| {
-            let action = action.clone();
+        let asked = self.call(|link| {
+            let (mut client, action) = (link.client, action.clone());
             async move { client.do_action(action).await }
         });
         let mut replies = asked.await?;
@@ -316,6 +331,11 @@ impl Connection {
             answer.extend_from_slice(&part.body);
         }
         Ok(answer)
+    }
+
+    /// As [`Connection::act`], for an action that replies in JSON.
+    pub(crate) async fn ask<T: DeserializeOwned>(&mut self, name: &str, body: impl Into<Vec<u8>>) -> anyhow::Result<T> {
+        parse_reply(&self.act(name, body).await?)
     }
 
     /// How the cluster is.
@@ -341,11 +361,8 @@ impl Connection {
     }
 }
 
-fn with_query_id(mut client: Client, id: Option<&str>) -> Client {
-    if let Some(id) = id {
-        client.set_header(QUERY_ID_HEADER, id);
-    }
-    client
+pub(crate) fn parse_reply<T: DeserializeOwned>(reply: &[u8]) -> anyhow::Result<T> {
+    serde_json::from_slice(reply).context("read the cluster's answer")
 }
 
 /// Whether the statement is DDL, a setting or transaction control, for which a count of no rows says nothing.

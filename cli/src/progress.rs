@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::Result;
 use arrow::{
     array::{Array, AsArray, RecordBatch},
     datatypes::UInt64Type,
@@ -14,7 +13,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use serde::Deserialize;
 
 use crate::{
-    connection::{Connection, Outcome},
+    connection::Connection,
     output::{counted, escaped},
 };
 
@@ -88,7 +87,7 @@ pub(crate) async fn of_datasets<T>(connection: Connection, names: &[String], wor
 
 async fn watch(mut connection: Connection, names: &[String], progress: &Progress) -> Infallible {
     // An older scheduler has no such table. The load reports its own errors, so the spinner is all that remains.
-    while let Ok(batches) = loads(&mut connection).await {
+    while let Ok(batches) = connection.query_all(LOADS).await {
         if let Some(load) = batches.iter().find_map(|batch| first_of(batch, names)) {
             progress.phase(load.phase, load.table, load.total_rows);
             progress.advance(load.rows, load.rows);
@@ -96,13 +95,6 @@ async fn watch(mut connection: Connection, names: &[String], progress: &Progress
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     std::future::pending().await
-}
-
-async fn loads(connection: &mut Connection) -> Result<Vec<RecordBatch>> {
-    match connection.run(LOADS).await? {
-        Outcome::Rows(rows) => rows.collect().await,
-        Outcome::Changed(_) => Ok(Vec::new()),
-    }
 }
 
 /// Shows the state and progress of the statement with this ID while `work` runs.

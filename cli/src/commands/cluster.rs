@@ -1,4 +1,5 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
+mod details;
 mod disks;
 mod protection;
 mod schedulers;
@@ -10,13 +11,14 @@ mod restore;
 
 use std::io::{self, Write};
 
-use anyhow::Context;
 use clap::Subcommand;
 use serde::{Deserialize, de::DeserializeOwned};
 
+use self::details::Details;
 use crate::{
-    cluster_status::{ClusterStatus, ExecutorDetails},
+    cluster_status::ClusterStatus,
     commands::connect_args::ConnectArgs,
+    connection::parse_reply,
     output::{align_right, escaped, grouped, size, table},
 };
 
@@ -145,8 +147,7 @@ async fn act<T: DeserializeOwned>(args: &ExecutorArgs, action: &str) -> anyhow::
     let executor = args.resolve()?;
     let mut connection = args.target.connect().await?;
     let body = serde_json::json!({ "executor": executor }).to_string();
-    let reply = connection.act(action, body.into_bytes()).await?;
-    serde_json::from_slice(&reply).context("read the cluster's answer")
+    connection.ask(action, body).await
 }
 
 fn say(text: &str) -> anyhow::Result<()> {
@@ -156,8 +157,7 @@ fn say(text: &str) -> anyhow::Result<()> {
 async fn rebalance(args: RebalanceArgs) -> anyhow::Result<()> {
     let mut connection = args.target.connect().await?;
     let body = serde_json::json!({ "dry_run": args.dry_run }).to_string();
-    let reply = connection.act("ancho.rebalance", body.into_bytes()).await?;
-    let plan: Rebalanced = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let plan: Rebalanced = connection.ask("ancho.rebalance", body).await?;
     let mut out = io::stdout().lock();
     if plan.moves.is_empty() {
         writeln!(out, "nothing to move: executors are as even as whole partitions allow")?;
@@ -182,22 +182,22 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
     let reply = connection.act("ancho.cluster_status", Vec::new()).await?;
     if args.json {
         // Written anew, so that newer servers' keys stay in and the text is easy to read.
-        let value: serde_json::Value = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+        let value: serde_json::Value = parse_reply(&reply)?;
         writeln!(out, "{}", serde_json::to_string_pretty(&value)?)?;
         return Ok(());
     }
-    let details: ExecutorDetails = serde_json::from_slice(&reply).context("read the cluster's answer")?;
-    print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &details, &mut out)?;
-    disks::print(&reply, &mut out)?;
-    zones::print(&reply, &mut out)?;
-    protection::print(&reply, &mut out)?;
+    let details: Details = parse_reply(&reply)?;
+    print(&parse_reply(&reply)?, &details, &mut out)?;
+    disks::print(&details, &mut out)?;
+    zones::print(&details, &mut out)?;
+    protection::print(&details, &mut out)?;
     for line in details.problems() {
         writeln!(out, "{line}")?;
     }
     Ok(())
 }
 
-fn print(status: &ClusterStatus, details: &ExecutorDetails, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print(status: &ClusterStatus, details: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
     writeln!(out, "cluster {}", if status.cluster_id.is_empty() { "(not formed yet)" } else { &status.cluster_id })?;
     if let Some(problem) = &status.problem {
         writeln!(out, "NO LEADER: {problem}")?;

@@ -102,8 +102,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         "database": url, "name": args.name, "schema": args.schema, "include": args.include, "exclude": args.exclude,
         "params": params, "check": args.check,
     });
-    let reply = connection.act("ancho.follow", body.to_string()).await?;
-    let checked: Checked = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let checked: Checked = connection.ask("ancho.follow", body.to_string()).await?;
     if let Some(notice) = &checked.notice {
         eprintln!("{}", escaped(notice));
     }
@@ -174,8 +173,8 @@ fn print_result(Catalog { name, error_message, tables, .. }: &Catalog) -> anyhow
 }
 
 async fn stop(connection: &mut Connection, name: &str, drop: bool) -> anyhow::Result<()> {
-    let reply = connection.act("ancho.unfollow", json!({ "name": name, "drop": drop }).to_string()).await?;
-    let Stopped { name, tables, released } = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let body = json!({ "name": name, "drop": drop }).to_string();
+    let Stopped { name, tables, released } = connection.ask("ancho.unfollow", body).await?;
     let fate = if drop { "dropped" } else { "kept" };
     writeln!(io::stdout().lock(), "stopped following {name}; {fate} {}", counted(tables, "table"))?;
     ensure!(released, "the source still keeps changes for {name}; the cluster releases them once it can reach it");

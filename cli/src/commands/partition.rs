@@ -5,7 +5,6 @@ use std::{
 };
 
 use ancho_executor::verify_directory;
-use anyhow::Context;
 use clap::Subcommand;
 use serde::Deserialize;
 
@@ -125,8 +124,7 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
                 None => None,
             };
             let body = serde_json::json!({ "table": name }).to_string();
-            let reply = connection.act("ancho.verify", body.into_bytes()).await?;
-            serde_json::from_slice(&reply).context("read the cluster's answer")?
+            connection.ask("ancho.verify", body).await?
         }
     };
     print(&answer, &mut io::stdout().lock())
@@ -140,9 +138,8 @@ async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     if args.whole_table {
         body["whole_table"] = true.into();
     }
-    let reply = connection.act("ancho.recover", body.to_string().into_bytes()).await?;
     let Recovered { table, rows, snapshot_id, restored_rows } =
-        serde_json::from_slice(&reply).context("read the cluster's answer")?;
+        connection.ask("ancho.recover", body.to_string()).await?;
     let mut out = io::stdout().lock();
     let now = match snapshot_id {
         Some(id) => format!("one with its {} rows of snapshot {id}", grouped(restored_rows)),

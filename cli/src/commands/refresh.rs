@@ -1,8 +1,6 @@
 //! `ancho refresh`: loads a dataset from its source now, or cancels its refresh.
 use std::io::{self, Write};
 
-use anyhow::Context;
-
 use super::apply::Change;
 use crate::{commands::connect_args::ConnectArgs, names, output::counted, progress};
 
@@ -29,12 +27,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let name = if names::in_default_schema(&table) { table.table().to_owned() } else { table.to_string() };
     let body = serde_json::json!({ "table": name }).to_string();
     if args.cancel {
-        let reply = connection.act("ancho.cancel_refresh", body).await?;
-        let reply: serde_json::Value = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+        let reply: serde_json::Value = connection.ask("ancho.cancel_refresh", body).await?;
         return Ok(writeln!(io::stdout().lock(), "{}", reply["message"].as_str().unwrap_or_default())?);
     }
-    let reply = progress::of_datasets(connection.clone(), &[name], connection.act("ancho.refresh", body)).await?;
-    let done: Change = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let done: Change =
+        progress::of_datasets(connection.clone(), &[name], connection.ask("ancho.refresh", body)).await?;
     Ok(writeln!(
         io::stdout().lock(),
         "{} {}  {}, {}",

@@ -5,13 +5,13 @@ use std::{
 };
 
 use ancho_common::clock::now_ms;
-use anyhow::Context;
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
     commands::connect_args::ConnectArgs,
+    connection::parse_reply,
     names,
     output::{align_right, grouped, size, table, time},
 };
@@ -134,11 +134,10 @@ pub async fn run(command: SnapshotCommand) -> anyhow::Result<()> {
 }
 
 fn show(command: &SnapshotCommand, table: &str, reply: &[u8], out: &mut dyn Write) -> anyhow::Result<()> {
-    let unreadable = "read the cluster's answer";
     match command {
-        SnapshotCommand::List(_) => print(table, &serde_json::from_slice(reply).context(unreadable)?, out)?,
+        SnapshotCommand::List(_) => print(table, &parse_reply(reply)?, out)?,
         SnapshotCommand::Create(_) => {
-            let Created { new, snapshot } = serde_json::from_slice(reply).context(unreadable)?;
+            let Created { new, snapshot } = parse_reply(reply)?;
             let did = if new { "published" } else { "unchanged since" };
             writeln!(
                 out,
@@ -151,10 +150,10 @@ fn show(command: &SnapshotCommand, table: &str, reply: &[u8], out: &mut dyn Writ
             )?;
         }
         SnapshotCommand::Pin(_) | SnapshotCommand::Unpin(_) => {
-            writeln!(out, "{}", chosen(table, &serde_json::from_slice(reply).context(unreadable)?))?;
+            writeln!(out, "{}", chosen(table, &parse_reply(reply)?))?;
         }
         SnapshotCommand::Verify(_) => {
-            let Verified { snapshot_id, damaged } = serde_json::from_slice(reply).context(unreadable)?;
+            let Verified { snapshot_id, damaged } = parse_reply(reply)?;
             for key in &damaged {
                 writeln!(out, "gone or changed: {key}")?;
             }
@@ -166,10 +165,10 @@ fn show(command: &SnapshotCommand, table: &str, reply: &[u8], out: &mut dyn Writ
         }
         SnapshotCommand::TakeOver(_) => {
             writeln!(out, "this cluster publishes the snapshots of table {table} from now on")?;
-            writeln!(out, "{}", chosen(table, &serde_json::from_slice(reply).context(unreadable)?))?;
+            writeln!(out, "{}", chosen(table, &parse_reply(reply)?))?;
         }
         SnapshotCommand::Restore(args) => {
-            let Restored { rows } = serde_json::from_slice(reply).context(unreadable)?;
+            let Restored { rows } = parse_reply(reply)?;
             writeln!(out, "table {table} has the {} rows of snapshot {}", grouped(rows), args.snapshot)?;
         }
     }

@@ -14,15 +14,7 @@ use crate::output::escaped;
 
 impl Connection {
     /// Makes a call, and repeats it after a new login: a call that was not authenticated had no effect.
-    pub(super) async fn call<T, F>(&mut self, call: impl Fn(Client) -> F) -> Result<T>
-    where
-        F: Future<Output = Result<T, FlightError>>,
-    {
-        self.call_on(move |link| call(link.client)).await
-    }
-
-    /// As [`Self::call`], for a call that needs another client.
-    pub(super) async fn call_on<T, F>(&mut self, call: impl Fn(Link) -> F) -> Result<T>
+    pub(super) async fn call<T, F>(&mut self, call: impl Fn(Link) -> F) -> Result<T>
     where
         F: Future<Output = Result<T, FlightError>>,
     {

@@ -10,10 +10,7 @@ use super::{
     ready::{Missing, readiness},
     start::Spawned,
 };
-use crate::{
-    connection::{Connection, Outcome},
-    output::counted,
-};
+use crate::{connection::Connection, output::counted};
 
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -71,11 +68,8 @@ async fn check(cluster: &ClusterFile, spawned: &[Spawned]) -> anyhow::Result<()>
     }
     let mut connection = connect(cluster).await?;
     let executors = connection.cluster_status().await?.up_executors().filter(|e| !e.draining).count();
-    if let Outcome::Rows(rows) = connection.run(&LACKS_A_REPLICA.replace("{executors}", &executors.to_string())).await?
-    {
-        let lacking = rows.collect().await?.iter().any(|batch| batch.num_rows() > 0);
-        ensure!(!lacking, "partitions lack replicas; see system.partitions");
-    }
+    let lacking = connection.query_all(&LACKS_A_REPLICA.replace("{executors}", &executors.to_string())).await?;
+    ensure!(lacking.iter().all(|batch| batch.num_rows() == 0), "partitions lack replicas; see system.partitions");
     Ok(())
 }
 

@@ -21,10 +21,7 @@ use super::{
     runner::{self, Extras, Settings},
     split::split,
 };
-use crate::{
-    connection::{Connection, Outcome},
-    output::one_line,
-};
+use crate::{connection::Connection, output::one_line};
 
 /// The shell's own commands: name, arguments, what it does.
 pub const COMMANDS: [(&str, &str, &str); 7] = [
@@ -220,12 +217,7 @@ impl Repl {
 
     /// Not every error aborts a transaction, and Flight SQL does not tell its state.
     fn takes_queries(&self) -> bool {
-        self.handle.block_on(async {
-            match self.connection.clone().run("SELECT 1").await {
-                Ok(Outcome::Rows(rows)) => rows.collect().await.is_ok(),
-                _ => false,
-            }
-        })
+        self.handle.block_on(self.connection.clone().query_all("SELECT 1")).is_ok()
     }
 
     fn include(&mut self, file: &str) -> anyhow::Result<()> {

@@ -1,30 +1,13 @@
 //! The part of `ancho cluster status` that says what a lost disk, or the loss of all nodes, would cost.
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
-use anyhow::Context;
 use serde::Deserialize;
 
+use super::details::Details;
 use crate::output::{align_right, escaped, grouped, table};
 
 #[derive(Debug, Deserialize)]
-struct Status {
-    /// Where the catalog is stored.
-    store: Option<String>,
-    #[serde(default)]
-    catalog_at_risk: bool,
-    #[serde(default)]
-    tables: Vec<Table>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Table {
-    name: String,
-    /// An older scheduler does not send it.
-    protection: Option<Protection>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Protection {
+pub(super) struct Protection {
     copies: u64,
     journal: String,
     lag_ms: Option<u64>,
@@ -47,8 +30,7 @@ impl Protection {
     }
 }
 
-pub(super) fn print(reply: &[u8], out: &mut dyn Write) -> anyhow::Result<()> {
-    let status: Status = serde_json::from_slice(reply).context("read the cluster's answer")?;
+pub(super) fn print(status: &Details, out: &mut dyn Write) -> anyhow::Result<()> {
     let tables: Vec<(String, &Protection)> =
         status.tables.iter().filter_map(|t| Some((escaped(&t.name).into_owned(), t.protection.as_ref()?))).collect();
     if tables.is_empty() {

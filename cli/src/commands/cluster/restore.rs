@@ -4,7 +4,7 @@ use std::{
     io::{self, Write},
 };
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde::Deserialize;
 
 use crate::{
@@ -99,8 +99,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         body["take_over"] = take_over.into();
     }
     let mut connection = target.connect().await?;
-    let reply = connection.act("ancho.restore_cluster", body.to_string().into_bytes()).await?;
-    let report: Report = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let report: Report = connection.ask("ancho.restore_cluster", body.to_string()).await?;
     print(&report, &mut io::stdout().lock())?;
     ensure!(report.applied || dry_run, "nothing was changed; add --accept-loss to restore with the losses above");
     let lost = report.missing.iter().filter(|missing| !missing.reloads).count() as u64;

@@ -1,7 +1,6 @@
 //! `ancho cluster add-scheduler` and `remove-scheduler`.
 use std::io::{self, Write};
 
-use anyhow::Context;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -50,8 +49,7 @@ pub(super) async fn remove(args: RemoveArgs) -> anyhow::Result<()> {
 /// Runs the action and prints the members after it.
 async fn change(target: &ConnectArgs, action: &str, body: Value) -> anyhow::Result<()> {
     let mut connection = target.connect().await?;
-    let reply = connection.act(action, body.to_string()).await?;
-    let Members { schedulers } = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let Members { schedulers } = connection.ask(action, body.to_string()).await?;
     let mut rows = table(&["scheduler", "url", "role"]);
     for member in &schedulers {
         let role = if member.voter { "voter" } else { "learner" };

@@ -1,11 +1,10 @@
 //! `ancho cluster upgrade …`: shows which cluster versions the nodes support, and raises the version.
 use std::io::{self, Write};
 
-use anyhow::Context;
 use clap::Subcommand;
 use serde::Deserialize;
 
-use crate::{commands::connect_args::ConnectArgs, output::table};
+use crate::{commands::connect_args::ConnectArgs, connection::parse_reply, output::table};
 
 /// What to do.
 #[derive(Debug, Subcommand)]
@@ -51,22 +50,19 @@ struct Finalized {
     to: u32,
 }
 
-const READING: &str = "read the cluster's answer";
-
 pub(super) async fn run(command: UpgradeCommand) -> anyhow::Result<()> {
     match command {
         UpgradeCommand::Status { json, target } => {
             let reply = target.connect().await?.act("ancho.upgrade_status", Vec::new()).await?;
             if json {
-                let value: serde_json::Value = serde_json::from_slice(&reply).context(READING)?;
+                let value: serde_json::Value = parse_reply(&reply)?;
                 writeln!(io::stdout().lock(), "{value:#}")?;
             } else {
-                print(serde_json::from_slice(&reply).context(READING)?, &mut io::stdout().lock())?;
+                print(parse_reply(&reply)?, &mut io::stdout().lock())?;
             }
         }
         UpgradeCommand::Finalize { target } => {
-            let reply = target.connect().await?.act("ancho.upgrade_finalize", Vec::new()).await?;
-            let Finalized { from, to } = serde_json::from_slice(&reply).context(READING)?;
+            let Finalized { from, to } = target.connect().await?.ask("ancho.upgrade_finalize", Vec::new()).await?;
             if from == to {
                 writeln!(io::stdout().lock(), "the cluster is already at version {to}")?;
             } else {

@@ -22,7 +22,7 @@ use futures::stream::BoxStream;
 
 use super::paths::is_pattern;
 use crate::{
-    connection::{Connection, Outcome, Rows, error},
+    connection::{Connection, error},
     shell::{
         catalog::{key_columns, sql_type},
         complete::quoted,
@@ -70,8 +70,7 @@ pub(super) async fn key(connection: &mut Connection, table: &TableReference) -> 
 
 /// The number of its rows, if the user may count them.
 pub(super) async fn rows(connection: &mut Connection, table: &TableReference) -> Option<u64> {
-    let rows = query(connection, &format!("SELECT count(*) FROM {}", in_sql(table))).await.ok()?;
-    let batches = rows.collect().await.ok()?;
+    let batches = connection.query_all(&format!("SELECT count(*) FROM {}", in_sql(table))).await.ok()?;
     let count = batches.iter().find_map(|batch| batch.column(0).as_primitive_opt::<Int64Type>()?.iter().next()?)?;
     count.try_into().ok()
 }
@@ -83,14 +82,14 @@ pub(super) async fn scan(
     columns: &[String],
 ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     let columns = Vec::from_iter(columns.iter().map(|column| quoted_identifier(column))).join(", ");
-    Ok(query(connection, &format!("SELECT {columns} FROM {}", in_sql(table))).await?.batches)
+    Ok(connection.query(&format!("SELECT {columns} FROM {}", in_sql(table))).await?.batches)
 }
 
 /// Whether its primary key is not enforced.
 pub(super) async fn keeps_repeats(connection: &mut Connection, table: &TableReference) -> Result<bool> {
     let [schema, name] = [table.schema().unwrap_or("public"), table.table()].map(|part| part.replace('\'', "''"));
     let sql = format!("SELECT * FROM system.tables WHERE table_schema = '{schema}' AND table_name = '{name}'");
-    let listed = query(connection, &sql).await?.collect().await?;
+    let listed = connection.query_all(&sql).await?;
     match listed.iter().find_map(|batch| batch.column_by_name("has_enforced_key")?.as_boolean_opt()?.iter().next()?) {
         Some(is_enforced) => Ok(!is_enforced),
         None => declares_repeats(connection, table).await,
@@ -99,22 +98,15 @@ pub(super) async fn keeps_repeats(connection: &mut Connection, table: &TableRefe
 
 /// Whether its definition has `pk_conflict_detection = 'none'`. Servers before 0.3.0 tell that in no other way.
 async fn declares_repeats(connection: &mut Connection, table: &TableReference) -> Result<bool> {
-    let shown = query(connection, &format!("SHOW CREATE TABLE {}", in_sql(table))).await?.collect().await?;
+    let shown = connection.query_all(&format!("SHOW CREATE TABLE {}", in_sql(table))).await?;
     let sql = shown.iter().find_map(|batch| batch.columns().last()?.as_string_opt::<i32>()?.iter().next()?);
     let tokens = Vec::from_iter(significant(sql.unwrap_or_default()).map(|token| token.text.trim_matches(['"', '\''])));
     let options = tokens.windows(3).filter(|option| option[1] == "=");
     Ok(settings::keeps_repeats(&options.map(|option| (option[0].to_owned(), option[2].to_owned())).collect()))
 }
 
-async fn query(connection: &mut Connection, sql: &str) -> Result<Rows> {
-    match connection.run(sql).await? {
-        Outcome::Rows(rows) => Ok(rows),
-        _ => Err(Error::internal(format!("the cluster gives no rows for {sql}"))),
-    }
-}
-
 async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {
-    let prepared = connection.prepare(&sql, None).await?;
+    let prepared = connection.prepare(&sql).await?;
     prepared.dataset_schema().cloned().map_err(error)
 }
 
