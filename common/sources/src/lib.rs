@@ -11,6 +11,8 @@ pub mod comparison;
 mod databricks;
 #[cfg(feature = "cdc")]
 mod debezium;
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+mod decimal;
 #[doc(hidden)]
 pub mod declared;
 #[cfg(feature = "delta")]

@@ -101,7 +101,7 @@ pub(crate) async fn read_from(
         }
         None => RoaringTreemap::new(),
     };
-    Box::pin(reader::read(&storage, part, deleted, schema, batch_rows)).await
+    Ok(Box::pin(reader::open(&storage, part, deleted, schema, batch_rows)).await?.batches)
 }
 
 #[async_trait]

@@ -97,6 +97,12 @@ impl Rows {
         self.bytes
     }
 
+    #[cfg(feature = "dynamodb")]
+    pub(crate) fn batch(&mut self, documents: &[Document]) -> Result<RecordBatch> {
+        documents.iter().try_for_each(|document| self.append(document))?;
+        self.finish()
+    }
+
     /// The rows since the last call.
     pub(crate) fn finish(&mut self) -> Result<RecordBatch> {
         let mut arrays = Vec::new();

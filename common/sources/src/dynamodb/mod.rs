@@ -15,7 +15,7 @@ use std::sync::{
 use ancho_common::{
     clock::now_ms,
     error::{Error, Result},
-    source::remote::Remote,
+    source::remote::{Remote, mapping::sets_null},
 };
 use ancho_macros::async_trait;
 use arrow::datatypes::{Fields, Schema, SchemaRef};
@@ -24,13 +24,13 @@ use parking_lot::Mutex;
 pub(crate) use self::scan::read;
 use self::{
     client::Client,
-    scan::Decoder,
     shards::Shards,
     stream::Reader,
     table::{Description, DynamoTable},
 };
 use crate::{
     changes::{ChangeSource, ChangeStream, Followed, InitialCopy, Position},
+    documents::Rows,
     table::{SourceTable, SourceTableRef},
 };
 
@@ -103,11 +103,11 @@ impl ChangeSource for TableStream {
         }
         let fields: Fields =
             columns.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
-        let decoder =
-            Decoder::new(&self.remote, Arc::new(Schema::new(fields)), &shards.columns, columns.primary_key.clone());
+        let rows = Rows::new(Arc::new(Schema::new(fields)), &shards.columns)
+            .misfits_as_null(sets_null(&self.remote), columns.primary_key.clone());
         // If changes of columns are blocked, a new copy would scan the table in vain, again and again.
         let widens = columns.all_columns.then(|| self.remote.clone());
-        Ok(Reader::new(client, shards, position.order.unwrap_or(0)).follow(decoder, widens))
+        Ok(Reader::new(client, shards, position.order.unwrap_or(0)).follow(rows, widens))
     }
 
     async fn end_order(&self) -> Result<Option<u64>> {

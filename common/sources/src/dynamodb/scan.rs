@@ -3,7 +3,7 @@ use ancho_common::{
     error::{Error, Result},
     source::remote::{Remote, mapping::sets_null},
 };
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
@@ -44,10 +44,11 @@ struct Page {
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
     let Split { requests, limit, columns, key } =
         serde_json::from_slice(&split).map_err(|error| Error::internal(format!("decode a split: {error}")))?;
-    let (client, mut decoder) = (Client::new(remote)?, Decoder::new(remote, schema, &columns, key));
+    let (client, mut rows) =
+        (Client::new(remote)?, Rows::new(schema, &columns).misfits_as_null(sets_null(remote), key));
     let pages = stream::iter(requests).flat_map(move |request| pages(client.clone(), request, limit));
     let batches = pages.map_ok(move |documents| {
-        stream::iter(documents.chunks(batch_rows.max(1)).map(|chunk| decoder.batch(chunk)).collect::<Vec<_>>())
+        stream::iter(documents.chunks(batch_rows.max(1)).map(|chunk| rows.batch(chunk)).collect::<Vec<_>>())
     });
     Ok(batches.try_flatten().boxed())
 }
@@ -85,23 +86,5 @@ impl Cursor {
         }
         let depth = self.client.options.unnest_depth;
         Ok(Some((items.into_iter().map(|item| document(item, depth)).collect::<Result<_>>()?, self)))
-    }
-}
-
-/// Makes rows of items.
-pub(super) struct Decoder {
-    rows: Rows,
-}
-
-impl Decoder {
-    pub(super) fn new(remote: &Remote, schema: SchemaRef, columns: &[String], key: Vec<String>) -> Self {
-        Self { rows: Rows::new(schema, columns).misfits_as_null(sets_null(remote), key) }
-    }
-
-    pub(super) fn batch(&mut self, documents: &[Document]) -> Result<RecordBatch> {
-        for document in documents {
-            self.rows.append(document)?;
-        }
-        self.rows.finish()
     }
 }

@@ -20,12 +20,11 @@ use serde_json::{Value, json};
 use super::{
     client::Client,
     item::{Item, document},
-    scan::Decoder,
     shards::{Listed, ShardProgress, Shards},
 };
 use crate::{
     changes::{ChangeStream, Changes, Event, Operation, Position},
-    documents::{Document, misfits_declared_type},
+    documents::{Document, Rows, misfits_declared_type},
 };
 
 /// Each is in every position. DynamoDB lists about seven for each partition.
@@ -98,14 +97,14 @@ impl Reader {
     }
 
     /// `widens` is the source, if a new copy may give its columns wider types.
-    pub(super) fn follow(self, decoder: Decoder, widens: Option<Remote>) -> Box<dyn ChangeStream> {
+    pub(super) fn follow(self, rows: Rows, widens: Option<Remote>) -> Box<dyn ChangeStream> {
         let events = stream::try_unfold(
-            (self, decoder, widens, Duration::ZERO),
-            |(mut reader, mut decoder, widens, pause)| async move {
+            (self, rows, widens, Duration::ZERO),
+            |(mut reader, mut rows, widens, pause)| async move {
                 tokio::time::sleep(pause).await;
-                let event = reader.event(&mut decoder, widens.as_ref()).await?;
+                let event = reader.event(&mut rows, widens.as_ref()).await?;
                 let pause = if reader.round.is_none() { reader.client.options.poll_interval } else { Duration::ZERO };
-                Ok::<_, Error>(Some((event, (reader, decoder, widens, pause))))
+                Ok::<_, Error>(Some((event, (reader, rows, widens, pause))))
             },
         );
         Box::new(Events(events.boxed()))
@@ -115,7 +114,7 @@ impl Reader {
         Ok(Position { token: self.shards.token()?, order: Some(self.order) })
     }
 
-    async fn event(&mut self, decoder: &mut Decoder, widens: Option<&Remote>) -> Result<Event> {
+    async fn event(&mut self, rows: &mut Rows, widens: Option<&Remote>) -> Result<Event> {
         while let Some(records) = self.read().await? {
             let (mut documents, mut operations) = (Vec::<Document>::new(), Vec::new());
             for Record { event_name, dynamodb } in records {
@@ -129,7 +128,7 @@ impl Reader {
             }
             if !documents.is_empty() {
                 let can_widen = |remote: &Remote| !documents.iter().any(|item| misfits_declared_type(remote, item));
-                return match decoder.batch(&documents) {
+                return match rows.batch(&documents) {
                     Ok(rows) => Ok(Event::Changes(Changes { rows, operations, unchanged: Vec::new() })),
                     Err(error) if error.kind == ErrorKind::OutOfRange && widens.is_some_and(can_widen) => {
                         Ok(Event::SchemaChanged { detail: error.message })

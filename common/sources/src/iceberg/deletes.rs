@@ -89,8 +89,8 @@ pub(super) async fn positions(storage: &Storage, deletes: Vec<String>, data_file
             columns: vec![reserved(FILE_PATH_ID, "file_path"), reserved(POSITION_ID, "pos")],
             condition: None,
         };
-        let mut batches = reader::read(storage, part, RoaringTreemap::new(), Arc::clone(&schema), BATCH_ROWS).await?;
-        while let Some(batch) = batches.try_next().await? {
+        let mut file = reader::open(storage, part, RoaringTreemap::new(), Arc::clone(&schema), BATCH_ROWS).await?;
+        while let Some(batch) = file.batches.try_next().await? {
             let (paths, rows) = (batch.column(0).as_string_view(), batch.column(1).as_primitive::<Int64Type>());
             for (path, row) in paths.iter().zip(rows.iter()) {
                 let (Some(path), Some(Ok(row))) = (path, row.map(u64::try_from)) else {

@@ -97,7 +97,7 @@ pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: 
     for group in equality {
         deleted |= Box::pin(group.positions(&storage, &part)).await?;
     }
-    Box::pin(reader::read(&storage, part, deleted, schema, batch_rows)).await
+    Ok(Box::pin(reader::open(&storage, part, deleted, schema, batch_rows)).await?.batches)
 }
 
 #[async_trait]

@@ -16,17 +16,6 @@ use roaring::RoaringTreemap;
 use super::{filter::Bounds, mapping::Mapping, split::FilePart, storage::Storage, value::Value};
 use crate::Batches;
 
-/// The rows of `part` whose positions in the file are not in `deleted`.
-pub async fn read(
-    storage: &Storage,
-    part: FilePart,
-    deleted: RoaringTreemap,
-    schema: SchemaRef,
-    batch_rows: usize,
-) -> Result<Batches> {
-    Ok(open(storage, part, deleted, schema, batch_rows).await?.batches)
-}
-
 #[cfg_attr(not(feature = "iceberg"), expect(dead_code))]
 pub struct Opened {
     pub batches: Batches,
@@ -35,7 +24,7 @@ pub struct Opened {
     pub has_all_columns: bool,
 }
 
-/// As [`read`].
+/// The rows of `part` whose positions in the file are not in `deleted`.
 pub async fn open(
     storage: &Storage,
     part: FilePart,

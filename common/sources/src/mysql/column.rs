@@ -154,23 +154,8 @@ fn integer<T: TryFrom<i128>>(value: &Value) -> Result<T, BadValue> {
 }
 
 /// A number such as `-012.50` in units of its scale; `None` if that would lose a digit.
-fn decimal<T: ArrowNativeTypeOp>(text: &[u8], precision: u8, scale: i8) -> Option<T> {
-    let text = std::str::from_utf8(text).ok()?;
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let (whole, fraction) = (whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
-    let scale = usize::try_from(scale).ok()?;
-    let padding = scale.checked_sub(fraction.len())?;
-    if whole.len() + scale > usize::from(precision) {
-        return None;
-    }
-    // The precision rules out an overflow.
-    let (ten, mut units) = (T::usize_as(10), T::ZERO);
-    for byte in whole.bytes().chain(fraction.bytes()).chain(std::iter::repeat_n(b'0', padding)) {
-        let digit = byte.is_ascii_digit().then(|| usize::from(byte - b'0'))?;
-        units = units.mul_wrapping(ten).add_wrapping(T::usize_as(digit));
-    }
-    Some(if text.starts_with('-') { units.neg_wrapping() } else { units })
+fn decimal<T: ArrowNativeTypeOp + From<i32>>(text: &[u8], precision: u8, scale: i8) -> Option<T> {
+    crate::decimal::parse(std::str::from_utf8(text).ok()?, precision, scale, false).ok()
 }
 
 /// Days since 1970.

@@ -17,7 +17,7 @@ use super::{
     types::{PgType, UNCONSTRAINED, WIDE},
     values::{self, BadValue, Decoded, exactly, take, take_value},
 };
-use crate::unsupported::UnsupportedValues;
+use crate::{decimal, unsupported::UnsupportedValues};
 
 /// The last timestamp that a table holds.
 const END_OF_99999: i64 = 3_093_527_980_799_999_999;
@@ -217,10 +217,10 @@ impl Buffers {
                 let rounds = matches!(self.pg_type, PgType::Rounded { .. });
                 match precision <= DECIMAL128_MAX_PRECISION {
                     true => {
-                        let number = text::numeric::<i128>(value, precision, scale, rounds);
+                        let number = decimal::parse::<i128>(value, precision, scale, rounds);
                         out.push(number.map_err(|cause| or_outgrown(cause, &self.pg_type, |wide| wide.parse(value)))?);
                     }
-                    false => out.push(text::numeric::<i256>(value, precision, scale, rounds)?),
+                    false => out.push(decimal::parse::<i256>(value, precision, scale, rounds)?),
                 }
             }
             PgType::Money { .. } => out.push(text::money(value)?),
@@ -318,7 +318,7 @@ fn or_outgrown(cause: BadValue, own: &PgType, read: impl FnOnce(&mut Buffers) ->
 
 fn rounded<T: ArrowNativeTypeOp + From<i32>>(bytes: &[u8], precision: u8, scale: i8) -> Decoded<T> {
     values::numeric(bytes, precision, scale)
-        .or_else(|_| text::numeric(&text::of_numeric(bytes)?, precision, scale, true))
+        .or_else(|_| decimal::parse(&text::of_numeric(bytes)?, precision, scale, true))
 }
 
 const LONG_INTERVAL: BadValue = BadValue::Unrepresentable("an interval that is infinite or has over 2,562,047 hours");

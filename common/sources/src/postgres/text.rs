@@ -1,13 +1,12 @@
 //! Reads the text that the server prints under [`OUTPUT_SETTINGS`](super::types::OUTPUT_SETTINGS).
 //!
 //! Times are counted as in the binary forms, so that both pass the same checks.
-use std::{borrow::Cow, fmt::Write, iter::repeat, net::IpAddr, str::FromStr};
+use std::{borrow::Cow, fmt::Write, net::IpAddr, str::FromStr};
 
 use ancho_common::{
     calendar::instants::{DAY, nanoseconds},
     convert::time::{wire_time, wire_timestamp},
 };
-use arrow::datatypes::ArrowNativeTypeOp;
 
 use super::values::{BadValue, Decoded, take};
 
@@ -16,43 +15,9 @@ const EPOCH_DAYS: i64 = 10_957;
 
 pub(super) const DIMENSIONS: BadValue = BadValue::Unrepresentable("an array of several dimensions");
 pub(super) const FIRST_INDEX: BadValue = BadValue::Unrepresentable("an array whose first index is not 1");
-const DIGITS: BadValue = BadValue::Unrepresentable("a number with too many digits");
 
 pub(super) fn parse<T: FromStr>(text: &str) -> Decoded<T> {
     text.parse().map_err(|_| BadValue::Malformed)
-}
-
-/// A number times 10 to the power of `scale`. With `rounds`, further places are rounded half away from zero.
-pub(super) fn numeric<T>(text: &str, precision: u8, scale: i8, rounds: bool) -> Decoded<T>
-where
-    T: ArrowNativeTypeOp + From<i32>,
-{
-    let (whole, fraction) = match text.trim_start_matches('-') {
-        "NaN" => return Err(BadValue::Unrepresentable("NaN")),
-        "Infinity" => return Err(BadValue::Unrepresentable("an infinite number")),
-        digits => digits.split_once('.').unwrap_or((digits, "")),
-    };
-    if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
-        return Err(BadValue::Malformed);
-    }
-    let (whole, scale, ten) = (whole.trim_start_matches('0'), usize::from(scale.unsigned_abs()), T::from(10));
-    if whole.len() + scale > usize::from(precision) {
-        return Err(DIGITS);
-    }
-    let digits = whole.bytes().chain(fraction.bytes().chain(repeat(b'0')).take(scale));
-    let mut value =
-        digits.fold(T::ZERO, |sum, digit| sum.mul_wrapping(ten).add_wrapping(T::from(i32::from(digit - b'0'))));
-    let rest = fraction.get(scale..).unwrap_or_default().trim_end_matches('0');
-    if !rest.is_empty() && !rounds {
-        return Err(BadValue::Unrepresentable("a number with too many decimal places"));
-    }
-    if rest >= "5" {
-        value = value.add_wrapping(T::ONE);
-        if value == ten.pow_wrapping(u32::from(precision)) {
-            return Err(DIGITS);
-        }
-    }
-    Ok(if text.starts_with('-') { value.neg_wrapping() } else { value })
 }
 
 /// The text of a binary `numeric`.

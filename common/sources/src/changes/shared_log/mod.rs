@@ -31,7 +31,7 @@ pub struct Follower {
     pub columns: Followed,
 }
 
-#[cfg(any(feature = "mysql", feature = "mongodb"))]
+#[cfg(any(feature = "postgres", feature = "mysql", feature = "mongodb"))]
 impl Follower {
     pub(crate) fn new(remote: &Remote, subscriber: &str, position: &Position, columns: &Followed) -> Self {
         let (remote, subscriber) = (remote.clone(), subscriber.to_owned());

@@ -116,7 +116,7 @@ impl ChangeSource for Replication {
         if Token::parse(&position.token)?.is_shared() {
             return Err(Error::unavailable("the position is in a slot that other tables share"));
         }
-        SharedLog::follow_alone(reader::open, self.follower(subscriber, position, columns)).await
+        SharedLog::follow_alone(reader::open, Follower::new(&self.remote, subscriber, position, columns)).await
     }
 
     async fn follow_shared(
@@ -126,7 +126,7 @@ impl ChangeSource for Replication {
         position: &Position,
         columns: &Followed,
     ) -> Result<Box<dyn ChangeStream>> {
-        moving::follow(self, log, self.follower(subscriber, position, columns)).await
+        moving::follow(self, log, Follower::new(&self.remote, subscriber, position, columns)).await
     }
 
     async fn end_order(&self) -> Result<Option<u64>> {
@@ -211,11 +211,6 @@ impl Replication {
     fn new(remote: &Remote) -> Result<Self> {
         let table = table_name(remote)?.iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".");
         Ok(Self { remote: remote.clone(), table })
-    }
-
-    fn follower(&self, subscriber: &str, position: &Position, columns: &Followed) -> Follower {
-        let (remote, subscriber) = (self.remote.clone(), subscriber.to_owned());
-        Follower { remote, subscriber, position: position.clone(), columns: columns.clone() }
     }
 
     fn watch(&self, token: &Token, followed: &Followed) -> Watch {
