@@ -4,6 +4,7 @@
 
 mod binary;
 mod columns;
+mod compat;
 pub mod csv;
 mod format;
 mod hive;
@@ -34,6 +35,7 @@ use futures::stream::BoxStream;
 
 pub use self::{
     columns::Columns,
+    compat::inspect,
     format::{Column, Inspect, Inspection, ReadTask, Split, Values},
 };
 #[doc(hidden)]
@@ -46,19 +48,6 @@ pub use self::{
         sift::{BadRow, Sifted},
     },
 };
-
-/// The columns and splits of a file.
-///
-/// # Errors
-/// The file cannot be read in this format; the message names it.
-pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
-    match options.format() {
-        Format::Parquet => parquet::inspect(file, options, wanted).await,
-        Format::Csv => csv::inspect(file, options, wanted).await,
-        Format::Jsonl => jsonl::inspect(file, options, wanted).await,
-        Format::Vortex => vortex::inspect(file, options, wanted).await,
-    }
-}
 
 /// The rows of a split, in the task's types. An error names the file, the column and the line or row.
 #[must_use]

@@ -169,7 +169,8 @@ async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, I
         match options.format() {
             Format::Csv => crate::csv::inspect_with_notes(&file, &options, &wanted).await,
             Format::Jsonl => crate::jsonl::inspect_with_notes(&file, &options, &wanted).await,
-            _ => crate::inspect(&file, &options, &wanted).await.map(|inspection| (inspection, Vec::new())),
+            Format::Parquet => Ok((crate::parquet::inspect(&file, &options, &wanted).await?, Vec::new())),
+            Format::Vortex => Ok((crate::vortex::inspect(&file, &options, &wanted).await?, Vec::new())),
         }
     };
     match SpawnedTask::spawn(work).await {

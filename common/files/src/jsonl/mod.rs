@@ -36,6 +36,7 @@ use super::{
     note::{Note, Subject},
     text::{self, Chunks, MAX_COLUMNS, Splits, Start, Tasks},
 };
+pub use crate::compat::inspect_jsonl as inspect;
 
 /// Bytes in which the bracket of a top-level array is looked for.
 const HEAD_BYTES: usize = 64 << 10;
@@ -61,13 +62,6 @@ fn rules(options: &ReadOptions) -> TextRules {
 }
 
 /// The columns and splits of a file, from all of its rows.
-///
-/// # Errors
-/// A record is not a valid JSON object, or exceeds a limit; the message names the file and the line.
-pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
-    Ok(inspect_with_notes(file, options, wanted).await?.0)
-}
-
 pub(crate) async fn inspect_with_notes(
     file: &SourceFile,
     options: &ReadOptions,
