@@ -31,6 +31,7 @@ pub mod reads;
 pub mod recursion;
 pub mod refusal;
 pub mod reuse;
+mod scans;
 pub mod session;
 pub mod statistics;
 pub mod subqueries;

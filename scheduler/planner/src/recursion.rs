@@ -9,12 +9,15 @@ use ancho_common::tree::PlanTree;
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
-    datasource::{MemTable, provider_as_source, source_as_provider},
+    datasource::{MemTable, provider_as_source},
     error::Result,
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
 };
 
-use crate::catalog::{federation::is_source_scan, files::is_file_scan, published, table::AnchoTable};
+use crate::{
+    catalog::{federation::is_source_scan, files::is_file_scan, published, table::scanned_table},
+    scans::for_each_scan,
+};
 
 /// The scans of Ancho tables, files and sources inside recursive queries, each once. `plan` must be optimized.
 ///
@@ -24,23 +27,16 @@ pub fn find(plan: &LogicalPlan) -> Result<Vec<TableScan>> {
     let mut found: Vec<TableScan> = Vec::new();
     plan.apply_plans(|node| {
         if let LogicalPlan::RecursiveQuery(_) = node {
-            node.apply_plans(|inner| {
-                if let LogicalPlan::TableScan(scan) = inner
-                    && (is_ancho(scan) || is_file_scan(scan) || is_source_scan(scan) || published::is_scan(scan))
-                    && !found.contains(scan)
-                {
+            for_each_scan(node, |scan| {
+                let is_outside = is_file_scan(scan) || is_source_scan(scan) || published::is_scan(scan);
+                if (is_outside || scanned_table(scan).is_some()) && !found.contains(scan) {
                     found.push(scan.clone());
                 }
-                Ok(TreeNodeRecursion::Continue)
             })?;
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(found)
-}
-
-fn is_ancho(scan: &TableScan) -> bool {
-    source_as_provider(&scan.source).is_ok_and(|p| p.is::<AnchoTable>())
 }
 
 /// The plan with those scans inside recursive queries reading the gathered rows instead.

@@ -15,9 +15,8 @@ use ancho_common::{
         channels::Channels,
         pace::EndOfTask,
         running::{RunningQueries, RunningQuery},
-        session::{WorkerParts, apply_safe_defaults, extend, options_header, plan_key, runtime_with_s3, s3_header},
+        session::{WorkerParts, apply_safe_defaults, extend, options_header, plan_key},
     },
-    spec::source::S3Options,
     workarounds,
 };
 use ancho_control::state::ClusterState;
@@ -26,7 +25,7 @@ use ancho_sql::passes::Catalog;
 use arrow::ipc::CompressionType;
 use datafusion::{
     catalog::{CatalogProviderList, MemoryCatalogProviderList},
-    execution::{FunctionRegistry, SessionState, SessionStateBuilder},
+    execution::{FunctionRegistry, SessionState},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExt, LocalWorkerContext, SessionStateBuilderExt};
@@ -38,6 +37,7 @@ use super::{
     catalog::{AnchoCatalog, CATALOG, DEFAULT_SCHEMA},
     write::AnchoQueryPlanner,
 };
+pub use crate::compat::session::with_s3;
 use crate::{
     catalog::{
         aggregates::PlannedAggregates,
@@ -332,23 +332,6 @@ fn compression(executors: &[Url]) -> Option<CompressionType> {
     let mut hosts = executors.iter().map(Url::host);
     let first = hosts.next().flatten();
     (!hosts.all(|host| host == first)).then_some(CompressionType::LZ4_FRAME)
-}
-
-/// The session, reaching S3 buckets as a dataset says, here and in every task of its plans.
-///
-/// # Errors
-/// The options do not fit a header.
-pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Options) -> Result<SessionState> {
-    let runtime = runtime_with_s3(datafusion::catalog::Session::runtime_env(session), options)?;
-    let mut session = SessionStateBuilder::new_from_existing(session.clone()).with_runtime_env(runtime).build();
-    let config = session.config_mut();
-    let mut header = options_header(config.options())?;
-    header.extend(s3_header(options)?);
-    config.get_extension::<Switches>().unwrap_or_default().write_to(&mut header)?;
-    NodeName(NodeName::of(config)).write_to(&mut header);
-    running.name_in(&mut header);
-    config.set_distributed_passthrough_headers(header)?;
-    Ok(session)
 }
 
 /// A session on the same state for an internal query. It ends on its own, is distributed even if the statement is not,

@@ -8,7 +8,7 @@ use ancho_common::{ids::TableId, tree::PlanTree};
 use datafusion::{
     common::{
         TableReference,
-        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult},
     },
     datasource::{TableProvider, provider_as_source},
     error::Result,
@@ -27,6 +27,7 @@ use crate::{
         table::AnchoTable,
     },
     refusal::PlanResult,
+    scans::for_each_scan,
 };
 
 /// The sources that an attempt has opened. All its scans of a dataset read one state, which lasts while this is held.
@@ -37,14 +38,12 @@ type Scans = Vec<(TableScan, DatasetTable)>;
 /// The scans of such datasets, each once.
 pub(super) fn find(plan: &LogicalPlan) -> Result<Scans> {
     let mut found = Scans::new();
-    plan.apply_plans(|node| {
-        if let LogicalPlan::TableScan(scan) = node
-            && let Some(dataset) = DatasetTable::of(scan)
+    for_each_scan(plan, |scan| {
+        if let Some(dataset) = DatasetTable::of(scan)
             && found.iter().all(|(known, _)| known != scan)
         {
             found.push((scan.clone(), dataset));
         }
-        Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(found)
 }

@@ -10,13 +10,13 @@ use ancho_common::{
 use ancho_control::state::{Table, undo::Point};
 use datafusion::{
     common::tree_node::Transformed,
-    datasource::{provider_as_source, source_as_provider},
+    datasource::provider_as_source,
     logical_expr::{Expr, LogicalPlan, TableScan, Volatility},
 };
 
 use super::Attempt;
 use crate::catalog::{
-    table::{AnchoTable, OnlyPartitions},
+    table::{AnchoTable, OnlyPartitions, scanned_table},
     time_travel::{self, Moment},
 };
 
@@ -86,10 +86,7 @@ fn scanned(mut node: &LogicalPlan) -> Option<Arc<Table>> {
             LogicalPlan::Projection(projection) => &projection.input,
             LogicalPlan::Filter(filter) => &filter.input,
             LogicalPlan::SubqueryAlias(alias) => &alias.input,
-            LogicalPlan::TableScan(scan) if scan.fetch.is_none() => {
-                let provider = source_as_provider(&scan.source).ok()?;
-                return provider.downcast_ref::<AnchoTable>().map(|read| Arc::clone(read.table()));
-            }
+            LogicalPlan::TableScan(scan) if scan.fetch.is_none() => return scanned_table(scan).cloned(),
             _ => return None,
         };
     }

@@ -24,7 +24,6 @@ use ancho_common::{
         budget, one_call::OneCallTasks, running::RunningQuery, scan::PlacedPartition, task_functions,
         teardown::BackgroundTeardown,
     },
-    spec::source::S3Options,
     trace::Span,
 };
 use ancho_sql::{
@@ -68,7 +67,7 @@ use crate::{
 pub struct Attempt {
     session: SessionState,
     /// What runs in the session ends when this and all streams are gone.
-    running: RunningQuery,
+    pub(crate) running: RunningQuery,
     /// What the plans of this attempt read, and where: to say whose loss a failure was.
     read: Arc<Mutex<Vec<Read>>>,
     /// How long the scalar subqueries took that were run before the rest was planned.
@@ -151,14 +150,6 @@ impl Attempt {
     #[must_use]
     pub fn progress(&self) -> Option<&LoadProgress> {
         self.progress.as_ref()
-    }
-
-    /// The same attempt, reaching S3 buckets as a dataset says.
-    ///
-    /// # Errors
-    /// The options do not fit a header.
-    pub fn reaching(&self, options: &S3Options) -> Result<Self> {
-        Ok(Self::new(session::with_s3(&self.session, &self.running, options)?, self.running.clone()))
     }
 
     /// The same attempt, for `EXPLAIN ANALYZE`.

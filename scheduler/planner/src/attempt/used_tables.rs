@@ -1,14 +1,12 @@
 //! The versions of tables that an attempt depends on. They are known before its subqueries run or any scan starts.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{ids::TableId, tree::PlanTree};
+use ancho_common::ids::TableId;
 use ancho_control::state::Table;
-use datafusion::{
-    common::tree_node::TreeNodeRecursion, datasource::source_as_provider, error::Result, logical_expr::LogicalPlan,
-};
+use datafusion::{datasource::source_as_provider, error::Result, logical_expr::LogicalPlan};
 use parking_lot::Mutex;
 
-use crate::catalog::federation::stored_table;
+use crate::{catalog::federation::stored_table, scans::for_each_scan};
 
 /// An attempt adds its plans to the one that its session has.
 #[derive(Debug, Default)]
@@ -22,15 +20,12 @@ impl UsedTables {
     }
 
     pub(super) fn add(&self, plan: &LogicalPlan) -> Result<()> {
-        plan.apply_plans(|node| {
-            if let LogicalPlan::TableScan(scan) = node
-                && let Ok(provider) = source_as_provider(&scan.source)
+        for_each_scan(plan, |scan| {
+            if let Ok(provider) = source_as_provider(&scan.source)
                 && let Some(table) = stored_table(provider.as_ref())
             {
                 self.0.lock().entry((table.id, table.version)).or_insert_with(|| Arc::clone(table));
             }
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        Ok(())
+        })
     }
 }

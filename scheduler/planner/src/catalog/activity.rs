@@ -1,10 +1,10 @@
 //! System tables of what the schedulers do. Like `system.queries`, they get their rows from the session.
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::error::Result;
 use arrow::{
     array::RecordBatch,
-    datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
+    datatypes::{DataType, SchemaRef, TimeUnit},
 };
 use datafusion::datasource::TableProvider;
 use futures::future::BoxFuture;
@@ -57,8 +57,7 @@ impl Activity {
                 ("spilled_bytes", DataType::UInt64),
             ],
         };
-        let fields: Vec<Field> = columns.into_iter().map(|(name, kind)| Field::new(name, kind, true)).collect();
-        Arc::new(Schema::new(fields))
+        super::arrays::schema(&columns)
     }
 
     pub(super) fn table(self) -> Arc<dyn TableProvider> {
@@ -77,11 +76,5 @@ impl ActivityRows {
     /// The batches of `fetch` have the columns of [`Activity::schema`].
     pub fn new(fetch: impl Fn(Activity) -> BoxFuture<'static, Result<RecordBatch>> + Send + Sync + 'static) -> Self {
         Self(Box::new(fetch))
-    }
-}
-
-impl fmt::Debug for ActivityRows {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ActivityRows")
     }
 }

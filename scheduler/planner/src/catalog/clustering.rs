@@ -3,12 +3,13 @@ use std::{fmt, sync::Arc};
 
 use ancho_control::state::{ClusterState, Table};
 use arrow::{
-    array::{ArrayRef, RecordBatch, StringArray, UInt64Array},
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    array::RecordBatch,
+    datatypes::{DataType, SchemaRef},
 };
 use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;
 
+use super::arrays::{self, numbers, optional_texts, texts};
 use crate::clustering::{
     advice::{Advice, advise},
     counts::Observed,
@@ -16,8 +17,8 @@ use crate::clustering::{
 
 pub(super) const NAME: &str = "clustering_advice";
 
-pub(super) fn schema() -> SchemaRef {
-    let columns = [
+fn schema() -> SchemaRef {
+    arrays::schema(&[
         ("table_schema", DataType::Utf8),
         ("table_name", DataType::Utf8),
         ("scans", DataType::UInt64),
@@ -25,8 +26,7 @@ pub(super) fn schema() -> SchemaRef {
         ("cluster_by", DataType::Utf8),
         ("statement", DataType::Utf8),
         ("note", DataType::Utf8),
-    ];
-    Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
+    ])
 }
 
 /// In a session: fetches the filter counts of all schedulers.
@@ -55,18 +55,16 @@ fn rows(tables: &[Arc<Table>], observed: &Observed) -> Result<RecordBatch> {
     let counted = tables.iter().filter_map(|table| Some((table.as_ref(), observed.get(&table.id)?)));
     let all: Vec<(&Table, u64, Advice)> =
         counted.map(|(table, counts)| (table, counts.scans, advise(table, counts))).collect();
-    let text = |of: &dyn Fn(&Table, &Advice) -> Option<String>| -> ArrayRef {
-        Arc::new(all.iter().map(|(table, _, advice)| of(table, advice)).collect::<StringArray>())
-    };
     let list = |items: Vec<String>| (!items.is_empty()).then(|| items.join(", "));
-    let columns: Vec<ArrayRef> = vec![
-        text(&|table, _| Some(table.name.schema.clone())),
-        text(&|table, _| Some(table.name.table.clone())),
-        Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, scans, _)| *scans))),
-        text(&|_, advice| list(advice.filtered.iter().map(|(name, count)| format!("{name} ({count})")).collect())),
-        text(&|_, advice| list(advice.columns.clone())),
-        text(&|_, advice| advice.statement.clone()),
-        text(&|_, advice| Some(advice.note.clone())),
+    let filtered = |advice: &Advice| advice.filtered.iter().map(|(name, count)| format!("{name} ({count})")).collect();
+    let columns = vec![
+        texts(&all, |(table, ..)| &table.name.schema),
+        texts(&all, |(table, ..)| &table.name.table),
+        numbers(&all, |(_, scans, _)| *scans),
+        optional_texts(&all, |(.., advice)| list(filtered(advice))),
+        optional_texts(&all, |(.., advice)| list(advice.columns.clone())),
+        optional_texts(&all, |(.., advice)| advice.statement.as_deref()),
+        texts(&all, |(.., advice)| &advice.note),
     ];
     Ok(RecordBatch::try_new(schema(), columns)?)
 }

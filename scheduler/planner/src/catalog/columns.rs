@@ -16,7 +16,7 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+    common::tree_node::{Transformed, TransformedResult},
     datasource::{MemTable, provider_as_source, source_as_provider},
     error::Result as DfResult,
     execution::SessionState,
@@ -29,7 +29,7 @@ use super::{
     guard::{Guard, is_schema_listed},
     postgres::routines::standard_type_name,
 };
-use crate::distribute::topology::Topology;
+use crate::{distribute::topology::Topology, scans::for_each_scan};
 
 /// Texts by schema, table and column.
 type ByColumn = BTreeMap<[String; 3], String>;
@@ -43,14 +43,7 @@ fn view_of(scan: &TableScan) -> Option<&'static str> {
 /// The plan with the complete rows in its scans of those views.
 pub(super) async fn fill(session: &SessionState, plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut sources = BTreeMap::new();
-    plan.apply_plans(|node| {
-        if let LogicalPlan::TableScan(scan) = node
-            && let Some(view) = view_of(scan)
-        {
-            sources.insert(view, Arc::clone(&scan.source));
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
+    for_each_scan(&plan, |scan| sources.extend(view_of(scan).map(|view| (view, Arc::clone(&scan.source)))))?;
     let mut additions = Vec::new();
     if let Some(topology) = session.config().get_extension::<Topology>().filter(|_| sources.contains_key("columns")) {
         let state = &topology.state;

@@ -1,15 +1,14 @@
 //! The columns of `system.comments`.
-use std::sync::Arc;
-
 use ancho_control::state::{ClusterState, Comments, TableName};
-use arrow::array::{ArrayRef, StringArray};
+
+use super::arrays::{Columns, text_columns};
 
 const COLUMNS: [&str; 5] = ["object_type", "table_schema", "table_name", "column_name", "comment"];
 
 type Row<'a> = [Option<&'a str>; 5];
 
 /// One row for each comment on an object that is not temporary.
-pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+pub(super) fn columns(state: &ClusterState) -> Columns {
     let mut rows: Vec<Row<'_>> = Vec::new();
     for schema in state.schema_names() {
         rows.extend(state.schema_comment(schema).map(|text| [Some("schema"), Some(schema), None, None, Some(text)]));
@@ -22,8 +21,7 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
     for view in state.views() {
         add(&mut rows, "view", &view.name, &view.comments);
     }
-    let column = |index: usize| -> ArrayRef { Arc::new(rows.iter().map(|row| row[index]).collect::<StringArray>()) };
-    COLUMNS.into_iter().enumerate().map(|(index, name)| (name, column(index))).collect()
+    text_columns(COLUMNS, &rows)
 }
 
 fn add<'a>(rows: &mut Vec<Row<'a>>, kind: &'a str, name: &'a TableName, comments: &'a Comments) {

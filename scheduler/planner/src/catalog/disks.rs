@@ -2,9 +2,11 @@
 use std::sync::Arc;
 
 use ancho_common::disk::Disk;
-use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
+use arrow::array::RecordBatch;
 use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;
+
+use super::arrays::{batch, numbers, texts};
 
 pub(super) const NAME: &str = "disks";
 
@@ -22,22 +24,17 @@ pub struct DiskReport {
 /// In a session: asks the nodes, once for each scan.
 pub struct DiskReports(pub Box<dyn Fn() -> BoxFuture<'static, Vec<DiskReport>> + Send + Sync>);
 
-pub(super) fn rows(reports: &[DiskReport]) -> Result<RecordBatch> {
-    let texts =
-        |of: fn(&DiskReport) -> &str| Arc::new(StringArray::from_iter_values(reports.iter().map(of))) as ArrayRef;
-    let bytes = |of: fn(Disk) -> u64| {
-        Arc::new(reports.iter().map(|report| report.disk.map(of)).collect::<UInt64Array>()) as ArrayRef
-    };
-    let columns = [
-        ("role", texts(|report| report.role)),
-        ("node_id", texts(|report| &report.id)),
-        ("url", texts(|report| &report.url)),
-        ("state", texts(|report| report.disk.as_ref().map_or("unknown", Disk::state))),
+fn rows(reports: &[DiskReport]) -> Result<RecordBatch> {
+    let bytes = |of: fn(Disk) -> u64| numbers(reports, |report| report.disk.map(of));
+    batch(vec![
+        ("role", texts(reports, |report| report.role)),
+        ("node_id", texts(reports, |report| &report.id)),
+        ("url", texts(reports, |report| &report.url)),
+        ("state", texts(reports, |report| report.disk.as_ref().map_or("unknown", Disk::state))),
         ("total_bytes", bytes(|disk| disk.total_bytes)),
         ("free_bytes", bytes(|disk| disk.free_bytes)),
         ("reserve_bytes", bytes(|disk| disk.reserve_bytes)),
-    ];
-    Ok(RecordBatch::try_from_iter_with_nullable(columns.map(|(name, values)| (name, values, true)))?)
+    ])
 }
 
 pub(super) fn table() -> Result<Arc<dyn TableProvider>> {

@@ -16,7 +16,7 @@ use ancho_macros::async_trait;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     catalog::Session,
-    datasource::{TableProvider, TableType, source_as_provider},
+    datasource::{TableProvider, TableType},
     error::Result as DfResult,
     execution::SessionState,
     logical_expr::{Expr, TableProviderFilterPushDown, TableScan},
@@ -26,6 +26,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::table::AnchoTable;
+use crate::scans;
 
 /// The schema in the name of a scan that reads a dataset's source. Statements cannot name it.
 pub(crate) const SOURCE_SCHEMA: &str = "source";
@@ -226,7 +227,7 @@ pub(crate) struct DatasetTable {
 impl DatasetTable {
     /// What `scan` reads, if it is one.
     pub(crate) fn of(scan: &TableScan) -> Option<Self> {
-        source_as_provider(&scan.source).ok()?.downcast_ref::<Self>().cloned()
+        scans::provider::<Self>(scan).cloned()
     }
 }
 

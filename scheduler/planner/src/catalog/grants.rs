@@ -1,22 +1,21 @@
 //! `system.grants`: the role and the privileges of each user.
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
-use ancho_common::{clock::now_ms, identity::Role, release::ClusterVersion};
+use ancho_common::{clock::now_ms, release::ClusterVersion};
 use ancho_control::state::{ClusterState, Securable};
-use arrow::array::{ArrayRef, StringArray};
+
+use super::{
+    arrays::{Columns, text_columns},
+    users::role_name,
+};
 
 const COLUMNS: [&str; 5] = ["grantee", "object_type", "table_schema", "table_name", "privilege_type"];
 
 /// The columns of the table, with their names.
-pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
-    let roles = state.users().filter_map(|(name, user)| {
-        let role = match user.role? {
-            Role::Read => "read",
-            Role::Write => "write",
-            Role::Admin => "admin",
-        };
-        Some([Some(name.as_str()), Some("role"), None, None, Some(role)])
-    });
+pub(super) fn columns(state: &ClusterState) -> Columns {
+    let roles = state
+        .users()
+        .filter_map(|(name, user)| Some([Some(name.as_str()), Some("role"), None, None, Some(role_name(user.role?))]));
     let privileges = state.grants().map(|(user, object, privilege)| {
         let (kind, schema, table) = match object {
             Securable::Schema(schema) => ("schema", schema.as_str(), None),
@@ -39,6 +38,5 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
     let readers = state.file_readers().filter(|_| state.cluster_version() >= ClusterVersion::V3);
     let files = readers.map(|user| [Some(user), Some("files"), None, None, Some("READ FILES")]);
     let rows: Vec<[Option<&str>; 5]> = roles.chain(privileges).chain(remembered).chain(files).collect();
-    let column = |index: usize| -> ArrayRef { Arc::new(rows.iter().map(|row| row[index]).collect::<StringArray>()) };
-    COLUMNS.into_iter().enumerate().map(|(index, name)| (name, column(index))).collect()
+    text_columns(COLUMNS, &rows)
 }

@@ -2,6 +2,7 @@
 #[doc(hidden)]
 pub mod activity;
 pub mod aggregates;
+mod arrays;
 mod change_streams;
 pub mod clustering;
 mod column_zones;

@@ -9,13 +9,13 @@ use ancho_macros::async_trait;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     catalog::Session,
-    datasource::{TableProvider, TableType, source_as_provider},
+    datasource::{TableProvider, TableType},
     error::Result,
     logical_expr::{Expr, TableScan},
     physical_plan::ExecutionPlan,
 };
 
-use crate::distribute::topology::Topology;
+use crate::{distribute::topology::Topology, scans::reads};
 
 /// All rows of one snapshot.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub struct PublishedTable {
 
 /// Whether a scan reads one.
 pub(crate) fn is_scan(scan: &TableScan) -> bool {
-    source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<PublishedTable>())
+    reads::<PublishedTable>(scan)
 }
 
 impl PublishedTable {

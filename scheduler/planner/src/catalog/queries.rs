@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 use ancho_common::error::Result;
 use arrow::{
     array::RecordBatch,
-    datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
+    datatypes::{DataType, SchemaRef, TimeUnit},
 };
 use datafusion::datasource::TableProvider;
 use futures::future::BoxFuture;
@@ -14,7 +14,7 @@ pub(super) const NAME: &str = "queries";
 /// The columns of `system.queries`.
 #[must_use]
 pub fn schema() -> SchemaRef {
-    let columns = [
+    super::arrays::schema(&[
         ("query_id", DataType::Utf8),
         ("scheduler", DataType::UInt64),
         ("user_name", DataType::Utf8),
@@ -35,8 +35,7 @@ pub fn schema() -> SchemaRef {
         ("waited_ms", DataType::Float64),
         ("peak_memory_bytes", DataType::UInt64),
         ("spilled_bytes", DataType::UInt64),
-    ];
-    Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
+    ])
 }
 
 /// In a session: fetches the rows that its user may see.

@@ -1,14 +1,14 @@
 //! `system.refreshes`: the latest refreshes of each dataset, the one that runs, and the next one.
-use std::sync::Arc;
-
 use ancho_common::{clock::now_ms, spec::DatasetSpec};
 use ancho_control::{
     refresh::{self, Declared, Policy},
     state::{Access, ClusterState, RefreshEnd, TableName, Trigger},
 };
-use arrow::array::{ArrayRef, StringArray, TimestampMillisecondArray, UInt64Array};
 
-use super::guard::shown_cause;
+use super::{
+    arrays::{Columns, numbers, optional_texts, optional_times, texts},
+    guard::shown_cause,
+};
 
 struct Row<'a> {
     dataset: &'a str,
@@ -21,30 +21,29 @@ struct Row<'a> {
 }
 
 /// The columns of the table, with their names.
-pub(super) fn columns(state: &ClusterState, access: &Access) -> Vec<(&'static str, ArrayRef)> {
+pub(super) fn columns(state: &ClusterState, access: &Access) -> Columns {
     let all: Vec<Row<'_>> = refresh::datasets(state).into_iter().flat_map(rows).collect();
-    let loaded = all.iter().map(|row| match row.end {
+    let loaded = numbers(&all, |row| match row.end {
         Some(RefreshEnd::Succeeded { rows, .. }) => *rows,
         _ => None,
     });
-    let failures = || {
-        all.iter().map(|row| match row.end {
-            Some(RefreshEnd::Failed { kind, message, .. }) => {
-                Some((kind.code(), shown_cause(access, &TableName::of_dataset(row.dataset), message)))
-            }
-            _ => None,
-        })
-    };
+    let failures = all.iter().map(|row| match row.end {
+        Some(RefreshEnd::Failed { kind, message, .. }) => {
+            Some((kind.code(), shown_cause(access, &TableName::of_dataset(row.dataset), message)))
+        }
+        _ => None,
+    });
+    let failures: Vec<Option<(&str, &str)>> = failures.collect();
     vec![
-        ("table_name", texts(all.iter().map(|row| Some(row.dataset)))),
-        ("status", texts(all.iter().map(|row| Some(row.status)))),
-        ("triggered_by", texts(all.iter().map(|row| Some(row.trigger.as_str())))),
-        ("attempt", numbers(all.iter().map(|row| Some(row.attempt.into())))),
-        ("start_time", times(all.iter().map(|row| Some(row.start_ms)))),
-        ("end_time", times(all.iter().map(|row| row.end_ms))),
-        ("rows", numbers(loaded)),
-        ("error_code", texts(failures().map(|failure| failure.map(|(code, _)| code)))),
-        ("error_message", texts(failures().map(|failure| failure.map(|(_, message)| message)))),
+        ("table_name", texts(&all, |row| row.dataset)),
+        ("status", texts(&all, |row| row.status)),
+        ("triggered_by", texts(&all, |row| row.trigger.as_str())),
+        ("attempt", numbers(&all, |row| u64::from(row.attempt))),
+        ("start_time", optional_times(&all, |row| Some(row.start_ms))),
+        ("end_time", optional_times(&all, |row| row.end_ms)),
+        ("rows", loaded),
+        ("error_code", optional_texts(&failures, |failure| failure.map(|(code, _)| code))),
+        ("error_message", optional_texts(&failures, |failure| failure.map(|(_, message)| message))),
     ]
 }
 
@@ -76,17 +75,4 @@ fn rows(declared: Declared<'_>) -> Vec<Row<'_>> {
         rows.push(open("scheduled", next.trigger, next.number, next.start_ms));
     }
     rows
-}
-
-fn texts<'a>(values: impl Iterator<Item = Option<&'a str>>) -> ArrayRef {
-    Arc::new(values.collect::<StringArray>())
-}
-
-fn numbers(values: impl Iterator<Item = Option<u64>>) -> ArrayRef {
-    Arc::new(values.collect::<UInt64Array>())
-}
-
-fn times(values: impl Iterator<Item = Option<u64>>) -> ArrayRef {
-    let values = values.map(|at| at.and_then(|at| i64::try_from(at).ok()));
-    Arc::new(values.collect::<TimestampMillisecondArray>().with_timezone("UTC"))
 }

@@ -1,18 +1,17 @@
 //! `system.catalogs`: the tables of each entry of the spec's `catalogs`.
-use std::sync::Arc;
-
 use ancho_common::redact::urls_in;
 use ancho_control::state::{
     ClusterState,
     source_catalogs::{SourceCatalog, TableStatus},
 };
-use arrow::array::{ArrayRef, StringArray, UInt64Array};
+
+use super::arrays::{Columns, numbers, optional_texts};
 
 /// A catalog has a row of its own while it has an error or no table.
 type Row<'a> = (&'a SourceCatalog, Option<TableStatus<'a>>);
 
 /// The columns of the table, with their names.
-pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+pub(super) fn columns(state: &ClusterState) -> Columns {
     let mut all: Vec<Row<'_>> = Vec::new();
     for catalog in state.source_catalogs().values() {
         if catalog.error.is_some() || catalog.tables.is_empty() {
@@ -20,10 +19,7 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
         }
         all.extend(catalog.table_statuses(state).into_iter().map(|table| (catalog.as_ref(), Some(table))));
     }
-    let text = |of: &dyn Fn(&Row<'_>) -> Option<String>| -> ArrayRef {
-        Arc::new(all.iter().map(|row| of(row).map(urls_in)).collect::<StringArray>())
-    };
-    let rows: ArrayRef = Arc::new(all.iter().map(|(_, table)| table.as_ref()?.rows).collect::<UInt64Array>());
+    let text = |of: &dyn Fn(&Row<'_>) -> Option<String>| optional_texts(&all, |row| of(row).map(urls_in));
     vec![
         ("catalog_name", text(&|(catalog, _)| Some(catalog.spec.name.clone()))),
         ("source_table", text(&|(_, table)| Some(table.as_ref()?.entry.source.clone()))),
@@ -33,7 +29,7 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
             text(&|(catalog, table)| Some(table.as_ref().map_or_else(|| catalog.status(), |it| it.status).into())),
         ),
         ("refresh_mode", text(&|(_, table)| table.as_ref()?.refresh_mode.map(String::from))),
-        ("rows", rows),
+        ("rows", numbers(&all, |(_, table)| table.as_ref().and_then(|it| it.rows))),
         (
             "problem",
             text(&|(catalog, table)| {

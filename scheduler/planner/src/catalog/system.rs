@@ -8,12 +8,9 @@ use ancho_common::{partition::Partitioner, redact::urls_in, spec::settings::keep
 use ancho_control::{
     placement::zones,
     sessions,
-    state::{Access, ClusterState, Executor, Liveness, Partition, Privilege, PublishedSnapshot, Written},
+    state::{Access, ClusterState, Executor, Liveness, Partition, Privilege, Written},
 };
-use arrow::{
-    array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array},
-    datatypes::{Field, Schema, SchemaRef},
-};
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     datasource::{MemTable, TableProvider},
     error::Result,
@@ -21,11 +18,13 @@ use datafusion::{
 
 use super::{
     activity::{self, Activity},
+    arrays::{Columns, batch, flags, numbers, optional_texts, texts, times},
     clustering, disks,
     guard::shown_cause,
     loads::{LoadStatus, RunningLoads},
     queries, scrub, workload_classes,
 };
+pub use crate::compat::system::table;
 
 pub(super) const LOADS: &str = "loads";
 
@@ -66,16 +65,8 @@ pub const NAMES: [&str; 20] = [
     "writes",
 ];
 
-/// A `system` table as of a revision of the state.
-///
-/// # Errors
-/// Never with well-formed states; the library's signature allows it.
-pub fn table(name: &str, state: &ClusterState) -> Result<Option<Arc<dyn TableProvider>>> {
-    table_for(name, state, &RunningLoads::default(), &Access::unrestricted())
-}
-
-/// The same with the running loads, and without the values of tables that `access` may not read.
-pub(super) fn table_for(
+/// A `system` table as of a revision of the state, without the values of tables that `access` may not read.
+pub(crate) fn table_for(
     name: &str,
     state: &ClusterState,
     running: &RunningLoads,
@@ -89,7 +80,8 @@ pub(super) fn table_for(
         clustering::NAME => clustering::table(state),
         scrub::FINDINGS | scrub::SCRUBS => scrub::table(name)?,
         _ => {
-            let Some(batch) = rows(name, state, running, access)? else { return Ok(None) };
+            let Some(columns) = columns(name, state, running, access)? else { return Ok(None) };
+            let batch = batch(columns)?;
             Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)
         }
     }))
@@ -98,77 +90,58 @@ pub(super) fn table_for(
 /// Columns of a `system` table; none for an unknown name.
 ///
 /// # Errors
-/// As [`table`].
+/// Never with well-formed states; the library's signature allows it.
 pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
-    let batch = rows(name, state, &RunningLoads::default(), &Access::unrestricted())?;
-    Ok(batch.map_or_else(|| Arc::new(Schema::empty()), |b| b.schema()))
+    let table = table_for(name, state, &RunningLoads::default(), &Access::unrestricted())?;
+    Ok(table.map_or_else(|| Arc::new(Schema::empty()), |table| table.schema()))
 }
 
-fn rows(name: &str, state: &ClusterState, running: &RunningLoads, access: &Access) -> Result<Option<RecordBatch>> {
+fn columns(name: &str, state: &ClusterState, running: &RunningLoads, access: &Access) -> Result<Option<Columns>> {
     Ok(Some(match name {
-        "api_keys" => batch(super::users::api_keys(state))?,
-        clustering::NAME => RecordBatch::new_empty(clustering::schema()),
-        super::change_streams::NAME => batch(super::change_streams::columns(state))?,
-        "catalogs" => batch(super::source_catalogs::columns(state))?,
-        "comments" => batch(super::comments::columns(state))?,
-        disks::NAME => disks::rows(&[])?,
-        "dropped_tables" => batch(super::dropped::columns(state))?,
-        "executors" => executors(state)?,
-        "grants" => batch(super::grants::columns(state))?,
-        "leases" => leases(state)?,
-        LOADS => loads(&running.list())?,
-        "moves" => moves(state)?,
+        "api_keys" => super::users::api_keys(state),
+        super::change_streams::NAME => super::change_streams::columns(state),
+        "catalogs" => super::source_catalogs::columns(state),
+        "comments" => super::comments::columns(state),
+        "dropped_tables" => super::dropped::columns(state),
+        "executors" => executors(state),
+        "grants" => super::grants::columns(state),
+        "leases" => leases(state),
+        LOADS => loads(&running.list()),
+        "moves" => moves(state),
         "partitions" => partitions(state, access)?,
-        queries::NAME => RecordBatch::new_empty(queries::schema()),
-        "refreshes" => batch(super::refreshes::columns(state, access))?,
-        "relayouts" => batch(super::relayouts::columns(state, access))?,
-        "rejected_writes" => batch(super::write_back::rejected(state))?,
-        scrub::FINDINGS | scrub::SCRUBS => scrub::rows(name, &[])?,
-        activity::SESSIONS => RecordBatch::new_empty(Activity::Sessions.schema()),
-        activity::SHAPES => RecordBatch::new_empty(Activity::Shapes.schema()),
-        "snapshots" => snapshots(state)?,
-        "tables" => tables(state)?,
-        "users" => batch(super::users::users(state))?,
-        "versions" => versions(state)?,
-        workload_classes::NAME => batch(workload_classes::columns(state))?,
-        "write_back" => batch(super::write_back::datasets(state))?,
-        "writes" => writes(state)?,
+        "refreshes" => super::refreshes::columns(state, access),
+        "relayouts" => super::relayouts::columns(state, access),
+        "rejected_writes" => super::write_back::rejected(state),
+        "snapshots" => snapshots(state),
+        "tables" => tables(state),
+        "users" => super::users::users(state),
+        "versions" => versions(state),
+        workload_classes::NAME => workload_classes::columns(state),
+        "write_back" => super::write_back::datasets(state),
+        "writes" => writes(state),
         _ => return Ok(None),
     }))
 }
 
-fn text(values: Vec<String>) -> ArrayRef {
-    Arc::new(StringArray::from(values))
-}
-
-fn batch(columns: Vec<(&str, ArrayRef)>) -> Result<RecordBatch> {
-    let fields: Vec<Field> = columns.iter().map(|(n, a)| Field::new(*n, a.data_type().clone(), true)).collect();
-    let arrays = columns.into_iter().map(|(_, a)| a).collect();
-    Ok(RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?)
-}
-
-fn executors(state: &ClusterState) -> Result<RecordBatch> {
+fn executors(state: &ClusterState) -> Columns {
     let all: Vec<_> = state.executors.values().collect();
     let held = |id: &ancho_common::ids::ExecutorId, f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> u64 {
         let partitions = state.tables.values().filter(|t| !t.is_former_layout()).flat_map(|t| t.partitions.values());
         partitions.filter(|p| p.owners.contains(id)).map(f).sum()
     };
-    batch(vec![
-        ("executor_id", text(all.iter().map(|e| e.id.0.clone()).collect())),
-        ("url", text(all.iter().map(|e| e.url.clone()).collect())),
-        ("state", text(all.iter().map(|e| standing(e).into()).collect())),
-        ("version", text(all.iter().map(|e| e.release().to_owned()).collect())),
-        ("partitions", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|_| 1))))),
-        ("loaded", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| e.loaded.len() as u64)))),
-        ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.rows))))),
-        ("bytes", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.bytes))))),
-        ("zone", text(all.iter().map(|e| e.zone.clone()).collect())),
-        (
-            "has_disk_space",
-            Arc::new(all.iter().map(|e| Some(state.has_room(&e.id, 0))).collect::<arrow::array::BooleanArray>()),
-        ),
-        ("name", text(all.iter().map(|e| state.executor_name(&e.id).unwrap_or_default().to_owned()).collect())),
-    ])
+    vec![
+        ("executor_id", texts(&all, |e| &e.id.0)),
+        ("url", texts(&all, |e| &e.url)),
+        ("state", texts(&all, |e| standing(e))),
+        ("version", texts(&all, |e| e.release())),
+        ("partitions", numbers(&all, |e| held(&e.id, &|_| 1))),
+        ("loaded", numbers(&all, |e| e.loaded.len() as u64)),
+        ("rows", numbers(&all, |e| held(&e.id, &|p| p.rows))),
+        ("bytes", numbers(&all, |e| held(&e.id, &|p| p.bytes))),
+        ("zone", texts(&all, |e| &e.zone)),
+        ("has_disk_space", flags(&all, |e| state.has_room(&e.id, 0))),
+        ("name", texts(&all, |e| state.executor_name(&e.id).unwrap_or_default())),
+    ]
 }
 
 /// `up`, `down`, or `draining` for one that is up and being emptied.
@@ -189,7 +162,7 @@ pub fn liveness(liveness: Liveness) -> &'static str {
     }
 }
 
-fn partitions(state: &ClusterState, access: &Access) -> Result<RecordBatch> {
+fn partitions(state: &ClusterState, access: &Access) -> Result<Columns> {
     let mut rows = Vec::new();
     for table in state.listed() {
         let partitioner = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?;
@@ -202,16 +175,14 @@ fn partitions(state: &ClusterState, access: &Access) -> Result<RecordBatch> {
             rows.push((table.name.to_string(), p, key, owners.join(","), served.to_owned(), reason));
         }
     }
-    let number = |f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> ArrayRef {
-        Arc::new(UInt64Array::from_iter_values(rows.iter().map(|r| f(r.1))))
-    };
-    let reasons: ArrayRef = Arc::new(rows.iter().map(|r| r.5.as_deref()).collect::<StringArray>());
-    batch(vec![
-        ("table_name", text(rows.iter().map(|r| r.0.clone()).collect())),
+    let number = |f: &dyn Fn(&Partition) -> u64| numbers(&rows, |r| f(r.1));
+    let reasons = optional_texts(&rows, |r| r.5.as_deref());
+    Ok(vec![
+        ("table_name", texts(&rows, |r| &r.0)),
         ("partition_id", number(&|p| p.id.0)),
-        ("partition_key", Arc::new(rows.iter().map(|r| r.2.as_deref()).collect::<StringArray>())),
-        ("owners", text(rows.iter().map(|r| r.3.clone()).collect())),
-        ("state", text(rows.iter().map(|r| r.4.clone()).collect())),
+        ("partition_key", optional_texts(&rows, |r| r.2.as_deref())),
+        ("owners", texts(&rows, |r| &r.3)),
+        ("state", texts(&rows, |r| &r.4)),
         ("epoch", number(&|p| p.epoch)),
         ("version", number(&|p| p.version)),
         ("rows", number(&|p| p.rows)),
@@ -221,10 +192,7 @@ fn partitions(state: &ClusterState, access: &Access) -> Result<RecordBatch> {
         // Owners that serve it now.
         ("replicas", number(&|p| p.owners.iter().filter_map(|id| state.serving(id, p)).count() as u64)),
         // Whether the object store has every write.
-        (
-            "journaled",
-            Arc::new(rows.iter().map(|r| Some(r.1.journal.is_some())).collect::<arrow::array::BooleanArray>()),
-        ),
+        ("journaled", flags(&rows, |r| r.1.journal.is_some())),
         ("unavailable_reason", reasons),
     ])
 }
@@ -233,84 +201,73 @@ fn hindrance(state: &ClusterState, partition: &Partition) -> Option<String> {
     state.serving_owner(partition).is_none().then(|| sessions::hindrance(state, partition).1)
 }
 
-fn tables(state: &ClusterState) -> Result<RecordBatch> {
+fn tables(state: &ClusterState) -> Columns {
     let all: Vec<_> = state.listed().collect();
-    let number = |f: &dyn Fn(&ancho_control::state::Table) -> u64| -> ArrayRef {
-        Arc::new(UInt64Array::from_iter_values(all.iter().map(|t| f(t))))
-    };
-    let has_enforced_key = all.iter().map(|t| Some(!t.primary_key.is_empty() && !keeps_repeats(&t.params)));
-    batch(vec![
-        ("table_schema", text(all.iter().map(|t| t.name.schema.clone()).collect())),
-        ("table_name", text(all.iter().map(|t| t.name.table.clone()).collect())),
-        ("table_id", number(&|t| t.id.0)),
-        ("partition_by", text(all.iter().map(|t| t.partition_spec.expressions.join(", ")).collect())),
-        (
-            "source",
-            text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone()))).collect()),
-        ),
-        ("partitions", number(&|t| t.partitions.len() as u64)),
-        ("version", number(&|t| t.version)),
-        ("rows", number(&|t| t.rows())),
-        ("bytes", number(&|t| t.bytes())),
-        ("replicas", number(&|t| t.replicas() as u64)),
-        ("durability", text(all.iter().map(|t| t.durability().as_str().to_owned()).collect())),
-        ("undo_retention_seconds", number(&|t| state.undo_retention(t).as_secs())),
-        ("critical_zones", text(all.iter().map(|t| zones::critical(state, t).join(",")).collect())),
-        ("has_enforced_key", Arc::new(has_enforced_key.collect::<arrow::array::BooleanArray>())),
-    ])
+    vec![
+        ("table_schema", texts(&all, |t| &t.name.schema)),
+        ("table_name", texts(&all, |t| &t.name.table)),
+        ("table_id", numbers(&all, |t| t.id.0)),
+        ("partition_by", texts(&all, |t| t.partition_spec.expressions.join(", "))),
+        ("source", texts(&all, |t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone())))),
+        ("partitions", numbers(&all, |t| t.partitions.len() as u64)),
+        ("version", numbers(&all, |t| t.version)),
+        ("rows", numbers(&all, |t| t.rows())),
+        ("bytes", numbers(&all, |t| t.bytes())),
+        ("replicas", numbers(&all, |t| t.replicas() as u64)),
+        ("durability", texts(&all, |t| t.durability().as_str())),
+        ("undo_retention_seconds", numbers(&all, |t| state.undo_retention(t).as_secs())),
+        ("critical_zones", texts(&all, |t| zones::critical(state, t).join(","))),
+        ("has_enforced_key", flags(&all, |t| !t.primary_key.is_empty() && !keeps_repeats(&t.params))),
+    ]
 }
 
-fn loads(all: &[LoadStatus]) -> Result<RecordBatch> {
-    batch(vec![
-        ("table_name", text(all.iter().map(|load| load.table.clone()).collect())),
-        ("phase", text(all.iter().map(|load| load.phase.to_owned()).collect())),
-        ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|load| load.rows)))),
-        ("total_rows", Arc::new(all.iter().map(|load| load.total_rows).collect::<UInt64Array>())),
-    ])
+fn loads(all: &[LoadStatus]) -> Columns {
+    vec![
+        ("table_name", texts(all, |load| &load.table)),
+        ("phase", texts(all, |load| load.phase)),
+        ("rows", numbers(all, |load| load.rows)),
+        ("total_rows", numbers(all, |load| load.total_rows)),
+    ]
 }
 
 /// Partitions on their way from one executor to another.
-fn moves(state: &ClusterState) -> Result<RecordBatch> {
+fn moves(state: &ClusterState) -> Columns {
     let all: Vec<_> = state
         .moves
         .iter()
         .filter_map(|(id, moving)| state.find_partition(*id).map(|(table, partition)| (table, partition, moving)))
         .collect();
-    let number = |f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> ArrayRef {
-        Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, partition, _)| f(partition))))
-    };
-    let since = all.iter().map(|(_, _, moving)| i64::try_from(moving.since_ms).unwrap_or(i64::MAX));
-    batch(vec![
-        ("table_name", text(all.iter().map(|(table, ..)| table.name.to_string()).collect())),
-        ("partition_id", number(&|p| p.id.0)),
-        ("from_executor", text(all.iter().map(|(.., moving)| moving.from.0.clone()).collect())),
-        ("to_executor", text(all.iter().map(|(.., moving)| moving.to.0.clone()).collect())),
-        ("phase", text(all.iter().map(|(.., moving)| moving.phase.as_str().into()).collect())),
-        ("rows", number(&|p| p.rows)),
-        ("bytes", number(&|p| p.bytes)),
-        ("since", Arc::new(TimestampMillisecondArray::from_iter_values(since).with_timezone("UTC"))),
-        ("copied_bytes", Arc::new(UInt64Array::from_iter_values(all.iter().map(|(.., moving)| moving.copied_bytes)))),
-    ])
+    vec![
+        ("table_name", texts(&all, |(table, ..)| table.name.to_string())),
+        ("partition_id", numbers(&all, |(_, partition, _)| partition.id.0)),
+        ("from_executor", texts(&all, |(.., moving)| &moving.from.0)),
+        ("to_executor", texts(&all, |(.., moving)| &moving.to.0)),
+        ("phase", texts(&all, |(.., moving)| moving.phase.as_str())),
+        ("rows", numbers(&all, |(_, partition, _)| partition.rows)),
+        ("bytes", numbers(&all, |(_, partition, _)| partition.bytes)),
+        ("since", times(&all, |(.., moving)| moving.since_ms)),
+        ("copied_bytes", numbers(&all, |(.., moving)| moving.copied_bytes)),
+    ]
 }
 
 /// The latest versions of each table, and when they were made.
-fn versions(state: &ClusterState) -> Result<RecordBatch> {
+fn versions(state: &ClusterState) -> Columns {
     let mut all = BTreeSet::new();
     for table in state.listed() {
         let commits = table.partitions.values().flat_map(|partition| &partition.commits);
         let noted = commits.filter(|commit| commit.table_version > 0);
         all.extend(noted.map(|commit| (table.name.to_string(), commit.table_version, commit.at_ms)));
     }
-    let at = all.iter().map(|(_, _, at_ms)| i64::try_from(*at_ms).unwrap_or(i64::MAX));
-    batch(vec![
-        ("table_name", text(all.iter().map(|(name, _, _)| name.clone()).collect())),
-        ("version", Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, version, _)| *version)))),
-        ("committed_at", Arc::new(TimestampMillisecondArray::from_iter_values(at).with_timezone("UTC"))),
-    ])
+    let all: Vec<(String, u64, u64)> = all.into_iter().collect();
+    vec![
+        ("table_name", texts(&all, |(name, ..)| name)),
+        ("version", numbers(&all, |(_, version, _)| *version)),
+        ("committed_at", times(&all, |(.., at_ms)| *at_ms)),
+    ]
 }
 
 /// Who may publish snapshots of which table.
-fn leases(state: &ClusterState) -> Result<RecordBatch> {
+fn leases(state: &ClusterState) -> Columns {
     let held: Vec<_> = state
         .listed()
         .filter_map(|table| {
@@ -318,56 +275,44 @@ fn leases(state: &ClusterState) -> Result<RecordBatch> {
             Some((table, lease.holder.as_ref()?, lease))
         })
         .collect();
-    batch(vec![
-        ("table_name", text(held.iter().map(|(table, ..)| table.name.to_string()).collect())),
-        ("holder", text(held.iter().map(|(_, holder, _)| (*holder).clone()).collect())),
-        ("epoch", Arc::new(UInt64Array::from_iter_values(held.iter().map(|(.., lease)| lease.epoch)))),
-        ("ends_at", moments(held.iter().map(|(.., lease)| lease.ends_ms))),
-    ])
+    vec![
+        ("table_name", texts(&held, |(table, ..)| table.name.to_string())),
+        ("holder", texts(&held, |(_, holder, _)| *holder)),
+        ("epoch", numbers(&held, |(.., lease)| lease.epoch)),
+        ("ends_at", times(&held, |(.., lease)| lease.ends_ms)),
+    ]
 }
 
 /// What was published of each table, oldest first.
-fn snapshots(state: &ClusterState) -> Result<RecordBatch> {
+fn snapshots(state: &ClusterState) -> Columns {
     let all: Vec<_> = state
         .listed()
         .flat_map(|table| state.snapshots.published.get(&table.id).into_iter().flatten().map(move |s| (table, s)))
         .collect();
-    let number = |f: &dyn Fn(&PublishedSnapshot) -> u64| -> ArrayRef {
-        Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, snapshot)| f(snapshot))))
-    };
-    batch(vec![
-        ("table_name", text(all.iter().map(|(table, _)| table.name.to_string()).collect())),
-        ("snapshot_id", text(all.iter().map(|(_, s)| s.id.to_string()).collect())),
-        ("version", number(&|s| s.table_version)),
-        ("rows", number(&|s| s.rows)),
-        ("bytes", number(&|s| s.bytes)),
-        ("uploaded_bytes", number(&|s| s.uploaded_bytes)),
-        ("location", text(all.iter().map(|(_, s)| format!("{}/{}", s.location, s.folder)).collect())),
-        ("epoch", number(&|s| s.epoch)),
-        ("published_at", moments(all.iter().map(|(_, s)| s.published_ms))),
+    vec![
+        ("table_name", texts(&all, |(table, _)| table.name.to_string())),
+        ("snapshot_id", texts(&all, |(_, s)| s.id.to_string())),
+        ("version", numbers(&all, |(_, s)| s.table_version)),
+        ("rows", numbers(&all, |(_, s)| s.rows)),
+        ("bytes", numbers(&all, |(_, s)| s.bytes)),
+        ("uploaded_bytes", numbers(&all, |(_, s)| s.uploaded_bytes)),
+        ("location", texts(&all, |(_, s)| format!("{}/{}", s.location, s.folder))),
+        ("epoch", numbers(&all, |(_, s)| s.epoch)),
+        ("published_at", times(&all, |(_, s)| s.published_ms)),
         // A partition of it was found damaged, or was given up since.
-        ("damaged", Arc::new(all.iter().map(|(_, s)| Some(s.damaged)).collect::<arrow::array::BooleanArray>())),
-    ])
-}
-
-pub(super) fn moments(at_ms: impl Iterator<Item = u64>) -> ArrayRef {
-    let values = at_ms.map(|at| i64::try_from(at).unwrap_or(i64::MAX));
-    Arc::new(TimestampMillisecondArray::from_iter_values(values).with_timezone("UTC"))
+        ("damaged", flags(&all, |(_, s)| s.damaged)),
+    ]
 }
 
 /// The latest requests that were applied, also those that found nothing to change if the client had named them.
-fn writes(state: &ClusterState) -> Result<RecordBatch> {
+fn writes(state: &ClusterState) -> Columns {
     let all: Vec<_> = state.written.iter().collect();
-    let number = |f: &dyn Fn(&ancho_control::state::WrittenRecord) -> u64| -> ArrayRef {
-        Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, record)| f(record))))
-    };
-    let at = all.iter().map(|(_, record)| i64::try_from(record.at_ms).unwrap_or(i64::MAX));
-    batch(vec![
-        ("request_id", text(all.iter().map(|(request, _)| Written::request_id(request).to_owned()).collect())),
-        ("table_name", text(all.iter().map(|(_, record)| record.table_name.clone()).collect())),
-        ("write_id", Arc::new(all.iter().map(|(_, r)| r.write_id.map(|id| id.to_string())).collect::<StringArray>())),
-        ("rows", number(&|record| record.rows)),
-        ("table_version", number(&|record| record.version)),
-        ("committed_at", Arc::new(TimestampMillisecondArray::from_iter_values(at).with_timezone("UTC"))),
-    ])
+    vec![
+        ("request_id", texts(&all, |(request, _)| Written::request_id(request))),
+        ("table_name", texts(&all, |(_, record)| &record.table_name)),
+        ("write_id", optional_texts(&all, |(_, record)| record.write_id.map(|id| id.to_string()))),
+        ("rows", numbers(&all, |(_, record)| record.rows)),
+        ("table_version", numbers(&all, |(_, record)| record.version)),
+        ("committed_at", times(&all, |(_, record)| record.at_ms)),
+    ]
 }

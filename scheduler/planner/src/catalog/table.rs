@@ -20,7 +20,7 @@ use datafusion::{
     datasource::{TableProvider, TableType},
     error::{DataFusionError, Result},
     execution::SessionState,
-    logical_expr::{Expr, TableProviderFilterPushDown},
+    logical_expr::{Expr, TableProviderFilterPushDown, TableScan},
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
@@ -191,6 +191,11 @@ fn statistics(table: &Table, rows: u64, projection: Option<&Vec<usize>>) -> Stat
         total_byte_size: Precision::Inexact(rows.saturating_mul(width)),
         column_statistics,
     }
+}
+
+/// The table that a scan reads, unless it reads files, a system table or the like.
+pub(crate) fn scanned_table(scan: &TableScan) -> Option<&Arc<Table>> {
+    crate::scans::provider::<AnchoTable>(scan).map(AnchoTable::table)
 }
 
 /// Whether the bounds of a column of times are infinite, or not known.

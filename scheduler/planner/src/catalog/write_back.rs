@@ -1,37 +1,31 @@
 //! `system.write_back` and `system.rejected_writes`: the writes that wait for their sources, and what holds them up.
-use std::sync::Arc;
-
 use ancho_common::spec::Writes;
 use ancho_control::state::{ClusterState, DeliveryReport, Table};
-use arrow::array::{ArrayRef, StringArray, UInt64Array};
+
+use super::arrays::{Columns, numbers, optional_texts, texts};
 
 /// One row for each dataset with write-back.
-pub(super) fn datasets(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+pub(super) fn datasets(state: &ClusterState) -> Columns {
     let all = reports(state);
-    let names = StringArray::from_iter_values(all.iter().map(|(table, _)| table.name.to_string()));
-    let pending = UInt64Array::from_iter_values(all.iter().map(|(table, _)| state.pending_writes(table.id)));
-    let rejected = UInt64Array::from_iter_values(all.iter().map(|(_, report)| report.rejected_keys));
-    let errors: StringArray = all.iter().map(|(_, report)| report.error.as_deref()).collect();
     vec![
-        ("table_name", Arc::new(names)),
-        ("pending_writes", Arc::new(pending)),
-        ("rejected_keys", Arc::new(rejected)),
-        ("error_message", Arc::new(errors)),
+        ("table_name", texts(&all, |(table, _)| table.name.to_string())),
+        ("pending_writes", numbers(&all, |(table, _)| state.pending_writes(table.id))),
+        ("rejected_keys", numbers(&all, |(_, report)| report.rejected_keys)),
+        ("error_message", optional_texts(&all, |(_, report)| report.error.as_deref())),
     ]
 }
 
 /// One row for each rejected key that is listed.
-pub(super) fn rejected(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
-    let (mut names, mut keys, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+pub(super) fn rejected(state: &ClusterState) -> Columns {
+    let mut all: Vec<(&Table, String, String)> = Vec::new();
     for (table, report) in reports(state) {
-        for (key, error) in report.rejected {
-            names.push(table.name.to_string());
-            keys.push(key);
-            errors.push(error);
-        }
+        all.extend(report.rejected.into_iter().map(|(key, error)| (table, key, error)));
     }
-    let texts = |values: Vec<String>| Arc::new(StringArray::from(values)) as ArrayRef;
-    vec![("table_name", texts(names)), ("row_key", texts(keys)), ("error_message", texts(errors))]
+    vec![
+        ("table_name", texts(&all, |(table, ..)| table.name.to_string())),
+        ("row_key", texts(&all, |(_, key, _)| key)),
+        ("error_message", texts(&all, |(.., error)| error)),
+    ]
 }
 
 fn reports(state: &ClusterState) -> Vec<(&Table, DeliveryReport)> {

@@ -5,3 +5,5 @@ pub mod handlers;
 pub mod reduce;
 mod reuse;
 pub mod rules;
+pub mod session;
+pub mod system;

@@ -19,7 +19,6 @@ use ancho_control::state::Table;
 use arrow::datatypes::Schema;
 use datafusion::{
     common::ScalarValue,
-    datasource::source_as_provider,
     execution::SessionState,
     logical_expr::{LogicalPlan, TableScan, utils::conjunction},
 };
@@ -30,7 +29,7 @@ pub use self::{
     steps::Steps,
 };
 use crate::{
-    catalog::{reads_outside_state, table::AnchoTable},
+    catalog::{reads_outside_state, table::scanned_table},
     distribute::topology::Topology,
 };
 
@@ -130,7 +129,5 @@ fn chain(mut plan: &LogicalPlan) -> (Vec<&LogicalPlan>, &LogicalPlan) {
 
 /// Whether the scan reads the current rows of this very table.
 fn is_stored(scan: &TableScan, table: &Arc<Table>) -> bool {
-    source_as_provider(&scan.source).is_ok_and(|provider| {
-        provider.downcast_ref::<AnchoTable>().is_some_and(|read| Arc::ptr_eq(read.table(), table))
-    })
+    scanned_table(scan).is_some_and(|read| Arc::ptr_eq(read, table))
 }

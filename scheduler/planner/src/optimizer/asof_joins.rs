@@ -10,42 +10,25 @@ use datafusion::{
     },
     config::ConfigOptions,
     error::Result,
-    physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan,
         joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode, utils::JoinFilter},
     },
 };
 
-#[derive(Debug)]
-pub(crate) struct OrientAsofJoins;
-
-impl PhysicalOptimizerRule for OrientAsofJoins {
-    fn name(&self) -> &'static str {
-        "ancho_orient_asof_joins"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-
-    fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        let must_swap = |kind: &JoinType, filter: Option<&JoinFilter>| {
-            filter.is_some_and(|own| is_marked(own) && !searches_left(*kind, own))
+pub(super) fn rewrite(plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
+    let must_swap = |kind: &JoinType, filter: Option<&JoinFilter>| {
+        filter.is_some_and(|own| is_marked(own) && !searches_left(*kind, own))
+    };
+    let mode =
+        if config.execution.target_partitions > 1 { PartitionMode::Partitioned } else { PartitionMode::CollectLeft };
+    plan.transform_up(|node| {
+        let swapped = match (node.downcast_ref::<HashJoinExec>(), node.downcast_ref::<NestedLoopJoinExec>()) {
+            (Some(join), _) if must_swap(join.join_type(), join.filter()) => join.swap_inputs(mode)?,
+            (_, Some(join)) if must_swap(join.join_type(), join.filter()) => join.swap_inputs()?,
+            _ => return Ok(Transformed::no(node)),
         };
-        let mode = if config.execution.target_partitions > 1 {
-            PartitionMode::Partitioned
-        } else {
-            PartitionMode::CollectLeft
-        };
-        plan.transform_up(|node| {
-            let swapped = match (node.downcast_ref::<HashJoinExec>(), node.downcast_ref::<NestedLoopJoinExec>()) {
-                (Some(join), _) if must_swap(join.join_type(), join.filter()) => join.swap_inputs(mode)?,
-                (_, Some(join)) if must_swap(join.join_type(), join.filter()) => join.swap_inputs()?,
-                _ => return Ok(Transformed::no(node)),
-            };
-            Ok(Transformed::yes(swapped))
-        })
-        .data()
-    }
+        Ok(Transformed::yes(swapped))
+    })
+    .data()
 }

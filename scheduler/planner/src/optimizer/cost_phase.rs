@@ -1,16 +1,8 @@
 //! Runs the logical rules that need estimates: once, between the logical optimizer and physical planning.
-use std::sync::Arc;
-
 use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan, optimizer::Optimizer};
 use datafusion_distributed::DistributedConfig;
 
-use super::{
-    cost::{Rule, size::Cluster},
-    hints::is_enabled,
-    join_selection,
-    reduce::exchanges::Exchanges,
-    rules,
-};
+use super::{cost::size::Cluster, hints::is_enabled, join_selection, reduce::exchanges::Exchanges, rules};
 pub use crate::compat::rules::rule_names;
 use crate::{distribute::topology::Topology, statistics::Estimator};
 
@@ -22,8 +14,8 @@ const MAX_DEPTH: usize = 400;
 /// The phase as a session runs it.
 #[derive(Debug)]
 pub struct CostPhase {
-    rules: Vec<Arc<dyn Rule>>,
-    cluster: Cluster,
+    rules: Vec<(&'static str, rules::CostRule)>,
+    exchanges: Exchanges,
     selects_joins: bool,
 }
 
@@ -44,19 +36,19 @@ impl CostPhase {
         };
         let topology = session.config().get_extension::<Topology>();
         let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
-        let rules = rules::cost(session, &Exchanges { cluster, partitioners });
+        let (rules, exchanges) = (rules::cost(session), Exchanges { cluster, partitioners });
         let selects_joins = is_enabled(session, join_selection::NAME);
-        Ok((selects_joins || !rules.is_empty()).then_some(Self { rules, cluster, selects_joins }))
+        Ok((selects_joins || !rules.is_empty()).then_some(Self { rules, exchanges, selects_joins }))
     }
 
     /// The plan after all logical rules. The plan was valid before, so a step that fails is only left out.
     #[must_use]
     pub fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator, session: &SessionState) -> LogicalPlan {
         let mut rewritten = plan.clone();
-        for rule in &self.rules {
-            match rule.rewrite(rewritten.clone(), estimator) {
+        for &(name, rewrite) in &self.rules {
+            match rewrite(rewritten.clone(), estimator, &self.exchanges) {
                 Ok(next) => rewritten = next,
-                Err(error) => tracing::warn!(rule = rule.name(), %error, "an optimizer rule failed and is skipped"),
+                Err(error) => tracing::warn!(rule = name, %error, "an optimizer rule failed and is skipped"),
             }
         }
         if rewritten == plan {
@@ -84,7 +76,9 @@ impl CostPhase {
         if !self.selects_joins {
             return Ok(None);
         }
-        let Some(plan) = join_selection::annotate(plan, estimator, &self.cluster, session)? else { return Ok(None) };
+        let Some(plan) = join_selection::annotate(plan, estimator, &self.exchanges.cluster, session)? else {
+            return Ok(None);
+        };
         let mut session = session.clone();
         // Keeps `join_selection` and `SpreadJoins` from deciding again by DataFusion's statistics.
         session.config_mut().options_mut().optimizer.join_reordering = false;

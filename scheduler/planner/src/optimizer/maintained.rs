@@ -38,6 +38,8 @@ use datafusion::{
     },
 };
 
+use super::bucket_lineage::column_index;
+
 /// Most filters and projections between the aggregate and the scan.
 const MAX_DEPTH: usize = 8;
 
@@ -103,7 +105,7 @@ impl<'a> Input<'a> {
     fn resolve(&self, expr: &Expr) -> Option<Expr> {
         let mut is_complete = true;
         let resolved = Arc::clone(expr).transform_up(|part| {
-            let Some(index) = column_of(&part) else { return Ok(Transformed::no(part)) };
+            let Some(index) = column_index(&part) else { return Ok(Transformed::no(part)) };
             is_complete &= index < self.columns.len();
             Ok(self.columns.get(index).cloned().map_or_else(|| Transformed::no(part), Transformed::yes))
         });
@@ -119,24 +121,20 @@ impl<'a> Input<'a> {
             return (function == Function::Count && !literal.value().is_null()).then_some((function, None));
         }
         let Some(cast) = argument.downcast_ref::<CastExpr>() else {
-            return Some((function, Some(column_of(&argument)?)));
+            return Some((function, Some(column_index(&argument)?)));
         };
         // Sums and averages take narrow types in a wider one.
-        let column = column_of(cast.expr()).filter(|_| matches!(function, Function::Sum | Function::Avg))?;
+        let column = column_index(cast.expr()).filter(|_| matches!(function, Function::Sum | Function::Avg))?;
         let stored = self.scan.source().schema.field(column).data_type();
         keeps_values(stored, cast.cast_type()).then_some((function, Some(column)))
     }
 }
 
-fn column_of(expr: &Expr) -> Option<usize> {
-    expr.downcast_ref::<Column>().map(Column::index)
-}
-
 /// The column of a grouping key, which for floats is made canonical.
 fn key_column(key: &Expr) -> Option<usize> {
     match key.downcast_ref::<ScalarFunctionExpr>().map(|call| (call.name(), call.args())) {
-        Some((name, [argument])) if is_key_function(name) => column_of(argument),
-        _ => column_of(key),
+        Some((name, [argument])) if is_key_function(name) => column_index(argument),
+        _ => column_index(key),
     }
 }
 

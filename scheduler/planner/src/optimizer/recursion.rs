@@ -13,11 +13,9 @@ use datafusion::{
         JoinType,
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
-    config::ConfigOptions,
-    datasource::{MemTable, provider_as_source, source_as_provider},
+    datasource::{MemTable, provider_as_source},
     error::Result,
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Projection},
-    physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan, Partitioning,
         joins::{HashJoinExec, PartitionMode},
@@ -28,7 +26,7 @@ use datafusion::{
 };
 
 use super::join_distribution::{emits_build_side, rows};
-use crate::catalog::table::AnchoTable;
+use crate::catalog::table::scanned_table;
 
 pub(crate) const NAME: &str = "ancho_plan_recursion";
 /// A hash table of so few rows is built in no time, while the work table may be large.
@@ -61,9 +59,7 @@ fn is_invariant(plan: &LogicalPlan) -> Result<bool> {
     let (mut scans, mut works) = (false, false);
     let varies = plan.exists(|node| {
         match node {
-            LogicalPlan::TableScan(scan) if source_as_provider(&scan.source).is_ok_and(|t| t.is::<AnchoTable>()) => {
-                scans = true;
-            }
+            LogicalPlan::TableScan(scan) if scanned_table(scan).is_some() => scans = true,
             LogicalPlan::TableScan(_) | LogicalPlan::RecursiveQuery(_) => return Ok(true),
             LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => {}
             _ => works = true,
@@ -82,37 +78,21 @@ pub(crate) fn reading(subplan: &LogicalPlan, schema: SchemaRef, batches: Vec<Rec
     Projection::try_new(columns, Arc::new(scan)).map(LogicalPlan::Projection)
 }
 
-/// The physical parts of the rule.
-#[derive(Debug)]
-pub(super) enum PlanIterations {
-    /// Before shuffles are added.
-    Joins,
-    /// After that.
-    Streams,
+/// Chooses the build sides of the iterations, before shuffles are added.
+pub(super) fn plan_joins(plan: Plan) -> Result<Plan> {
+    replace_nodes(plan, with_build_side)
 }
 
-impl PhysicalOptimizerRule for PlanIterations {
-    fn name(&self) -> &'static str {
-        NAME
-    }
+/// Keeps the work table in one stream, after that.
+pub(super) fn plan_streams(plan: Plan) -> Result<Plan> {
+    replace_nodes(plan, |node| Ok(in_one_stream(node)))
+}
 
-    fn schema_check(&self) -> bool {
-        true
+fn replace_nodes(plan: Plan, replacement: fn(&Plan) -> Result<Option<Plan>>) -> Result<Plan> {
+    if !plan.exists(|node| Ok(node.is::<WorkTableExec>()))? {
+        return Ok(plan);
     }
-
-    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-        if !plan.exists(|node| Ok(node.is::<WorkTableExec>()))? {
-            return Ok(plan);
-        }
-        plan.transform_up(|node| {
-            let new = match self {
-                Self::Joins => with_build_side(&node)?,
-                Self::Streams => in_one_stream(&node),
-            };
-            Ok(new.map_or(Transformed::no(node), Transformed::yes))
-        })
-        .data()
-    }
+    plan.transform_up(|node| Ok(replacement(&node)?.map_or(Transformed::no(node), Transformed::yes))).data()
 }
 
 fn with_build_side(node: &Plan) -> Result<Option<Plan>> {

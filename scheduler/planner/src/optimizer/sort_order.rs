@@ -6,10 +6,9 @@ use std::sync::Arc;
 use ancho_common::{plan::write::PartitionWriteExec, tree::Tree};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
-    config::ConfigOptions,
     error::Result,
     physical_expr::{Distribution, Partitioning},
-    physical_optimizer::{PhysicalOptimizerRule, output_requirements::OutputRequirementExec},
+    physical_optimizer::output_requirements::OutputRequirementExec,
     physical_plan::{
         ExecutionPlan,
         coalesce_partitions::CoalescePartitionsExec,
@@ -27,30 +26,14 @@ use datafusion::{
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// The steps before and after `EnsureRequirements`.
-#[derive(Debug)]
-pub(super) enum KeepSortOrder {
-    /// Requires the order of each sort that is observed.
-    Sorts,
-    /// Keeps the rows above such a sort in one stream.
-    Streams,
+/// Before `EnsureRequirements`: requires the order of each sort that is observed.
+pub(super) fn keep_sorts(plan: Plan) -> Result<Plan> {
+    require_sorts(plan, Observer::Adjacent)
 }
 
-impl PhysicalOptimizerRule for KeepSortOrder {
-    fn name(&self) -> &'static str {
-        "ancho_keep_sort_order"
-    }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-
-    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-        match self {
-            Self::Sorts => require_sorts(plan, Observer::Adjacent),
-            Self::Streams => plan.transform_up(|node| Ok(without_exchange(node))).data(),
-        }
-    }
+/// After it: keeps the rows above such a sort in one stream.
+pub(super) fn keep_streams(plan: Plan) -> Result<Plan> {
+    plan.transform_up(|node| Ok(without_exchange(node))).data()
 }
 
 /// What sees the order of a node's rows.

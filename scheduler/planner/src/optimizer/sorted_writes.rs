@@ -20,7 +20,6 @@ use datafusion::{
         expressions::{Column, lit},
     },
     physical_expr_common::physical_expr::is_volatile,
-    physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan,
         coalesce_partitions::CoalescePartitionsExec,
@@ -37,29 +36,16 @@ const MIN_BUCKETS: u32 = 8;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-#[derive(Debug)]
-pub(super) struct SpreadSortedWrites;
-
-impl PhysicalOptimizerRule for SpreadSortedWrites {
-    fn name(&self) -> &'static str {
-        "ancho_spread_sorted_writes"
+pub(super) fn rewrite(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+    if config.execution.target_partitions < 2 {
+        return Ok(plan);
     }
-
-    fn schema_check(&self) -> bool {
-        true
-    }
-
-    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
-        if config.execution.target_partitions < 2 {
-            return Ok(plan);
-        }
-        plan.transform_down(|node| {
-            let Some(write) = node.downcast_ref::<PartitionWriteExec>() else { return Ok(Transformed::no(node)) };
-            let rewritten = spread(write, config)?;
-            Ok(rewritten.map_or(Transformed::no(node), Transformed::yes))
-        })
-        .data()
-    }
+    plan.transform_down(|node| {
+        let Some(write) = node.downcast_ref::<PartitionWriteExec>() else { return Ok(Transformed::no(node)) };
+        let rewritten = spread(write, config)?;
+        Ok(rewritten.map_or(Transformed::no(node), Transformed::yes))
+    })
+    .data()
 }
 
 fn spread(write: &PartitionWriteExec, config: &ConfigOptions) -> Result<Option<Plan>> {

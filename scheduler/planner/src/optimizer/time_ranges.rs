@@ -14,13 +14,12 @@ use datafusion::{
         DFSchema, ScalarValue,
         tree_node::{Transformed, TreeNodeRecursion},
     },
-    datasource::source_as_provider,
     error::Result,
     logical_expr::{Expr, ExprSchemable, Filter, LogicalPlan, Operator, lit},
     optimizer::{OptimizerConfig, OptimizerRule},
 };
 
-use crate::catalog::table::AnchoTable;
+use crate::catalog::table::scanned_table;
 
 const MEAN_DAYS_PER_MONTH: f64 = 365.2425 / 12.0;
 
@@ -58,9 +57,8 @@ impl OptimizerRule for TimeRanges {
 fn applies(filter: &Filter) -> Result<bool> {
     let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return Ok(false) };
     // A maintained aggregate is found by its filter as written.
-    let is_plain = |table: &AnchoTable| !table.table().params.contains_key(MAINTAINED_AGGREGATES);
-    Ok(filter.predicate.exists(|part| Ok(as_range(part, &scan.projected_schema).is_some()))?
-        && source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some_and(is_plain)))
+    let is_plain = scanned_table(scan).is_some_and(|table| !table.params.contains_key(MAINTAINED_AGGREGATES));
+    Ok(filter.predicate.exists(|part| Ok(as_range(part, &scan.projected_schema).is_some()))? && is_plain)
 }
 
 fn as_range(comparison: &Expr, schema: &DFSchema) -> Option<Expr> {

@@ -10,13 +10,12 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     config::ConfigOptions,
-    datasource::source_as_provider,
     error::Result,
     logical_expr::{Expr, LogicalPlan, TableScan},
     optimizer::AnalyzerRule,
 };
 
-use crate::catalog::table::AnchoTable;
+use crate::catalog::table::scanned_table;
 
 #[derive(Debug)]
 pub(super) struct DropUnusedColumns;
@@ -74,7 +73,7 @@ fn narrow(plan: LogicalPlan, names: &HashSet<String>) -> Result<Transformed<Logi
 
 /// Returns whether it has changed the scan.
 fn narrow_scan(scan: &mut TableScan, names: &HashSet<String>) -> Result<bool> {
-    if scan.projection.is_some() || !source_as_provider(&scan.source).is_ok_and(|table| table.is::<AnchoTable>()) {
+    if scan.projection.is_some() || scanned_table(scan).is_none() {
         return Ok(false);
     }
     let schema = scan.projected_schema.as_arrow();

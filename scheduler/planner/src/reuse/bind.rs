@@ -10,21 +10,23 @@ use datafusion::{
         ScalarValue,
         tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
-    datasource::{provider_as_source, source_as_provider},
+    datasource::provider_as_source,
     error::Result,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan},
 };
 
-use crate::{catalog::table::AnchoTable, distribute::topology::Topology};
+use crate::{
+    catalog::table::{AnchoTable, scanned_table},
+    distribute::topology::Topology,
+};
 
 /// The plan with the session's version of each table.
 pub(super) fn tables(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
     let Some(topology) = session.config().get_extension::<Topology>() else { return Ok(plan) };
     let replacement = |node: &LogicalPlan| {
         let LogicalPlan::TableScan(scan) = node else { return None };
-        let provider = source_as_provider(&scan.source).ok()?;
-        let planned = provider.downcast_ref::<AnchoTable>()?.table();
+        let planned = scanned_table(scan)?;
         topology.state.tables.get(&planned.id).filter(|table| !Arc::ptr_eq(table, planned)).cloned()
     };
     // Rewriting copies every node, even if nothing changes.

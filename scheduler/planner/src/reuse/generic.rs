@@ -18,7 +18,6 @@ use arrow::{
 };
 use datafusion::{
     common::{DFSchema, JoinType, ScalarValue, tree_node::TreeNodeRecursion},
-    datasource::source_as_provider,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, Operator},
 };
@@ -29,7 +28,7 @@ use super::{
     pages::{Page, Paging},
 };
 use crate::{
-    catalog::table::AnchoTable,
+    catalog::table::scanned_table,
     lookup::parameters::{are_compared_in, compared_by, is_comparison, is_simple, position, without_lists},
     optimizer::{cost::infallible::is_infallible, rules::logical::analyze, shared::repeats},
     subqueries,
@@ -266,11 +265,9 @@ fn compares_outer_key(optimized: &LogicalPlan) -> bool {
 /// Whether an optimized plan has placeholders, and all of them filter stored tables. Then the later phases need no values
 /// either, unless a maintained aggregate may have that filter.
 pub(super) fn only_filters_scans(optimized: &LogicalPlan) -> bool {
-    let is_plain_table = |table: &AnchoTable| !table.table().params.contains_key(MAINTAINED_AGGREGATES);
     let is_plain_scan = |node: &LogicalPlan| {
         let LogicalPlan::TableScan(scan) = node else { return false };
-        source_as_provider(&scan.source)
-            .is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some_and(is_plain_table))
+        scanned_table(scan).is_some_and(|table| !table.params.contains_key(MAINTAINED_AGGREGATES))
     };
     let filters_scan = |node: &LogicalPlan| match node {
         LogicalPlan::Filter(filter) => is_plain_scan(&filter.input),

@@ -4,10 +4,8 @@ use std::{ptr, sync::Arc};
 use datafusion::logical_expr::{Filter, LogicalPlan};
 use parking_lot::Mutex;
 
-use super::{
-    profile::{Profile, Source},
-    table::scanned_table,
-};
+use super::profile::{Profile, Source};
+use crate::catalog::table::scanned_table;
 
 /// They are searched one by one.
 const MAX_ENTRIES: usize = 64;

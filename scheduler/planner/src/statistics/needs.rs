@@ -14,8 +14,9 @@ use datafusion::{
 
 use super::{
     sample::{MAX_COLUMNS, can_sample},
-    table::{TableStatistics, column_type, scanned_column, scanned_table},
+    table::{TableStatistics, column_type, scanned_column},
 };
+use crate::catalog::table::scanned_table;
 
 /// Most distinct counts that one query computes.
 const MAX_KEYS: usize = 256;
@@ -68,7 +69,7 @@ pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<(Arc<Table>, Needs)> {
         if let LogicalPlan::TableScan(scan) = node
             && let Some(table) = scanned_table(scan)
         {
-            let (_, all) = tables.entry((table.id, table.version)).or_insert((table, Needs::default()));
+            let (_, all) = tables.entry((table.id, table.version)).or_insert((Arc::clone(table), Needs::default()));
             all.keys.extend(needs.keys.iter().map(|output| scanned_column(scan, *output)));
             all.filtered.extend(needs.filtered.iter().map(|output| scanned_column(scan, *output)));
         }

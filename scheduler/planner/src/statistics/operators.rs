@@ -17,8 +17,9 @@ use super::{
     joins, predicates,
     profile::{ColumnProfile, Profile, Relation, Scope, Source, bounded, combinations},
     sample_filters::SampleFilters,
-    table::{TableStatistics, bounds, column_type, is_discrete, row_count, scanned_column, scanned_table},
+    table::{TableStatistics, bounds, column_type, is_discrete, row_count, scanned_column},
 };
+use crate::catalog::table::scanned_table;
 
 /// The rows of a source that does not tell its size.
 const UNKNOWN_ROWS: f64 = 1000.0;
@@ -89,7 +90,7 @@ impl Model {
 
     /// Ignores the scan's filters: they are inexact, so a filter above it repeats them.
     fn scan(&self, node: &LogicalPlan, scan: &TableScan) -> Profile {
-        let Some(table) = scanned_table(scan) else {
+        let Some(table) = scanned_table(scan).cloned() else {
             let statistics = source_as_provider(&scan.source).ok().and_then(|provider| provider.statistics());
             let rows = statistics.and_then(|statistics| statistics.num_rows.get_value().copied());
             return only_rows(rows.map_or(UNKNOWN_ROWS, |rows| rows as f64));

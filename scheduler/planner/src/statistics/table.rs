@@ -8,10 +8,9 @@ use std::{
 use ancho_common::partition::key;
 use ancho_control::state::Table;
 use arrow::datatypes::{DataType, SchemaRef};
-use datafusion::{common::ScalarValue, datasource::source_as_provider, logical_expr::TableScan};
+use datafusion::{common::ScalarValue, logical_expr::TableScan};
 
 use super::sample::Sample;
-use crate::catalog::table::AnchoTable;
 
 /// A change of the row count by more than this fraction makes statistics stale.
 const ROW_CHANGE: f64 = 0.2;
@@ -72,12 +71,6 @@ impl TableStatistics {
     pub(super) fn bytes(&self) -> usize {
         self.distinct.len() * 32 + self.sample.as_ref().map_or(0, |sample| sample.batch.get_array_memory_size())
     }
-}
-
-/// The table that a scan reads, unless it reads files, a system table or the like.
-pub(super) fn scanned_table(scan: &TableScan) -> Option<Arc<Table>> {
-    let provider = source_as_provider(&scan.source).ok()?;
-    provider.downcast_ref::<AnchoTable>().map(|table| Arc::clone(table.table()))
 }
 
 /// The position in the table of a scan's output column.

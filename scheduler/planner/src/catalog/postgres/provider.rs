@@ -9,7 +9,7 @@ use arrow::{
 };
 use datafusion::{
     catalog::{CatalogProvider, SchemaProvider, Session},
-    datasource::{TableProvider, memory::MemorySourceConfig, source_as_provider},
+    datasource::{TableProvider, memory::MemorySourceConfig},
     error::Result as DfResult,
     logical_expr::{Expr, TableScan, TableType},
     physical_plan::ExecutionPlan,
@@ -22,7 +22,7 @@ use super::{
     pg_tables, standard_views,
     value::{Value, to_array},
 };
-use crate::catalog::INFORMATION_SCHEMA;
+use crate::{catalog::INFORMATION_SCHEMA, scans};
 
 /// Adds a row. Columns that it leaves out are NULL, or zero if they must not be.
 macro_rules! row {
@@ -132,7 +132,7 @@ pub(super) struct CatalogTable {
 
 impl CatalogTable {
     pub fn of(scan: &TableScan) -> Option<Self> {
-        source_as_provider(&scan.source).ok()?.downcast_ref::<Self>().cloned()
+        scans::provider::<Self>(scan).cloned()
     }
 
     pub fn column(&self, name: &str) -> Option<Vec<Value>> {

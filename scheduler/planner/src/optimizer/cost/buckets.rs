@@ -1,12 +1,9 @@
 //! Finds the columns of a logical plan by which its rows are bucketed. Only costs depend on the answer.
 use ancho_common::key_filter::keeps_keys;
-use datafusion::{
-    datasource::source_as_provider,
-    logical_expr::{Expr, ExprSchemable, JoinType, LogicalPlan},
-};
+use datafusion::logical_expr::{Expr, ExprSchemable, JoinType, LogicalPlan};
 
 use crate::{
-    catalog::table::AnchoTable,
+    catalog::table::scanned_table,
     distribute::partitioners::{Partitioners, bucket_layout},
 };
 
@@ -30,9 +27,7 @@ pub(crate) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Pa
                 &aggregate.input
             }
             LogicalPlan::TableScan(scan) => {
-                let provider = source_as_provider(&scan.source).ok()?;
-                let table = provider.downcast_ref::<AnchoTable>()?.table();
-                let (_, layout) = bucket_layout(&*partitioners.of(table).ok()?)?;
+                let (_, layout) = bucket_layout(&*partitioners.of(scanned_table(scan)?).ok()?)?;
                 let read = scan.projection.as_ref().map_or(Some(index), |columns| columns.get(index).copied());
                 return (read == Some(layout.column)).then_some(layout.buckets);
             }

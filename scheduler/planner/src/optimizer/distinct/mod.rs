@@ -10,7 +10,6 @@ mod plans;
 use ancho_common::tree::Tree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult},
-    datasource::source_as_provider,
     error::Result,
     execution::{FunctionRegistry, SessionState},
     logical_expr::{Aggregate, Expr, LogicalPlan, Projection},
@@ -19,7 +18,7 @@ use datafusion::{
 
 use self::calls::{Call, has_simple_values};
 use super::hints::is_enabled;
-use crate::catalog::table::AnchoTable;
+use crate::catalog::table::scanned_table;
 
 /// Its name for `disable_rules`.
 pub const NAME: &str = "ancho_distinct_as_grouping";
@@ -99,10 +98,7 @@ fn is_table_scan(mut plan: &LogicalPlan) -> bool {
             LogicalPlan::Filter(filter) => filter.input.as_ref(),
             LogicalPlan::Projection(projection) => projection.input.as_ref(),
             LogicalPlan::SubqueryAlias(alias) => alias.input.as_ref(),
-            LogicalPlan::TableScan(scan) => {
-                return scan.fetch.is_none()
-                    && source_as_provider(&scan.source).is_ok_and(|table| table.is::<AnchoTable>());
-            }
+            LogicalPlan::TableScan(scan) => return scan.fetch.is_none() && scanned_table(scan).is_some(),
             _ => return false,
         };
     }

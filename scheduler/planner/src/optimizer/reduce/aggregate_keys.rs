@@ -14,7 +14,7 @@ use super::{
     lineage::replace,
     rewrite_candidates,
 };
-use crate::{optimizer::cost::Rule, statistics::Estimator};
+use crate::statistics::Estimator;
 
 /// The names of the copy and of its one column.
 pub(super) const KEYS: &str = "__ancho_keys";
@@ -24,21 +24,12 @@ const KEY: &str = "__ancho_key";
 const MAX_SELECTIVITY: f64 = 0.34;
 
 /// The rule. It runs before joins are ordered.
-#[derive(Debug)]
-pub(crate) struct PushKeysBelowAggregates;
-
-impl Rule for PushKeysBelowAggregates {
-    fn name(&self) -> &'static str {
-        "ancho_push_keys_below_aggregates"
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
+    if !plan.exists(|node| Ok(matches!(node, LogicalPlan::Aggregate(_))))? {
+        return Ok(plan);
     }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        if !plan.exists(|node| Ok(matches!(node, LogicalPlan::Aggregate(_))))? {
-            return Ok(plan);
-        }
-        let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if !join.on.is_empty());
-        rewrite_candidates(plan, is_candidate, |node| restrict(node, estimator))
-    }
+    let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if !join.on.is_empty());
+    rewrite_candidates(plan, is_candidate, |node| restrict(node, estimator))
 }
 
 /// A semi join of `target` with a copy of `source`, in one input of a join.

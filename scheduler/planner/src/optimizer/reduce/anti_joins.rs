@@ -15,21 +15,11 @@ use super::{
     lineage::{Place, below_selections, is_scan, names_clash, replace_below},
     rewrite_candidates,
 };
-use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// The rule. It runs before semi and anti joins are moved.
-#[derive(Debug)]
-pub(crate) struct PlanAntiJoins;
-
-impl Rule for PlanAntiJoins {
-    fn name(&self) -> &'static str {
-        "ancho_plan_anti_joins"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _: &Estimator) -> Result<LogicalPlan> {
-        let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Filter(filter) if matches!(below_selections(&filter.input), LogicalPlan::Join(_)));
-        rewrite_candidates(plan, is_candidate, unmatched_rows)
-    }
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Filter(filter) if matches!(below_selections(&filter.input), LogicalPlan::Join(_)));
+    rewrite_candidates(plan, is_candidate, unmatched_rows)
 }
 
 fn unmatched_rows(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {

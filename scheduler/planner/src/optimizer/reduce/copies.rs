@@ -4,7 +4,6 @@ use std::sync::Arc;
 use ancho_common::{tree::Tree, workarounds::logical::unaliased};
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality},
-    datasource::source_as_provider,
     error::Result,
     logical_expr::{Expr, ExprSchemable, Join, LogicalPlan, Projection, SubqueryAlias},
 };
@@ -14,7 +13,7 @@ use super::{
     has_at_most,
     lineage::{Place, names_clash},
 };
-use crate::{catalog::table::AnchoTable, statistics::Estimator};
+use crate::{catalog::table::scanned_table, statistics::Estimator};
 
 /// The size of the largest subplan that is copied: about three filtered tables.
 const MAX_COPIED_NODES: usize = 16;
@@ -82,9 +81,7 @@ pub(super) fn is_repeatable(plan: &LogicalPlan) -> bool {
             && call.get_type(input.schema().as_ref()).is_ok_and(|result| has_plain_equality(&result))
     };
     let repeats = |node: &LogicalPlan| match node {
-        LogicalPlan::TableScan(scan) => {
-            scan.fetch.is_none() && source_as_provider(&scan.source).is_ok_and(|table| table.is::<AnchoTable>())
-        }
+        LogicalPlan::TableScan(scan) => scan.fetch.is_none() && scanned_table(scan).is_some(),
         LogicalPlan::Aggregate(aggregate) => aggregate.aggr_expr.iter().all(|call| is_exact(call, &aggregate.input)),
         LogicalPlan::Filter(_)
         | LogicalPlan::Projection(_)

@@ -18,10 +18,7 @@ use super::{
     partials::{Calls, Conditions, MAX_INPUT_ROWS, Partial, column, has_generated_names, partial_name},
     rewrite_candidates,
 };
-use crate::{
-    optimizer::cost::{Rule, size::largest_input},
-    statistics::Estimator,
-};
+use crate::{optimizer::cost::size::largest_input, statistics::Estimator};
 
 /// How many rows a group must have on average.
 const MIN_ROWS_PER_GROUP: f64 = 4.0;
@@ -36,18 +33,10 @@ const MIN_SCANNED_SHARE: f64 = 0.03;
 const CACHED_GROUPS: f64 = 131_072.0;
 
 /// The rule. It runs after joins are ordered.
-#[derive(Debug)]
-pub(crate) struct AggregateBelowJoins;
-
-impl Rule for AggregateBelowJoins {
-    fn name(&self) -> &'static str {
-        "ancho_aggregate_below_joins"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(aggregate) if join_of(&aggregate.input).is_some());
-        rewrite_candidates(plan, is_candidate, |node| split(node, estimator))
-    }
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
+    let is_candidate =
+        |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(aggregate) if join_of(&aggregate.input).is_some());
+    rewrite_candidates(plan, is_candidate, |node| split(node, estimator))
 }
 
 /// The equijoin whose rows these are.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ancho_common::{plan::join_filters::MAX_INDEX_KEYS, table_options::TableOptions, tree::Tree};
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality},
-    datasource::source_as_provider,
     error::Result,
     logical_expr::{Expr, Join, LogicalPlan, Projection, SubqueryAlias},
 };
@@ -21,19 +20,13 @@ use super::{
     rewrite_candidates,
 };
 use crate::{
-    catalog::table::AnchoTable,
-    optimizer::cost::{Rule, join_plan::JoinPlan, size::largest_input},
+    catalog::table::scanned_table,
+    optimizer::cost::{join_plan::JoinPlan, size::largest_input},
     statistics::{Estimator, SCAN_KEYS},
 };
 
-/// Its name in `disable_rules`.
-pub(crate) const NAME: &str = "ancho_push_keys_to_indexes";
 /// The indexed table must have this many rows for each one that is copied.
 const ROWS_PER_COPIED: f64 = 32.0;
-
-/// The rule. It runs after joins are ordered.
-#[derive(Debug)]
-pub(crate) struct PushKeysToIndexes(pub Exchanges);
 
 /// An equality of a join.
 struct Pair<'a> {
@@ -44,60 +37,59 @@ struct Pair<'a> {
     source_column: usize,
 }
 
-impl Rule for PushKeysToIndexes {
-    fn name(&self) -> &'static str {
-        NAME
+/// The rule. It runs after joins are ordered.
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<LogicalPlan> {
+    if !plan.exists(|node| Ok(!indexes(node).is_empty()))? {
+        return Ok(plan);
     }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        if !plan.exists(|node| Ok(!indexes(node).is_empty()))? {
-            return Ok(plan);
-        }
-        let is_candidate = |node: &LogicalPlan| {
-            matches!(node, LogicalPlan::Join(join)
+    let is_candidate = |node: &LogicalPlan| {
+        matches!(node, LogicalPlan::Join(join)
                 if !join.on.is_empty() && join.null_equality == NullEquality::NullEqualsNothing)
-        };
-        rewrite_candidates(plan, is_candidate, |node| self.restrict(node, estimator))
-    }
+    };
+    rewrite_candidates(plan, is_candidate, |node| restrict(node, estimator, exchanges))
 }
 
-impl PushKeysToIndexes {
-    fn restrict(&self, node: &LogicalPlan, estimator: &Estimator) -> Result<Option<LogicalPlan>> {
-        let LogicalPlan::Join(join) = node else { return Ok(None) };
-        for &side in restrictable_sides(join) {
-            let pairs = pairs(join, side);
-            for first in &pairs {
-                let scan = &first.target.place;
-                let of_scan: Vec<&Pair<'_>> = pairs.iter().filter(|pair| pair.target.place.path == scan.path).collect();
-                let path: Vec<usize> = [side].into_iter().chain(scan.path.iter().copied()).collect();
-                if !is_indexed(scan.node, &of_scan) || !self.needs_copy(node, &path, scan, estimator) {
-                    continue;
-                }
-                let other = if side == 0 { &join.right } else { &join.left };
-                if let Some(keys) = few_keys(other, &of_scan, scan.node, estimator)
-                    && let Some(semi_join) = semi_join(scan.node, &of_scan, keys)?
-                    && JoinPlan::of(&semi_join, estimator).is_some_and(|plan| plan.is_broadcast(&self.0.cluster))
-                {
-                    return replace(node.clone(), &path, &LogicalPlan::Join(semi_join)).map(Some);
-                }
+fn restrict(node: &LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<Option<LogicalPlan>> {
+    let LogicalPlan::Join(join) = node else { return Ok(None) };
+    for &side in restrictable_sides(join) {
+        let pairs = pairs(join, side);
+        for first in &pairs {
+            let scan = &first.target.place;
+            let of_scan: Vec<&Pair<'_>> = pairs.iter().filter(|pair| pair.target.place.path == scan.path).collect();
+            let path: Vec<usize> = [side].into_iter().chain(scan.path.iter().copied()).collect();
+            if !is_indexed(scan.node, &of_scan) || !needs_copy(node, &path, scan, estimator, exchanges) {
+                continue;
+            }
+            let other = if side == 0 { &join.right } else { &join.left };
+            if let Some(keys) = few_keys(other, &of_scan, scan.node, estimator)
+                && let Some(semi_join) = semi_join(scan.node, &of_scan, keys)?
+                && JoinPlan::of(&semi_join, estimator).is_some_and(|plan| plan.is_broadcast(&exchanges.cluster))
+            {
+                return replace(node.clone(), &path, &LogicalPlan::Join(semi_join)).map(Some);
             }
         }
-        Ok(None)
     }
+    Ok(None)
+}
 
-    /// Whether an exchange lies between a join and a scan that neither has a copy nor is part of one.
-    fn needs_copy(&self, join: &LogicalPlan, path: &[usize], scan: &Place<'_>, estimator: &Estimator) -> bool {
-        let is_any_copy = |node: &LogicalPlan| is_copy(node, SCAN_KEYS) || is_copy(node, aggregate_keys::KEYS);
-        let (mut parent, mut node, mut moves) = (join, join, false);
-        for &input in path {
-            moves |= self.0.moves(node, input, scan, estimator);
-            let Some(below) = node.inputs().get(input).copied().filter(|below| !is_any_copy(below)) else {
-                return false;
-            };
-            (parent, node) = (node, below);
-        }
-        moves && !parent.inputs().into_iter().any(is_any_copy)
+/// Whether an exchange lies between a join and a scan that neither has a copy nor is part of one.
+fn needs_copy(
+    join: &LogicalPlan,
+    path: &[usize],
+    scan: &Place<'_>,
+    estimator: &Estimator,
+    exchanges: &Exchanges,
+) -> bool {
+    let is_any_copy = |node: &LogicalPlan| is_copy(node, SCAN_KEYS) || is_copy(node, aggregate_keys::KEYS);
+    let (mut parent, mut node, mut moves) = (join, join, false);
+    for &input in path {
+        moves |= exchanges.moves(node, input, scan, estimator);
+        let Some(below) = node.inputs().get(input).copied().filter(|below| !is_any_copy(below)) else {
+            return false;
+        };
+        (parent, node) = (node, below);
     }
+    moves && !parent.inputs().into_iter().any(is_any_copy)
 }
 
 /// The equalities whose operand in one input is a column of a node further down.
@@ -129,9 +121,8 @@ fn only_column(key: &Expr, input: &LogicalPlan) -> Option<usize> {
 /// The secondary indexes of the table that a node scans.
 fn indexes(node: &LogicalPlan) -> Vec<Vec<String>> {
     let LogicalPlan::TableScan(scan) = node else { return Vec::new() };
-    let Ok(provider) = source_as_provider(&scan.source) else { return Vec::new() };
-    let table = provider.downcast_ref::<AnchoTable>().filter(|_| scan.fetch.is_none());
-    table.map(|table| TableOptions::parse(&table.table().params).indexes).unwrap_or_default()
+    let table = scanned_table(scan).filter(|_| scan.fetch.is_none());
+    table.map(|table| TableOptions::parse(&table.params).indexes).unwrap_or_default()
 }
 
 /// Whether a scan, or the one below a filter, has an index whose columns are keys of the join or else are filtered.

@@ -15,7 +15,7 @@ use super::{
     lineage::names_clash,
     rewrite_candidates,
 };
-use crate::{optimizer::cost::Rule, statistics::Estimator};
+use crate::statistics::Estimator;
 
 /// Fewer rows are gathered sooner than the stages of the counts start.
 const MIN_GATHERED_ROWS: f64 = 10_000.0;
@@ -26,28 +26,18 @@ const ROWS: &str = "__ancho_not_in_rows";
 const VALUES: &str = "__ancho_not_in_values";
 
 /// The rule. It runs before anti joins are moved.
-#[derive(Debug)]
-pub(crate) struct SpreadNotIn {
-    /// They share the second run, whereas gathering gets no faster with more of them.
-    pub tasks: usize,
-}
-
-impl Rule for SpreadNotIn {
-    fn name(&self) -> &'static str {
-        "ancho_spread_not_in"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if join.null_aware);
-        rewrite_candidates(plan, is_candidate, |node| match node {
-            LogicalPlan::Join(join)
-                if is_deterministic(node) && is_repeatable(&join.right) && pays(join, self.tasks, estimator) =>
-            {
-                with_counts(join)
-            }
-            _ => Ok(None),
-        })
-    }
+///
+/// The `tasks` share the second run, whereas gathering gets no faster with more of them.
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator, tasks: usize) -> Result<LogicalPlan> {
+    let is_candidate = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(join) if join.null_aware);
+    rewrite_candidates(plan, is_candidate, |node| match node {
+        LogicalPlan::Join(join)
+            if is_deterministic(node) && is_repeatable(&join.right) && pays(join, tasks, estimator) =>
+        {
+            with_counts(join)
+        }
+        _ => Ok(None),
+    })
 }
 
 fn pays(join: &Join, tasks: usize, estimator: &Estimator) -> bool {

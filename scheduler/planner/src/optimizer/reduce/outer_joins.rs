@@ -11,20 +11,10 @@ use datafusion::{
 };
 
 use super::{lineage::index_of, rewrite_candidates};
-use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// The rule. It runs before joins are ordered.
-#[derive(Debug)]
-pub(crate) struct SimplifyOuterJoins;
-
-impl Rule for SimplifyOuterJoins {
-    fn name(&self) -> &'static str {
-        "ancho_simplify_outer_joins"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, _: &Estimator) -> Result<LogicalPlan> {
-        rewrite_candidates(plan, |node| inner_join(node).is_some(), |node| Ok(inner_join(node).and_then(simplified)))
-    }
+pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+    rewrite_candidates(plan, |node| inner_join(node).is_some(), |node| Ok(inner_join(node).and_then(simplified)))
 }
 
 fn inner_join(node: &LogicalPlan) -> Option<&Join> {
@@ -120,7 +110,7 @@ mod tests {
         ] {
             let plan = scan("a").join(scan("b").build().unwrap(), outer, (vec!["a.k"], vec!["b.k"]), None).unwrap();
             let plan = plan.join(scan("c").build().unwrap(), JoinType::Inner, (vec![key], vec!["c.k"]), None).unwrap();
-            let plan = SimplifyOuterJoins.rewrite(plan.build().unwrap(), &Estimator::default()).unwrap();
+            let plan = rewrite(plan.build().unwrap()).unwrap();
             let text = plan.display_indent().to_string();
             assert_eq!(text.contains(&format!("{outer} Join")), stays, "{text}");
         }

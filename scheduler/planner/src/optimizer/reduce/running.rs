@@ -21,20 +21,11 @@ use super::{
     rewrite_candidates,
     sweep::Sweep,
 };
-use crate::{optimizer::cost::Rule, statistics::Estimator};
+use crate::statistics::Estimator;
 
 /// The rule. It runs before joins are ordered, which would mix the tables of the two inputs.
-#[derive(Debug)]
-pub(crate) struct RunningAggregates;
-
-impl Rule for RunningAggregates {
-    fn name(&self) -> &'static str {
-        "ancho_running_aggregates"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        rewrite_candidates(plan, |node| filtered_join(node).is_some(), |node| without_pairs(node, estimator))
-    }
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
+    rewrite_candidates(plan, |node| filtered_join(node).is_some(), |node| without_pairs(node, estimator))
 }
 
 /// The join below an aggregate, or below a filter on a window, if it has a filter.

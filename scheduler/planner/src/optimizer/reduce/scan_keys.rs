@@ -18,12 +18,10 @@ use super::{
     rewrite_candidates,
 };
 use crate::{
-    optimizer::cost::{Rule, join_plan::JoinPlan, size::largest_input},
+    optimizer::cost::{join_plan::JoinPlan, size::largest_input},
     statistics::{Estimator, SCAN_KEYS},
 };
 
-/// Its name in `disable_rules`.
-pub(crate) const NAME: &str = "ancho_push_keys_to_scans";
 /// The one column of a copy.
 const KEY: &str = "__ancho_scan_key";
 
@@ -49,24 +47,15 @@ const SUFFICIENT_GAIN: f64 = 1.5e6;
 const MAX_SCANS: usize = 6;
 
 /// The rule. It runs after joins are ordered.
-#[derive(Debug)]
-pub(crate) struct PushKeysToScans(pub Exchanges);
-
-impl Rule for PushKeysToScans {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        let Some(largest) = largest_input(&plan) else { return Ok(plan) };
-        let (costs, min_gain) = (Costs::among(self.0.cluster.tasks), SUFFICIENT_GAIN.min(MIN_GAIN * largest));
-        let search = Search { exchanges: &self.0, estimator, costs, min_gain };
-        let is_candidate = |node: &LogicalPlan| {
-            matches!(node, LogicalPlan::Join(join)
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<LogicalPlan> {
+    let Some(largest) = largest_input(&plan) else { return Ok(plan) };
+    let (costs, min_gain) = (Costs::among(exchanges.cluster.tasks), SUFFICIENT_GAIN.min(MIN_GAIN * largest));
+    let search = Search { exchanges, estimator, costs, min_gain };
+    let is_candidate = |node: &LogicalPlan| {
+        matches!(node, LogicalPlan::Join(join)
                 if !join.on.is_empty() && join.null_equality == NullEquality::NullEqualsNothing)
-        };
-        rewrite_candidates(plan, is_candidate, |node| search.restrict(node))
-    }
+    };
+    rewrite_candidates(plan, is_candidate, |node| search.restrict(node))
 }
 
 /// A semi join of the scan `target` with a copy of `source`.

@@ -12,23 +12,11 @@ use super::{
     lineage::{Place, names_clash, replace},
     rewrite_candidates,
 };
-use crate::{
-    optimizer::cost::{Rule, infallible::is_infallible},
-    statistics::Estimator,
-};
+use crate::{optimizer::cost::infallible::is_infallible, statistics::Estimator};
 
 /// The rule. It runs before joins are ordered.
-#[derive(Debug)]
-pub(crate) struct PushSemiJoins;
-
-impl Rule for PushSemiJoins {
-    fn name(&self) -> &'static str {
-        "ancho_push_semi_joins"
-    }
-
-    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        rewrite_candidates(plan, |node| as_semi_join(node).is_some(), |node| push_down(node, estimator))
-    }
+pub(crate) fn rewrite(plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
+    rewrite_candidates(plan, |node| as_semi_join(node).is_some(), |node| push_down(node, estimator))
 }
 
 /// A null-aware anti join runs in one task, so it stays where its input is smallest.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ancho_semantics::workarounds::logical::fenced;
 use datafusion::{
+    config::ConfigOptions,
     error::Result,
     execution::{SessionState, SessionStateBuilder},
     logical_expr::LogicalPlan,
@@ -18,11 +19,14 @@ use datafusion::{
 
 #[doc(hidden)]
 pub use self::table::PHASES;
-use super::{cost, hints::is_enabled, reduce::exchanges::Exchanges};
+use super::{hints::is_enabled, reduce::exchanges::Exchanges};
 use crate::{refusal::PlanResult, statistics::Estimator};
 
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 type Plan = Arc<dyn ExecutionPlan>;
+type PhysicalFunction = fn(Plan, &ConfigOptions) -> Result<Plan>;
+/// It keeps the plan's output columns: names, qualifiers, types and order.
+pub(super) type CostRule = fn(LogicalPlan, &Estimator, &Exchanges) -> Result<LogicalPlan>;
 
 /// A row of the table.
 #[doc(hidden)]
@@ -58,8 +62,10 @@ enum Step {
     DataFusion,
     Analyze(fn() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>>),
     Logical(fn() -> Arc<dyn OptimizerRule + Send + Sync>),
-    Cost(fn(Exchanges) -> Arc<dyn cost::Rule>),
+    Cost(CostRule),
     Finish(fn(LogicalPlan, &SessionState) -> Result<LogicalPlan>),
+    /// A physical rule that is only a function.
+    Rewrite(PhysicalFunction),
     /// The argument says whether shuffles may be dropped where buckets meet.
     Physical(fn(bool) -> Rule),
     /// A physical rule only for plans in which they may.
@@ -67,6 +73,24 @@ enum Step {
     Distributed(fn(Plan, &Origin<'_>) -> PlanResult<Plan>),
     /// A part of another step, which asks whether it is enabled.
     Part,
+}
+
+/// A function under the name of its row.
+#[derive(Debug)]
+struct Named(&'static str, PhysicalFunction);
+
+impl PhysicalOptimizerRule for Named {
+    fn name(&self) -> &'static str {
+        self.0
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+
+    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+        (self.1)(plan, config)
+    }
 }
 
 /// What a distributed plan was made from.
@@ -112,6 +136,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     let mut library = PhysicalOptimizer::new().rules;
     let rules = all().filter_map(|entry| match entry.step {
         Step::DataFusion => library.extract_if(.., |rule| rule.name() == entry.name).next(),
+        Step::Rewrite(rewrite) => Some(Arc::new(Named(entry.name, rewrite)) as Rule),
         Step::Physical(make) => Some(make(colocate)),
         Step::Colocated(make) => colocate.then(make),
         _ => None,
@@ -129,9 +154,9 @@ pub fn rewrite(plan: LogicalPlan, session: &SessionState) -> ancho_common::error
 }
 
 /// The enabled rules of the cost-based phase.
-pub(super) fn cost(session: &SessionState, exchanges: &Exchanges) -> Vec<Arc<dyn cost::Rule>> {
+pub(super) fn cost(session: &SessionState) -> Vec<(&'static str, CostRule)> {
     let rules = all().filter_map(|entry| match entry.step {
-        Step::Cost(make) if runs(entry, session) => Some(make(exchanges.clone())),
+        Step::Cost(rewrite) if runs(entry, session) => Some((entry.name, rewrite)),
         _ => None,
     });
     rules.collect()

@@ -19,6 +19,8 @@ use ancho_semantics::{
 };
 use ancho_sql::limits::passes as limits;
 use datafusion::{
+    error::Result,
+    logical_expr::LogicalPlan,
     physical_optimizer::{
         combine_partial_final_agg::CombinePartialFinalAggregate, projection_pushdown::ProjectionPushdown,
     },
@@ -27,15 +29,15 @@ use datafusion::{
 
 use super::{
     Entry, Need, Rule,
-    Step::{self, Analyze, Colocated, Cost, DataFusion, Distributed, Finish, Logical, Part, Physical},
+    Step::{self, Analyze, Colocated, Cost, DataFusion, Distributed, Finish, Logical, Part, Physical, Rewrite},
 };
 use crate::{
     catalog::time_zone::LocalCasts,
     distribute::{guard, slots::StampSlots},
     optimizer::{
-        asof_joins::OrientAsofJoins,
+        asof_joins,
         colocate::ColocateBuckets,
-        cost::join_order::JoinOrder,
+        cost::{Rule as _, join_order::JoinOrder},
         distinct, exchanges,
         infinite_columns::may_be_infinite,
         join_distribution::SpreadJoins,
@@ -43,18 +45,17 @@ use crate::{
         maintained::UseMaintainedAggregates,
         projections::PushProjections,
         pushdown::PushFilters,
-        recursion::PlanIterations,
+        recursion,
         reduce::{
-            self, aggregate_keys::PushKeysBelowAggregates, exchanges::Exchanges, index_keys::PushKeysToIndexes,
-            scan_keys::PushKeysToScans,
+            aggregate_keys, anti_joins, eager_aggregation, exchanges::Exchanges, index_keys, not_in, outer_joins,
+            running, scan_keys, semi_joins,
         },
-        sort_order::KeepSortOrder,
-        sorted_writes::SpreadSortedWrites,
-        source_aggregates, stages, sum_arguments,
+        sort_order, sorted_writes, source_aggregates, stages, sum_arguments,
         time_ranges::TimeRanges,
         top_n_per_group::TopNPerGroup,
         unused_columns::DropUnusedColumns,
     },
+    statistics::Estimator,
 };
 
 /// The phases by name, each with its rules.
@@ -121,27 +122,28 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         required("check_unnest", Logical(|| Arc::new(limits::CHECK_UNNEST)), "Limits what `unnest` makes"),
     ]),
     ("cost", &[
-        cost_based("ancho_simplify_outer_joins", Cost(|_| Arc::new(reduce::outer_joins::SimplifyOuterJoins)),
+        cost_based("ancho_simplify_outer_joins", Cost(|plan, _, _| outer_joins::rewrite(plan)),
             "Makes an outer join inner if an inner join above it has a key from its NULL-padded input"),
-        cost_based("ancho_plan_anti_joins", Cost(|_| Arc::new(reduce::anti_joins::PlanAntiJoins)),
+        cost_based("ancho_plan_anti_joins", Cost(|plan, _, _| anti_joins::rewrite(plan)),
             "Makes a left join an anti join if `IS NULL` keeps only its unmatched rows"),
-        cost_based("ancho_running_aggregates", Cost(|_| Arc::new(reduce::running::RunningAggregates)),
+        cost_based("ancho_running_aggregates", Cost(|plan, estimator, _| running::rewrite(plan, estimator)),
             "Aggregates the matches of an inequality, or finds the nearest one, by a sort instead of a join"),
         cost_based("ancho_spread_not_in",
-            Cost(|exchanges| Arc::new(reduce::not_in::SpreadNotIn { tasks: exchanges.cluster.tasks })),
+            Cost(|plan, estimator, exchanges| not_in::rewrite(plan, estimator, exchanges.cluster.tasks)),
             "Runs a nullable `NOT IN` on all executors, as an anti join and a count of the subquery's NULLs"),
-        cost_based("ancho_push_semi_joins", Cost(|_| Arc::new(reduce::semi_joins::PushSemiJoins)),
+        cost_based("ancho_push_semi_joins", Cost(|plan, estimator, _| semi_joins::rewrite(plan, estimator)),
             "`IN`, `EXISTS` and `NOT EXISTS` filter the table that has their key before it is joined"),
-        cost_based("ancho_push_keys_below_aggregates", Cost(|_| Arc::new(PushKeysBelowAggregates)),
+        cost_based("ancho_push_keys_below_aggregates",
+            Cost(|plan, estimator, _| aggregate_keys::rewrite(plan, estimator)),
             "A subquery computes only the groups whose keys pass the outer query's filter"),
-        cost_based("ancho_join_order",
-            Cost(|Exchanges { cluster, partitioners }| Arc::new(JoinOrder { cluster, partitioners })),
+        cost_based(JoinOrder::NAME, Cost(order_joins),
             "Orders inner joins, also across derived tables and `WITH` queries"),
-        cost_based("ancho_aggregate_below_joins", Cost(|_| Arc::new(reduce::eager_aggregation::AggregateBelowJoins)),
+        cost_based("ancho_aggregate_below_joins",
+            Cost(|plan, estimator, _| eager_aggregation::rewrite(plan, estimator)),
             "Groups an input of a join first"),
-        cost_based("ancho_push_keys_to_indexes", Cost(|exchanges| Arc::new(PushKeysToIndexes(exchanges))),
+        cost_based("ancho_push_keys_to_indexes", Cost(index_keys::rewrite),
             "The keys of a small input reach an indexed scan beyond a shuffle"),
-        cost_based("ancho_push_keys_to_scans", Cost(|exchanges| Arc::new(PushKeysToScans(exchanges))),
+        cost_based("ancho_push_keys_to_scans", Cost(scan_keys::rewrite),
             "The keys of a filtered input filter scans beyond a shuffle or broadcast"),
     ]),
     ("finishing", &[
@@ -169,21 +171,21 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         required("ancho_insert_barriers", Physical(|_| Arc::new(InsertBarriers)), "Hides inputs from faulty rules"),
         required("OutputRequirements", DataFusion, "Records the order of the result"),
         required("join_selection", DataFusion, "Chooses the mode of joins that have none yet"),
-        required("ancho_orient_asof_joins", Physical(|_| Arc::new(OrientAsofJoins)),
+        required("ancho_orient_asof_joins", Rewrite(asof_joins::rewrite),
             "Builds on the right input of an `ASOF JOIN`"),
         required("ancho_spread_joins", Physical(|colocate| Arc::new(SpreadJoins { colocate })),
             "Fits those modes to a cluster"),
-        cost_based("ancho_plan_recursion", Physical(|_| Arc::new(PlanIterations::Joins)),
+        cost_based("ancho_plan_recursion", Rewrite(|plan, _| recursion::plan_joins(plan)),
             "A recursive query runs its invariant subplans once, and builds its joins on their rows"),
         optional("LimitedDistinctAggregation", DataFusion, "Stops a `DISTINCT` at its limit"),
         optional("ancho_push_filters", Physical(|_| Arc::new(PushFilters(Pre))), "Moves filters into scans"),
         optional("WindowTopN", DataFusion, "Has no effect with Ancho's settings"),
-        required("ancho_keep_sort_order", Physical(|_| Arc::new(KeepSortOrder::Sorts)),
+        required("ancho_keep_sort_order", Rewrite(|plan, _| sort_order::keep_sorts(plan)),
             "Requires the order of a sort that the result, a limit or a write observes"),
         required("EnsureRequirements", DataFusion, "Adds the shuffles and sorts that operators need"),
-        required("ancho_keep_sort_order", Physical(|_| Arc::new(KeepSortOrder::Streams)),
+        required("ancho_keep_sort_order", Rewrite(|plan, _| sort_order::keep_streams(plan)),
             "Keeps the rows above such a sort in one stream"),
-        cost_based("ancho_plan_recursion", Physical(|_| Arc::new(PlanIterations::Streams)),
+        cost_based("ancho_plan_recursion", Rewrite(|plan, _| recursion::plan_streams(plan)),
             "Keeps the work table in one stream"),
         optional("CombinePartialFinalAggregate", DataFusion, "Merges adjacent steps of an aggregate"),
         optional("OptimizeAggregateOrder", DataFusion, "Lets ordered aggregates use their input's order"),
@@ -203,7 +205,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
             "Gives scans the filters that joins and top-k sorts learn as they run"),
         required("SanityCheckPlan", DataFusion,
             "Checks that each operator gets the order and partitioning that it needs"),
-        optional("ancho_spread_sorted_writes", Physical(|_| Arc::new(SpreadSortedWrites)),
+        optional("ancho_spread_sorted_writes", Rewrite(sorted_writes::rewrite),
             "The executors sort the rows of a write with `ORDER BY`, bucket by bucket if they can"),
         required("ancho_stamp_slots", Physical(|_| Arc::new(StampSlots)), "Gives all scans one list of executors"),
         optional("ancho_colocate_buckets", Colocated(|| Arc::new(ColocateBuckets)),
@@ -282,4 +284,9 @@ const fn cost_based(name: &'static str, step: Step, effect: &'static str) -> Ent
 
 fn push_projections(_: bool) -> Rule {
     Arc::new(PushProjections(Arc::new(ProjectionPushdown::new())))
+}
+
+fn order_joins(plan: LogicalPlan, estimator: &Estimator, exchanges: &Exchanges) -> Result<LogicalPlan> {
+    let Exchanges { cluster, partitioners } = exchanges.clone();
+    JoinOrder { cluster, partitioners }.rewrite(plan, estimator)
 }

@@ -3,7 +3,7 @@ use ancho_common::{operators, workarounds::options::DISABLED_RULE};
 use datafusion::optimizer::Analyzer;
 
 use super::*;
-use crate::optimizer::{cost::size::Cluster, exchanges, hints, hot_keys, join_filters, join_selection, shared, stages};
+use crate::optimizer::{exchanges, hints, hot_keys, join_filters, join_selection, shared, stages};
 
 fn names(keep: fn(Step) -> bool) -> Vec<&'static str> {
     all().filter(|entry| keep(entry.step)).map(|entry| entry.name).collect()
@@ -35,13 +35,15 @@ fn rules_have_the_names_of_their_rows() {
     let made: Vec<_> = logical.chain(session.physical_optimizers().iter().map(|rule| rule.name())).collect();
     assert_eq!(
         made,
-        names(|step| matches!(step, Step::DataFusion | Step::Logical(_) | Step::Physical(_) | Step::Colocated(_)))
+        names(|step| matches!(
+            step,
+            Step::DataFusion | Step::Logical(_) | Step::Rewrite(_) | Step::Physical(_) | Step::Colocated(_)
+        ))
     );
     assert_eq!(rules(false).len() + 2, rules(true).len());
 
-    let cluster = Cluster { tasks: 2, broadcast_bytes: 1, colocate: true };
-    let made = cost(&session, &Exchanges { cluster, partitioners: Default::default() });
-    assert_eq!(made.iter().map(|rule| rule.name()).collect::<Vec<_>>(), names(|step| matches!(step, Step::Cost(_))));
+    let made: Vec<_> = cost(&session).into_iter().map(|(name, _)| name).collect();
+    assert_eq!(made, names(|step| matches!(step, Step::Cost(_))));
 }
 
 #[test]
@@ -68,7 +70,7 @@ fn each_step_is_listed_in_the_phase_that_runs_it() {
                 Step::Logical(_) => &["logical"],
                 Step::Cost(_) => &["cost"],
                 Step::Finish(_) => &["finishing"],
-                Step::Physical(_) | Step::Colocated(_) => &["physical"],
+                Step::Rewrite(_) | Step::Physical(_) | Step::Colocated(_) => &["physical"],
                 Step::Distributed(_) => &["stages", "operators"],
                 Step::Part => continue,
             };

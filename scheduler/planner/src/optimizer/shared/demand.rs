@@ -5,11 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::tree::{PlanTree, Tree};
+use ancho_common::tree::Tree;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
     common::{DFSchema, TableReference, tree_node::TreeNodeRecursion},
-    datasource::source_as_provider,
     error::Result,
     execution::SessionState,
     logical_expr::{
@@ -23,7 +22,11 @@ use super::{
     repeats,
     table::{self, SharedTable},
 };
-use crate::{optimizer::cost::infallible::is_infallible, subqueries};
+use crate::{
+    optimizer::cost::infallible::is_infallible,
+    scans::{for_each_scan, reads},
+    subqueries,
+};
 
 /// The part of a subplan's result that serves all its uses.
 pub(crate) struct Demand {
@@ -129,17 +132,12 @@ fn any_slice(uses: &[Vec<Expr>], common: &[Expr], schema: &DFSchema) -> Option<E
 fn scans_of(plan: &LogicalPlan) -> Vec<TableScan> {
     let mut scans = Vec::new();
     // The visitor raises no error.
-    let _ = plan.apply_plans(|node| {
-        if let LogicalPlan::TableScan(scan) = node {
-            scans.push(scan.clone());
-        }
-        Ok(TreeNodeRecursion::Continue)
-    });
+    let _ = for_each_scan(plan, |scan| scans.push(scan.clone()));
     scans
 }
 
 fn is_stored(scan: &TableScan) -> bool {
-    !source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<SharedTable>())
+    !reads::<SharedTable>(scan)
 }
 
 /// The tables that are joined to a filtered one. Its keys can prune their scans.

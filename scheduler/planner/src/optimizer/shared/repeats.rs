@@ -4,13 +4,12 @@ use std::collections::HashMap;
 use ancho_common::tree::PlanTree;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
-    datasource::source_as_provider,
     error::Result,
     logical_expr::{Distinct, LogicalPlan, TableScan},
 };
 
 use super::table::SharedTable;
-use crate::catalog::table::AnchoTable;
+use crate::{catalog::table::scanned_table, scans::reads};
 
 /// Most nodes of a plan that is searched. Comparing subplans takes quadratic time, and recurses.
 const MAX_NODES: usize = 500;
@@ -67,9 +66,8 @@ fn is_searched(plan: &LogicalPlan) -> bool {
 
 /// The table's ID and version, if it scans a table of the cluster without row IDs.
 fn version_of(scan: &TableScan) -> Option<(u64, u64)> {
-    let provider = source_as_provider(&scan.source).ok()?;
-    let table = provider.downcast_ref::<AnchoTable>()?.table();
-    (provider.schema().fields().len() == table.schema.0.fields().len()).then_some((table.id.0, table.version))
+    let table = scanned_table(scan)?;
+    (scan.source.schema().fields().len() == table.schema.0.fields().len()).then_some((table.id.0, table.version))
 }
 
 /// The `WITH` queries, derived tables and inputs of aggregates that do more than scan, outermost first.
@@ -109,7 +107,7 @@ fn runs_alone(plan: &LogicalPlan) -> bool {
     let walk = plan.apply_plans(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && version_of(scan).is_none()
-            && !source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<SharedTable>())
+            && !reads::<SharedTable>(scan)
         {
             return Ok(TreeNodeRecursion::Stop);
         }

@@ -5,14 +5,15 @@ use ancho_common::tree::PlanTree;
 use datafusion::{
     common::{
         TableReference,
-        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult},
     },
-    datasource::{provider_as_source, source_as_provider},
+    datasource::provider_as_source,
     error::Result,
     logical_expr::{LogicalPlan, TableSource},
 };
 
 use super::table::SharedTable;
+use crate::scans::{for_each_scan, provider};
 
 /// The shared results that a plan reads, by name.
 pub(crate) struct Results(HashMap<TableReference, Sources>);
@@ -25,15 +26,11 @@ struct Sources {
 impl Results {
     pub(crate) fn of(plan: &LogicalPlan) -> Result<Self> {
         let mut found = HashMap::new();
-        plan.apply_plans(|node| {
-            if let LogicalPlan::TableScan(scan) = node
-                && let Ok(provider) = source_as_provider(&scan.source)
-                && let Some(table) = provider.downcast_ref::<SharedTable>()
-            {
-                let unfilled = provider_as_source(Arc::new(SharedTable::unfilled(provider.schema(), table.rows())));
+        for_each_scan(plan, |scan| {
+            if let Some(table) = provider::<SharedTable>(scan) {
+                let unfilled = provider_as_source(Arc::new(SharedTable::unfilled(scan.source.schema(), table.rows())));
                 found.insert(scan.table_name.clone(), Sources { filled: Arc::clone(&scan.source), unfilled });
             }
-            Ok(TreeNodeRecursion::Continue)
         })?;
         Ok(Self(found))
     }

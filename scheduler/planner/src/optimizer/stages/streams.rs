@@ -1,7 +1,6 @@
 //! Gives a query over few rows fewer streams than the executors have cores. Each stream has its own buffers and messages.
 use ancho_common::plan::parameters::revealed;
 use datafusion::{
-    datasource::source_as_provider,
     execution::SessionState,
     logical_expr::{
         BinaryExpr, Expr, Filter, LogicalPlan, Operator,
@@ -11,7 +10,7 @@ use datafusion::{
 
 use super::sizes_stages;
 use crate::{
-    catalog::table::AnchoTable, distribute::topology::Topology, optimizer::cost::size::largest_input,
+    catalog::table::scanned_table, distribute::topology::Topology, optimizer::cost::size::largest_input,
     statistics::Estimator,
 };
 
@@ -76,7 +75,7 @@ pub(super) fn streams_for(rows: f64, tasks: usize) -> usize {
 /// they are compared without being decoded.
 fn scanned_share(filter: &Filter, estimator: &Estimator) -> Option<f64> {
     let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return None };
-    let is_stored = source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<AnchoTable>().is_some());
+    let is_stored = scanned_table(scan).is_some();
     let ranges =
         split_conjunction(&filter.predicate).into_iter().filter(|conjunct| is_stored && is_range(&revealed(conjunct)));
     let ranges = conjunction(ranges.cloned())?;
