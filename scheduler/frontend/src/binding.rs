@@ -29,6 +29,7 @@ use arrow::{
 use uuid::Uuid;
 
 use super::{edge::edge_schema, service::StatementKind};
+pub use crate::compat::binding::fit_parameters;
 
 /// Key of the metadata that marks a parameter as an operand of arithmetic.
 const OPERAND: &str = "ancho.operand";
@@ -111,15 +112,10 @@ fn in_zone(data_type: &DataType, zone: Option<&str>) -> DataType {
     }
 }
 
-/// The bound rows in the wanted types; the i-th column is parameter `$i`.
+/// The bound rows in the wanted types; the i-th column is parameter `$i`. `zone` is the session's; `None` is UTC.
 ///
 /// # Errors
 /// The number of columns is not that of the parameters, or a value does not fit an update's parameter.
-pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind) -> Result<RecordBatch> {
-    fit_in_zone(given, wanted, kind, None)
-}
-
-/// As [`fit_parameters`], in a session's time zone; `None` is UTC.
 pub(crate) fn fit_in_zone(
     given: &RecordBatch,
     wanted: &Schema,

@@ -72,18 +72,10 @@ impl StatementHandle {
         Self { sql, kind, wanted: Arc::new(Schema::empty()), parameters: None, changed: None, transaction: None }
     }
 
-    /// The handle as bytes, for a client that takes messages of at most `limit` bytes: it gets the handle in one.
+    /// The handle as bytes for `owner` alone, whose client takes messages of at most `limit` bytes: it gets it in one.
     ///
     /// # Errors
     /// `Exhausted`: text and parameters together are larger than that.
-    pub fn encode(&self, limit: usize) -> Result<Bytes> {
-        self.encode_for("", limit)
-    }
-
-    /// As [`StatementHandle::encode`], for the use of `owner` alone.
-    ///
-    /// # Errors
-    /// As that method.
     pub fn encode_for(&self, owner: &str, limit: usize) -> Result<Bytes> {
         let parameters = self.parameters.as_ref().map(|batch| encode_rows(&batch.schema(), Some(batch))).transpose()?;
         let wanted = if self.wanted.fields().is_empty() { Bytes::new() } else { encode_rows(&self.wanted, None)? };
@@ -111,14 +103,6 @@ impl StatementHandle {
             ));
         }
         Ok(bytes.into())
-    }
-
-    /// Reads what [`StatementHandle::encode`] wrote.
-    ///
-    /// # Errors
-    /// `NotFound`: the bytes are no handle of this version.
-    pub fn decode(bytes: &[u8]) -> Result<Self> {
-        Self::decode_for("", bytes)
     }
 
     /// Reads what [`StatementHandle::encode_for`] wrote for `owner`.

@@ -17,20 +17,13 @@ use ancho_core::{
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
-use metrics_exporter_prometheus::PrometheusHandle;
 
 pub use ancho_core::recorder::UPKEEP_INTERVAL;
 
-/// The recorder of this process, which all its nodes share, with what is counted here described.
-///
-/// # Errors
-/// Another recorder was installed by other means.
-pub fn install_recorder() -> Result<PrometheusHandle> {
-    start_recorder()?;
-    ancho_core::recorder::install()
-}
+pub use crate::compat::metrics::install_recorder;
 
-/// The same without a handle, so that the series of dropped tables can be removed.
+/// Starts the recorder of this process, which all its nodes share, and describes what is counted here. It gives no
+/// handle, so that the series of dropped tables can be removed.
 pub(crate) fn start_recorder() -> Result<()> {
     ancho_core::recorder::start()?;
     describe_counter!("ancho_query_total", "Statements that ended, by outcome");

@@ -1,2 +1,3 @@
 //! Released items that the product no longer uses.
 pub mod csv_format;
+pub(crate) mod filters;

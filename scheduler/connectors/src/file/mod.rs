@@ -1,4 +1,5 @@
 //! Files as a source: they are listed, inspected, merged into one schema and scanned as a table.
+mod compat;
 mod http;
 mod listed;
 mod misfit;
@@ -17,7 +18,7 @@ use ancho_common::{
 };
 #[doc(hidden)]
 pub use ancho_files::{BadRow, Sieve, made_up_for};
-use ancho_files::{Columns, Survey, is_text, lacks_header, listing, scan::FileOrigin, survey};
+use ancho_files::{Columns, Survey, is_text, listing, scan::FileOrigin, survey};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     catalog::TableProvider,
@@ -30,13 +31,14 @@ use futures::future::BoxFuture;
 use object_store::{ObjectMeta, ObjectStore};
 
 use self::provider::FileTable;
-#[doc(hidden)]
-pub use self::{listed::with_file_names, splits::first_null};
 pub use self::{
+    compat::{table, table_as},
     listed::{Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits},
 };
+#[doc(hidden)]
+pub use self::{listed::with_file_names, splits::first_null};
 pub use crate::compat::csv_format;
 use crate::connector::Connector;
 
@@ -49,35 +51,7 @@ impl Connector for Files<'_> {
     }
 }
 
-/// The files of a source as a table whose columns are those of all files together.
-///
-/// # Errors
-/// `NotFound` if there is no such file, naming the source. Otherwise what keeps the files from being read.
-pub async fn table(session: &SessionState, source: &SourceSpec) -> Result<Arc<dyn TableProvider>> {
-    table_as(session, source, Ok).await
-}
-
-/// As [`table`], with the columns that `declared` makes of those that were found. They are matched by name, or by
-/// position in files without a header.
-///
-/// # Errors
-/// As [`table`], and those of `declared`.
-pub async fn table_as(
-    _session: &SessionState,
-    source: &SourceSpec,
-    declared: impl FnOnce(SchemaRef) -> Result<SchemaRef>,
-) -> Result<Arc<dyn TableProvider>> {
-    let found = open(source, Columns::Inferred { declared: Vec::new(), stored: None }).await?;
-    let schema = declared(Arc::clone(&found.schema))?;
-    let columns: Vec<Option<usize>> = if lacks_header(&found.origin.options) {
-        (0..schema.fields().len()).map(Some).collect()
-    } else {
-        schema.fields().iter().map(|field| found.schema.index_of(field.name()).ok()).collect()
-    };
-    Ok(found.select(schema, &columns).into_provider())
-}
-
-/// The files that [`table`] would read from the source's store, sorted by path.
+/// The files of a source in its store, sorted by path.
 ///
 /// # Errors
 /// `NotFound` if there is none. Otherwise what keeps them from being listed.
@@ -155,10 +129,6 @@ pub fn failure_reason(error: &Error) -> Option<&'static str> {
         return Some("object_generation_changed");
     }
     is_corrupt_parquet(error).then_some("parquet_decode")
-}
-
-async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
-    open_all(source, std::slice::from_ref(&source.from), columns, &[]).await
 }
 
 async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns, key: &[String]) -> Result<FileTable> {

@@ -10,7 +10,7 @@ use datafusion::{
 };
 use tempfile::TempDir;
 
-use super::*;
+use super::{compat::open, *};
 
 fn hive() -> TempDir {
     let directory = tempfile::tempdir().unwrap();

@@ -5,10 +5,7 @@ mod predicate;
 mod tests;
 mod time;
 
-use ancho_common::{
-    error::Result,
-    spec::{DatasetSpec, refresh::TimeFormat},
-};
+use ancho_common::{error::Result, spec::DatasetSpec};
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};
 use datafusion::{execution::SessionState, logical_expr::Expr};
@@ -17,25 +14,12 @@ pub use self::{
     predicate::Predicate,
     time::{Position, TimeColumn},
 };
-
-/// The rows whose `column` is at or after `instant`. A date counts while any of its day does; times without a zone are UTC.
-///
-/// # Errors
-/// `Invalid`, naming the column, if it holds no times in that format.
-pub fn time_at_or_after(
-    schema: &Schema,
-    column: &str,
-    format: Option<TimeFormat>,
-    instant: DateTime<Utc>,
-) -> Result<Expr> {
-    let time = TimeColumn::of(schema, "time_column", column, format)?.with_instants()?;
-    Ok(time.pushable_at_or_after(Position::from(instant)))
-}
+pub use crate::compat::filters::time_at_or_after;
 
 /// The rows that `retention_period` keeps, which include those without a time. `None` without a period.
 ///
 /// # Errors
-/// As [`time_at_or_after`].
+/// `Invalid`, naming the column, if it holds no times in its format.
 pub fn unexpired(spec: &DatasetSpec, schema: &Schema, now: DateTime<Utc>) -> Result<Option<Expr>> {
     let options = spec.refresh();
     let Some((column, period)) = spec.time_column.as_ref().zip(options.retention_period) else { return Ok(None) };

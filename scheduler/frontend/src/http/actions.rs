@@ -18,6 +18,8 @@ use super::{
 };
 use crate::statements::Statements;
 
+pub(super) const SNAPSHOTS: &str = "ancho.snapshots";
+
 pub(super) async fn ready(
     Extension(statements): Extension<Arc<Statements>>,
     uri: Uri,
@@ -77,13 +79,6 @@ pub(super) async fn refresh(
     Ok((StatusCode::CREATED, Json(done)).into_response())
 }
 
-pub(super) async fn cancel_refresh(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-) -> Result<Response, HttpError> {
-    acted(&statements, "ancho.cancel_refresh", json!({ "table": name }).to_string().into()).await
-}
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AccelerationPatch {
@@ -101,25 +96,15 @@ pub(super) async fn set_refresh_sql(
     acted(&statements, "ancho.set_refresh_sql", wanted.to_string().into()).await
 }
 
-pub(super) async fn list_snapshots(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-) -> Result<Response, HttpError> {
-    snapshots(&statements, &json!({ "table": name })).await
-}
-
-pub(super) async fn verify_snapshot(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-) -> Result<Response, HttpError> {
-    snapshots(&statements, &json!({ "table": name, "verify": true })).await
-}
-
-pub(super) async fn create_snapshot(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-) -> Result<Response, HttpError> {
-    snapshots(&statements, &json!({ "table": name, "create": true })).await
+/// A route to an action about the dataset in the path. `flag` is a further field of its request, which is set.
+pub(super) fn of_dataset(method: MethodFilter, action: &'static str, flag: Option<&'static str>) -> MethodRouter {
+    on(method, async move |Extension(statements): Extension<Arc<Statements>>, Name(name): Name| {
+        let mut wanted = json!({ "table": name });
+        if let Some(flag) = flag {
+            wanted[flag] = Value::Bool(true);
+        }
+        acted(&statements, action, wanted.to_string().into()).await
+    })
 }
 
 /// Names a snapshot.
@@ -129,38 +114,15 @@ struct ChosenSnapshot {
     snapshot_id: String,
 }
 
-impl ChosenSnapshot {
-    fn of(body: &[u8]) -> Result<Self> {
-        serde_json::from_slice(body)
-            .map_err(|e| Error::invalid(format!("send {{\"snapshot_id\": the id of a listed snapshot}}: {e}")))
-    }
+/// A route that does `verb` to the snapshot that its body names.
+pub(super) fn of_snapshot(method: MethodFilter, verb: &'static str) -> MethodRouter {
+    on(method, async move |Extension(statements): Extension<Arc<Statements>>, Name(name): Name, body: WholeBody| {
+        act_on_snapshot(&statements, verb, &name, &body.0).await
+    })
 }
 
-pub(super) async fn pin_snapshot(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-    WholeBody(body): WholeBody,
-) -> Result<Response, HttpError> {
-    let ChosenSnapshot { snapshot_id } = ChosenSnapshot::of(&body)?;
-    snapshots(&statements, &json!({ "table": name, "pin": snapshot_id })).await
-}
-
-pub(super) async fn unpin_snapshot(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-) -> Result<Response, HttpError> {
-    snapshots(&statements, &json!({ "table": name, "unpin": true })).await
-}
-
-pub(super) async fn restore_snapshot(
-    Extension(statements): Extension<Arc<Statements>>,
-    Name(name): Name,
-    WholeBody(body): WholeBody,
-) -> Result<Response, HttpError> {
-    let ChosenSnapshot { snapshot_id } = ChosenSnapshot::of(&body)?;
-    snapshots(&statements, &json!({ "table": name, "restore": snapshot_id })).await
-}
-
-async fn snapshots(statements: &Statements, wanted: &Value) -> Result<Response, HttpError> {
-    acted(statements, "ancho.snapshots", wanted.to_string().into()).await
+async fn act_on_snapshot(statements: &Statements, verb: &str, name: &str, body: &[u8]) -> Result<Response, HttpError> {
+    let ChosenSnapshot { snapshot_id } = serde_json::from_slice(body)
+        .map_err(|e| Error::invalid(format!("send {{\"snapshot_id\": the id of a listed snapshot}}: {e}")))?;
+    acted(statements, SNAPSHOTS, json!({ "table": name, verb: snapshot_id }).to_string().into()).await
 }

@@ -3,11 +3,11 @@ use ancho_core::error::Error;
 use axum::{
     Router,
     response::Response,
-    routing::{MethodFilter, MethodRouter, delete, get, patch, post, put},
+    routing::{MethodFilter, MethodRouter, delete, get, patch, post},
 };
 
 use super::{
-    actions::{self, act, of_statement, show},
+    actions::{self, SNAPSHOTS, act, of_dataset, of_snapshot, of_statement, show},
     cdc,
     error::HttpError,
     extract::Name,
@@ -55,14 +55,22 @@ fn handler(method: &str, path: &str) -> Option<MethodRouter> {
         ("POST", "/v1/datasets/{name}/cdc") => post(cdc::receive),
         ("PATCH", "/v1/datasets/{name}/acceleration") => patch(actions::set_refresh_sql),
         ("POST", "/v1/datasets/{name}/acceleration/refresh") => post(actions::refresh),
-        ("DELETE", "/v1/datasets/{name}/acceleration/refresh") => delete(actions::cancel_refresh),
-        ("GET", "/v1/datasets/{name}/acceleration/snapshots") => get(actions::list_snapshots),
-        ("POST", "/v1/datasets/{name}/acceleration/snapshots") => post(actions::create_snapshot),
-        ("PUT", "/v1/datasets/{name}/acceleration/snapshots/pin") => put(actions::pin_snapshot),
-        ("DELETE", "/v1/datasets/{name}/acceleration/snapshots/pin") => delete(actions::unpin_snapshot),
-        ("POST", "/v1/datasets/{name}/acceleration/snapshots/current") => post(actions::pin_snapshot),
-        ("POST", "/v1/datasets/{name}/acceleration/snapshots/restore") => post(actions::restore_snapshot),
-        ("POST", "/v1/datasets/{name}/acceleration/snapshots/verify") => post(actions::verify_snapshot),
+        ("DELETE", "/v1/datasets/{name}/acceleration/refresh") => {
+            of_dataset(MethodFilter::DELETE, "ancho.cancel_refresh", None)
+        }
+        ("GET", "/v1/datasets/{name}/acceleration/snapshots") => of_dataset(MethodFilter::GET, SNAPSHOTS, None),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots") => {
+            of_dataset(MethodFilter::POST, SNAPSHOTS, Some("create"))
+        }
+        ("PUT", "/v1/datasets/{name}/acceleration/snapshots/pin") => of_snapshot(MethodFilter::PUT, "pin"),
+        ("DELETE", "/v1/datasets/{name}/acceleration/snapshots/pin") => {
+            of_dataset(MethodFilter::DELETE, SNAPSHOTS, Some("unpin"))
+        }
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/current") => of_snapshot(MethodFilter::POST, "pin"),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/restore") => of_snapshot(MethodFilter::POST, "restore"),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/verify") => {
+            of_dataset(MethodFilter::POST, SNAPSHOTS, Some("verify"))
+        }
         // `auth::protect_http` adds the routes for logging in.
         _ => return None,
     })
