@@ -145,7 +145,9 @@ impl CreateView {
     /// Those of its tables, and of the functions that it calls in `state`.
     fn bindings(&self, state: &ClusterState, scope: &Scope) -> Bindings {
         let mut bindings = self.query.bindings.clone();
-        if let DfStatement::Statement(mut sql) = self.query.statement.clone() {
+        if !state.functions().is_empty()
+            && let DfStatement::Statement(mut sql) = self.query.statement.clone()
+        {
             bindings.extend(bind_calls(&mut sql, state, scope));
         }
         bindings
