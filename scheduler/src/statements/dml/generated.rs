@@ -55,14 +55,9 @@ impl Overriding {
     }
 }
 
-/// Refuses a value that a column does not take. `value` is `None` if a query computes it, and `insert` in an update.
-pub(super) fn check_value(
-    generation: &Generation,
-    column: &str,
-    value: Option<&SqlExpr>,
-    insert: Option<Overriding>,
-) -> Result<()> {
-    if value.is_some_and(defaults::is_keyword) || insert.is_some_and(|clause| clause.ignores(generation, column)) {
+/// Refuses a value other than `DEFAULT` for a column that takes none. `insert` is `None` in an update.
+pub(super) fn check_value(generation: &Generation, column: &str, insert: Option<Overriding>) -> Result<()> {
+    if insert.is_some_and(|clause| clause.ignores(generation, column)) {
         return Ok(());
     }
     if generation.expressions.contains_key(column) {
@@ -93,9 +88,16 @@ pub(super) fn checked(
     value: &SqlExpr,
     insert: Option<Overriding>,
 ) -> Result<SqlExpr> {
-    check_value(generation, column.name(), Some(value), insert)?;
+    if !defaults::is_keyword(value) {
+        check_value(generation, column.name(), insert)?;
+    }
+    if refuses_null(generation, column.name(), insert) { not_null(column, value) } else { Ok(value.clone()) }
+}
+
+/// The value in a form that fails if it is NULL. `DEFAULT` stays as it is.
+pub(super) fn not_null(column: &Field, value: &SqlExpr) -> Result<SqlExpr> {
     let is_number = matches!(value, SqlExpr::Value(value) if matches!(value.value, Value::Number(..)));
-    if is_number || defaults::is_keyword(value) || !refuses_null(generation, column.name(), insert) {
+    if is_number || defaults::is_keyword(value) {
         return Ok(value.clone());
     }
     let (check, to) = (identity_value::function(), column.data_type());

@@ -29,7 +29,7 @@ use datafusion::{
 
 use super::{
     check_clauses,
-    generated::{Overriding, check_value, checked, refuses_null, without_nulls},
+    generated::{Overriding, check_value, not_null, refuses_null, without_nulls},
     quoted, returning,
     run::Write,
     target::Target,
@@ -211,13 +211,9 @@ pub(crate) async fn plan_apart(
     parameters: Option<&RecordBatch>,
 ) -> PlanResult<Apart> {
     let mut statement = statement.clone();
-    let insert = match &mut statement {
-        DfStatement::Statement(sql) => match sql.as_mut() {
-            Sql::Insert(insert) => insert,
-            _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
-        },
-        _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
-    };
+    let misparsed = || Error::internal("an INSERT was parsed as something else");
+    let DfStatement::Statement(sql) = &mut statement else { return Err(misparsed().into()) };
+    let Sql::Insert(insert) = sql.as_mut() else { return Err(misparsed().into()) };
     let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
     let overriding = Overriding::take(&mut insert.columns);
     let is_query = insert.source.as_mut().is_some_and(|source| list_of(&mut source.body).is_none());
@@ -225,9 +221,9 @@ pub(crate) async fn plan_apart(
         && let Some(table) = object_name(name).ok().and_then(|name| state.table(&name))
         && table.generates()
     {
-        check_values(insert, table, overriding, parameters)?;
+        refuse_listed_nulls(insert, table, overriding, parameters)?;
     }
-    resolve_defaults(insert, state)?;
+    let defaulted = resolve_defaults(insert, state)?;
     let listed = insert.columns.clone();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
@@ -240,8 +236,10 @@ pub(crate) async fn plan_apart(
     let has_names = !listed.is_empty() || width < given.len();
     given.truncate(width);
     let named = if has_names { given.clone() } else { Vec::new() };
+    for (_, column) in given.iter().enumerate().filter(|(position, _)| !defaulted.contains(position)) {
+        check_value(&generation, column, Some(overriding))?;
+    }
     if is_query {
-        given.iter().try_for_each(|column| check_value(&generation, column, None, Some(overriding)))?;
         let unchecked = given.iter().filter(|column| refuses_null(&generation, column, Some(overriding)));
         rows = without_nulls(&table, rows, &Vec::from_iter(unchecked.cloned()))?;
     }
@@ -272,8 +270,8 @@ fn given_columns(table: &Table, listed: &[ObjectName]) -> Vec<String> {
     }
 }
 
-/// Refuses listed values that identity and generated columns do not take.
-fn check_values(
+/// As [`without_nulls`], but value by value: in a list, `DEFAULT` may stand in the same column, and becomes NULL.
+fn refuse_listed_nulls(
     insert: &mut Insert,
     table: &Table,
     overriding: Overriding,
@@ -283,13 +281,13 @@ fn check_values(
     let Some(values) = insert.source.as_mut().and_then(|source| list_of(&mut source.body)) else { return Ok(()) };
     // Otherwise parameters stay bare, so that they get the column's type and the statement a template.
     let binds_null = parameters.is_some_and(|bound| bound.columns().iter().any(|values| values.is_nullable()));
-    for (position, column) in given.iter().enumerate().filter(|(_, column)| generation.has(column)) {
+    for (position, column) in
+        given.iter().enumerate().filter(|(_, column)| refuses_null(&generation, column, Some(overriding)))
+    {
         let field = table.schema.0.field_with_name(column)?;
         for value in values.rows.iter_mut().filter_map(|row| row.content.get_mut(position)) {
             if binds_null || !matches!(&*value, SqlExpr::Value(bare) if matches!(bare.value, Value::Placeholder(_))) {
-                *value = checked(&generation, field, value, Some(overriding))?;
-            } else {
-                check_value(&generation, column, Some(value), Some(overriding))?;
+                *value = not_null(field, value)?;
             }
         }
     }
@@ -306,28 +304,32 @@ fn list_of(mut body: &mut SetExpr) -> Option<&mut Values> {
     }
 }
 
-/// Replaces `DEFAULT VALUES` and the keyword `DEFAULT` in a list of values.
-fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
-    let TableObject::TableName(name) = &insert.table else { return Ok(()) };
+/// Replaces `DEFAULT VALUES` and the keyword `DEFAULT` in a list of values. Returns the positions that had nothing else.
+fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<Vec<usize>> {
+    let TableObject::TableName(name) = &insert.table else { return Ok(Vec::new()) };
     if insert.source.is_none() {
         // The other columns are left out, and so get their defaults too.
         let table = writable(state, &object_name(name)?)?;
         insert.columns = vec![ObjectName::from(vec![quoted(table.schema.0.field(0).name())])];
         insert.source = Some(parse_query("VALUES (DEFAULT)")?);
     }
-    let Some(values) = insert.source.as_mut().and_then(|source| list_of(&mut source.body)) else { return Ok(()) };
+    let Some(values) = insert.source.as_mut().and_then(|source| list_of(&mut source.body)) else {
+        return Ok(Vec::new());
+    };
     if !values.rows.iter().flat_map(|row| &row.content).any(defaults::is_keyword) {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let table = writable(state, &object_name(name)?)?;
     defaults::check_known(&table)?;
     let defaults = listed_defaults(&table, &insert.columns)?;
+    let mut defaulted = Vec::from_iter(0..defaults.len());
     for row in &mut values.rows {
+        defaulted.retain(|position| row.content.get(*position).is_some_and(defaults::is_keyword));
         for (position, value) in row.content.iter_mut().enumerate().filter(|(_, value)| defaults::is_keyword(value)) {
             *value = defaults.get(position).cloned().unwrap_or_else(|| SqlExpr::value(Value::Null));
         }
     }
-    Ok(())
+    Ok(defaulted)
 }
 
 /// The default for each position of a row of values.
