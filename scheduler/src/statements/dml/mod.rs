@@ -55,10 +55,6 @@ pub struct Change {
     form: Form,
     /// Tables that a leading `WITH` defines.
     with: Option<With>,
-    restarts_identity: bool,
-    /// The further tables of `TRUNCATE a, b`.
-    others: Vec<ObjectName>,
-    cascades: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -69,8 +65,8 @@ enum Form {
     Update(Box<Update>),
     /// `MERGE INTO t USING … ON … WHEN …`
     Merge(Box<Merge>),
-    /// `TRUNCATE TABLE t`
-    Truncate(ObjectName),
+    /// `TRUNCATE TABLE t, …`, with at least one table.
+    Truncate { tables: Vec<ObjectName>, restarts_identity: bool, cascades: bool },
 }
 
 /// What is to be done to the target.
@@ -101,42 +97,26 @@ impl Change {
                 merge::check(merge)?;
                 Form::Merge(Box::new(merge.clone()))
             }
-            Sql::Truncate(truncate) => Form::Truncate(truncated(truncate)?),
+            Sql::Truncate(truncate) => truncation(truncate)?,
             _ => return Ok(None),
         };
-        let restarts_identity =
-            matches!(statement, Sql::Truncate(Truncate { identity: Some(TruncateIdentityOption::Restart), .. }));
-        let (others, cascades) = match statement {
-            Sql::Truncate(all) => (
-                all.table_names.iter().skip(1).map(|table| table.name.clone()).collect(),
-                all.cascade == Some(CascadeOption::Cascade),
-            ),
-            _ => (Vec::new(), false),
-        };
-        Ok(Some(Self { form, with, restarts_identity, others, cascades }))
+        Ok(Some(Self { form, with }))
     }
 
     /// One `TRUNCATE` for each table, if it has several or says `CASCADE`.
     pub(crate) fn truncations(&self) -> Option<Vec<Self>> {
-        let Form::Truncate(first) = &self.form else { return None };
-        let (restarts_identity, cascades) = (self.restarts_identity, false);
-        let one = |name: &ObjectName| Self {
-            form: Form::Truncate(name.clone()),
-            with: None,
-            restarts_identity,
-            others: Vec::new(),
-            cascades,
-        };
-        (self.cascades || !self.others.is_empty()).then(|| [first].into_iter().chain(&self.others).map(one).collect())
+        let Form::Truncate { ref tables, restarts_identity, cascades } = self.form else { return None };
+        let one = |name: &ObjectName| Form::Truncate { tables: vec![name.clone()], restarts_identity, cascades: false };
+        (cascades || tables.len() > 1).then(|| tables.iter().map(|name| Self { form: one(name), with: None }).collect())
     }
 
     pub(crate) fn cascades(&self) -> bool {
-        self.cascades
+        matches!(self.form, Form::Truncate { cascades: true, .. })
     }
 
     /// Whether it is `TRUNCATE … RESTART IDENTITY`.
     pub(crate) fn restarts_identity(&self) -> bool {
-        self.restarts_identity
+        matches!(self.form, Form::Truncate { restarts_identity: true, .. })
     }
 
     /// The table whose rows change.
@@ -145,7 +125,7 @@ impl Change {
     /// It is not named like a table.
     pub fn table(&self) -> Result<TableName> {
         match &self.form {
-            Form::Truncate(name) => object_name(name),
+            Form::Truncate { tables, .. } => object_name(&tables[0]),
             Form::Delete(delete) => Target::name(&delete_target(delete)?.relation),
             Form::Update(update) => Target::name(&update.table.relation),
             Form::Merge(merge) => Target::name(&merge.table),
@@ -158,7 +138,7 @@ impl Change {
     /// `Invalid` for columns that do not exist or are set twice; `Unsupported`, naming the clause.
     pub fn plan(&self, table: &Table) -> Result<Planned> {
         let planned = match &self.form {
-            Form::Truncate(_) => Planned::Clear,
+            Form::Truncate { .. } => Planned::Clear,
             Form::Delete(delete) => planned_delete(delete, table)?,
             Form::Update(update) => planned_update(update, table)?,
             Form::Merge(merge) => Planned::Changes(WriteForm::Changes, merge::query(merge, table)?),
@@ -182,7 +162,7 @@ impl Change {
                 Some(OutputClause::Returning { select_items, .. }) => (&merge.table, Some(select_items)),
                 _ => return Ok(None),
             },
-            Form::Truncate(_) => return Ok(None),
+            Form::Truncate { .. } => return Ok(None),
         };
         let Some(items) = items else { return Ok(None) };
         let query = returning::query(&Target::of(relation, table)?, items.clone())?;
@@ -257,16 +237,21 @@ fn check_update(update: &Update) -> Result<()> {
     )
 }
 
-fn truncated(truncate: &Truncate) -> Result<ObjectName> {
+fn truncation(truncate: &Truncate) -> Result<Form> {
     check_clauses(
         "TRUNCATE",
         &[
             (truncate.partitions.is_some(), "PARTITION"),
             (truncate.on_cluster.is_some(), "ON CLUSTER"),
             (truncate.if_exists, "IF EXISTS"),
+            (truncate.table_names.is_empty(), "of no table"),
         ],
     )?;
-    truncate.table_names.first().map(|table| table.name.clone()).ok_or_else(|| unsupported("TRUNCATE", "of no table"))
+    Ok(Form::Truncate {
+        tables: truncate.table_names.iter().map(|table| table.name.clone()).collect(),
+        restarts_identity: matches!(truncate.identity, Some(TruncateIdentityOption::Restart)),
+        cascades: truncate.cascade == Some(CascadeOption::Cascade),
+    })
 }
 
 fn delete_target(delete: &Delete) -> Result<&TableWithJoins> {

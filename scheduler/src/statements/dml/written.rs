@@ -12,7 +12,7 @@ impl Change {
             Form::Delete(delete) => Some(Sql::Delete(delete.as_ref().clone())),
             Form::Update(update) => Some(Sql::Update(update.as_ref().clone())),
             Form::Merge(merge) => Some(Sql::Merge(merge.as_ref().clone())),
-            Form::Truncate(_) => None,
+            Form::Truncate { .. } => None,
         }
     }
 
