@@ -543,8 +543,8 @@ impl StatementContext {
             writer.with_draws(Draws::of(attempt)).write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
-            failure.error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;
-            self.hide_values(&mut failure.error, &table.name, matches!(kind, WriteKind::Change(_)));
+            let error = Box::pin(self.writer.unless_replaced(failure.error.clone(), table, caller)).await;
+            failure.error = self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_)));
         }
         written
     }

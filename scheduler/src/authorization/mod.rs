@@ -142,7 +142,7 @@ impl StatementContext {
 
     /// Replaces the message of a write's error that may quote stored values, unless the user may read the table.
     /// With `reads_rows`, casts, checks and partition expressions ran over stored rows, and any of them may quote one.
-    pub(crate) fn hide_values(&self, error: &mut Error, table: &TableName, reads_rows: bool) {
+    pub(crate) fn hide_values(&self, mut error: Error, table: &TableName, reads_rows: bool) -> Error {
         let is_of_values = matches!(
             error.kind,
             ErrorKind::Invalid | ErrorKind::OutOfRange | ErrorKind::Unsupported | ErrorKind::Internal
@@ -152,15 +152,16 @@ impl StatementContext {
                 format!("a duplicate value violates the primary key or a unique constraint of table {table}")
             }
             // These name only the constraint or the column.
-            Some(Condition::CheckViolation | Condition::NotNull) => return,
+            Some(Condition::CheckViolation | Condition::NotNull) => return error,
             _ if reads_rows && is_of_values => {
                 format!("a value or a constraint could not be evaluated for a row of table {table}; {WITHHELD_CAUSE}")
             }
-            _ => return,
+            _ => return error,
         };
         if self.check(&[Need::Table(Privilege::Select, table.clone())], &self.node().state()).is_err() {
             error.message = message;
         }
+        error
     }
 
     /// Replaces the message of an error that may quote a partition's key, unless the user may read its table.

@@ -55,10 +55,7 @@ impl StatementContext {
                     }
                     None => None,
                 };
-                self.append_rows(&name, ingest, caller).await.map_err(|mut error| {
-                    self.hide_values(&mut error, &name, false);
-                    error
-                })
+                self.append_rows(&name, ingest, caller).await.map_err(|error| self.hide_values(error, &name, false))
             }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
                 self.admit_load(&name, ingest.there == WhereThere::Replace).await?;

@@ -97,10 +97,7 @@ impl Materialized {
             }
             Self::Refresh { name, with_data } => {
                 let former = existing(state, name)?;
-                let hide_values = |mut error: Error| {
-                    engine.hide_values(&mut error, name, true);
-                    error
-                };
+                let hide_values = |error: Error| engine.hide_values(error, name, true);
                 if *with_data && engine.transaction().is_none() {
                     let (cluster, name) = (engine.as_cluster(), name.to_string());
                     let left = "the refresh is cancelled, unless it was committing";

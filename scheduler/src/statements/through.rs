@@ -78,10 +78,7 @@ impl StatementContext {
             _ => Box::pin(self.row_changes(table, rows, named)).await?,
         };
         let written = Box::pin(self.send_through(table, &changes, caller)).await;
-        Ok(written.map_err(|mut error| {
-            self.hide_values(&mut error, &table.name, matches!(kind, WriteKind::Change(_)));
-            error
-        })?)
+        Ok(written.map_err(|error| self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_))))?)
     }
 
     /// Inserts the rows of a plan that has the table's columns.

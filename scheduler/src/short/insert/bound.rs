@@ -214,12 +214,8 @@ impl StatementContext {
             let slices: Vec<DfResult<RecordBatch>> =
                 split_batch(rows, TARGET_MESSAGE_BYTES).into_iter().map(Ok).collect();
             let rows: SendableRecordBatchStream = Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(slices)));
-            Box::pin(self.append_stream((state, &table), rows, Draws::of(attempt), caller)).await.map_err(
-                |mut error| {
-                    self.hide_values(&mut error, &table.name, false);
-                    error
-                },
-            )?
+            let appended = Box::pin(self.append_stream((state, &table), rows, Draws::of(attempt), caller)).await;
+            appended.map_err(|error| self.hide_values(error, &table.name, false))?
         };
         Ok(Tried::Written { bound, changed: i64::try_from(changed).unwrap_or(i64::MAX) })
     }

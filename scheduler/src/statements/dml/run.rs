@@ -119,10 +119,8 @@ impl StatementContext {
         let writer = Box::new(self.writer().clone().with_draws(Draws::of(attempt)));
         if let Some(generator) = Box::pin(writer.generator(&table, kind)).await? {
             let completed = caller.unless_gone(generator.complete(&held)).await;
-            held = completed.map_err(|mut error| {
-                self.hide_values(&mut error, &table.name, matches!(kind, WriteKind::Change(_)));
-                error
-            })?;
+            held = completed
+                .map_err(|error| self.hide_values(error, &table.name, matches!(kind, WriteKind::Change(_))))?;
         }
         if !first_of.is_empty() {
             held = first_rows(attempt, &held, &first_of)?;

@@ -71,10 +71,9 @@ pub(crate) fn receive(engine: StatementContext, name: String, push: Push) -> Box
                 sleep(OWNER_PAUSE).await;
             } else if !is_overtaken && error.kind != ErrorKind::Conflict {
                 metrics::failed(&name.to_string());
-                let mut error = surface(error);
+                let error = surface(error);
                 note(engine.node(), &name.to_string(), Some(&error)).boxed().await;
-                user.hide_values(&mut error, &name, false);
-                return Err(user.hide_partition_keys(error));
+                return Err(user.hide_partition_keys(user.hide_values(error, &name, false)));
             }
             state = newest;
         }
