@@ -9,7 +9,7 @@ use ancho_common::{
 };
 use ancho_planner::catalog::definition::stored_type;
 use ancho_sql::ast::versions;
-use arrow::datatypes::{Field, FieldRef};
+use arrow::datatypes::{Field, FieldRef, SchemaRef};
 use datafusion::{
     execution::SessionState,
     logical_expr::{
@@ -52,14 +52,19 @@ pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str
         return Err(Error::unsupported(format!("{data_type} is not supported for a source's column; declare VARCHAR")));
     }
     let column = ColumnDef { name: Ident::new("c"), data_type, options: Vec::new() };
-    let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("c")])).columns(vec![column]).build();
-    let plan = session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).await?;
-    let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
-        return Err(Error::internal("a column was planned as something else"));
-    };
-    let field = Field::new(name, stored_type(create.input.schema().field(0).data_type()), true);
+    let planned = planned_column(session, column).await?;
+    let field = Field::new(name, stored_type(planned.field(0).data_type()), true);
     storable::check_column(&field)?;
     Ok(field)
+}
+
+/// The schema that DataFusion gives a table of this one column.
+pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) -> Result<SchemaRef> {
+    let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column]).build();
+    match session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).await? {
+        LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Ok(Arc::clone(create.input.schema().inner())),
+        _ => Err(Error::internal("a column was planned as something else")),
+    }
 }
 
 /// The cluster version that can store this spelling of a type, if the earlier ones cannot.

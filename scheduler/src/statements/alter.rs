@@ -18,15 +18,10 @@ use ancho_planner::catalog::{
 use ancho_sql::parse::identity::ALTERATION;
 use datafusion::{
     execution::SessionState,
-    logical_expr::{
-        DdlStatement, LogicalPlan,
-        sqlparser::ast::{
-            self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, Ident, ObjectName,
-            RenameTableNameKind, SqlOption, Statement as Sql, TableConstraint,
-            helpers::stmt_create_table::CreateTableBuilder,
-        },
+    logical_expr::sqlparser::ast::{
+        self, AlterColumnOperation, AlterTableOperation, ColumnDef, ColumnOption, Ident, ObjectName,
+        RenameTableNameKind, SqlOption, TableConstraint,
     },
-    sql::parser::Statement as DfStatement,
 };
 use futures::FutureExt;
 
@@ -41,7 +36,7 @@ use super::{
     ddl,
     partition_by::PartitionBy,
 };
-use crate::{context::StatementContext, write::routes};
+use crate::{context::StatementContext, files::declared::planned_column, write::routes};
 
 /// An `ALTER TABLE` of one operation.
 #[derive(Debug, Clone)]
@@ -462,18 +457,11 @@ fn generation_change(operation: &AlterColumnOperation) -> Result<Option<Alterati
 /// A column as it would be in a table that is created with it.
 pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
     let (written, mut column) = (&column.data_type, column.clone());
-    let text_type = super::text_columns::take(&mut column);
-    let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column.clone()]).build();
-    let statement = DfStatement::Statement(Box::new(Sql::CreateTable(table)));
-    match session.statement_to_plan(statement).await? {
-        LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) if create.input.schema().fields().len() == 1 => {
-            let columns = ancho_planner::catalog::time_zone::stored(create.input.schema().as_arrow(), session);
-            let field = columns.field(0);
-            let field = arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable());
-            super::text_columns::declared(session, super::text_columns::marked(session, field, text_type)?, written)
-        }
-        _ => Err(Error::internal(format!("column {} was planned as something else", column.name))),
-    }
+    super::text_columns::replace_type(&mut column);
+    let columns = ancho_planner::catalog::time_zone::stored(&*planned_column(session, column).await?, session);
+    let field = columns.field(0);
+    let field = arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable());
+    super::text_columns::declared(session, field, written)
 }
 
 /// The checks that the state does not make itself.

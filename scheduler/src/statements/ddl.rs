@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{
-    dialect::SqlDialect,
+    dialect::{SqlDialect, folded},
     error::{Condition, Error, Refinement, Result},
     partition::limit::check_new_partitions,
     spec::settings,
@@ -35,7 +35,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::{arrow_types, constraints::declare::Declarations};
+use super::{arrow_types, constraints::declare::Declarations, dml::check_clauses, text_columns};
 
 /// A `CREATE TABLE` as the cluster understands it.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ pub async fn create_request(
     let declarations = Declarations::take(&mut create)?;
     let written: Vec<_> = create.columns.iter().map(|column| column.data_type.clone()).collect();
     let arrow_types = arrow_types::take(&mut create)?;
-    let text_types: Vec<_> = create.columns.iter_mut().map(super::text_columns::take).collect();
+    create.columns.iter_mut().for_each(text_columns::replace_type);
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
     let typed = with_parameter_types(session, &statement, parameters);
     let plan = files::plan(typed.as_deref().unwrap_or(session), statement).await?;
@@ -77,8 +77,7 @@ pub async fn create_request(
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };
     let input = bind(rules::rewrite(create.input.as_ref().clone(), session)?, parameters)?;
-    let text_types =
-        if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
+    let text_types = ancho_sql::logical::text_types::of_columns(&input);
     let traced = ancho_sql::logical::text_types::declared::of_columns(&input);
     let input = result_types::resolve(input, session)?;
     let action = sql_type_action(&params)?;
@@ -94,8 +93,8 @@ pub async fn create_request(
     }
     let schema = stored_schema(&declared, has_query);
     let schema = if keeps_intervals { schema } else { with_storable_types(&schema, action)? };
-    let schema = super::text_columns::all_marked(session, &declarations.with_not_null(&schema), &text_types)?;
-    let schema = super::text_columns::all_declared(session, &schema, &written, &traced)?;
+    let schema =
+        text_columns::all_declared(session, &declarations.with_not_null(&schema), &written, (&text_types, &traced))?;
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
@@ -128,19 +127,12 @@ fn refuse_unsupported(create: &CreateTable) -> Result<()> {
         (create.clone.is_some(), "CLONE"),
         (create.inherits.is_some(), "INHERITS"),
     ];
-    match refused.iter().find(|(given, _)| *given) {
-        Some((_, clause)) => Err(Error::unsupported(format!("CREATE TABLE … {clause} is not offered"))),
-        None => Ok(()),
-    }
+    check_clauses("CREATE TABLE", &refused)
 }
 
 /// `PARTITION BY (a, b)` parses as a tuple, `PARTITION BY (a)` and `PARTITION BY a` as expressions.
 pub(super) fn expressions(expr: SqlExpr) -> Vec<String> {
-    match expr {
-        SqlExpr::Tuple(items) => items.iter().map(ToString::to_string).collect(),
-        SqlExpr::Nested(inner) => expressions(*inner),
-        other => vec![other.to_string()],
-    }
+    members(expr).iter().map(ToString::to_string).collect()
 }
 
 fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
@@ -185,7 +177,7 @@ pub(super) fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, 
         let SqlExpr::Identifier(name) = &expr else {
             return Err(Error::invalid(format!("CLUSTER BY takes names of columns, and {expr} is none")));
         };
-        let name = if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() };
+        let name = folded(name);
         if name.contains(',') {
             return Err(Error::unsupported(format!("CLUSTER BY: the name {name:?} has a comma; rename the column")));
         }

@@ -16,26 +16,21 @@ use datafusion::{
     logical_expr::sqlparser::ast::{ArrayElemTypeDef, ColumnDef, DataType as SqlType},
 };
 
-/// Takes such a type out of a column's definition, and leaves one that the planner knows.
-pub(super) fn take(column: &mut ColumnDef) -> Option<TextType> {
+/// Replaces such a type in a column's definition by one that the planner knows.
+pub(super) fn replace_type(column: &mut ColumnDef) {
     if json::element_type(&column.data_type).is_some() {
         column.data_type = SqlType::Array(ArrayElemTypeDef::SquareBracket(Box::new(SqlType::Varchar(None)), None));
+    } else if TextType::from_sql(&column.data_type).is_some() {
+        column.data_type = SqlType::Varchar(None);
     }
-    let text_type = TextType::from_sql(&column.data_type)?;
-    column.data_type = SqlType::Varchar(None);
-    Some(text_type)
 }
 
-/// A planned column with its type, if it has one of these.
+/// A planned column with its written type, or the length, form or elements that this has in the session's dialect.
 ///
 /// # Errors
 /// `Unsupported` while the cluster may have nodes that would not check its values.
-pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<TextType>) -> Result<Field> {
-    with_type(session, field, text_type.map(TextColumn::Text))
-}
-
-/// A planned column with the length, the form or the elements that its written type has in the session's dialect.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
+    let field = with_type(session, field, TextType::from_sql(written).map(TextColumn::Text))?;
     let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
         (Some(Base::Jsonb), true) => Some(TextColumn::JsonbList),
         (Some(_), _) => Some(TextColumn::JsonList),
@@ -64,7 +59,7 @@ pub(super) fn all_declared(
     session: &SessionState,
     schema: &Schema,
     written: &[SqlType],
-    traced: &[Option<Declared>],
+    (text_types, traced): (&[Option<TextType>], &[Option<Declared>]),
 ) -> Result<SchemaRef> {
     let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
     let mut fields = schema.fields().to_vec();
@@ -72,17 +67,13 @@ pub(super) fn all_declared(
         let of_query = traced.get(at).copied().flatten().filter(|_| is_postgresql);
         *field = Arc::new(match written.get(at) {
             Some(written) => declared(session, Field::clone(field), written)?,
-            None => with_type(session, Field::clone(field), of_query.map(TextColumn::Declared))?,
+            None => {
+                let own = text_types.get(at).copied().flatten().map(TextColumn::Text);
+                with_type(session, with_type(session, Field::clone(field), own)?, of_query.map(TextColumn::Declared))?
+            }
         });
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
-}
-
-/// [`marked`] for each column of a schema, by position.
-pub(super) fn all_marked(session: &SessionState, schema: &Schema, types: &[Option<TextType>]) -> Result<SchemaRef> {
-    let fields = schema.fields().iter().enumerate();
-    let fields = fields.map(|(at, field)| marked(session, field.as_ref().clone(), types.get(at).copied().flatten()));
-    Ok(Arc::new(Schema::new_with_metadata(fields.collect::<Result<Vec<_>>>()?, schema.metadata().clone())))
 }
 
 /// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column.
