@@ -94,27 +94,7 @@ impl AlterTable {
         let Ok([operation]) = <[AlterTableOperation; 1]>::try_from(alter.operations) else {
             return Err(Error::unsupported("ALTER TABLE takes one change at a time; write one statement for each"));
         };
-        let operation = match operation {
-            _ if !plain => None,
-            AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(key), .. } => {
-                Some(Operation::AddForeignKey(Box::new(key)))
-            }
-            AlterTableOperation::AddConstraint { constraint: TableConstraint::PrimaryKey(key), not_valid: false } => {
-                let is_plain =
-                    key.characteristics.is_none() && key.index_type.is_none() && key.index_options.is_empty();
-                plain_columns(&key.columns).filter(|_| is_plain).map(Operation::AddPrimaryKey)
-            }
-            AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
-                Declared::of(&constraint)?.map(Operation::AddConstraint)
-            }
-            AlterTableOperation::AlterColumn { column_name, op } => match generation_change(&op)? {
-                Some(alteration) => {
-                    Some(Operation::Edit(Edit::Generation { column: folded(&column_name), alteration }))
-                }
-                None => Operation::of(AlterTableOperation::AlterColumn { column_name, op }),
-            },
-            other => Operation::of(other),
-        };
+        let operation = if plain { Operation::of(operation)? } else { None };
         if let Some(Operation::AddColumn { column, .. }) = &operation {
             options::check(std::slice::from_ref(column))?;
         }
@@ -355,20 +335,9 @@ impl AlterTable {
         check_stores_rows(table)?;
         let exists = |name: &str| table.schema.0.column_with_name(name).is_some();
         let change = match &self.operation {
-            Operation::RenameTable(_) => return Err(Error::internal("a renaming of a table is no change of columns")),
-            Operation::AddConstraint(_)
-            | Operation::AddUniqueIndex { .. }
-            | Operation::SetNotNull(_)
-            | Operation::AddPrimaryKey(_)
-            | Operation::AddForeignKey(_) => {
-                return Err(Error::internal("a new constraint takes several steps"));
-            }
-            Operation::PartitionBy(_) => return Err(Error::internal("repartitioning a table takes several steps")),
-            Operation::ClusterBy(_) => return Err(Error::internal("clustering a table takes several steps")),
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
             Operation::SetOptions(options) => return set_options(session, table, options),
             Operation::AddIndex(columns) => return add_index(table, columns),
-            Operation::AddColumn { .. } => return Err(Error::internal("a new column may take several steps")),
             Operation::DropColumn { name, if_exists } => {
                 if *if_exists && !exists(name) {
                     return Ok(None);
@@ -382,6 +351,7 @@ impl AlterTable {
                 super::text_columns::check_same_length(&table.schema.0, &column)?;
                 ColumnChange::Widen { column: super::struct_types::with_stored_fields(&table.schema.0, column) }
             }
+            _ => return Err(Error::internal("this change of a table is not one step on its columns or options")),
         };
         check_change(state, table, &change)?;
         column_command(state, table, change).map(Some)
@@ -401,43 +371,60 @@ impl Operation {
         )
     }
 
-    fn of(operation: AlterTableOperation) -> Option<Self> {
-        Some(match operation {
+    /// `None` for a form that is not supported.
+    fn of(operation: AlterTableOperation) -> Result<Option<Self>> {
+        Ok(Some(match operation {
+            AlterTableOperation::AddConstraint { constraint: TableConstraint::ForeignKey(key), .. } => {
+                Self::AddForeignKey(Box::new(key))
+            }
+            AlterTableOperation::AddConstraint { constraint: TableConstraint::PrimaryKey(key), not_valid: false } => {
+                let is_plain =
+                    key.characteristics.is_none() && key.index_type.is_none() && key.index_options.is_empty();
+                return Ok(plain_columns(&key.columns).filter(|_| is_plain).map(Self::AddPrimaryKey));
+            }
+            AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
+                return Ok(Declared::of(&constraint)?.map(Self::AddConstraint));
+            }
             AlterTableOperation::RenameTable { table_name: RenameTableNameKind::To(to) } => Self::RenameTable(to),
             AlterTableOperation::AddColumn { if_not_exists, column_def, column_position: None, .. } => {
                 Self::AddColumn { column: column_def, if_not_exists }
             }
             AlterTableOperation::DropColumn { column_names, if_exists, drop_behavior: None, .. } => {
-                let [name] = column_names.as_slice() else { return None };
+                let [name] = column_names.as_slice() else { return Ok(None) };
                 Self::DropColumn { name: folded(name), if_exists }
             }
             AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
                 Self::RenameColumn { name: folded(&old_column_name), to: folded(&new_column_name) }
             }
-            AlterTableOperation::AlterColumn {
-                column_name,
-                op: AlterColumnOperation::SetDataType { data_type, using: None, .. },
-            } => Self::ChangeType(ColumnDef { name: column_name, data_type, options: Vec::new() }),
-            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::SetDefault { value } } => {
-                Self::Edit(Edit::Default { column: folded(&column_name), value: Some(Box::new(value)) })
-            }
-            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::DropDefault } => {
-                Self::Edit(Edit::Default { column: folded(&column_name), value: None })
-            }
-            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::SetNotNull } => {
-                Self::SetNotNull(folded(&column_name))
-            }
-            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::DropNotNull } => {
-                Self::Edit(Edit::DropNotNull(folded(&column_name)))
-            }
+            AlterTableOperation::AlterColumn { column_name, op } => return Self::of_column(column_name, op),
             AlterTableOperation::DropConstraint { if_exists, name, .. } => {
                 Self::Edit(Edit::DropConstraint { name: folded(&name), if_exists })
             }
             AlterTableOperation::ClusterBy { exprs } => Self::ClusterBy(exprs),
             AlterTableOperation::SetOptionsParens { options } => Self::SetOptions(options),
             AlterTableOperation::SetTblProperties { table_properties } => Self::SetOptions(table_properties),
-            _ => return None,
-        })
+            _ => return Ok(None),
+        }))
+    }
+
+    /// The same for `ALTER COLUMN`.
+    fn of_column(name: Ident, operation: AlterColumnOperation) -> Result<Option<Self>> {
+        let column = folded(&name);
+        if let Some(alteration) = generation_change(&operation)? {
+            return Ok(Some(Self::Edit(Edit::Generation { column, alteration })));
+        }
+        Ok(Some(match operation {
+            AlterColumnOperation::SetDataType { data_type, using: None, .. } => {
+                Self::ChangeType(ColumnDef { name, data_type, options: Vec::new() })
+            }
+            AlterColumnOperation::SetDefault { value } => {
+                Self::Edit(Edit::Default { column, value: Some(Box::new(value)) })
+            }
+            AlterColumnOperation::DropDefault => Self::Edit(Edit::Default { column, value: None }),
+            AlterColumnOperation::SetNotNull => Self::SetNotNull(column),
+            AlterColumnOperation::DropNotNull => Self::Edit(Edit::DropNotNull(column)),
+            _ => return Ok(None),
+        }))
     }
 }
 
