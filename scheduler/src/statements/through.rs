@@ -18,12 +18,15 @@ use ancho_sources::writes::RowChanges;
 use arrow::{
     array::{Array, AsArray, RecordBatch},
     compute::concat_batches,
-    datatypes::{FieldRef, Schema},
+    datatypes::FieldRef,
 };
 use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
 use futures::TryStreamExt;
 
-use super::dml::run::{MAX_HELD_BYTES, hold};
+use super::{
+    constraints::defaults::names,
+    dml::run::{MAX_HELD_BYTES, hold},
+};
 use crate::{
     context::StatementContext,
     datasets::streams::{
@@ -200,8 +203,4 @@ fn differing(keys: &Keys, updated: &RecordBatch, stored: &RecordBatch) -> Result
         places.iter().enumerate().any(|(row, place)| new.slice(row, 1).to_data() != old.slice(*place, 1).to_data())
     };
     Ok((0..updated.num_columns()).filter(|column| keys.columns().contains(column) || differs(*column)).collect())
-}
-
-fn names(schema: &Schema) -> Vec<&str> {
-    schema.fields().iter().map(|field| field.name().as_str()).collect()
 }

@@ -16,6 +16,7 @@ use ancho_planner::{
     optimizer::rules,
 };
 use ancho_sql::{
+    dialect::assigned,
     logical::parameters::bind,
     parse::parse_query,
     passes::{of_query, with_parameter_types, without_row_texts},
@@ -107,6 +108,18 @@ pub(crate) async fn of_one_row(session: &SessionState, columns: &Schema, sql: &[
         )));
     }
     over_input(planned?)
+}
+
+/// The same for stored expressions, each in the type and with the name of the column that it is for.
+pub(crate) async fn assigned_to(session: &SessionState, row: &Schema, all: &[(&Field, &str)]) -> Result<Projection> {
+    let sql: Vec<&str> = all.iter().map(|(_, sql)| *sql).collect();
+    let Projection { expr, input, .. } = Box::pin(of_one_row(session, row, &sql)).await?;
+    let mut values = Vec::new();
+    for (value, (field, sql)) in expr.into_iter().zip(all) {
+        let value = assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?;
+        values.push(value.alias(field.name()));
+    }
+    Ok(Projection::try_new(values, input)?)
 }
 
 fn over_input(plan: LogicalPlan) -> Result<Projection> {

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    dialect::SqlDialect,
     error::{Error, ErrorKind, Result},
     plan::row_checks::GeneratedColumns,
 };
@@ -13,7 +12,6 @@ use ancho_control::{
     state::{Command, Draw, Outcome, Sequence, Table, definitions::is_pending_schema, is_internal_schema},
 };
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, options::PlanOptions};
-use ancho_sql::dialect::assigned;
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch},
     compute::{cast, is_null, kernels::zip::zip},
@@ -32,7 +30,7 @@ use futures::future::BoxFuture;
 use super::{
     WriteKind, Writer,
     draws::Origin,
-    expressions::{Evaluator, nullable, of_one_row},
+    expressions::{Evaluator, assigned_to, nullable},
 };
 
 /// The columns of rows on their way to a table: those that are still to be computed allow NULL.
@@ -48,17 +46,8 @@ pub(crate) fn input_schema(table: &Table) -> Result<SchemaRef> {
 
 /// Plans expressions over a row, each in the type and with the name of the column at its position.
 pub(crate) async fn planned(session: &SessionState, columns: &Schema, all: &[(usize, String)]) -> Result<Projection> {
-    let sql: Vec<&str> = all.iter().map(|(_, sql)| sql.as_str()).collect();
-    let Projection { expr, input, .. } = Box::pin(of_one_row(session, columns, &sql)).await?;
-    let mut values = Vec::new();
-    for (value, (index, sql)) in expr.into_iter().zip(all) {
-        let field = columns.field(*index);
-        values.push(
-            assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?
-                .alias(field.name()),
-        );
-    }
-    Ok(Projection::try_new(values, input)?)
+    let all: Vec<(&Field, &str)> = all.iter().map(|(index, sql)| (columns.field(*index), sql.as_str())).collect();
+    assigned_to(session, columns, &all).await
 }
 
 /// The positions and expressions of a table's generated columns.

@@ -14,7 +14,7 @@ use ancho_control::state::{
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
 
 use super::{
-    declare::{Shape, check_name, default_sql},
+    declare::{Shape, check_name, default_sql, free_name},
     identity::Alteration,
     text,
 };
@@ -49,11 +49,7 @@ impl Edit {
     pub(crate) fn named_index(state: &ClusterState, table: &Table, columns: &[String]) -> Self {
         let stem = format!("{}_{}", table.name.table, columns.join("_"));
         let stem = &stem[..stem.floor_char_boundary(59)];
-        let (mut name, mut number) = (format!("{stem}_idx"), 0);
-        while state.table_of_index(&table.name.schema, &name).is_some() {
-            number += 1;
-            name = format!("{stem}_idx{number}");
-        }
+        let name = free_name(&format!("{stem}_idx"), |name| state.table_of_index(&table.name.schema, name).is_some());
         Self::AddIndex { name, columns: columns.to_vec(), if_not_exists: false }
     }
 

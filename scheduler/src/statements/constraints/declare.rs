@@ -183,12 +183,7 @@ impl Declared {
             parts.extend(constraint.columns.iter().map(String::as_str));
         }
         let stem: String = parts.join("_").chars().take(MAX_NAME_BYTES / 5).collect();
-        let (mut name, mut number) = (format!("{stem}_{suffix}"), 0);
-        while existing.named.contains_key(&name) {
-            number += 1;
-            name = format!("{stem}_{suffix}{number}");
-        }
-        Ok((name, constraint))
+        Ok((free_name(&format!("{stem}_{suffix}"), |name| existing.named.contains_key(name)), constraint))
     }
 }
 
@@ -224,6 +219,16 @@ pub(crate) fn plain_columns(columns: &[IndexColumn]) -> Option<Vec<String>> {
         _ => None,
     };
     columns.iter().map(name).collect()
+}
+
+/// The name, with the first number after it that makes it free.
+pub(super) fn free_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let (mut name, mut number) = (wanted.to_owned(), 0);
+    while is_taken(&name) {
+        number += 1;
+        name = format!("{wanted}{number}");
+    }
+    name
 }
 
 /// Checks the name of a constraint or an index.

@@ -8,7 +8,6 @@ use ancho_common::{
     text_types::{TextColumn, normalized},
 };
 use ancho_control::state::Table;
-use ancho_sql::dialect::assigned;
 use arrow::{
     array::{ArrayRef, RecordBatch, new_null_array},
     datatypes::{DataType, Field, FieldRef, Schema},
@@ -26,7 +25,7 @@ use datafusion::{
 use futures::StreamExt;
 
 use super::text;
-use crate::write::expressions::{Evaluator, nullable, of_one_row};
+use crate::write::expressions::{Evaluator, assigned_to, nullable};
 
 /// Whether a value is the keyword `DEFAULT`.
 pub(crate) fn is_keyword(value: &SqlExpr) -> bool {
@@ -70,17 +69,9 @@ fn blank(rows: usize) -> DfResult<RecordBatch> {
 
 /// Defaults in the types and with the names of their columns.
 async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Result<Projection> {
-    let sql: Vec<&str> = defaults.iter().map(|(_, sql)| sql.as_str()).collect();
+    let all: Vec<(&Field, &str)> = defaults.iter().map(|(field, sql)| (&**field, sql.as_str())).collect();
     let rows = blank(0)?;
-    let Projection { expr, input, .. } = Box::pin(of_one_row(session, rows.schema_ref(), &sql)).await?;
-    let mut values = Vec::new();
-    for (value, (field, sql)) in expr.into_iter().zip(defaults) {
-        values.push(
-            assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?
-                .alias(field.name()),
-        );
-    }
-    Ok(Projection::try_new(values, input)?)
+    assigned_to(session, rows.schema_ref(), &all).await
 }
 
 /// Computes a default once, so that one that cannot work is refused when it is declared. Returns the value if all rows of
@@ -157,6 +148,6 @@ pub(crate) async fn complete_stream(
     Ok(Box::pin(RecordBatchStreamAdapter::new(announced, completed)))
 }
 
-fn names(schema: &Schema) -> Vec<&str> {
+pub(crate) fn names(schema: &Schema) -> Vec<&str> {
     schema.fields().iter().map(|field| field.name().as_str()).collect()
 }

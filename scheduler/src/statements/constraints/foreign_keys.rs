@@ -10,7 +10,7 @@ use ancho_control::state::{
 use ancho_planner::catalog::object_name;
 use datafusion::logical_expr::sqlparser::ast::{ColumnOption, CreateTable, ForeignKeyConstraint, TableConstraint};
 
-use super::declare::check_name;
+use super::declare::{check_name, free_name};
 use crate::{
     context::StatementContext,
     permit::Need,
@@ -89,7 +89,7 @@ impl StatementContext {
                 target.name
             )));
         }
-        let name = declared.name.as_ref().map_or_else(|| free_name(&state, &table, &columns), folded);
+        let name = declared.name.as_ref().map_or_else(|| default_name(&state, &table, &columns), folded);
         check_name(&name)?;
         let key = Some(ForeignKey { columns, table: target.id, referenced, options: options(declared) });
         self.defer(Step::ForeignKey { table: table.id, name: name.clone(), key }).await?;
@@ -101,12 +101,7 @@ impl StatementContext {
 }
 
 /// As PostgreSQL names them.
-fn free_name(state: &ClusterState, table: &Table, columns: &[String]) -> String {
+fn default_name(state: &ClusterState, table: &Table, columns: &[String]) -> String {
     let stem: String = format!("{}_{}", table.name.table, columns.join("_")).chars().take(MAX_NAME_BYTES / 5).collect();
-    let (mut name, mut number) = (format!("{stem}_fkey"), 0);
-    while state.foreign_keys(table.id).any(|(other, ..)| *other == name) {
-        number += 1;
-        name = format!("{stem}_fkey{number}");
-    }
-    name
+    free_name(&format!("{stem}_fkey"), |name| state.foreign_keys(table.id).any(|(other, ..)| other == name))
 }
