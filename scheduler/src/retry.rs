@@ -114,7 +114,9 @@ impl Backoff {
 
     pub(crate) async fn pause(&mut self) {
         // Full jitter: backon's own only lengthens a delay.
-        tokio::time::sleep(self.pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(random())).await;
+        // A random part of it, so that writers that met do not meet again.
+        let pause = self.pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(rand::random::<f64>());
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -137,11 +139,6 @@ where
         tracing::debug!(%error, "running a statement again");
         backoff.pause().await;
     }
-}
-
-/// Between 0 and 1, so that writers that met do not meet again.
-fn random() -> f64 {
-    f64::from(uuid::Uuid::new_v4().as_fields().0) / f64::from(u32::MAX)
 }
 
 /// The cluster recovers by itself within moments; a source may not.

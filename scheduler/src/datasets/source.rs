@@ -35,7 +35,6 @@ pub(super) struct Source {
     /// Rows of all files, if known; an estimate for a remote table.
     pub(super) rows: Option<u64>,
     pub(super) progress: LoadProgress,
-    pub(super) is_remote: bool,
     pub(super) remote: Option<SourceTableRef>,
     /// That of a remote table.
     pub(super) primary_key: Vec<String>,
@@ -96,19 +95,9 @@ impl Source {
                 let has_file_times = files.schema().index_of(LAST_MODIFIED).is_err()
                     && (is_time || spec.refresh().time_partition_column.as_deref() == Some(LAST_MODIFIED));
                 let files = if is_time { with_last_modified(files)? } else { files };
-                let source = Self {
-                    selected: selected(spec, &files.schema(), &[])?,
-                    files,
-                    rows,
-                    progress: progress.clone(),
-                    is_remote: false,
-                    remote: None,
-                    primary_key: Vec::new(),
-                    filter: None,
-                    has_file_times,
-                    directory_columns,
-                    query_columns: None,
-                };
+                let selected = selected(spec, &files.schema(), &[])?;
+                let source =
+                    Self { rows, has_file_times, directory_columns, ..Self::new(files, selected, progress.clone()) };
                 Ok(source.filtered(session, spec)?)
             })
             .await
@@ -123,20 +112,8 @@ impl Source {
         progress: &LoadProgress,
     ) -> Result<Self> {
         let queries::plan::Planned { rows, columns } = queries::plan::plan(reader, state, attempt, spec).await?;
-        let source = Self {
-            selected: selected(spec, &columns, &[])?,
-            files: rows,
-            rows: None,
-            progress: progress.clone(),
-            is_remote: false,
-            remote: None,
-            primary_key: Vec::new(),
-            filter: None,
-            has_file_times: false,
-            directory_columns: Vec::new(),
-            query_columns: Some(columns),
-        };
-        source.filtered(attempt.session(), spec)
+        let source = Self::new(rows, selected(spec, &columns, &[])?, progress.clone());
+        Self { query_columns: Some(columns), ..source }.filtered(attempt.session(), spec)
     }
 
     /// A remote table with the columns that the dataset selects. The filter of `refresh_sql` is not planned.
@@ -150,19 +127,26 @@ impl Source {
     fn of_table(engine: &StatementContext, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
         let from = spec.source.remote().ok_or_else(|| Error::internal("files were to be read as a remote table"))?;
         check_mapping(spec, from, &table.schema())?;
-        Ok(Self {
-            selected: selected(spec, &table.schema(), &table.unsupported_columns())?,
-            rows: table.estimated_rows(),
-            primary_key: table.primary_key(),
-            remote: Some(Arc::clone(&table)),
-            files: remote::provider(from, table),
-            progress: engine.loads().begin(TableName::of_dataset(&spec.name).to_string()),
-            is_remote: true,
+        let selected = selected(spec, &table.schema(), &table.unsupported_columns())?;
+        let (rows, primary_key) = (table.estimated_rows(), table.primary_key());
+        let progress = engine.loads().begin(TableName::of_dataset(&spec.name).to_string());
+        let source = Self::new(remote::provider(from, Arc::clone(&table)), selected, progress);
+        Ok(Self { rows, primary_key, remote: Some(table), ..source })
+    }
+
+    fn new(files: Arc<dyn TableProvider>, selected: Option<Vec<String>>, progress: LoadProgress) -> Self {
+        Self {
+            files,
+            rows: None,
+            progress,
+            remote: None,
+            primary_key: Vec::new(),
             filter: None,
             has_file_times: false,
+            selected,
             directory_columns: Vec::new(),
             query_columns: None,
-        })
+        }
     }
 
     fn filtered(self, session: &SessionState, spec: &DatasetSpec) -> Result<Self> {
@@ -182,7 +166,7 @@ impl Source {
     /// One cannot be stored, or the source is not the change log that the dataset expects.
     pub(super) fn columns(&self, spec: &DatasetSpec, former: Option<&Arc<Table>>) -> Result<SchemaRef> {
         let all = self.query_columns.clone().unwrap_or_else(|| self.files.schema());
-        let mut own = if spec.follows_changes() && !self.is_remote { cdc::columns(&all, former)? } else { all };
+        let mut own = if spec.follows_changes() && self.remote.is_none() { cdc::columns(&all, former)? } else { all };
         if let Some(selected) = &self.selected {
             // The operation and position of a change log may be selected, and are not stored.
             let indices: Vec<usize> = selected.iter().filter_map(|name| own.index_of(name).ok()).collect();

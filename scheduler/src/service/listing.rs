@@ -17,45 +17,28 @@ impl StatementContext {
     pub(crate) fn listing(&self) -> Result<CatalogListing> {
         let state = self.node().state();
         let (scope, access) = (self.scope(), self.access(&state)?);
-        let mut tables: Vec<TableInfo> = state
-            .listed()
-            .filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema))
-            .map(|t| TableInfo {
-                catalog: CATALOG.into(),
-                schema: t.name.schema.clone(),
-                name: t.name.table.clone(),
-                table_type: TableType::Table,
-                columns: with_remarks(&ancho_common::alter::visible(&t.schema.0), state.comments(t)),
-                primary_key: t.primary_key.clone(),
-            })
-            .collect();
-        tables.extend(state.views().filter(|view| scope.sees(&view.name.schema)).map(|view| TableInfo {
+        let view = |schema: &str, name: &str, columns: SchemaRef| TableInfo {
             catalog: CATALOG.into(),
-            schema: view.name.schema.clone(),
-            name: view.name.table.clone(),
+            schema: schema.into(),
+            name: name.into(),
             table_type: TableType::View,
-            columns: with_remarks(&view.columns.0, Some(&view.comments)),
+            columns,
             primary_key: Vec::new(),
-        }));
+        };
+        let mut tables = Vec::new();
+        for table in state.listed().filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema)) {
+            let columns = with_remarks(&ancho_common::alter::visible(&table.schema.0), state.comments(table));
+            let listed = view(&table.name.schema, &table.name.table, columns);
+            tables.push(TableInfo { table_type: TableType::Table, primary_key: table.primary_key.clone(), ..listed });
+        }
+        for own in state.views().filter(|own| scope.sees(&own.name.schema)) {
+            tables.push(view(&own.name.schema, &own.name.table, with_remarks(&own.columns.0, Some(&own.comments))));
+        }
         for name in system::names() {
-            tables.push(TableInfo {
-                catalog: CATALOG.into(),
-                schema: SYSTEM_SCHEMA.into(),
-                name: name.into(),
-                table_type: TableType::View,
-                columns: system::schema(name, &state)?,
-                primary_key: Vec::new(),
-            });
+            tables.push(view(SYSTEM_SCHEMA, name, system::schema(name, &state)?));
         }
         for (name, columns) in information_schema()? {
-            tables.push(TableInfo {
-                catalog: CATALOG.into(),
-                schema: INFORMATION_SCHEMA.into(),
-                name: name.into(),
-                table_type: TableType::View,
-                columns,
-                primary_key: Vec::new(),
-            });
+            tables.push(view(INFORMATION_SCHEMA, name, columns));
         }
         tables.retain(|table| is_listed(&access, &table.schema, &table.name));
         let schemas = state

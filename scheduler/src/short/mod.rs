@@ -165,7 +165,7 @@ impl ShortPaths {
         let shape = self.shape(context, sql)?;
         match shape.verb {
             Verb::Select => self.lookups.prepare(&self.runner, context, shape, parameters).await.transpose(),
-            _ => self.inserts.prepare(&self.runner, context, shape, parameters).await,
+            _ => self.inserts.prepare(&self.runner, context, shape).await,
         }
     }
 

@@ -43,15 +43,7 @@ pub(super) fn drop_class(parser: &mut Parser<'_>) -> Result<ClassChange, String>
     Ok(ClassChange::Drop { name: identifier(parser)?, if_exists })
 }
 
-pub(super) fn grant(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
-    grantees(parser, false)
-}
-
-pub(super) fn revoke(parser: &mut Parser<'_>) -> Result<ClassChange, String> {
-    grantees(parser, true)
-}
-
-fn grantees(parser: &mut Parser<'_>, revoke: bool) -> Result<ClassChange, String> {
+pub(super) fn grantees(parser: &mut Parser<'_>, revoke: bool) -> Result<ClassChange, String> {
     let name = identifier(parser)?;
     expect(parser, if revoke { "FROM" } else { "TO" })?;
     let mut users = vec![identifier(parser)?];

@@ -3,6 +3,7 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
+    plan::source_scan::source_error,
     spec::DatasetSpec,
 };
 use ancho_control::{
@@ -39,7 +40,7 @@ impl Through {
     pub(crate) async fn connect(engine: &StatementContext, table: &Arc<Table>) -> Result<Self> {
         let spec = declared(table)?.spec()?;
         engine.node().state().check_owns_source(&spec.name)?;
-        let source = ancho_sources::writer(remote_of(&spec)?).await.map_err(of_source)?;
+        let source = ancho_sources::writer(remote_of(&spec)?).await.map_err(source_error)?;
         Ok(Self { engine: engine.as_cluster(), table: Arc::clone(table), spec, source })
     }
 
@@ -53,7 +54,7 @@ impl Through {
         // A new copy has a stream of its own.
         loop {
             let mark =
-                self.source.mark(&subscription::name(&node.state().cluster_id, table)).await.map_err(of_source)?;
+                self.source.mark(&subscription::name(&node.state().cluster_id, table)).await.map_err(source_error)?;
             let has_passed =
                 |state: &ClusterState| Checkpoint::of(state, table).and_then(|stored| stored.order) >= Some(mark);
             let ended =
@@ -86,7 +87,7 @@ impl Through {
                 caller.unless_gone(async { Self::connect(&engine, &table).await?.catch_up().await }).await?;
                 return Err(error);
             }
-            Err(error) => return Err(of_source(error)),
+            Err(error) => return Err(source_error(error)),
         };
         let committed = if staged.was_committed { Ok(()) } else { self.source.commit().await };
         let through = match committed {
@@ -125,16 +126,11 @@ impl Through {
         let cause = &error.message;
         match timeout(OUTCOME_WAIT, asking).await {
             Ok(Some(through)) => Ok(through),
-            Ok(None) => Err(of_source(Error::unavailable(format!("{cause}; nothing was changed, try again")))),
+            Ok(None) => Err(source_error(Error::unavailable(format!("{cause}; nothing was changed, try again")))),
             Err(_) => Err(Error::unknown(format!(
                 "it is not known whether the source has committed the write; a statement that is sent again with the \
                  same request ID is applied once ({cause})"
             ))),
         }
     }
-}
-
-/// Statements do not wait for a source that is down.
-fn of_source(error: Error) -> Error {
-    if error.kind == ErrorKind::Unavailable { error.with(Condition::SourceUnavailable) } else { error }
 }

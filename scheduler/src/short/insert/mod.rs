@@ -72,7 +72,6 @@ impl Inserts {
         runner: &Runner,
         context: &RequestContext,
         shape: &Shape,
-        _parameters: Option<&RecordBatch>,
     ) -> Option<Result<PreparedStatement>> {
         let known = runner.cached::<Template>(context, shape)?;
         let template = known.plan.as_ref()?;
