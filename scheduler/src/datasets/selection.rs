@@ -52,7 +52,8 @@ impl Times {
     fn since(&self, from: Position, or_null: bool, source: &Source) -> Vec<Expr> {
         let Some(time) = &self.time else { return Vec::new() };
         // Files are read here anyway, so all their strings are checked.
-        let bounds = time.text_bound(from).filter(|_| source.is_remote).into_iter().chain([time.at_or_after(from)]);
+        let bounds =
+            time.text_bound(from).filter(|_| source.remote.is_some()).into_iter().chain([time.at_or_after(from)]);
         let bounds = bounds.map(|bound| if or_null { bound.or(time.column().is_null()) } else { bound });
         bounds.chain(self.partition.as_ref().and_then(|partition| partition.partitions_from(from))).collect()
     }

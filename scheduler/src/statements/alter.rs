@@ -36,7 +36,7 @@ use super::{
     ddl,
     partition_by::PartitionBy,
 };
-use crate::{context::StatementContext, files::declared::planned_column, write::routes};
+use crate::{context::StatementContext, files::planned_column, write::routes};
 
 /// An `ALTER TABLE` of one operation.
 #[derive(Debug, Clone)]
