@@ -113,8 +113,7 @@ impl Backoff {
     }
 
     pub(crate) async fn pause(&mut self) {
-        // Full jitter: backon's own only lengthens a delay.
-        // A random part of it, so that writers that met do not meet again.
+        // Full jitter, so that writers that met do not meet again: backon's own only lengthens a delay.
         let pause = self.pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(rand::random::<f64>());
         tokio::time::sleep(pause).await;
     }

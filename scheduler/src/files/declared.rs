@@ -25,6 +25,7 @@ use datafusion::{
     },
     sql::parser::Statement,
 };
+use futures::FutureExt;
 
 /// Most opening brackets in a type. Parsing recurses over them without a limit of its own.
 const MAX_BRACKETS: usize = 64;
@@ -61,7 +62,7 @@ pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str
 /// The schema that DataFusion gives a table of this one column.
 pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) -> Result<SchemaRef> {
     let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column]).build();
-    match session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).await? {
+    match session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).boxed().await? {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Ok(Arc::clone(create.input.schema().inner())),
         _ => Err(Error::internal("a column was planned as something else")),
     }

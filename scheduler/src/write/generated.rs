@@ -25,7 +25,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlanBuilder, Projection, lit, try_cast},
     prelude::ident,
 };
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 
 use super::{
     WriteKind, Writer,
@@ -47,7 +47,7 @@ pub(crate) fn input_schema(table: &Table) -> Result<SchemaRef> {
 /// Plans expressions over a row, each in the type and with the name of the column at its position.
 pub(crate) async fn planned(session: &SessionState, columns: &Schema, all: &[(usize, String)]) -> Result<Projection> {
     let all: Vec<(&Field, &str)> = all.iter().map(|(index, sql)| (columns.field(*index), sql.as_str())).collect();
-    assigned_to(session, columns, &all).await
+    assigned_to(session, columns, &all).boxed().await
 }
 
 /// The positions and expressions of a table's generated columns.

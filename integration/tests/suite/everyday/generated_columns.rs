@@ -19,6 +19,8 @@ const AS_IN_POSTGRES: &[(&str, &str)] = &[
     ("INSERT INTO g VALUES (DEFAULT, 5, DEFAULT), (DEFAULT, 6, DEFAULT) RETURNING *", "2 5 10, 3 6 12"),
     ("INSERT INTO g DEFAULT VALUES", "1"),
     ("INSERT INTO g (n, a) VALUES (9, 1)", "!42 OVERRIDING SYSTEM VALUE"),
+    ("INSERT INTO g (n, a) VALUES (DEFAULT, 1), (9, 1)", "!42 OVERRIDING SYSTEM VALUE"),
+    ("INSERT INTO g (a, b) VALUES (1, 2), (1, DEFAULT)", "!42 generated column"),
     ("INSERT INTO g (a, b) SELECT 1, 2", "!42 generated column"),
     ("INSERT INTO g (n, a) OVERRIDING SYSTEM VALUE VALUES (50, 1)", "1"),
     ("INSERT INTO g (n, a) OVERRIDING USER VALUE VALUES (60, 2)", "1"),

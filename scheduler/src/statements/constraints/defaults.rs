@@ -22,7 +22,7 @@ use datafusion::{
     physical_plan::stream::RecordBatchStreamAdapter,
     scalar::ScalarValue,
 };
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 
 use super::text;
 use crate::write::expressions::{Evaluator, assigned_to, nullable};
@@ -71,7 +71,7 @@ fn blank(rows: usize) -> DfResult<RecordBatch> {
 async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Result<Projection> {
     let all: Vec<(&Field, &str)> = defaults.iter().map(|(field, sql)| (&**field, sql.as_str())).collect();
     let rows = blank(0)?;
-    assigned_to(session, rows.schema_ref(), &all).await
+    assigned_to(session, rows.schema_ref(), &all).boxed().await
 }
 
 /// Computes a default once, so that one that cannot work is refused when it is declared. Returns the value if all rows of
