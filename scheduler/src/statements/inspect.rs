@@ -2,6 +2,7 @@
 //!
 //! Until then both are sqlparser's `DESCRIBE query`, the summary with `verbose`, and are authorized like their query.
 use ancho_common::{
+    calendar::precision::Precision,
     convert::type_name,
     dialect::SqlDialect,
     error::{Error, Result},
@@ -86,7 +87,7 @@ fn described(columns: &Schema, dialect: SqlDialect) -> String {
         let data_type = match TextType::of(field) {
             _ if dialect.is_postgresql() => PgType::of(field).sql_name(PgType::modifier(field)),
             Some(text_type) => text_type.name().to_owned(),
-            None => type_name(field.data_type()),
+            None => Precision::of(field).map_or_else(|| type_name(field.data_type()), |own| own.to_string()),
         };
         let is_nullable = if field.is_nullable() { "YES" } else { "NO" };
         format!("({place}, {}, {}, '{is_nullable}')", literal(field.name()), literal(&data_type))

@@ -8,6 +8,7 @@ mod set_config;
 use std::sync::Arc;
 
 use ancho_common::{
+    calendar::written_dates::posix_zone,
     dialect::SqlDialect,
     error::{Error, Refinement, Result},
 };
@@ -129,19 +130,16 @@ impl StatementContext {
         if name == "search_path" {
             value = value.map(|path| path.replace("\"$user\"", &quoted(self.request.principal.name())));
         }
-        let mut wanted = Settings::default();
-        wanted.set(name, value.as_deref())?;
-        let is_offset = |zone: &str| zone.contains(':') && !zone.contains(char::is_alphabetic);
+        // PostgreSQL counts such an offset west.
+        let is_offset = |zone: &&str| zone.contains(':') && !zone.contains(char::is_alphabetic);
         if name == "timezone"
             && self.dialect().is_postgresql()
-            && value.as_deref().is_some_and(is_offset)
-            && wanted.get(name)? != "UTC"
+            && let Some(Ok(east)) = value.as_deref().filter(is_offset).and_then(posix_zone)
         {
-            return Err(Error::unsupported(
-                "a time zone such as '+09:00' is not supported, since PostgreSQL counts it west; \
-                 use a name, or INTERVAL '+09:00' for east",
-            ));
+            value = Some(east);
         }
+        let mut wanted = Settings::default();
+        wanted.set(name, value.as_deref())?;
         if wanted.isolation == Some(Isolation::Serializable) {
             self.require_serializable().await?;
         }

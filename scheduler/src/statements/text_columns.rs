@@ -1,7 +1,8 @@
-//! The column types that are stored as strings, in `CREATE TABLE` and `ALTER TABLE`.
+//! The column types that their Arrow type does not tell, in `CREATE TABLE` and `ALTER TABLE`.
 use std::sync::Arc;
 
 use ancho_common::{
+    calendar::precision::Precision,
     dialect::{Declared, SqlDialect},
     error::{Error, Result},
     functions::json,
@@ -21,6 +22,9 @@ pub(super) fn take(column: &mut ColumnDef) -> Option<TextType> {
     if json::element_type(&column.data_type).is_some() {
         column.data_type = SqlType::Array(ArrayElemTypeDef::SquareBracket(Box::new(SqlType::Varchar(None)), None));
     }
+    if let Some(precision) = Precision::from_sql(&column.data_type) {
+        column.data_type = precision.unrounded();
+    }
     let text_type = TextType::from_sql(&column.data_type)?;
     column.data_type = SqlType::Varchar(None);
     Some(text_type)
@@ -34,7 +38,7 @@ pub(super) fn marked(session: &SessionState, field: Field, text_type: Option<Tex
     with_type(session, field, text_type.map(TextColumn::Text))
 }
 
-/// A planned column with the length, the form or the elements that its written type has in the session's dialect.
+/// A planned column with the length, precision, form or the elements that its written type has in the session's dialect.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
     let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
         (Some(Base::Jsonb), true) => Some(TextColumn::JsonbList),
@@ -42,13 +46,13 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
         (None, true) => Declared::from_sql(written)?.map(TextColumn::Declared),
         (None, false) => None,
     };
-    with_type(session, field, own)
+    with_type(session, field, own.or(Precision::from_sql(written).map(TextColumn::Rounded)))
 }
 
 fn with_type(session: &SessionState, field: Field, own: Option<TextColumn>) -> Result<Field> {
     let Some(own) = own else { return Ok(field) };
     let (version, place) = match own {
-        TextColumn::JsonList | TextColumn::JsonbList => (ClusterVersion::V4, ""),
+        TextColumn::JsonList | TextColumn::JsonbList | TextColumn::Rounded(_) => (ClusterVersion::V4, ""),
         _ if *field.data_type() != DataType::Utf8View => return Ok(field),
         TextColumn::Text(_) => (ClusterVersion::V2, ""),
         TextColumn::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
@@ -85,12 +89,16 @@ pub(super) fn all_marked(session: &SessionState, schema: &Schema, types: &[Optio
     Ok(Arc::new(Schema::new_with_metadata(fields.collect::<Result<Vec<_>>>()?, schema.metadata().clone())))
 }
 
-/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column.
+/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column, or the digits that it rounds to.
 pub(super) fn check_same_length(table: &Schema, column: &Field) -> Result<()> {
     let length = |field: &Field| Declared::of(field).and_then(Declared::length);
     match table.field_with_name(column.name()) {
         Ok(stored) if length(stored) != length(column) => Err(Error::unsupported(format!(
             "changing the length of column {} is not supported; add a column of that type and fill it with UPDATE",
+            column.name()
+        ))),
+        Ok(stored) if Precision::of(stored) != Precision::of(column) => Err(Error::unsupported(format!(
+            "changing the precision of column {} is not supported; add a column of that type and fill it with UPDATE",
             column.name()
         ))),
         _ => Ok(()),

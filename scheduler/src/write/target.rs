@@ -2,9 +2,10 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    calendar::precision::Precision,
     dialect::Declared,
     error::{Error, Result},
-    functions::{json, uuids::cast_to_uuid},
+    functions::{dates::rounded_to, json, uuids::cast_to_uuid},
     ids::{TableId, WriteId},
     plan::{changes::WriteForm, router::Route, row_checks::RowChecks, write::WriteTarget},
     spec::Writes,
@@ -207,7 +208,7 @@ fn cast_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef], are_read: 
             let cast = if TextType::of(field) == Some(TextType::Uuid) { cast_to_uuid(cast) } else { cast };
             let cast = match Declared::of(field) {
                 Some(Declared::Jsonb) if are_read => json::call(json::CANONICAL, vec![cast])?,
-                _ => cast,
+                _ => rounded_to(cast, Precision::of(field)),
             };
             changed |= cast != expr;
             Ok(cast.alias(field.name().clone()))

@@ -16,6 +16,7 @@ use crate::{
 };
 
 use super::{
+    calendar::precision::{Precision, rounded},
     dialect::Declared,
     postgres::{Base, PgType},
 };
@@ -134,7 +135,7 @@ fn check_json(text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Rows for a table, with the values of its `JSON`, `UUID` and bounded string columns in their stored form.
+/// Rows for a table, with the values of its `JSON`, `UUID`, bounded string and rounded time columns in their stored form.
 ///
 /// # Errors
 /// `Invalid`, naming the column and the value.
@@ -153,7 +154,7 @@ pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, R
     Ok(Cow::Owned(RecordBatch::try_new(rows.schema(), columns)?))
 }
 
-/// The SQL type of a column of strings, or of lists of them, where its Arrow type does not tell it. It displays as SQL.
+/// The SQL type of a column of strings, lists of them or times, where its Arrow type does not tell it. It displays as SQL.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextColumn {
@@ -161,6 +162,7 @@ pub enum TextColumn {
     Declared(Declared),
     JsonList,
     JsonbList,
+    Rounded(Precision),
 }
 
 impl TextColumn {
@@ -175,6 +177,7 @@ impl TextColumn {
             };
         }
         match (Declared::of(field), TextType::of(field)) {
+            (None, None) => Precision::of(field).map(Self::Rounded),
             (None | Some(Declared::VarChar(None)), Some(text_type)) => Some(Self::Text(text_type)),
             (declared, _) => declared.map(Self::Declared),
         }
@@ -188,6 +191,7 @@ impl TextColumn {
             Self::Declared(declared) => declared.mark(field),
             Self::JsonList => PgType { base: Base::Json, array: true }.mark(field),
             Self::JsonbList => PgType { base: Base::Jsonb, array: true }.mark(field),
+            Self::Rounded(precision) => precision.mark(field),
         }
     }
 
@@ -197,6 +201,7 @@ impl TextColumn {
             Self::Declared(declared) => normalized_column(column, |text| declared.parse(text)),
             Self::JsonList => normalized_lists(column, Self::Text(TextType::Json)),
             Self::JsonbList => normalized_lists(column, Self::Declared(Declared::Jsonb)),
+            Self::Rounded(precision) => rounded(column, precision.digits),
         }
     }
 }
@@ -208,6 +213,7 @@ impl fmt::Display for TextColumn {
             Self::Declared(declared) => write!(f, "{declared}"),
             Self::JsonList => f.write_str("JSON[]"),
             Self::JsonbList => f.write_str("JSONB[]"),
+            Self::Rounded(precision) => write!(f, "{precision}"),
         }
     }
 }

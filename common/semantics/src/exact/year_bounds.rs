@@ -5,11 +5,18 @@
 //! The function here is the engine's, without that step where it would go wrong.
 use std::sync::Arc;
 
-use ancho_core::tree::{PlanTree, Tree};
-use arrow::datatypes::{DataType, FieldRef};
+use ancho_core::{
+    calendar::instants::on_arrays,
+    tree::{PlanTree, Tree},
+};
+use arrow::{
+    array::AsArray,
+    compute::cast,
+    datatypes::{DataType, FieldRef, Int32Type},
+};
 use datafusion::{
     common::{
-        Result,
+        Result, ScalarValue,
         tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
@@ -19,12 +26,15 @@ use datafusion::{
         ScalarUDF, ScalarUDFImpl, Signature,
         expr::ScalarFunction,
         interval_arithmetic::Interval,
+        lit,
         preimage::PreimageResult,
         simplify::{ExprSimplifyResult, SimplifyContext},
         sort_properties::{ExprProperties, SortProperties},
     },
     optimizer::AnalyzerRule,
 };
+
+use crate::dialect::time::extract::{OF_ERA, year_of_era};
 
 /// The function, under the engine's name.
 #[must_use]
@@ -55,6 +65,11 @@ fn replaced(expr: Expr) -> Transformed<Expr> {
     }
 }
 
+/// The engine's field for one that ends in [`OF_ERA`].
+fn without_era(field: &ScalarValue) -> Option<ScalarValue> {
+    field.try_as_str()??.strip_suffix(OF_ERA).map(ScalarValue::from)
+}
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct DatePart {
     engine: Arc<ScalarUDF>,
@@ -82,6 +97,15 @@ impl ScalarUDFImpl for DatePart {
     }
 
     fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let Some(ColumnarValue::Scalar(field)) = arguments.args.first_mut()
+            && let Some(plain) = without_era(field)
+        {
+            *field = plain;
+            return on_arrays(&[self.invoke_with_args(arguments)?], |years| {
+                let years = cast(&years[0], &DataType::Int32)?;
+                Ok(Arc::new(years.as_primitive::<Int32Type>().unary::<_, Int32Type>(year_of_era)))
+            });
+        }
         if let Some(parts) = super::date_kernels::parts(&arguments) {
             return Ok(parts);
         }
@@ -99,6 +123,13 @@ impl ScalarUDFImpl for DatePart {
     }
 
     fn preimage(&self, arguments: &[Expr], literal: &Expr, context: &SimplifyContext) -> Result<PreimageResult> {
+        // Both ways to count agree from the year 1 on.
+        if let [Expr::Literal(field, _), time] = arguments
+            && let Some(plain) = without_era(field)
+            && matches!(literal.as_literal(), Some(ScalarValue::Int32(Some(1..))))
+        {
+            return self.preimage(&[lit(plain), time.clone()], literal, context);
+        }
         Ok(match self.engine.inner().preimage(arguments, literal, context)? {
             PreimageResult::Range { interval, .. } if interval.lower().is_null() || interval.upper().is_null() => {
                 PreimageResult::None

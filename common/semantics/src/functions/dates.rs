@@ -6,18 +6,22 @@ use ancho_core::{
         infinity,
         instants::{DAY, SECOND, datetime, is_utc, nanoseconds, nanoseconds_of, ticks, zone_of},
         offsets::{offset_at, parse_zone},
+        precision::{self, Precision},
     },
     convert::quoted,
     error::Error,
 };
 use ancho_kernels::functions::intervals;
 use arrow::{
-    array::{Array, ArrayRef, BooleanArray, Date32Array, Int64Array},
+    array::{Array, ArrayRef, AsArray, BooleanArray, Date32Array, Int64Array},
     buffer::NullBuffer,
-    datatypes::{DataType, Date32Type},
+    datatypes::{DataType, Date32Type, Int64Type},
 };
 use chrono::{Datelike, NaiveDateTime};
-use datafusion::{common::Result, logical_expr::ScalarUDF};
+use datafusion::{
+    common::Result,
+    logical_expr::{Expr, ScalarUDF, lit},
+};
 
 use super::scalar::{Previous, Scalar, Takes, bad_argument, constant_text, texts};
 
@@ -31,9 +35,27 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let whole = |name| Scalar::new(name, DIFFERENCE, DataType::Int64, |a, _| differences(a, whole_units));
     let last = Scalar::new("last_day", &[Takes::Time], DataType::Date32, |a, _| last_day(&a[0]));
     let finite = Scalar::new("isfinite", &[Takes::Time], DataType::Boolean, |a, _| is_finite(&a[0]));
-    [crossed("date_diff"), crossed("datediff"), whole("date_sub"), whole("datesub"), last, finite]
+    [crossed("date_diff"), crossed("datediff"), whole("date_sub"), whole("datesub"), last, finite, rounding()]
         .map(Scalar::function)
         .into()
+}
+
+fn rounding() -> Scalar {
+    Scalar::new("ancho_round_digits", &[Takes::Any, Takes::Integer], DataType::Null, |a, _| {
+        let digits = a[1].as_primitive::<Int64Type>().values().first().map_or(0, |digits| *digits as u8);
+        Ok(precision::rounded(&a[0], digits)?)
+    })
+    .returning(|given| Ok(given[0].clone()))
+}
+
+/// A value of the type that holds those of a precision, rounded to that.
+#[doc(hidden)]
+#[must_use]
+pub fn rounded_to(value: Expr, precision: Option<Precision>) -> Expr {
+    match precision {
+        Some(precision) => rounding().function().call(vec![value, lit(i64::from(precision.digits))]),
+        None => value,
+    }
 }
 
 /// A unit of time, by its length.

@@ -43,6 +43,8 @@ pub mod parse_time;
 #[doc(hidden)]
 pub mod postgresql;
 mod postgresql_bytes;
+#[doc(hidden)]
+pub mod postgresql_fields;
 mod postgresql_forms;
 mod postgresql_patterns;
 #[doc(hidden)]

@@ -168,7 +168,8 @@ pub fn without_offset(text: &str) -> &str {
     let Some(start) = text[time..].find(['+', '-']).map(|sign| time + sign) else { return text };
     let offset = text[start + 1..].trim_end();
     let is_offset = !offset.is_empty() && offset.bytes().all(|byte| byte.is_ascii_digit() || byte == b':');
-    if is_offset { text[..start].trim_end() } else { text }
+    // A name may precede it, as in `MST+7`.
+    if is_offset { without_offset(text[..start].trim_end()) } else { text }
 }
 
 fn floats(values: &ArrayRef) -> Result<Float64Array> {

@@ -7,7 +7,7 @@ use ancho_core::{
     dialect::round_fraction,
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Int32Array, ListArray, make_comparator},
+    array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, make_comparator},
     compute::{SortOptions, cast},
     datatypes::{
         DataType::{self, Float64, Int32, Utf8View},
@@ -18,12 +18,13 @@ use datafusion::{common::Result, logical_expr::ScalarUDF};
 
 use super::{
     postgresql::text_form,
+    postgresql_fields::{DATE_PART, date_part},
     postgresql_patterns::translated,
-    postgresql_times::{READ_TEMPLATE, read_all, time_of_day},
+    postgresql_times::{HAS_OFFSET, READ_TEMPLATE, has_offset, read_all, time_of_day},
     row::{Row, map_rows, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{Any, Boolean, Text},
+        Takes::{Any, Boolean, Text, Time},
         bad_argument, text_at, text_column, written_column,
     },
 };
@@ -40,6 +41,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_pg_time_of_day", &[Text], Utf8View, |a, n| respelled(a, n, time_of_day)),
         Scalar::new(READ_TEMPLATE, &[Text, Text, Boolean], DataType::Timestamp(TimeUnit::Microsecond, None), read_all)
             .optional(1),
+        Scalar::new(HAS_OFFSET, &[Text], DataType::Boolean, |a, n| {
+            map_rows::<BooleanArray, bool>(a, n, |row| Ok(Some(has_offset(row.text(0)))))
+        }),
+        Scalar::new(DATE_PART, &[Text, Time], Float64, date_part),
         Scalar::new("ancho_pg_compare", &[Any, Any], Int32, compare),
         Scalar::new("ancho_pg_text_elements", &[Any], Utf8View, |a, _| {
             map_elements(&a[0], |values| text_form(slice::from_ref(values), values.len()))

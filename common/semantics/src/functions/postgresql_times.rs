@@ -21,6 +21,8 @@ use super::{row::map_rows, scalar::Previous};
 
 /// The function. Its timestamp is in UTC if the string has an offset, unless a third argument asks for the local time.
 pub const READ_TEMPLATE: &str = "ancho_pg_read_template";
+/// The function that tells whether a template has an offset.
+pub const HAS_OFFSET: &str = "ancho_pg_has_offset";
 
 /// A time of day as Arrow reads it, if that is another spelling.
 #[must_use]

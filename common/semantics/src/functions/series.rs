@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::{
+        infinity::is_infinite,
         instants::{DAY, nanoseconds, ticks, to_ticks, zone_of},
         offsets::{add_in_zone, parse_zone},
     },
@@ -100,6 +101,9 @@ fn times(arguments: &[ArrayRef], rows: usize) -> Result<Series> {
         let step = steps.value(row.index);
         let days = i64::from(step.months) * 30 + i64::from(step.days);
         let length = nanoseconds(days, DAY) + i128::from(step.nanoseconds);
+        if is_infinite(stops.value(row.index), arguments[1].data_type()) && (stop - time) * length.signum() > 0 {
+            return Err(bad_argument(format!("{NAME} cannot run to infinity, also with LIMIT; give it a finite end")));
+        }
         // An estimate first, so that an endless series is refused at once.
         let estimate = (stop - time).checked_div(length).unwrap_or(0).clamp(0, u32::MAX.into());
         memory::check(NAME, estimate as u64 * VALUE_BYTES, 1)?;

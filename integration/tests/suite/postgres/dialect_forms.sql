@@ -44,6 +44,23 @@ SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::tex
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
 SELECT '10:00:59.9999999'::time, TIMESTAMPTZ '2020-01-01 10:00:00.1234567+02', 'epoch'::timestamp, 'tomorrow'::date - 'today'::date, 'now'::timestamptz = now()
 SELECT DATE 'March 15, 44 BC', '0001-12-31 bc'::date + 1, DATE 'J2460000', DATE '12000-02-29', TIMESTAMP '0300-02-03 04:05:06.5 BC', TIMESTAMPTZ 'J2460000T101112-03', TIMESTAMPTZ '2021-05-06 07:08 UTC+3:30'
+CREATE TABLE stamps (k INT, at TIMESTAMP(2) PRIMARY KEY, z TIMESTAMP(4) WITH TIME ZONE DEFAULT '2020-01-01 00:00:00.55555Z', t TIME(1))
+INSERT INTO stamps (k, at, t) VALUES (1, '2020-01-01 10:00:00.1249', '10:00:00.25'), (2, '1999-12-31 23:59:59.995', '10:00:59.96'), (3, '0044-03-15 10:00 BC', NULL) RETURNING *
+INSERT INTO stamps (k, at) VALUES (4, '2020-01-01 10:00:00.121')
+INSERT INTO stamps (k, at, z) VALUES (5, '2021-03-04 05:06:07 MST+7:00', 'Mar 4 05:06:07 2021 -0330')
+UPDATE stamps SET at = at + INTERVAL '0.017 seconds', t = t + INTERVAL '0.06 seconds' WHERE k = 1
+SELECT *, z::timestamptz(1) AS a, t::time(0) AS b, TIMESTAMP(5) '2020-01-01 10:00:00.123456' AS c FROM stamps ORDER BY k
+SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'stamps'::regclass AND attnum > 0 ORDER BY attnum
+SELECT extract(year FROM at) AS a, extract(isoyear FROM at) AS b, date_part('year', at) AS c, date_part('century', at) AS d, round(date_part('julian', at)) AS e, date_part('msec', at) AS f FROM stamps ORDER BY k
+SELECT k FROM stamps WHERE extract(year FROM at) IN (-44, 2020) OR date_part('year', at) = 1999 ORDER BY k
+SET timezone = '-05:30'
+SELECT z, date_part('timezone', z) AS a, extract(timezone_minute FROM z) AS b, timestamptz(DATE '2020-01-02', TIME '03:04') AS c FROM stamps ORDER BY k
+SELECT to_timestamp(s, f) AS a, to_date(s, f) AS b FROM (VALUES ('2020-01-02 23', 'YYYY-MM-DD HH24'), ('2.1.2021 22 -03', 'DD.MM.YYYY HH24 TZH'), ('x', NULL)) v(s, f) ORDER BY 1
+SET TIME ZONE 9
+SELECT current_setting('timezone')
+SET timezone = 'UTC'
+SELECT date_trunc(u, at) AS a, date_bin(i::interval, at, at - INTERVAL '100 minutes') AS b FROM stamps, (VALUES ('day', '1 hour'), ('month', '7 minutes'), (NULL, NULL)) v(u, i) WHERE k <> 3 ORDER BY k, u
+SELECT INTERVAL 'P0001-02-03T04:05:06' AS a, INTERVAL 'P00010203T040506' AS b, TIMESTAMPTZ '4714-11-23 23:00:00-01 BC' AS c
 SELECT extract(year FROM DATE '0044-03-15 BC'), extract(julian FROM DATE '2024-02-29'), extract(month FROM DATE '-infinity'), date_trunc('decade', TIMESTAMP '0044-03-15 BC')
 SELECT extract(day FROM d) AS a, date_part('dow', d) AS b FROM (VALUES (DATE 'infinity'), (DATE '2024-02-29'), (NULL)) t(d) ORDER BY d
 SELECT v::time AS a, TIME '101112' AS b FROM (VALUES ('T0708'), ('4:05PM PST'), ('2024-01-31 10:11:12.5+02'), ('10:11:12-03')) t(v) ORDER BY 1

@@ -40,7 +40,7 @@ fn infinite_times_behave_as_in_postgresql() {
             ancho.batch_execute("TRUNCATE ends").await?;
             copy_in(&ancho, &format!("COPY ends FROM STDIN (FORMAT {format})"), &expected).await?;
         }
-        for value in ["extract(epoch FROM z)", "year(d)", "age(t)", "to_char(z, 'YYYY')", "to_unixtime(z)", "t::time"] {
+        for value in ["extract(epoch FROM z)", "extract(year FROM d)", "age(t)", "to_unixtime(z)", "t::time"] {
             assert_eq!(sqlstate(&ancho, &format!("SELECT {value} FROM ends")).await, "22008", "{value}");
         }
 

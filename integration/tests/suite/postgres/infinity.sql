@@ -29,6 +29,7 @@ SELECT z::date AS day, count(*) FROM ends GROUP BY 1 ORDER BY 1
 SELECT a.k, b.k AS other FROM ends a JOIN ends b ON a.d = b.m ORDER BY 1, 2
 SELECT d FROM ends UNION SELECT t FROM ends ORDER BY 1
 SELECT lead(z, 1, 'infinity') OVER (ORDER BY k) FROM ends ORDER BY k
+SELECT date_part('year', d) AS a, date_part('epoch', z) AS b, date_part('msec', t) AS c, to_char(z, 'Y,YYY') AS e, z::timestamptz(2) AS f FROM ends ORDER BY k
 SELECT d - DATE '2024-01-01' AS a, t - m AS b, extract(year FROM z) FROM ends WHERE isfinite(d)
 SELECT d - DATE '2024-01-01' FROM ends
 SELECT z - now() FROM ends

@@ -190,7 +190,7 @@ impl Settings {
             "search_path" if self.search_path.is_empty() => "public".to_owned(),
             "search_path" => values::names_text(&self.search_path),
             "short_paths" => values::switch_text(self.short_paths()),
-            "timezone" => self.time_zone.as_deref().unwrap_or("UTC").to_owned(),
+            "timezone" => values::zone_text(self.time_zone.as_deref().unwrap_or("UTC"), self.dialect.is_postgresql()),
             "workload_class" => self.workload_class.clone().unwrap_or_default(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
         })
@@ -277,7 +277,9 @@ impl Settings {
             self.workload_class.is_some(),
         ];
         let names = VARIABLE.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
-        names.filter_map(|(name, _)| Some((name.to_owned(), self.get(name).ok()?))).collect()
+        // Earlier releases cannot read a zone as PostgreSQL shows it.
+        let value = |name: &str| if name == "timezone" { self.time_zone.clone() } else { self.get(name).ok() };
+        names.filter_map(|(name, _)| Some((name.to_owned(), value(name)?))).collect()
     }
 
     /// The inverse of [`Self::changed`]. The values come from a client, so they are checked again.
@@ -321,6 +323,7 @@ mod tests {
             ("time_zone", "-7", "-07:00"),
             ("timezone", "5.5", "+05:30"),
             ("timezone", "+00:00", "UTC"),
+            ("timezone", "<+05:30>-05:30", "+05:30"),
             ("statement_timeout", "1500", "1500ms"),
             ("statement_timeout", "120 s", "2min"),
             ("statement_timeout", "0.0001s", "1ms"),

@@ -1,7 +1,7 @@
 //! Parses and formats the values of settings: durations, time zones and lists of schemas.
 use std::time::Duration;
 
-use ancho_core::sql_text::quoted_identifier;
+use ancho_core::{calendar::written_dates::posix_zone, sql_text::quoted_identifier};
 use arrow::array::timezone::Tz;
 
 /// PostgreSQL's limit on timeouts.
@@ -55,9 +55,19 @@ pub(super) fn time_zone(text: &str) -> Option<String> {
     }
     let name = match chrono_tz::TZ_VARIANTS.iter().find(|zone| zone.name().eq_ignore_ascii_case(text)) {
         Some(zone) => zone.name().to_owned(),
+        None if text.starts_with('<') => offset(&posix_zone(text.split_once('>')?.1)?.ok()?)?,
         None => offset(text)?,
     };
     name.parse::<Tz>().is_ok().then_some(name)
+}
+
+/// PostgreSQL shows an offset in POSIX's form, such as `<+09>-09`, which means the same when it is set again.
+pub(super) fn zone_text(zone: &str, is_postgresql: bool) -> String {
+    match zone.strip_suffix(":00").unwrap_or(zone).split_at_checked(1) {
+        Some(("+", amount)) if is_postgresql => format!("<+{amount}>-{amount}"),
+        Some(("-", amount)) if is_postgresql => format!("<-{amount}>+{amount}"),
+        _ => zone.to_owned(),
+    }
 }
 
 fn offset(text: &str) -> Option<String> {

@@ -90,8 +90,8 @@ fn days_with<'a>(value: &'a Expr, constant: &ScalarValue) -> Option<(&'a Expr, R
             return Some((cast.expr.as_ref(), *day..day.checked_add(1)?));
         }
         // `date_part` in PostgreSQL's dialect.
-        (Expr::Cast(cast), ScalarValue::Float64(Some(year))) if year.fract() == 0.0 => {
-            return days_with(&cast.expr, &ScalarValue::Int32(Some(*year as i32)));
+        (Expr::ScalarFunction(_), ScalarValue::Float64(Some(year))) if year.fract() == 0.0 => {
+            return days_with(value, &ScalarValue::Int32(Some(*year as i32)));
         }
         (Expr::ScalarFunction(call), _) => call,
         _ => return None,
@@ -100,9 +100,11 @@ fn days_with<'a>(value: &'a Expr, constant: &ScalarValue) -> Option<(&'a Expr, R
         ("year", [argument], ScalarValue::Int32(Some(year @ 1..=9999))) => {
             Some((argument, months((year - 1970) * 12, 12)?))
         }
-        ("date_part", [Expr::Literal(unit, _), argument], ScalarValue::Int32(Some(year @ 1..=9999)))
-            if unit.try_as_str().flatten().is_some_and(|unit| unit.eq_ignore_ascii_case("year")) =>
-        {
+        (
+            "date_part" | "ancho_pg_date_part",
+            [Expr::Literal(unit, _), argument],
+            ScalarValue::Int32(Some(year @ 1..=9999)),
+        ) if unit.try_as_str().flatten().is_some_and(|unit| unit.eq_ignore_ascii_case("year")) => {
             Some((argument, months((year - 1970) * 12, 12)?))
         }
         ("date_trunc", [Expr::Literal(unit, _), argument], _) => {

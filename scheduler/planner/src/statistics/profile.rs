@@ -195,11 +195,13 @@ impl<'a> Scope<'a> {
 
 /// How many values a field of a date typically has.
 fn date_part_values(call: &ScalarFunction) -> Option<f64> {
-    let ("date_part", Some(Expr::Literal(part, _))) = (call.name(), call.args.first()) else { return None };
+    let ("date_part" | "ancho_pg_date_part", Some(Expr::Literal(part, _))) = (call.name(), call.args.first()) else {
+        return None;
+    };
     match part.try_as_str()??.to_lowercase().as_str() {
         "quarter" => Some(4.0),
         "dow" | "isodow" => Some(7.0),
-        "year" | "month" => Some(12.0),
+        "year" | "year_of_era" | "month" => Some(12.0),
         "hour" | "day" => Some(31.0),
         "week" | "minute" => Some(60.0),
         _ => None,

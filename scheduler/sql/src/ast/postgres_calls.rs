@@ -72,6 +72,8 @@ const TEMPLATES: &[(&str, usize, &str)] = &[
     ("quote_literal", 1, "ancho_quote_literal(CAST($1 AS TEXT))"),
     ("quote_nullable", 1, "coalesce(ancho_quote_literal(CAST($1 AS TEXT)), 'NULL')"),
     ("text", 1, "CAST($1 AS TEXT)"),
+    ("timestamptz", 1, "CAST($1 AS TIMESTAMPTZ(6))"),
+    ("timestamptz", 2, "CAST(CAST($1 AS DATE) + CAST($2 AS TIME) AS TIMESTAMPTZ(6))"),
     ("timezone", 2, "($2 AT TIME ZONE $1)"),
     ("to_base64", 1, "encode($1, 'base64pad')"),
     ("to_timestamp_ntz", 1, "CAST(ancho_local_time($1) AS TIMESTAMP(6))"),

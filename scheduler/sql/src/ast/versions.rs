@@ -1,7 +1,7 @@
 //! The cluster version that stored SQL needs: a scheduler of an older one must not find what it cannot plan.
 use std::ops::ControlFlow;
 
-use ancho_core::{dialect::folded, release::ClusterVersion, walk::Walk};
+use ancho_core::{calendar::precision::Precision, dialect::folded, release::ClusterVersion, walk::Walk};
 use ancho_semantics::{dialect::binary_names, functions::json};
 use datafusion::logical_expr::sqlparser::ast::{
     AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause,
@@ -36,7 +36,7 @@ const V4_FUNCTIONS: &[&str] = &[
     "json_extract_scalar", "json_format", "json_parse", "json_query", "json_value", "last", "len", "list", "list_min",
     "listagg", "map_concat", "map_from_entries", "parse_json", "sequence", "slice", "split", "string_split", "time_bucket",
     "timestamp_from_parts", "timestamp_ntz_from_parts", "to_base64", "to_timestamp_ntz", "to_utf8", "to_varchar",
-    "try_parse_json", "unhex",
+    "timestamptz", "try_parse_json", "unhex",
 ];
 
 /// Those whose argument is a lambda, or is evaluated like one.
@@ -53,7 +53,9 @@ pub struct Storing(pub ClusterVersion);
 
 /// Whether a bound call stands for a form of version 4 that only the types or values of its arguments tell.
 pub(crate) fn is_bound_since_v4(function: &str) -> bool {
-    ["ancho_bytea_", "ancho_pg_regexp_", "ancho_pg_json_of_texts"].iter().any(|prefix| function.starts_with(prefix))
+    ["ancho_bytea_", "ancho_pg_has_offset", "ancho_pg_regexp_", "ancho_pg_json_of_texts"]
+        .iter()
+        .any(|prefix| function.starts_with(prefix))
 }
 
 /// The newest version that any form needs, with the first such form.
@@ -98,14 +100,23 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
         _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
         _ if hypothetical::formula(&name, call).is_some() => "WITHIN GROUP",
         [_, _] if name == "width_bucket" => "an array",
+        [field, _] if name == "date_part" && is_v4_field(&field.to_string()) => "this field",
+        [_, format] if name == "to_char" && format.to_string().to_uppercase().contains("Y,YYY") => "Y,YYY",
         _ if is_ordered && call.over.is_some() => "ORDER BY and OVER",
         _ => return None,
     };
     Some(format!("{form} in {name}"))
 }
 
+fn is_v4_field(field: &str) -> bool {
+    field.trim_matches('\'').to_lowercase().starts_with("timezone") || field.eq_ignore_ascii_case("'julian'")
+}
+
 fn is_v4_type(data_type: &DataType) -> bool {
-    json::element_type(data_type).is_some() || binary_names::occur_in(data_type) || element_by_name(data_type).is_some()
+    json::element_type(data_type).is_some()
+        || binary_names::occur_in(data_type)
+        || element_by_name(data_type).is_some()
+        || Precision::from_sql(data_type).is_some()
 }
 
 fn is_open_slice(step: &AccessExpr) -> bool {
@@ -164,6 +175,7 @@ impl Visitor for SinceV4 {
                 Some(expr.to_string())
             }
             Expr::BinaryOp { op: op @ (BinaryOperator::AtAt | BinaryOperator::AtQuestion), .. } => Some(op.to_string()),
+            Expr::Extract { field, .. } if is_v4_field(&field.to_string()) => Some(expr.to_string()),
             Expr::JsonAccess { .. } => Some(expr.to_string()),
             _ => None,
         })
@@ -252,6 +264,7 @@ mod tests {
             ("(SELECT 1 FROM jsonb_path_query(a, '$'))", Some((ClusterVersion::V4, "jsonb_path_query"))),
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
             ("CAST(a AS BYTEA)", None),
+            ("CAST(a AS TIME(2))", Some((ClusterVersion::V4, "TIME(2)"))),
             ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),

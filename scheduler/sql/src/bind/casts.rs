@@ -2,12 +2,15 @@
 use std::sync::Arc;
 
 use ancho_core::{
+    calendar::precision::Precision,
     dialect::{Declared, folded},
     error::{Condition, Error, Refinement},
     postgres::{Base, PgType},
 };
 use ancho_semantics::{
-    dialect::binary_names::BinaryNames, exact::named_cast::named_cast, functions::json,
+    dialect::binary_names::BinaryNames,
+    exact::named_cast::named_cast,
+    functions::{dates::rounded_to, json},
     workarounds::float_precision::FloatPrecision,
 };
 use arrow::datatypes::{
@@ -50,8 +53,10 @@ impl Binder<'_> {
             ast::Expr::TypedString(literal) => {
                 let text = literal.value.value.clone().into_string();
                 let text = text.ok_or_else(|| Error::invalid(format!("a string must follow {}", literal.data_type)))?;
-                let to = self.field(&literal.data_type)?;
-                self.adapted(Expr::Cast(Cast::new_from_field(Box::new(lit(text)), to)), scope)
+                let precision = Precision::from_sql(&literal.data_type);
+                let to = self.field(precision.map(Precision::unrounded).as_ref().unwrap_or(&literal.data_type))?;
+                let value = self.adapted(Expr::Cast(Cast::new_from_field(Box::new(lit(text)), to)), scope)?;
+                Ok(rounded_to(value, precision))
             }
             ast::Expr::Cast { kind, expr, data_type, array: false, format: None } => {
                 let value = self.expr(expr, scope)?;
@@ -85,6 +90,9 @@ impl Binder<'_> {
     }
 
     fn converted(&self, mut value: Expr, to: &ast::DataType, is_try: bool, scope: &Scope<'_>) -> Result<Expr> {
+        if let Some(precision) = Precision::from_sql(to) {
+            return Ok(rounded_to(self.converted(value, &precision.unrounded(), is_try, scope)?, Some(precision)));
+        }
         let to = self.field(to)?;
         if is_try {
             // It rounds as a cast does.

@@ -5,8 +5,18 @@ use ancho_core::{
     error::{Condition, Error},
     limits::chain_sql,
 };
-use ancho_semantics::functions::postgresql::{Function, call};
-use arrow::datatypes::{DataType, TimeUnit};
+use ancho_semantics::{
+    dialect::time::extract::OF_ERA,
+    exact::year_bounds::date_part_within_bounds,
+    functions::{
+        postgresql::{Function, call},
+        postgresql_fields::{DATE_PART, has_field},
+    },
+};
+use arrow::{
+    compute::kernels::cast_utils::IntervalUnit,
+    datatypes::{DataType, TimeUnit},
+};
 use datafusion::{
     common::{DFSchema, ScalarValue},
     error::Result,
@@ -46,6 +56,14 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
             }
         }
         ("date_trunc", [_, value]) if type_of(value, schema) == DataType::Date32 => cast_in_place(value, instant()),
+        ("date_part", [field, time]) if has_field(&field_name(field), &type_of(time, schema)) => {
+            return call(DATE_PART, vec![lit(field_name(field)), std::mem::take(time)]);
+        }
+        ("to_date" | "to_timestamp", [_, format])
+            if format.as_literal().is_none() && type_of(format, schema).is_string() =>
+        {
+            return times::with_any_format(function, if name == "to_date" { DataType::Date32 } else { instant() });
+        }
         ("array_element", [_, index])
             if !matches!(index, Expr::Literal(ScalarValue::Int64(Some(0..)), _) | Expr::Placeholder(_)) =>
         {
@@ -99,28 +117,41 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
     })
 }
 
+/// The field of `date_part` in lower case and in the singular, if it is a literal.
+fn field_name(field: &Expr) -> String {
+    let name = text_of(field).unwrap_or_default().trim_matches('\'').to_lowercase();
+    match name.parse::<IntervalUnit>() {
+        Ok(IntervalUnit::Second) => "second",
+        Ok(IntervalUnit::Millisecond) => "millisecond",
+        _ => name.trim_end_matches('s'),
+    }
+    .to_owned()
+}
+
 /// A call of `date_part` as a `NUMERIC`, with the fraction of a second.
 pub(crate) fn extract(expr: Expr, schema: &DFSchema) -> Expr {
     let Expr::ScalarFunction(mut function) = expr else { return expr };
-    let field = function.args.first().and_then(text_of).unwrap_or_default().to_lowercase();
-    if let Some(time) = function.args.last_mut() {
-        times::without_infinity(&field, time);
-    }
-    let scale = match field.trim_matches('\'').trim_end_matches('s') {
-        "epoch" if function.args.last().is_some_and(|value| type_of(value, schema) != DataType::Date32) => {
-            return cast(Expr::ScalarFunction(function), DataType::Decimal128(26, 6));
-        }
-        "julian" if function.args.last().is_some_and(|value| type_of(value, schema) == DataType::Date32) => {
+    let [written, time] = function.args.as_mut_slice() else { return cast(Expr::ScalarFunction(function), WHOLE) };
+    times::without_infinity(text_of(written).unwrap_or_default(), time);
+    let (field, own) = (field_name(written), type_of(time, schema));
+    let scale = match field.as_str() {
+        "epoch" if own != DataType::Date32 => return cast(Expr::ScalarFunction(function), DataType::Decimal128(26, 6)),
+        "julian" if own == DataType::Date32 => {
             function.args[0] = lit("epoch");
             return cast(
                 cast(Expr::ScalarFunction(function), DataType::Int64) / lit(86_400_i64) + lit(JULIAN_EPOCH),
                 WHOLE,
             );
         }
-        // The engine has a year 0. A column keeps the plain call, by which scans are pruned.
-        "year" | "isoyear" if function.args.last().is_some_and(|value| times::is_constant_day(value, schema)) => {
-            let year = Expr::ScalarFunction(function);
-            return cast(year.clone() - cast(year.lt_eq(lit(0_i32)), DataType::Int32), WHOLE);
+        // The engine has a year 0. It stays a call of `date_part`, by which scans are pruned.
+        "year" | "isoyear" if has_field(&field, &own) => {
+            function.args[0] = lit(format!("{field}{OF_ERA}"));
+            function.func = date_part_within_bounds();
+            return cast(Expr::ScalarFunction(function), WHOLE);
+        }
+        "timezone" | "timezone_hour" | "timezone_minute" if has_field(&field, &own) => {
+            let offset = call(DATE_PART, vec![lit(field.as_str()), function.args[1].clone()]);
+            return cast(offset.unwrap_or(Expr::ScalarFunction(function)), WHOLE);
         }
         "second" => 6,
         "millisecond" => 3,

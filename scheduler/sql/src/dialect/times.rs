@@ -15,14 +15,14 @@ use ancho_semantics::{
     functions::{
         date_formats::PARSE_TEMPLATE,
         postgresql::call,
-        postgresql_times::{READ_TEMPLATE, time_of_day},
+        postgresql_times::{HAS_OFFSET, READ_TEMPLATE, time_of_day},
     },
 };
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue},
     error::Result,
-    logical_expr::{Expr, cast, lit},
+    logical_expr::{Expr, cast, expr::ScalarFunction, lit, when},
 };
 
 use super::numbers::{text_of, type_of};
@@ -67,16 +67,20 @@ pub(super) fn unusual(text: &Expr, to: &DataType) -> Option<Expr> {
     }))
 }
 
-/// Whether it is a date or timestamp that is made of literals.
-pub(super) fn is_constant_day(value: &Expr, schema: &DFSchema) -> bool {
-    fn is_constant(value: &Expr) -> bool {
-        match value {
-            Expr::Cast(inner) => is_constant(&inner.expr),
-            Expr::ScalarFunction(call) => !call.args.is_empty() && call.args.iter().all(is_constant),
-            other => matches!(other, Expr::Literal(..)),
-        }
+/// `to_date` or `to_timestamp` whose format is no literal, with a result of the type `to`. A format with `%` keeps the
+/// engine's meaning.
+pub(super) fn with_any_format(function: ScalarFunction, to: DataType) -> Result<Expr> {
+    let (mut arguments, is_date) = (function.args.clone(), to == DataType::Date32);
+    let format = arguments[1].clone();
+    arguments.push(lit(is_date));
+    let read = call(READ_TEMPLATE, arguments)?;
+    let is_strftime = call("strpos", vec![format.clone(), lit("%")])?.gt(lit(0_i32));
+    let mut choice = when(is_strftime, cast(Expr::ScalarFunction(function), to.clone()));
+    if !is_date {
+        let in_utc = call(zones::NAME, vec![read.clone(), lit("UTC")])?;
+        choice = choice.when(call(HAS_OFFSET, vec![format])?, cast(in_utc, to.clone()));
     }
-    is_constant(value) && matches!(type_of(value, schema), DataType::Date32 | DataType::Timestamp(..))
+    choice.otherwise(cast(read, to))
 }
 
 /// Makes an infinite literal NULL if it has no such field. The engine does so only where NULL is possible.

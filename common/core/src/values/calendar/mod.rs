@@ -3,6 +3,8 @@
 pub mod infinity;
 pub mod instants;
 pub mod offsets;
+#[doc(hidden)]
+pub mod precision;
 pub mod truncation;
 #[doc(hidden)]
 pub mod written_dates;

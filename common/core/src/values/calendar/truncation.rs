@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, BooleanArray, Int64Array},
-    compute::{cast, nullif},
+    array::{Array, ArrayRef, BooleanArray, Int64Array, new_null_array},
+    compute::{cast, concat, nullif, partition},
     datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, IntervalUnit, TimeUnit},
 };
 use chrono::{Datelike, Days, Months, NaiveDateTime, NaiveTime};
@@ -82,7 +82,9 @@ impl ScalarUDFImpl for Truncation {
     }
 
     fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> Result<FieldRef> {
-        self.builtin.return_field_from_args(arguments)
+        let may_lack_step = arguments.arg_fields.first().is_some_and(|step| step.is_nullable());
+        let field = self.builtin.return_field_from_args(arguments)?;
+        Ok(if may_lack_step { Arc::new(field.as_ref().clone().with_nullable(true)) } else { field })
     }
 
     fn output_ordering(&self, arguments: &[ExprProperties]) -> Result<SortProperties> {
@@ -94,6 +96,9 @@ impl ScalarUDFImpl for Truncation {
     }
 
     fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if arguments.args.iter().step_by(2).any(|setting| matches!(setting, ColumnarValue::Array(_))) {
+            return self.by_runs(&arguments).map(ColumnarValue::Array);
+        }
         let (Some(ColumnarValue::Scalar(step)), Some(value)) = (arguments.args.first(), arguments.args.get(1)) else {
             return self.builtin.invoke_with_args(arguments);
         };
@@ -136,6 +141,29 @@ impl ScalarUDFImpl for Truncation {
             });
             Ok(cast(&merged.collect::<Result<Int64Array>>()?, &data_type)?)
         })
+    }
+}
+
+impl Truncation {
+    /// DataFusion takes only constants for the unit, the stride and the origin, so it gets the rows that share them.
+    fn by_runs(&self, call: &ScalarFunctionArgs) -> Result<ArrayRef> {
+        let arrays = ColumnarValue::values_to_arrays(&call.args)?;
+        let settings = Vec::from_iter(arrays.iter().step_by(2).cloned());
+        let mut results = vec![new_null_array(call.return_type(), 0)];
+        for run in partition(&settings)?.ranges() {
+            if settings.iter().any(|setting| setting.is_null(run.start)) {
+                results.push(new_null_array(call.return_type(), run.len()));
+                continue;
+            }
+            let argument = |(at, array): (usize, &ArrayRef)| match at {
+                1 => Ok(ColumnarValue::Array(array.slice(run.start, run.len()))),
+                _ => ScalarValue::try_from_array(array, run.start).map(ColumnarValue::Scalar),
+            };
+            let args = arrays.iter().enumerate().map(argument).collect::<Result<Vec<_>>>()?;
+            let part = self.invoke_with_args(ScalarFunctionArgs { args, number_rows: run.len(), ..call.clone() })?;
+            results.push(part.into_array(run.len())?);
+        }
+        Ok(concat(&results.iter().map(|part| part.as_ref()).collect::<Vec<&dyn Array>>())?)
     }
 }
 

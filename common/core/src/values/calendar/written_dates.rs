@@ -129,7 +129,7 @@ pub fn unusual(text: &str, own_zone: Option<&str>) -> Option<i128> {
         Some(region) if days > 2_932_896 && region.contains('/') && !region.starts_with("Etc") => return None,
         Some(zone) => offset_at_local(&zone.parse::<Tz>().ok()?, datetime(local).ok()?),
     };
-    (days >= -JULIAN_EPOCH).then(|| local - nanoseconds(offset.into(), SECOND))
+    Some(local - nanoseconds(offset.into(), SECOND)).filter(|instant| *instant >= nanoseconds(-JULIAN_EPOCH, DAY))
 }
 
 /// The ISO spelling of a time of day such as `T0405`, `4:05PM PST` or `2024-01-31 04:05:06+02`.
@@ -166,7 +166,7 @@ fn named_zone(word: &str) -> Option<String> {
         "CET" => "+01:00",
         "EET" => "+02:00",
         "UTC" | "GMT" | "EST" | "MST" | "HST" => &upper,
-        _ => abbreviated_zone(word).or(word.contains('/').then_some(word))?,
+        _ => abbreviated_zone(word).or((word.contains('/') || word.starts_with(['+', '-'])).then_some(word))?,
     };
     name.parse::<Tz>().is_ok().then(|| name.to_owned())
 }

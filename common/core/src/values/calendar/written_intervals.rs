@@ -130,7 +130,23 @@ fn read(text: &str, parse: fn(&str) -> Option<IntervalMonthDayNano>) -> Option<I
     if past.is_some() { interval.checked_neg() } else { Some(interval) }
 }
 
+/// The date or time of ISO 8601's alternative format, `0001-02-03` or `00010203`, with `letters` after its amounts.
+fn designated(part: &str, separator: char, letters: &str) -> String {
+    let first = if separator == '-' { 4 } else { 2 };
+    let amounts = match part.len() == first + 4 && part.bytes().all(|byte| byte.is_ascii_digit()) {
+        true => vec![&part[..first], &part[first..first + 2], &part[first + 2..]],
+        false => part.splitn(3, separator).collect(),
+    };
+    let is_plain = |amount: &&str| amount.parse::<u32>().is_ok() || (amounts.len() == 3 && amount.contains('.'));
+    if part.contains(char::is_alphabetic) || !amounts.iter().all(is_plain) {
+        return part.to_owned();
+    }
+    amounts.iter().zip(letters.chars()).flat_map(|(amount, letter)| amount.chars().chain([letter])).collect()
+}
+
 fn iso(fields: &str) -> Option<String> {
+    let (date, time) = fields.split_once('T').unwrap_or((fields, ""));
+    let fields = format!("{}T{}", designated(date, '-', "YMD"), designated(time, ':', "HMS"));
     let (mut spelled, mut is_time) = (String::new(), false);
     for field in fields.split_inclusive(|letter: char| letter.is_ascii_alphabetic()) {
         let (amount, letter) = field.split_at_checked(field.len() - 1)?;
@@ -185,6 +201,9 @@ mod tests {
             ("P-1Y-2M3DT-4H-5M-6.5S", -14, 3, -14_706_500_000_000),
             ("PT-0.000001S", 0, 0, -1000),
             ("PT0S", 0, 0, 0),
+            ("P0001-02-03T00:01:05", 14, 3, 65 * SECOND),
+            ("P00010203T000105", 14, 3, 65 * SECOND),
+            ("P1-2T5S", 14, 0, 5 * SECOND),
             ("PT2562047H", 0, 0, 2_562_047 * 3600 * SECOND),
             ("1-2 3 4:05", 14, 3, 14_700 * SECOND),
             ("@ 1 day ago", 0, -1, 0),

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 use crate::values::{
+    calendar::precision::Precision,
     dialect::{Declared, NUMERIC, QUOTIENT},
     text_types::TextType,
 };
@@ -230,6 +231,7 @@ impl PgType {
             }
             DataType::Timestamp(TimeUnit::Second, _) | DataType::Time32(TimeUnit::Second) => 0,
             DataType::Timestamp(TimeUnit::Millisecond, _) | DataType::Time32(TimeUnit::Millisecond) => 3,
+            DataType::Timestamp(..) | DataType::Time64(_) => Precision::of(field).map_or(-1, |own| own.digits.into()),
             DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => Self::modifier(item),
             _ => Declared::of(field)
                 .and_then(Declared::length)

@@ -176,6 +176,7 @@ fn is_costly(expr: &Expr, schema: &Schema) -> bool {
         // The other cases are integer arithmetic.
         ("date_trunc", [unit, time]) => zone(time).is_some() || is_one_of(unit, &["week", "month", "quarter", "year"]),
         ("date_part", [unit, time]) => !is_utc(zone(time).as_deref()) || is_one_of(unit, &["week", "doy", "isoyear"]),
+        ("ancho_pg_date_part", [unit, _]) => is_one_of(unit, &["year", "isoyear"]),
         (name, _) if COSTLY_ON_TIMES.contains(&name) => true,
         (name, arguments) => !CHEAP_ON_STRINGS.contains(&name) && (is_string(expr) || arguments.iter().any(is_string)),
     }
@@ -197,12 +198,14 @@ fn resolution(expr: &Expr, schema: &Schema) -> i64 {
     let known = call(expr).and_then(|call| match (call.name(), call.args()) {
         ("date_trunc" | "date_part", [unit, _]) => Some(match text(unit)?.to_ascii_lowercase().as_str() {
             "year" | "isoyear" | "quarter" | "month" | "week" | "day" | "doy" | "dow" | "isodow" => DAY,
+            "year_of_era" | "isoyear_of_era" => DAY,
             "hour" => HOUR,
             "minute" => MINUTE,
             "second" => SECOND,
             _ => 1,
         }),
         ("strftime" | "to_char" | "date_format", [_, format]) => text(format).map(resolution_of_format),
+        ("ancho_pg_date_part", [unit, _]) if is_one_of(unit, &["year", "isoyear"]) => Some(DAY),
         ("last_day", _) => Some(DAY),
         _ => None,
     });

@@ -36,16 +36,29 @@ pub fn of_interval(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
     Some(on_arrays(&call.args[1..], |values| extract(&field, &values[0], call.return_type())))
 }
 
-/// The result of a call of `date_part`, if it asks for the decade, century or millennium of a date or timestamp.
-pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
-    let [ColumnarValue::Scalar(field), _] = call.args.as_slice() else { return None };
-    // The year 0 is 1 BC, and there is no century 0.
-    let era: fn(i32) -> i32 = match field.try_as_str()??.trim_matches(['\'', '"']).to_lowercase().as_str() {
+/// After `year` or `isoyear` as the field of `date_part`, it asks for a year as PostgreSQL counts it: -1 is 1 BC.
+#[doc(hidden)]
+pub const OF_ERA: &str = "_of_era";
+
+pub(crate) fn year_of_era(year: i32) -> i32 {
+    year - i32::from(year <= 0)
+}
+
+/// How a decade, century or millennium follows from a year. The year 0 is 1 BC, and there is no century 0.
+pub(crate) fn era(field: &str) -> Option<fn(i32) -> i32> {
+    let of_year: fn(i32) -> i32 = match field {
         "decade" => |year| year.div_euclid(10),
         "century" => |year| (year - 1).div_euclid(100) + i32::from(year > 0),
         "millennium" => |year| (year - 1).div_euclid(1000) + i32::from(year > 0),
         _ => return None,
     };
+    Some(of_year)
+}
+
+/// The result of a call of `date_part`, if it asks for the decade, century or millennium of a date or timestamp.
+pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
+    let [ColumnarValue::Scalar(field), _] = call.args.as_slice() else { return None };
+    let era = era(&field.try_as_str()??.trim_matches(['\'', '"']).to_lowercase())?;
     Some(on_arrays(&call.args[1..], |values| {
         let eras = date_part(&values[0], DatePart::Year)?.as_primitive::<Int32Type>().unary::<_, Int32Type>(era);
         Ok(cast(&eras, call.return_type())?)
@@ -56,21 +69,17 @@ pub(crate) fn of_era(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>>
 #[doc(hidden)]
 #[must_use]
 pub fn is_cyclic(field: &str) -> bool {
-    const FIELDS: [&str; 12] = [
-        "quarter",
-        "month",
-        "week",
-        "day",
-        "dow",
-        "isodow",
-        "doy",
-        "hour",
-        "minute",
-        "second",
-        "millisecond",
-        "microsecond",
-    ];
-    FIELDS.contains(&field.to_lowercase().trim_matches('\'').trim_end_matches('s'))
+    let field = field.trim_matches('\'').to_lowercase();
+    match field.parse::<IntervalUnit>() {
+        Ok(unit) => !matches!(unit, IntervalUnit::Century | IntervalUnit::Decade | IntervalUnit::Year),
+        Err(_) => ["quarter", "qtr", "dow", "isodow", "doy"].contains(&field.trim_end_matches('s')),
+    }
+}
+
+pub(super) fn infinite_as_null(times: &ArrayRef) -> Result<ArrayRef> {
+    let Some(signs) = infinity::signs(times.as_ref()) else { return Ok(Arc::clone(times)) };
+    let infinite: BooleanArray = signs.iter().map(|sign| Some(*sign != 0)).collect();
+    Ok(nullif(&infinity::without(times), &infinite)?)
 }
 
 /// Makes NULL of the infinite values in a call of `date_part` that asks for such a field, if its result may be NULL.
@@ -78,10 +87,8 @@ pub(crate) fn without_infinite(call: &mut ScalarFunctionArgs) -> Result<()> {
     if let [ColumnarValue::Scalar(field), ColumnarValue::Array(times)] = call.args.as_mut_slice()
         && call.return_field.is_nullable()
         && field.try_as_str().flatten().is_some_and(is_cyclic)
-        && let Some(signs) = infinity::signs(times.as_ref())
     {
-        let infinite: BooleanArray = signs.iter().map(|sign| Some(*sign != 0)).collect();
-        *times = nullif(&infinity::without(times), &infinite)?;
+        *times = infinite_as_null(times)?;
     }
     Ok(())
 }

@@ -23,13 +23,12 @@ use datafusion::{
 use super::infinite_functions::Operation;
 
 /// How the names of the functions begin that would compute with the stored integer.
-const OF_FINITE: [&str; 10] = [
+const OF_FINITE: [&str; 9] = [
     "age",
     "date_format",
     "generate_series",
     "range",
     "strftime",
-    "to_char",
     "to_date",
     "to_local_time",
     "to_time",

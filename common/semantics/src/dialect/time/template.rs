@@ -15,6 +15,8 @@ pub(super) struct Moment {
 enum Field {
     /// With at least so many digits.
     Number(usize, fn(NaiveDateTime) -> i64),
+    /// The year, with a comma before its last three digits.
+    GroupedYear,
     /// So many digits of the second's fraction.
     Fraction(u32),
     /// In the case of the pattern, and padded to so many characters.
@@ -23,6 +25,7 @@ enum Field {
 
 /// Patterns of the date. One comes before those that it starts with.
 const DATE: &[(&str, Field)] = &[
+    ("Y,YYY", Field::GroupedYear),
     ("YYYY", Field::Number(4, |t| year(t.year()))),
     ("YYY", Field::Number(3, |t| year(t.year()) % 1_000)),
     ("YY", Field::Number(2, |t| year(t.year()) % 100)),
@@ -91,7 +94,7 @@ const ROMAN: [&str; 12] = ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX
 const NAMES: [&str; 4] = ["Month", "Mon", "Day", "Dy"];
 
 /// Patterns of PostgreSQL and Oracle that are refused, and not copied like other text.
-const UNSUPPORTED: [&str; 7] = ["Y,YYY", "TM", "FX", "FF7", "FF8", "FF9", "RR"];
+const UNSUPPORTED: [&str; 6] = ["TM", "FX", "FF7", "FF8", "FF9", "RR"];
 
 /// The year before 1 AD is 1 BC.
 fn year(year: i32) -> i64 {
@@ -200,6 +203,11 @@ impl Template {
                 Piece::Pattern { field: Field::Number(width, number), padded, ordinal, .. } => {
                     push_number(text, number(moment.local), if padded { width } else { 0 }, ordinal);
                 }
+                Piece::Pattern { field: Field::GroupedYear, ordinal, .. } => {
+                    push_number(text, year(moment.local.year()) / 1_000, 1, None);
+                    text.push(',');
+                    push_number(text, year(moment.local.year()) % 1_000, 3, ordinal);
+                }
                 Piece::Pattern { field: Field::Fraction(digits), ordinal, .. } => {
                     let fraction = moment.local.nanosecond() / 10_u32.pow(9 - digits);
                     push_number(text, fraction.into(), digits as usize, ordinal);
@@ -258,6 +266,7 @@ mod tests {
             ("DAY|mon|HH12 a.m.", "TUESDAY  |jan|03 p.m."),
             ("OF TZH TZM", "-03:30 -03 30"),
             ("\"a\\\"Y\" \\\" é \"open", "a\"Y \" é open"),
+            ("Y,YYYth", "2,024th"),
             ("FM", ""),
         ] {
             let mut text = String::new();

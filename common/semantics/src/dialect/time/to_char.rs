@@ -2,7 +2,7 @@
 //!
 //! DataFusion knows `strftime` formats only, and returns any other format as it is. A format with `%` is still one of
 //! those. No upstream report is known.
-use std::sync::Arc;
+use std::{slice, sync::Arc};
 
 use ancho_core::{
     calendar::{
@@ -26,6 +26,7 @@ use datafusion::{
 };
 
 use super::{
+    extract::infinite_as_null,
     template::{Moment, Template},
     zones::UTC,
 };
@@ -84,7 +85,10 @@ impl ScalarUDFImpl for ToChar {
         self.builtin.documentation()
     }
 
-    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    fn invoke_with_args(&self, mut arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let Some(times) = arguments.args.first_mut().filter(|value| value.data_type().is_temporal()) {
+            *times = on_arrays(slice::from_ref(times), |times| infinite_as_null(&times[0]))?;
+        }
         let [value, format] = take_function_args(self.name, &arguments.args)?;
         if self.name != TO_CHAR {
             format.to_array(1)?.as_string::<i32>().iter().flatten().try_for_each(refuse_mysql)?;

@@ -34,8 +34,9 @@ use super::{
 };
 
 /// Functions whose result is near the date or timestamp that they are given.
-const NEARBY: [&str; 10] = [
+const NEARBY: [&str; 11] = [
     "ancho_cast",
+    "ancho_round_digits",
     "ancho_round_time",
     "arrow_cast",
     "date_bin",
