@@ -1,7 +1,8 @@
-//! The column types that are stored as strings, in `CREATE TABLE` and `ALTER TABLE`.
+//! The column types that their Arrow type does not tell, in `CREATE TABLE` and `ALTER TABLE`.
 use std::sync::Arc;
 
 use ancho_common::{
+    calendar::precision::Precision,
     dialect::{Declared, SqlDialect},
     error::{Error, Result},
     functions::json,
@@ -20,12 +21,14 @@ use datafusion::{
 pub(super) fn replace_type(column: &mut ColumnDef) {
     if json::element_type(&column.data_type).is_some() {
         column.data_type = SqlType::Array(ArrayElemTypeDef::SquareBracket(Box::new(SqlType::Varchar(None)), None));
+    } else if let Some(precision) = Precision::from_sql(&column.data_type) {
+        column.data_type = precision.unrounded();
     } else if TextType::from_sql(&column.data_type).is_some() {
         column.data_type = SqlType::Varchar(None);
     }
 }
 
-/// A planned column with its written type, or the length, form or elements that this has in the session's dialect.
+/// A planned column with its written type, or the length, precision, form or elements that this has in the session's dialect.
 ///
 /// # Errors
 /// `Unsupported` while the cluster may have nodes that would not check its values.
@@ -37,13 +40,13 @@ pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) 
         (None, true) => Declared::from_sql(written)?.map(TextColumn::Declared),
         (None, false) => None,
     };
-    with_type(session, field, own)
+    with_type(session, field, own.or(Precision::from_sql(written).map(TextColumn::Rounded)))
 }
 
 fn with_type(session: &SessionState, field: Field, own: Option<TextColumn>) -> Result<Field> {
     let Some(own) = own else { return Ok(field) };
     let (version, place) = match own {
-        TextColumn::JsonList | TextColumn::JsonbList => (ClusterVersion::V4, ""),
+        TextColumn::JsonList | TextColumn::JsonbList | TextColumn::Rounded(_) => (ClusterVersion::V4, ""),
         _ if *field.data_type() != DataType::Utf8View => return Ok(field),
         TextColumn::Text(_) => (ClusterVersion::V2, ""),
         TextColumn::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
@@ -76,12 +79,16 @@ pub(super) fn all_declared(
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))
 }
 
-/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column.
+/// Refuses `ALTER COLUMN … TYPE` that would change the most characters of a column, or the digits that it rounds to.
 pub(super) fn check_same_length(table: &Schema, column: &Field) -> Result<()> {
     let length = |field: &Field| Declared::of(field).and_then(Declared::length);
     match table.field_with_name(column.name()) {
         Ok(stored) if length(stored) != length(column) => Err(Error::unsupported(format!(
             "changing the length of column {} is not supported; add a column of that type and fill it with UPDATE",
+            column.name()
+        ))),
+        Ok(stored) if Precision::of(stored) != Precision::of(column) => Err(Error::unsupported(format!(
+            "changing the precision of column {} is not supported; add a column of that type and fill it with UPDATE",
             column.name()
         ))),
         _ => Ok(()),
