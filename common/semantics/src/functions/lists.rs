@@ -2,6 +2,7 @@
 mod maps;
 mod pieces;
 mod sequence;
+mod subscripts;
 
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_ilike_any", &[Text, Texts, Boolean], DataType::Boolean, |a, n| like_any(a, n, true)),
     ];
     let others = maps::functions().into_iter().chain(pieces::functions()).chain([sequence::function()]);
-    all.into_iter().map(Scalar::function).chain(others).collect()
+    all.into_iter().map(Scalar::function).chain(others).chain(subscripts::functions()).collect()
 }
 
 fn wrong_arguments(message: String) -> DataFusionError {

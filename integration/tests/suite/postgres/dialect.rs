@@ -58,6 +58,7 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             "SELECT 'a' ~ '(?=a)'",
             "SELECT 'a' ~ 'a{1,1}?'",
             "SET timezone = '+09:00'",
+            "UPDATE cells SET a[0] = 1",
             "SELECT INTERVAL(0) '1.5 s'",
             "CREATE TABLE spans (i INTERVAL[])",
             "CREATE TABLE spans (i INTERVAL(3))",

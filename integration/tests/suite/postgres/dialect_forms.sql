@@ -56,6 +56,15 @@ SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')
 SELECT (ARRAY[1, 2, 3])[k:], (ARRAY[1, 2, 3])[:k], (ARRAY[1, 2, 3])[-1:2], '{{1},{2}}'::int[], cardinality('{ {{a,b}}, {{c,d}} }'::text[]), '{1}'::_int8 FROM docs ORDER BY k
 SELECT array_fill(7, ARRAY[2, k - 1]), array_fill('a'::text, '{2}'), array_fill(1, '{}'), array_remove(ARRAY[1.0, 2.5], k), array_append(ARRAY[1.5], 100)::float8[], array_position(ARRAY[1.5, 2.0], k) FROM docs ORDER BY k
+SELECT m[1:2][1:1], m[k:][2:], m[2][k:9], m[-1:k][2], m[1:2][4:5], m[1:1][1:1][1:1], m[1:2][NULL:1], m[2:3], (m[2:3][2:3])[1][k] FROM docs, (SELECT '{{1,2,3},{4,NULL,6},{7,8,9}}'::int[] AS m) q ORDER BY k
+SELECT array_fill(1, ARRAY[2, -1])
+SELECT '{{1,2},{3}}'::int[]
+SELECT '{{{1},{2}},{{3,4},{5,6}}}'::int[]
+SELECT array_position(NULL, k), array_positions(NULL, k) IS NULL AS n FROM docs
+CREATE TABLE cells (k INT, a INT[], t TEXT[], m INT[][])
+INSERT INTO cells VALUES (1, NULL, '{}', '{{1,2},{3,4}}'), (2, '{5,6,7}', '{x}', '{{1},{2}}'), (4, '{5}', '{x,NULL}', '{{1},{2}}')
+UPDATE cells SET a[k] = k + 0.5, t[k] = 'new', m[2][1] = NULL
+SELECT k, a, t, m FROM cells ORDER BY k
 SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k - 1)::float8, '{-1,0,NaN}'), width_bucket(ts, ARRAY[DATE '2020-06-01']) FROM docs ORDER BY k
 -- Numbers
 SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k

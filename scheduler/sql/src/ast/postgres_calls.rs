@@ -229,7 +229,8 @@ fn filled_array(value: &Expr, written: &Expr) -> Result<Expr> {
     if lengths.len() > MAX_DIMENSIONS {
         return Err(too_complex(format!("array_fill takes at most {MAX_DIMENSIONS} lengths")));
     }
-    let mut lengths = Vec::from_iter(lengths.into_iter().map(|length| cast(length, DataType::Int(None))));
+    let checked = |length: Expr| function("ancho_fill_length", vec![cast(length, DataType::Int(None))]);
+    let mut lengths = Vec::from_iter(lengths.into_iter().map(checked));
     // An array without elements has no inner arrays either.
     match lengths.as_slice() {
         [] => lengths.push(Expr::value(Value::Number("0".to_owned(), false))),

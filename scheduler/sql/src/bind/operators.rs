@@ -6,6 +6,7 @@ use ancho_core::{
     error::{Condition, Error},
     limits::chain_sql::Link,
     literals::elements,
+    schema::item_of,
 };
 use ancho_semantics::{dialect::time, functions::json};
 use arrow::datatypes::{DataType, Field};
@@ -34,7 +35,7 @@ use super::{
 };
 use crate::{
     ast::{array_strings, booleans, calls, shorthands, typed_operators},
-    dialect::{arrays::list_of, numbers},
+    dialect::{arrays::list_of, assigned, numbers},
     syntax::{self, function},
 };
 
@@ -87,6 +88,22 @@ pub(super) fn operator(op: &BinaryOperator) -> Result<Operator> {
         Sql::AtAt => Operator::AtAt,
         other => return unsupported(format!("the operator {other}")),
     })
+}
+
+/// The lower and the upper bound of a dimension, where they are written.
+type Bounds<'a> = (Option<&'a ast::Expr>, Option<&'a ast::Expr>);
+
+/// Beside a slice, PostgreSQL reads the subscript `n` as `1:n`.
+fn bounds_of(step: &AccessExpr) -> Option<Bounds<'_>> {
+    match step {
+        AccessExpr::Subscript(Subscript::Index { index }) if shorthands::literal(index).is_none() => {
+            Some((None, Some(index)))
+        }
+        AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None }) => {
+            Some((lower_bound.as_ref(), upper_bound.as_ref()))
+        }
+        _ => None,
+    }
 }
 
 /// Gives a parameter this type, unless it has one.
@@ -227,13 +244,19 @@ impl Binder<'_> {
             }
             other => self.expr(other, scope)?,
         };
-        let is_slice = |step: &AccessExpr| matches!(step, AccessExpr::Subscript(Subscript::Slice { .. }));
-        let is_subscript = |step: &AccessExpr| matches!(step, AccessExpr::Subscript(_));
-        if self.is_postgresql() && chain.windows(2).any(|two| two.iter().all(is_subscript) && two.iter().any(is_slice))
-        {
-            return unsupported("a slice of several dimensions");
-        }
-        for step in chain {
+        while let [step, rest @ ..] = chain {
+            let bounds = Vec::from_iter(chain.iter().map_while(bounds_of));
+            let is_slice = |own: &AccessExpr| matches!(own, AccessExpr::Subscript(Subscript::Slice { .. }));
+            if self.is_postgresql()
+                && bounds.len() > 1
+                && chain[..bounds.len()].iter().any(is_slice)
+                && item_of(&numbers::type_of(&value, scope.schema)).is_some()
+            {
+                value = self.sliced(value, &bounds, scope)?;
+                chain = &chain[bounds.len()..];
+                continue;
+            }
+            chain = rest;
             let mut field_access = self.step_of(step, scope)?;
             if let GetFieldAccess::NamedStructField { name: ScalarValue::Utf8(Some(name)) } = &mut field_access {
                 *name = self.field_name(&value, name, scope.schema)?;
@@ -248,6 +271,18 @@ impl Binder<'_> {
             }
         }
         self.adapted(value, scope)
+    }
+
+    /// A slice of several dimensions.
+    fn sliced(&mut self, array: Expr, bounds: &[Bounds<'_>], scope: &Scope<'_>) -> Result<Expr> {
+        let mut arguments = vec![array];
+        for &(lower, upper) in bounds {
+            for (written, default) in [(lower, 1), (upper, i64::MAX)] {
+                let bound = written.map_or_else(|| Ok(lit(default)), |written| self.expr(written, scope))?;
+                arguments.push(assigned(self.dialect, bound, &DataType::Int64, scope.schema)?);
+            }
+        }
+        Ok(self.function("ancho_pg_slice")?.call(arguments))
     }
 
     fn step_of(&mut self, step: &AccessExpr, scope: &Scope<'_>) -> Result<GetFieldAccess> {

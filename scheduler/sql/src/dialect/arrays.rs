@@ -1,16 +1,25 @@
-//! NULL elements of arrays, and the conversion of elements.
+//! NULL elements of arrays, and the conversion and assignment of elements.
 use std::{mem::take, slice::from_mut};
 
+use ancho_core::{
+    error::{Condition, Error},
+    literals::{Element, elements},
+    schema::item_of,
+    text_types::TextColumn,
+};
 use ancho_semantics::functions::postgresql::call;
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::DFSchema,
+    common::{DFSchema, ScalarValue},
     error::Result,
     functions_nested::expr_fn::array_compact,
-    logical_expr::{BinaryExpr, Expr, Operator, cast, type_coercion::binary::type_union_coercion},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, cast, type_coercion::binary::type_union_coercion},
 };
 
-use super::numbers::{cast_in_place, text_of, type_of};
+use super::{
+    casts,
+    numbers::{cast_in_place, text_of, type_of},
+};
 
 const AS_TEXTS: &str = "ancho_pg_text_elements";
 
@@ -60,6 +69,15 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
                 **right = cast(take(right.as_mut()), common);
             }
         }
+        // A type with several `[]` is an array of arrays, whose lengths may differ.
+        Expr::Cast(written) if item_of(written.field.data_type()).is_some_and(|item| !item.data_type().is_nested()) => {
+            if let Some(text) = text_of(&written.expr).filter(|text| dimensions(text) > 1)
+                && shape(&elements(text)?).is_none()
+            {
+                let message = "malformed array literal: its inner arrays must have the same dimensions";
+                return Err(Error::invalid(message).with(Condition::BadCast).into());
+            }
+        }
         Expr::ScalarFunction(function) => {
             let name = function.name().to_owned();
             match (name.as_str(), function.args.as_mut_slice()) {
@@ -69,6 +87,9 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
                 }
                 ("array_to_string", [array, ..]) if element(&type_of(array, schema)).is_some_and(has_own_text) => {
                     *array = call(AS_TEXTS, vec![take(array)])?;
+                }
+                ("array_position" | "array_positions", [array @ Expr::Literal(ScalarValue::Null, _), value, ..]) => {
+                    cast_in_place(array, list_of(&type_of(value, schema)));
                 }
                 ("array_prepend", [value, array]) => fit_numbers(array, from_mut(value), schema),
                 ("array_position", [array, value, ..]) => fit_numbers(array, from_mut(value), schema),
@@ -84,6 +105,33 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         _ => {}
     }
     Ok(())
+}
+
+/// The lengths of a literal's dimensions, the innermost first. `None` if it is ragged.
+fn shape(array: &[Element]) -> Option<Vec<usize>> {
+    let mut shapes =
+        array.iter().map(|item| if let Element::Array(inner) = item { shape(inner) } else { Some(vec![]) });
+    let mut lengths = shapes.next().unwrap_or(Some(vec![]))?;
+    let is_even = shapes.all(|other| other.as_ref() == Some(&lengths));
+    lengths.push(array.len());
+    is_even.then_some(lengths)
+}
+
+/// The new value of the column in `SET array[…] = value`.
+pub(super) fn with_element(array: Expr, subscripts: &mut [Expr], value: Expr, schema: &DFSchema) -> Result<Expr> {
+    let (_, field) = array.to_field(schema)?;
+    let element = subscripts.iter().try_fold(field.data_type(), |own, _| item_of(own).map(|item| item.data_type()));
+    let Some(element) = element.filter(|_| TextColumn::of(&field).is_none()) else {
+        let message =
+            "assigning to a subscript is supported only for JSONB, and for an element of an array that is not of JSON";
+        return Err(Error::unsupported(message).into());
+    };
+    let stored = |value: Expr, to: &DataType| casts::converted(value, to, schema).cast_to(to, schema);
+    let mut arguments = vec![array, stored(value, element)?];
+    for subscript in subscripts {
+        arguments.push(stored(take(subscript), &DataType::Int64)?);
+    }
+    call("ancho_pg_assign", arguments)
 }
 
 /// Gives an array of decimals and the integers beside it one type, which the engine does not find.

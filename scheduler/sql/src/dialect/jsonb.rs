@@ -1,7 +1,7 @@
 //! `JSON` keeps its text. `JSONB` is `JSON` in a canonical form, which what is computed from it has too.
 use std::mem::take;
 
-use ancho_core::{dialect::Declared, error::Error, text_types::TextType, tree::Tree};
+use ancho_core::{dialect::Declared, text_types::TextType, tree::Tree};
 use ancho_semantics::functions::{json, postgresql::call};
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -14,6 +14,7 @@ use datafusion::{
 };
 
 use super::{
+    arrays::with_element,
     casts::declared,
     numbers::{text_of, type_of},
     texts::pad,
@@ -76,10 +77,10 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         }
         ("json_array_length", [array]) => call("cardinality", vec![call("ancho_json_elements", vec![take(array)])?])?,
         ("json_object", arrays) => call("ancho_pg_json_of_texts", arrays.iter_mut().map(take).collect())?,
-        ("ancho_jsonb_assign", [document, .., value]) => {
-            if !is_json(document, schema) {
-                return Err(Error::unsupported("assigning to a subscript is supported only for JSONB").into());
-            }
+        ("ancho_jsonb_assign", [array, subscripts @ .., value]) if !is_json(array, schema) => {
+            with_element(take(array), subscripts, take(value), schema)?
+        }
+        ("ancho_jsonb_assign", [_, .., value]) => {
             *value = canonical(take(value))?;
             return Ok(());
         }

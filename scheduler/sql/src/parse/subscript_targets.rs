@@ -1,4 +1,5 @@
 //! `SET j['a'][0] = v`, which the parser does not know, as `SET j = ancho_jsonb_assign(j, 'a', 0, v)`.
+//! The binder tells an array from a `JSONB`.
 use ancho_core::dialect::SqlDialect;
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -57,7 +58,8 @@ fn as_call(assignment: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
         match (&own.token, depth) {
             (Token::Eq, 0) if has_subscript => break,
             (Token::LBracket, 0) => all.push(placed(Token::Comma)),
-            (_, 0) => return None,
+            // A slice would be read as a parameter or a field.
+            (_, 0) | (Token::Colon, 1) => return None,
             (Token::RBracket, 1) => has_subscript = true,
             _ => all.push(own.clone()),
         }
