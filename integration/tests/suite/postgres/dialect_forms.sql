@@ -39,6 +39,7 @@ SELECT * FROM assigned ORDER BY k
 SELECT regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
 -- Bytes
 SELECT substring(b FROM 0 FOR 3), overlay(b PLACING '\x01' FROM 2), position('\x5c' IN b), trim(LEADING '\x00' FROM b), get_byte(b, 1), get_bit(b, 9), set_byte(b, 0, 257), set_bit(b, 8, 0), encode(b, 'escape'), decode(encode(b, 'escape'), 'escape') FROM (SELECT '\x00ff5c41'::bytea AS b) q
+SELECT string_agg(b, '\x00' ORDER BY b), string_agg(DISTINCT b, NULL) AS d FROM (VALUES ('\xfe'::bytea), ('\x80'::bytea), ('\xfe'::bytea), (NULL)) q (b)
 SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::text, unistr('\00e9\\\+01F600\d83d\de00')
 -- Times
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
@@ -68,6 +69,7 @@ SELECT k, a, t, m FROM cells ORDER BY k
 SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k - 1)::float8, '{-1,0,NaN}'), width_bucket(ts, ARRAY[DATE '2020-06-01']) FROM docs ORDER BY k
 -- Numbers
 SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
+SELECT '-2.5'::jsonb::int2 AS a, (j -> 'n')::int AS b, '7.49'::jsonb::bigint AS c FROM docs ORDER BY k
 SELECT div(1.5, 0)
 SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
 SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x

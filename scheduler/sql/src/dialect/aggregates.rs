@@ -58,6 +58,7 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
             if has_int { cast(call, DataType::Int32) } else { call }
         }
         "ntile" => cast(call, DataType::Int32),
+        "string_agg" if own.is_binary() => joined_bytes(call, schema)?,
         "array_agg" | "string_agg" => {
             let key = value.clone().sort(true, false);
             // PostgreSQL finds distinct values by sorting, and queries rely on it.
@@ -79,6 +80,24 @@ fn name_and_value(call: &mut Expr) -> Option<(String, &mut Expr)> {
         Expr::WindowFunction(call) => Some((call.fun.name().to_owned(), call.params.args.first_mut()?)),
         _ => None,
     }
+}
+
+/// `string_agg` of binary strings, by way of their hexadecimal digits, which sort as they do.
+fn joined_bytes(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
+    let values: Vec<&mut Expr> = match &mut call {
+        Expr::AggregateFunction(function) => {
+            // The key of distinct values must be the argument.
+            let params = &mut function.params;
+            let count = usize::from(params.distinct);
+            params.args.iter_mut().chain(params.order_by.iter_mut().take(count).map(|key| &mut key.expr)).collect()
+        }
+        Expr::WindowFunction(function) => function.params.args.iter_mut().collect(),
+        _ => Vec::new(),
+    };
+    for value in values {
+        *value = postgresql::call("encode", vec![cast(std::mem::take(value), DataType::Binary), lit("hex")])?;
+    }
+    postgresql::call("decode", vec![adapt(call, schema)?, lit("hex")])
 }
 
 /// The value in a type whose sums do not overflow.
