@@ -70,6 +70,9 @@ SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k -
 -- Numbers
 SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
 SELECT '-2.5'::jsonb::int2 AS a, (j -> 'n')::int AS b, '7.49'::jsonb::bigint AS c FROM docs ORDER BY k
+CREATE TABLE balances (n NUMERIC(100, 2), w NUMERIC(78))
+INSERT INTO balances VALUES (1.005, '123456789012345678901234567890123456789012345')
+SELECT n, w, 2.5::numeric(90) AS r FROM balances
 SELECT div(1.5, 0)
 SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
 SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x

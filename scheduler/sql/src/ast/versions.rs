@@ -12,7 +12,10 @@ use super::{
     array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands, time_forms,
 };
 use crate::{
-    dialect::{arrays::dimensions, spellings::element_by_name},
+    dialect::{
+        arrays::dimensions,
+        spellings::{element_by_name, scale_of_long_numeric},
+    },
     parse::{has_array_in_parentheses, has_query_form},
     syntax::function_name,
 };
@@ -105,7 +108,11 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
 }
 
 fn is_v4_type(data_type: &DataType) -> bool {
-    json::element_type(data_type).is_some() || binary_names::occur_in(data_type) || element_by_name(data_type).is_some()
+    json::element_type(data_type).is_some()
+        || binary_names::occur_in(data_type)
+        || element_by_name(data_type).is_some()
+        || scale_of_long_numeric(data_type).is_some()
+        || matches!(data_type, DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)) if is_v4_type(item))
 }
 
 fn is_open_slice(step: &AccessExpr) -> bool {
@@ -252,6 +259,7 @@ mod tests {
             ("(SELECT 1 FROM jsonb_path_query(a, '$'))", Some((ClusterVersion::V4, "jsonb_path_query"))),
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
             ("CAST(a AS BYTEA)", None),
+            ("CAST(a AS NUMERIC(80))", Some((ClusterVersion::V4, "NUMERIC(80)"))),
             ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),
