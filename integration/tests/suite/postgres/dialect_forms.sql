@@ -39,6 +39,7 @@ SELECT * FROM assigned ORDER BY k
 SELECT regexp_replace('banana', 'a', '<\&>', 3), regexp_replace('banana', 'A', 'o', 1, 2, 'i'), regexp_instr('é ab ab', '(a)(b)', 1, 2, 1, '', 1), substring('key=value;' SIMILAR '%=#"_+#";' ESCAPE '#')
 -- Bytes
 SELECT substring(b FROM 0 FOR 3), overlay(b PLACING '\x01' FROM 2), position('\x5c' IN b), trim(LEADING '\x00' FROM b), get_byte(b, 1), get_bit(b, 9), set_byte(b, 0, 257), set_bit(b, 8, 0), encode(b, 'escape'), decode(encode(b, 'escape'), 'escape') FROM (SELECT '\x00ff5c41'::bytea AS b) q
+SELECT string_agg(b, '\x00' ORDER BY b), string_agg(DISTINCT b, NULL) AS d FROM (VALUES ('\xfe'::bytea), ('\x80'::bytea), ('\xfe'::bytea), (NULL)) q (b)
 SELECT sha256('\x41'), '\102'::"char"::text, 'xy'::"char"::text, 67::"char"::text, unistr('\00e9\\\+01F600\d83d\de00')
 -- Times
 SELECT ts AT TIME ZONE '+09:00', ts AT TIME ZONE 'UTC-3', ts AT TIME ZONE INTERVAL '9 hours', TIMESTAMP '2020-07-01' AT TIME ZONE 'CET', make_timestamptz(2020, 1, 1, 0, 0, 0, '+09:00'), v::interval, make_date(-44, 3, k) FROM docs ORDER BY k
@@ -73,9 +74,22 @@ SELECT INTERVAL '1.5 weeks 1 day', INTERVAL '-1.55 months', INTERVAL '1.55 years
 SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, NULL] < ARRAY[1, 2], ARRAY[1] < ARRAY[1, 2], ARRAY[1.5::float, 2.5::float]::int[], ARRAY[1::float]::text[], array_to_string(ARRAY[true, NULL], ',', '-'), array_to_string(ARRAY[TIMESTAMP '2020-01-01'], ',')
 SELECT (ARRAY[1, 2, 3])[k:], (ARRAY[1, 2, 3])[:k], (ARRAY[1, 2, 3])[-1:2], '{{1},{2}}'::int[], cardinality('{ {{a,b}}, {{c,d}} }'::text[]), '{1}'::_int8 FROM docs ORDER BY k
 SELECT array_fill(7, ARRAY[2, k - 1]), array_fill('a'::text, '{2}'), array_fill(1, '{}'), array_remove(ARRAY[1.0, 2.5], k), array_append(ARRAY[1.5], 100)::float8[], array_position(ARRAY[1.5, 2.0], k) FROM docs ORDER BY k
+SELECT m[1:2][1:1], m[k:][2:], m[2][k:9], m[-1:k][2], m[1:2][4:5], m[1:1][1:1][1:1], m[1:2][NULL:1], m[2:3], (m[2:3][2:3])[1][k] FROM docs, (SELECT '{{1,2,3},{4,NULL,6},{7,8,9}}'::int[] AS m) q ORDER BY k
+SELECT array_fill(1, ARRAY[2, -1])
+SELECT '{{1,2},{3}}'::int[]
+SELECT '{{{1},{2}},{{3,4},{5,6}}}'::int[]
+SELECT array_position(NULL, k), array_positions(NULL, k) IS NULL AS n FROM docs
+CREATE TABLE cells (k INT, a INT[], t TEXT[], m INT[][])
+INSERT INTO cells VALUES (1, NULL, '{}', '{{1,2},{3,4}}'), (2, '{5,6,7}', '{x}', '{{1},{2}}'), (4, '{5}', '{x,NULL}', '{{1},{2}}')
+UPDATE cells SET a[k] = k + 0.5, t[k] = 'new', m[2][1] = NULL
+SELECT k, a, t, m FROM cells ORDER BY k
 SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k - 1)::float8, '{-1,0,NaN}'), width_bucket(ts, ARRAY[DATE '2020-06-01']) FROM docs ORDER BY k
 -- Numbers
 SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
+SELECT '-2.5'::jsonb::int2 AS a, (j -> 'n')::int AS b, '7.49'::jsonb::bigint AS c FROM docs ORDER BY k
+CREATE TABLE balances (n NUMERIC(100, 2), w NUMERIC(78))
+INSERT INTO balances VALUES (1.005, '123456789012345678901234567890123456789012345')
+SELECT n, w, 2.5::numeric(90) AS r FROM balances
 SELECT div(1.5, 0)
 SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
 SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x
