@@ -1,7 +1,7 @@
 //! The setting `dialect`: PostgreSQL's answers where it is set, and the released ones elsewhere.
 use std::collections::HashMap;
 
-use ancho_common::dialect::Declared;
+use ancho_common::{calendar::precision::Precision, dialect::Declared};
 use ancho_integration::{
     client::{Client as Flight, first_column},
     cluster::in_process::ClusterBuilder,
@@ -9,7 +9,7 @@ use ancho_integration::{
     run, turns,
 };
 use anyhow::Result;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, TimeUnit};
 use futures::future::join_all;
 use tokio_postgres::Client;
 
@@ -197,5 +197,22 @@ fn stored_column_metadata_keeps_its_type() {
         let column = plain.clone().with_metadata(stored[&declared.to_string()].clone());
         assert_eq!(Declared::of(&column), Some(declared));
         assert_eq!(declared.mark(plain), column);
+    }
+}
+
+#[test]
+fn stored_column_metadata_keeps_its_precision() {
+    let stored: HashMap<String, HashMap<String, String>> =
+        serde_json::from_str(include_str!("../../../fixtures/dialect/precision_metadata.json")).unwrap();
+    for (name, data_type) in [
+        ("TIME(0)", DataType::Time64(TimeUnit::Nanosecond)),
+        ("TIMESTAMP(2)", DataType::Timestamp(TimeUnit::Microsecond, None)),
+        ("TIMESTAMP(5) WITH TIME ZONE", DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()))),
+    ] {
+        let plain = Field::new("c", data_type, true);
+        let column = plain.clone().with_metadata(stored[name].clone());
+        let precision = Precision::of(&column).unwrap();
+        assert_eq!(precision.to_string(), name);
+        assert_eq!(precision.mark(plain), column);
     }
 }
