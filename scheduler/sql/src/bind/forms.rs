@@ -14,7 +14,11 @@ use datafusion::{
         Cast, Expr, GetFieldAccess, ScalarUDF, TryCast,
         expr::Unnest,
         lit,
-        sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, JsonPathElem, UnaryOperator},
+        sqlparser::ast::{
+            self,
+            ArrayElemTypeDef::{AngleBracket, SquareBracket},
+            BinaryOperator, FunctionArg, FunctionArgExpr, JsonPathElem, UnaryOperator,
+        },
         utils::disjunction,
         when,
     },
@@ -24,7 +28,7 @@ use super::{
     Binder,
     calls::arguments_of,
     error::{Result, invalid, unsupported},
-    expr::{has, is_unnest},
+    expr::{has, is_unnest, unnested},
     literals::Numbers,
     rows::as_tuple,
     scope::{HIDDEN, Scope, table_name},
@@ -291,13 +295,6 @@ impl Binder<'_> {
             (Some("array_agg"), [element]) => {
                 let row = match (self.whole_row(element, scope)?, plain(element)) {
                     (None, Some(ast::Expr::Function(inner))) => Some(self.inner_member(inner, scope)?),
-                    (None, Some(name @ (ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_))))
-                        if !self.row_types.is_empty() =>
-                    {
-                        let value = self.expr(name, scope)?;
-                        let is_row = self.row_fields(&value, scope.schema).is_some();
-                        if is_row { Some(self.json_member(value, scope.schema)?) } else { None }
-                    }
                     (row, _) => row,
                 };
                 if let Some(row) = row {
@@ -368,30 +365,42 @@ fn with_arguments(call: &ast::Function, arguments: Vec<FunctionArg>) -> ast::Exp
     ast::Expr::Function(call)
 }
 
+/// The innermost elements of `ARRAY[…]`, each with the casts of the array.
+fn written_elements(list: &ast::Expr) -> Option<Vec<ast::Expr>> {
+    match unnested(list) {
+        ast::Expr::Array(array) => {
+            Some(array.elem.iter().flat_map(|own| written_elements(own).unwrap_or_else(|| vec![own.clone()])).collect())
+        }
+        ast::Expr::Cast { expr, data_type: whole @ ast::DataType::Array(_), .. } => {
+            let mut to = whole;
+            while let ast::DataType::Array(SquareBracket(of, _) | AngleBracket(of)) = to {
+                to = of.as_ref();
+            }
+            Some(written_elements(expr)?.into_iter().map(|own| shorthands::cast(own, to.clone())).collect())
+        }
+        _ => None,
+    }
+}
+
 /// A call whose last arguments are the elements of a list.
-fn variadic(name: &str, call: &ast::Function, first: &[FunctionArg], mut list: &ast::Expr) -> Result<ast::Expr> {
-    while let ast::Expr::Cast { expr, .. } = list
-        && matches!(**expr, ast::Expr::Array(_))
-    {
-        list = expr;
+fn variadic(name: &str, call: &ast::Function, first: &[FunctionArg], list: &ast::Expr) -> Result<ast::Expr> {
+    if let Some(elements) = written_elements(list) {
+        return Ok(with_arguments(call, first.iter().cloned().chain(elements.into_iter().map(argument)).collect()));
     }
     let (before, of) = (Vec::from_iter(first.iter().filter_map(plain).cloned()), list.clone());
     let path = |op| ast::Expr::BinaryOp { left: Box::new(before[0].clone()), op, right: Box::new(list.clone()) };
-    Ok(match (name.trim_start_matches("jsonb").trim_start_matches("json"), before.as_slice(), list) {
-        (.., ast::Expr::Array(array)) => {
-            with_arguments(call, first.iter().cloned().chain(array.elem.iter().cloned().map(argument)).collect())
-        }
-        ("_extract_path", [_], _) => path(BinaryOperator::HashArrow),
-        ("_extract_path_text", [_], _) => path(BinaryOperator::HashLongArrow),
-        (kind @ ("_build_array" | "_build_object"), [], _) => {
+    Ok(match (name.trim_start_matches("jsonb").trim_start_matches("json"), before.as_slice()) {
+        ("_extract_path", [_]) => path(BinaryOperator::HashArrow),
+        ("_extract_path_text", [_]) => path(BinaryOperator::HashLongArrow),
+        (kind @ ("_build_array" | "_build_object"), []) => {
             let built = function(&kind.replace("_build", "ancho_spread_json"), vec![of]);
             if name.starts_with("jsonb") { function("ancho_jsonb", vec![built]) } else { built }
         }
-        ("format", [template], _) => {
+        ("format", [template]) => {
             function("ancho_spread_format", vec![template.clone(), function("ancho_pg_text_elements", vec![of])])
         }
-        ("concat", [], _) => function("array_to_string", vec![of, string("")]),
-        ("concat_ws", [separator], _) => function("array_to_string", vec![of, separator.clone()]),
+        ("concat", []) => function("array_to_string", vec![of, string("")]),
+        ("concat_ws", [separator]) => function("array_to_string", vec![of, separator.clone()]),
         _ => return unsupported(format!("VARIADIC in a call of {name}, unless the array is written out,")),
     })
 }

@@ -1,10 +1,14 @@
 //! Rows as values, in PostgreSQL's dialect: `ROW(…)`, and the name of a table. They are structs with a text of their own.
 use std::{collections::HashSet, mem::take, ops::ControlFlow, sync::Arc};
 
-use ancho_core::{dialect::folded, error::Condition, walk::walk_expressions};
+use ancho_core::{dialect::folded, error::Condition, tree::Tree, walk::walk_expressions};
+use ancho_semantics::functions::json;
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{Column, DFSchema, TableReference},
+    common::{
+        Column, DFSchema, TableReference,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     logical_expr::{
         BinaryExpr, Cast, Expr, LogicalPlan, Operator, TryCast, lit,
         sqlparser::ast::{self, FunctionArg, FunctionArgExpr},
@@ -15,7 +19,7 @@ use datafusion::{
 use super::{
     Binder,
     calls::arguments_of,
-    error::{Result, invalid, unsupported},
+    error::{Result, invalid},
     expr::{has, unnested},
     scope::{Relation, Scope, ScopeColumn, columns_of, project, table_name},
 };
@@ -144,27 +148,33 @@ impl Binder<'_> {
         Ok(name.to_owned())
     }
 
-    /// A member of a JSON value. A row from a subquery is built again, so that its fields become `f1`, `f2`, ….
-    pub(super) fn json_member(&mut self, value: Expr, schema: &DFSchema) -> Result<Expr> {
-        if !self.is_postgresql() || self.row_types.is_empty() {
+    /// A member of a JSON value. Rows that are not written out in it are marked, so that their fields become `f1`, `f2`, ….
+    pub(super) fn json_member(&self, value: Expr, schema: &DFSchema) -> Result<Expr> {
+        if !self.is_postgresql() || self.row_types.is_empty() || !self.holds_rows(&type_of(&value, schema)) {
             return Ok(value);
         }
-        let own = type_of(&value, schema);
-        let is_numbered = |names: &Vec<String>| names.iter().enumerate().all(|(at, name)| *name == format!("c{at}"));
-        let Some(names) = self.fields_of(element(&own)).filter(is_numbered) else { return Ok(value) };
-        if has(&value, |part| matches!(part, Expr::ScalarFunction(call) if call.name() == "struct")) {
-            return Ok(value);
+        if !has(&value, |part| matches!(part, Expr::ScalarFunction(call) if call.name() == "struct")) {
+            return Ok(json::with_rows(value));
         }
-        if matches!(own, DataType::List(_)) {
-            return unsupported("converting an array of ROW values from a subquery to JSON");
-        }
-        let mut fields = Vec::new();
-        for name in names {
-            let whole = self.copy(&value)?;
-            let field = self.function("get_field")?.call(vec![whole, lit(name)]);
-            fields.push(self.json_member(field, schema)?);
-        }
-        Ok(when(value.is_not_null(), self.function("struct")?.call(fields)).end()?)
+        let marked = value.transform_down(|mut part| {
+            match &mut part {
+                Expr::ScalarFunction(row) if row.name() == "struct" => {
+                    for field in &mut row.args {
+                        *field = self.json_member(take(field), schema).map_err(|located| located.error)?;
+                    }
+                }
+                Expr::ScalarFunction(text) if text.name() == ROW_TEXT => {}
+                _ => return Ok(Transformed::no(part)),
+            }
+            Ok(Transformed::new(part, true, TreeNodeRecursion::Jump))
+        });
+        Ok(marked?.data)
+    }
+
+    /// Whether values of this type have a row at any depth.
+    fn holds_rows(&self, own: &DataType) -> bool {
+        let DataType::Struct(fields) = element(own) else { return false };
+        self.fields_of(element(own)).is_some() || fields.iter().any(|field| self.holds_rows(field.data_type()))
     }
 
     fn row_of(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {

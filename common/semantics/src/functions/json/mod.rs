@@ -46,10 +46,10 @@ pub const CONSTRUCTORS: [&str; 5] = ["to_json", "json_array", "json_build_array"
 /// Those that also embed the elements of a list of `JSON`, which the others quote.
 #[doc(hidden)]
 #[rustfmt::skip]
-pub const JSONB_CONSTRUCTORS: [&str; 14] = [
+pub const JSONB_CONSTRUCTORS: [&str; 15] = [
     "to_jsonb", "jsonb_build_array", "jsonb_build_object", "ancho_to_json", "ancho_json_agg", "ancho_json_array",
     "ancho_pg_to_json", "ancho_pg_json_agg", "ancho_pg_json_lines", "ancho_pg_json_array", "ancho_pg_json_object",
-    "ancho_pg_json_row", "ancho_spread_json_array", "ancho_spread_json_object",
+    "ancho_pg_json_row", "ancho_spread_json_array", "ancho_spread_json_object", "ancho_pg_json_pretty",
 ];
 /// The function that gives a document the text of a `JSONB`.
 #[doc(hidden)]
@@ -62,15 +62,17 @@ pub const ORDER: &str = "ancho_pg_jsonb_order";
 pub const PARTS: [&str; 2] = ["ancho_pg_json_at", "ancho_pg_json_child"];
 
 #[rustfmt::skip]
-const EDITORS: [&str; 19] = [
+const EDITORS: [&str; 20] = [
     CANONICAL, "ancho_json_strip_nulls", "ancho_pg_json_of_pairs", "ancho_pg_json_strip_nulls",
     "ancho_json_at", "ancho_json_of_pairs", "ancho_jsonb", "ancho_jsonb_delete_index", "ancho_jsonb_delete_keys",
-    "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_strip_nulls",
+    "jsonb_delete", "jsonb_delete_path", "jsonb_insert", "jsonb_set", "jsonb_set_lax", "jsonb_strip_nulls",
     "jsonb_path_query_array", "jsonb_path_query_first", "ancho_jsonb_assign", "ancho_pg_json_of_texts", "jsonb_object",
 ];
 
 /// The only field of a struct that stands for a `JSON` value.
 const EMBEDDED: &str = "__ancho_json";
+/// The only field of a struct that stands for a value whose structs are PostgreSQL's rows.
+const WITH_ROWS: &str = "__ancho_rows";
 
 /// Whether the function of this name returns `JSON`.
 #[must_use]
@@ -128,6 +130,13 @@ pub fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
 #[must_use]
 pub fn embedded(value: Expr) -> Expr {
     named_struct(vec![lit(EMBEDDED), value])
+}
+
+/// An argument of a constructor in PostgreSQL's dialect, whose structs are rows.
+#[doc(hidden)]
+#[must_use]
+pub fn with_rows(value: Expr) -> Expr {
+    named_struct(vec![lit(WITH_ROWS), value])
 }
 
 /// `left || right` of `JSON` values.

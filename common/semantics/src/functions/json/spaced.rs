@@ -3,20 +3,23 @@ use std::{slice, sync::Arc};
 
 use ancho_core::{dialect::jsonb, limits::memory};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, StringViewArray},
+    array::{Array, ArrayRef, AsArray, StringViewArray, StructArray},
     compute::cast,
     datatypes::DataType::{self, Utf8View},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 use serde_json::Value;
 
-use super::write::{embedded, to_json};
+use super::{
+    WITH_ROWS,
+    write::{embedded, to_json},
+};
 use crate::functions::{
     postgresql::text_form,
     row::{Row, map_to_texts},
     scalar::{
         Scalar,
-        Takes::{Any, Text, Texts},
+        Takes::{Any, Boolean, Text, Texts},
         bad_argument, text_at, texts, written_column,
     },
 };
@@ -26,9 +29,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_pg_jsonb", &[Text], Utf8View, |a, n| {
             map_to_texts(a, n, |row| Ok(Some(jsonb(row.text(0))?)))
         }),
-        Scalar::new("ancho_pg_to_json", &[Any], Utf8View, |a, _| written(&a[0], false, ",")),
-        Scalar::new("ancho_pg_json_agg", &[Any], Utf8View, |a, _| written(&a[0], false, ", ")),
-        Scalar::new("ancho_pg_json_lines", &[Any], Utf8View, |a, _| written(&a[0], false, ", \n ")),
+        Scalar::new("ancho_pg_to_json", &[Any], Utf8View, |a, _| written(&a[0], Form::Plain, ",")),
+        Scalar::new("ancho_pg_json_pretty", &[Any, Boolean], Utf8View, pretty),
+        Scalar::new("ancho_pg_json_agg", &[Any], Utf8View, |a, _| written(&a[0], Form::Plain, ", ")),
+        Scalar::new("ancho_pg_json_lines", &[Any], Utf8View, |a, _| written(&a[0], Form::Plain, ", \n ")),
         Scalar::new("ancho_pg_json_array", &[Any], Utf8View, array).optional(1).variadic(),
         Scalar::new("ancho_pg_json_object", &[Any], Utf8View, |a, n| object(a, n, " : ", ", ")).optional(1).variadic(),
         Scalar::new("ancho_pg_json_row", &[Any], Utf8View, |a, n| object(a, n, ":", ",")).variadic(),
@@ -46,27 +50,44 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     all.into_iter().map(Scalar::function).collect()
 }
 
-/// The JSON of each value. `comma` separates the elements of an outermost list.
-fn written(values: &ArrayRef, are_json: bool, comma: &str) -> Result<ArrayRef> {
-    if let Some(documents) = embedded(values) {
-        return written(documents, true, comma);
+/// What a value consists of.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Plain,
+    Json,
+    Rows,
+}
+
+/// The values inside of a mark, and what it says about them.
+fn unmarked(values: &ArrayRef, form: Form) -> (&ArrayRef, Form) {
+    let rows = values.as_struct_opt().and_then(|mark| mark.column_by_name(WITH_ROWS));
+    match (embedded(values), rows) {
+        (Some(documents), _) => (documents, Form::Json),
+        (None, Some(rows)) => unmarked(rows, Form::Rows),
+        (None, None) => (values, form),
     }
+}
+
+/// The JSON of each value. `comma` separates the elements of an outermost list.
+fn written(values: &ArrayRef, form: Form, comma: &str) -> Result<ArrayRef> {
+    let (values, form) = unmarked(values, form);
     match values.data_type() {
         DataType::List(_) => {
             let lists = values.as_list::<i32>();
             let offset = |row: usize| (lists.value_offsets()[row] - lists.value_offsets()[0]) as usize;
             let items =
-                written(&lists.values().slice(lists.value_offsets()[0] as usize, offset(lists.len())), are_json, ",")?;
+                written(&lists.values().slice(lists.value_offsets()[0] as usize, offset(lists.len())), form, ",")?;
             let items = texts(&items)?;
             written_column(lists.len(), &mut |row, json| {
                 sequence(json, (offset(row)..offset(row + 1)).map(|item| text_at(items, item)), comma)?;
                 Ok(lists.is_valid(row))
             })
         }
-        DataType::Dictionary(_, plain) => written(&cast(values, plain)?, are_json, comma),
+        DataType::Dictionary(_, plain) => written(&cast(values, plain)?, form, comma),
+        DataType::Struct(_) if form == Form::Rows => of_rows(values.as_struct()),
         // PostgreSQL has no such types.
         other if other.is_nested() => to_json(values),
-        _ if are_json => Ok(cast(values, &Utf8View)?),
+        _ if form == Form::Json => Ok(cast(values, &Utf8View)?),
         own => {
             let forms = text_form(slice::from_ref(values), values.len())?;
             let forms = texts(&forms)?;
@@ -77,6 +98,42 @@ fn written(values: &ArrayRef, are_json: bool, comma: &str) -> Result<ArrayRef> {
             })
         }
     }
+}
+
+/// The fields of a `ROW` are stored as `c0`, `c1`, …, and called `f1`, `f2`, ….
+fn of_rows(rows: &StructArray) -> Result<ArrayRef> {
+    let names = rows.column_names();
+    let is_numbered = names.iter().enumerate().all(|(at, name)| *name == format!("c{at}"));
+    let mut fields = Vec::new();
+    for (at, (name, values)) in names.into_iter().zip(rows.columns()).enumerate() {
+        let key = if is_numbered { format!("f{}", at + 1) } else { name.to_owned() };
+        fields.push((Value::from(key).to_string(), texts(&written(values, Form::Rows, ",")?)?.clone()));
+    }
+    written_column(rows.len(), &mut |row, json| {
+        let members = Vec::from_iter(fields.iter().flat_map(|(key, own)| [Some(key.as_str()), text_at(own, row)]));
+        pairs(json, &members, ":", ",").map(|()| rows.is_valid(row))
+    })
+}
+
+/// `array_to_json` and `row_to_json` with the flag that gives each outermost part a line.
+fn pretty(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    map_to_texts(&[written(&arguments[0], Form::Plain, ",")?, Arc::clone(&arguments[1])], rows, |row| {
+        let (mut json, mut depth, mut is_quoted, mut is_escaped) = (String::new(), 0_i64, false, false);
+        for letter in row.text(0).chars() {
+            json.push(letter);
+            match letter {
+                _ if is_escaped => is_escaped = false,
+                '\\' => is_escaped = true,
+                '"' => is_quoted = !is_quoted,
+                _ if is_quoted => {}
+                '[' | '{' => depth += 1,
+                ']' | '}' => depth -= 1,
+                ',' if depth == 1 && row.boolean(1, false) => json.push_str("\n "),
+                _ => {}
+            }
+        }
+        Ok(Some(json))
+    })
 }
 
 fn scalar(json: &mut String, text: &str, own: &DataType) {
@@ -109,7 +166,7 @@ fn sequence<'a>(json: &mut String, items: impl Iterator<Item = Option<&'a str>>,
 fn all_written(arguments: &[ArrayRef]) -> Result<Vec<StringViewArray>> {
     let (mut columns, mut bytes) = (Vec::new(), 0_u64);
     for values in arguments {
-        let column = texts(&written(values, false, ",")?)?.clone();
+        let column = texts(&written(values, Form::Plain, ",")?)?.clone();
         bytes += column.iter().flatten().map(|json| json.len() as u64).sum::<u64>();
         memory::check("JSON", bytes, column.len())?;
         columns.push(column);
@@ -152,7 +209,7 @@ fn pairs(json: &mut String, members: &[Option<&str>], colon: &str, comma: &str) 
 
 /// A constructor whose arguments are the elements of an array, of any dimensions.
 fn spread(argument: &ArrayRef, is_object: bool) -> Result<ArrayRef> {
-    let lists = embedded(argument).unwrap_or(argument);
+    let (lists, form) = unmarked(argument, Form::Plain);
     if !matches!(lists.data_type(), DataType::List(_)) {
         return Err(bad_argument("the argument after VARIADIC must be an array".to_owned()));
     }
@@ -161,7 +218,7 @@ fn spread(argument: &ArrayRef, is_object: bool) -> Result<ArrayRef> {
         bounds.iter_mut().for_each(|bound| *bound = outer.value_offsets()[*bound] as usize);
         elements = outer.values();
     }
-    let items = written(elements, embedded(argument).is_some(), ",")?;
+    let items = written(elements, form, ",")?;
     let items = texts(&items)?;
     written_column(lists.len(), &mut |row, json| {
         let members = (bounds[row]..bounds[row + 1]).map(|item| text_at(items, item));
