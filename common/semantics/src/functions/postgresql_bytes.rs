@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::convert::quoted;
 use arrow::{
-    array::{Array, ArrayRef, Int32Array},
+    array::{Array, ArrayRef, Int32Array, Int64Array},
     datatypes::DataType::{Binary, Int32, Int64, Utf8View},
 };
 use datafusion::{common::Result, logical_expr::ScalarUDF};
@@ -32,6 +32,14 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new("ancho_bytea_rtrim", &[Bytes, Bytes], Binary, |a, n| trim(a, n, false, true)),
         Scalar::new("ancho_bytea_escape", &[Bytes], Utf8View, |a, n| {
             map_to_texts(a, n, |row| Ok(Some(escaped(row.bytes(0)))))
+        }),
+        Scalar::new("ancho_pg_letters", &[Bytes], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| Ok(Some(as_text(row.bytes(0)))))
+        }),
+        Scalar::new("bit_count", &[Bytes], Int64, |a, n| {
+            map_rows::<Int64Array, i64>(a, n, |row| {
+                Ok(Some(row.bytes(0).iter().map(|byte| i64::from(byte.count_ones())).sum::<i64>()))
+            })
         }),
         Scalar::new("ancho_pg_char", &[TextOrInteger], Utf8View, single_bytes),
         Scalar::new("unistr", &[Text], Utf8View, |a, n| map_to_texts(a, n, |row| unescaped(row.text(0)).map(Some))),
@@ -92,9 +100,13 @@ fn overlay(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     })
 }
 
+/// A character for each byte.
+fn as_text(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
 fn position(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     // As strings, the search takes linear time.
-    let as_text = |bytes: &[u8]| String::from_iter(bytes.iter().copied().map(char::from));
     map_rows::<Int32Array, i32>(arguments, rows, |row| {
         let text = as_text(row.bytes(0));
         Ok(Some(text.find(as_text(row.bytes(1)).as_str()).map_or(0, |at| text[..at].chars().count() as i32 + 1)))

@@ -1,5 +1,5 @@
 //! PostgreSQL's regular expressions in the syntax of the `regex` crate.
-use std::str::Chars;
+use std::{cmp::Reverse, str::Chars};
 
 use ancho_core::error::{Error, Result};
 
@@ -26,7 +26,9 @@ pub(super) fn translated(pattern: &str, flags: &str) -> Result<String> {
     }
     let by_lines = flags.contains(['m', 'n']) || options.contains(['m', 'n']);
     let mut out = if options.is_empty() { String::new() } else { format!("(?{})", options.replace('n', "m")) };
-    let mut letters = pattern.chars();
+    let is_expanded = flags.contains('x') || options.contains('x');
+    let sorted = if is_expanded { None } else { longest_first(pattern) };
+    let mut letters = sorted.as_deref().unwrap_or(pattern).chars();
     while let Some(letter) = letters.next() {
         let rest = letters.as_str();
         match letter {
@@ -42,6 +44,44 @@ pub(super) fn translated(pattern: &str, flags: &str) -> Result<String> {
         }
     }
     Ok(out)
+}
+
+/// PostgreSQL takes the longest match, and the library the first. They agree if the alternatives that end a greedy
+/// pattern have fixed lengths and the longest comes first.
+fn longest_first(pattern: &str) -> Option<String> {
+    let (head, body, tail) = match pattern.strip_suffix(')') {
+        Some(open) => {
+            let start = open.rfind('(')? + 1;
+            let (head, body) = open.split_at(if open[start..].starts_with("?:") { start + 2 } else { start });
+            (head, body, ")")
+        }
+        None => ("", pattern, ""),
+    };
+    if !body.contains('|') || head.ends_with(r"\(") || ["*?", "+?", "??", "}?"].iter().any(|lazy| head.contains(*lazy))
+    {
+        return None;
+    }
+    let mut branches = body.split('|').map(|own| Some((length(own)?, own))).collect::<Option<Vec<_>>>()?;
+    branches.sort_by_key(|branch| Reverse(branch.0));
+    Some([head, Vec::from_iter(branches.iter().map(|branch| branch.1)).join("|").as_str(), tail].concat())
+}
+
+/// The number of characters in each match, if the pattern has only characters and simple classes.
+fn length(pattern: &str) -> Option<usize> {
+    let (mut letters, mut count) = (pattern.chars(), 0);
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' => _ = letters.next().filter(|next| !next.is_alphanumeric() || "dDnrsStwW".contains(*next))?,
+            '[' => {
+                let is_simple = |members: &str| !matches!(members, "" | "^") && !members.contains(['[', '\\']);
+                letters = letters.as_str().split_once(']').filter(|parts| is_simple(parts.0))?.1.chars();
+            }
+            '(' | ')' | ']' | '{' | '*' | '+' | '?' | '^' | '$' => return None,
+            _ => {}
+        }
+        count += 1;
+    }
+    Some(count)
 }
 
 /// `{1,1}?`, after its brace. Its only effect is to make what it follows prefer the shortest match.

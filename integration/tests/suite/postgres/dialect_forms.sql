@@ -123,6 +123,16 @@ WITH RECURSIVE r (n, c, i) AS (SELECT 1, false, 0 UNION ALL SELECT n + 1, CASE W
 SELECT a, rank(a) WITHIN GROUP (ORDER BY b), rank(2) WITHIN GROUP (ORDER BY b) FROM links GROUP BY a, ROLLUP (note) ORDER BY 1, 2, 3
 SELECT to_json(r) AS a, row_to_json(q) AS b FROM (SELECT a, ROW(a, ROW(note)) AS r FROM links) q ORDER BY q.a
 SELECT jsonb_agg(r ORDER BY a) FROM (SELECT a, ROW(a, note) AS r FROM links) q
+SELECT to_json(z) AS a, to_json(ROW(1, z)) AS b, row_to_json(q) AS c, json_build_array(VARIADIC z) AS d FROM (SELECT a, ARRAY[ROW(a, note), NULL] AS z FROM links) q ORDER BY q.a
+SELECT json_agg(r ORDER BY a) AS a, array_to_json(array_agg(r ORDER BY a), true) AS b, row_to_json(ROW('",', ARRAY[1, 2]), true) AS c FROM (SELECT a, ROW(a, ARRAY[ROW(note)]) AS r FROM links) q
+SELECT j -> 0 = '1' AS a, count(*) AS n, count(DISTINCT j) AS d FROM (VALUES ('[1]'::jsonb), ('[1.0]'::jsonb), ('[2]'::jsonb)) v(j) GROUP BY j ORDER BY 2
+SELECT j, count(*) FROM docs GROUP BY j ORDER BY j
+SELECT c FROM docs UNION SELECT v::char(3) FROM docs ORDER BY 1
+SELECT format('%s %s', VARIADIC ARRAY[true, NULL]::text[]) AS a, concat(VARIADIC ARRAY[[1.6], [2.2]]::int[]) AS b, '-2.5'::jsonb::int AS c, '[]'::jsonb #- '{x}' AS d
+SELECT substring('Mrs X' FROM 'Mr|Mrs') AS a, regexp_replace('v10', 'v(\d|\d[0-9])', '<\1>') AS b, regexp_match('abcd', '(a|ab)(c|bcd)') AS c, regexp_match('ab', 'x*?(a|ab)') AS d
+SELECT t, jsonb_set_lax('{"k":1}', '{k}', NULL, null_value_treatment => t) AS a, jsonb_set_lax('[1]', '{3}', '2', false, t) AS b, jsonb_insert('[1]', '{0}', '2', insert_after => true) AS c FROM (VALUES ('delete_key'), ('return_target'), ('use_json_null')) v(t) ORDER BY t
+SELECT a::text, b::text, c::text, d::text FROM jsonb_to_record('{"a":[[1,null],[3,4]],"b":["x\"\n","NULL",{"k":1}],"c":"{5}","d":null}') AS r (a INT[][], b TEXT[], c INT[], d INT[])
+SELECT '\xff00'::bytea LIKE '__' AS a, 'é'::bytea LIKE '_'::bytea AS b, 'a%'::bytea LIKE 'a!%'::bytea ESCAPE '!'::bytea AS c, bit_count('\x0107'::bytea) AS d, U&'\00e9' AS e
 SELECT n, to_json(l) FROM generate_series(1, 2) g(n) LEFT JOIN links l ON n = 1 AND l.a IS NULL ORDER BY n
 SELECT * FROM (VALUES ('2018-11-02 12:34:56'::timestamptz, '2018-11-02', true), ('2018-11-02 12:34:56.78', DATE '2018-11-03', 'f'), (NULL, NULL, NULL)) v ORDER BY 1
 SELECT regexp_instr('abc abd', '^a', 5) AS a, regexp_instr('abc bd', '\mb', 2, 1) AS b

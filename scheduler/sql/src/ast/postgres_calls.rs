@@ -90,6 +90,14 @@ const TEMPLATES: &[(&str, usize, &str)] = &[
     ("try_to_timestamp_ntz", 2, "ancho_try_to_timestamp($1, $2)"),
 ];
 
+/// The functions that take named arguments, with their defaults.
+const PARAMETERS: [(&str, &str); 4] = [
+    ("jsonb_insert", "jsonb_in path replacement insert_after=false"),
+    ("jsonb_set", "jsonb_in path replacement create_if_missing=true"),
+    ("jsonb_set_lax", "jsonb_in path replacement create_if_missing=true null_value_treatment='use_json_null'"),
+    ("make_interval", "years=0 months=0 weeks=0 days=0 hours=0 mins=0 secs=0"),
+];
+
 /// The other functions that [`of_call`] looks at.
 const CALLS: &[&str] = &[
     "array_fill",
@@ -184,7 +192,9 @@ fn of_call(call: &Function) -> Result<Option<Expr>> {
     }
     match (name, &call.args) {
         ("array", FunctionArguments::Subquery(query)) => return array_subqueries::array(query).map(Some),
-        ("make_interval", FunctionArguments::List(list)) => return interval_by_names(&list.args),
+        (_, FunctionArguments::List(list)) if PARAMETERS.iter().any(|(known, _)| *known == name) => {
+            return by_names(name, &list.args);
+        }
         ("json_agg" | "jsonb_agg", _) => {
             let writer = if name == "json_agg" { "ancho_json_agg" } else { "to_jsonb" };
             return Ok(Some(function(writer, vec![Expr::Function(renamed(call, "array_agg"))])));
@@ -282,27 +292,33 @@ fn start_of_era(unit: &Expr, time: &Expr) -> Result<Option<Expr>> {
     filled(&format!("(date_trunc('year', $1) - make_interval({elapsed}))"), from_ref(time)).map(Some)
 }
 
-fn interval_by_names(arguments: &[FunctionArg]) -> Result<Option<Expr>> {
-    const FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+/// A call of one of the functions with [`PARAMETERS`], with all of them in order.
+fn by_names(name: &str, arguments: &[FunctionArg]) -> Result<Option<Expr>> {
     if !arguments.is_empty() && arguments.iter().all(|argument| matches!(argument, FunctionArg::Unnamed(_))) {
         return Ok(None);
     }
-    let mut values: [Option<&Expr>; FIELDS.len()] = [None; FIELDS.len()];
+    let listed = PARAMETERS.iter().filter(|(known, _)| *known == name).flat_map(|(_, own)| own.split(' '));
+    let (fields, defaults): (Vec<&str>, Vec<&str>) = listed.map(|own| own.split_once('=').unwrap_or((own, ""))).unzip();
+    let misuse = |message: String| Error::invalid(format!("{name} {message}")).with(Condition::UnknownFunction);
+    let mut values: Vec<Option<&Expr>> = vec![None; fields.len()];
     for (at, argument) in arguments.iter().enumerate() {
         let (at, value) = match argument {
             FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => (Some(at), value),
             FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => {
-                (FIELDS.iter().position(|field| *field == folded(name)), value)
+                (fields.iter().position(|field| *field == folded(name)), value)
             }
             _ => return Ok(None),
         };
         if at.and_then(|at| values.get_mut(at)).is_none_or(|field| field.replace(value).is_some()) {
-            let message = format!("make_interval takes each of {} at most once", FIELDS.join(", "));
-            return Err(Error::invalid(message).with(Condition::UnknownFunction));
+            return Err(misuse(format!("takes each of {} at most once", fields.join(", "))));
         }
     }
-    let zero = Expr::value(Value::Number("0".to_owned(), false));
-    Ok(Some(function("make_interval", values.iter().map(|value| value.unwrap_or(&zero).clone()).collect())))
+    let values = values.into_iter().enumerate().map(|(at, value)| match (value, defaults[at]) {
+        (Some(value), _) => Ok(value.clone()),
+        (None, "") => Err(misuse(format!("needs the argument {}", fields[at]))),
+        (None, default) => filled(default, &[]),
+    });
+    Ok(Some(function(name, values.collect::<Result<_>>()?)))
 }
 
 fn of_operator(left: &Expr, op: &BinaryOperator, right: &Expr) -> Result<Option<Expr>> {

@@ -32,7 +32,7 @@ const V4_FUNCTIONS: &[&str] = &[
     "date_parse", "epoch_ms", "epoch_ns", "epoch_us", "first", "from_base64", "from_hex", "from_utf8", "hex", "iff",
     "acosd", "asind", "atan2d", "atand", "cosd", "cotd", "sind", "tand", "div", "min_scale", "scale", "trim_scale",
     "array_fill", "bool", "float4", "float4send", "float8", "float8send", "int2", "int4", "int8", "text",
-    "get_bit", "get_byte", "jsonb_object", "jsonb_pretty", "set_bit", "set_byte", "unistr",
+    "bit_count", "get_bit", "get_byte", "jsonb_object", "jsonb_pretty", "jsonb_set_lax", "set_bit", "set_byte", "unistr",
     "json_extract_scalar", "json_format", "json_parse", "json_query", "json_value", "last", "len", "list", "list_min",
     "listagg", "map_concat", "map_from_entries", "parse_json", "sequence", "slice", "split", "string_split", "time_bucket",
     "timestamp_from_parts", "timestamp_ntz_from_parts", "to_base64", "to_timestamp_ntz", "to_utf8", "to_varchar",
@@ -53,7 +53,9 @@ pub struct Storing(pub ClusterVersion);
 
 /// Whether a bound call stands for a form of version 4 that only the types or values of its arguments tell.
 pub(crate) fn is_bound_since_v4(function: &str) -> bool {
-    ["ancho_bytea_", "ancho_pg_regexp_", "ancho_pg_json_of_texts"].iter().any(|prefix| function.starts_with(prefix))
+    ["ancho_bytea_", "ancho_pg_regexp_", "ancho_pg_json_of_texts", "ancho_pg_json_pretty"]
+        .iter()
+        .any(|prefix| function.starts_with(prefix))
 }
 
 /// The newest version that any form needs, with the first such form.
@@ -95,6 +97,7 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
     let is_ordered = list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::OrderBy(_)));
     let form = match list.args.as_slice() {
         [.., FunctionArg::Named { name: word, .. }] if folded(word) == "variadic" => "VARIADIC",
+        [.., FunctionArg::Named { .. }] if name.starts_with("jsonb_") => "a named argument",
         _ if name == "string_agg" && !call.within_group.is_empty() => "WITHIN GROUP",
         _ if hypothetical::formula(&name, call).is_some() => "WITHIN GROUP",
         [_, _] if name == "width_bucket" => "an array",

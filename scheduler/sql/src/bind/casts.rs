@@ -28,6 +28,7 @@ use super::{
     error::{At, Result, unsupported},
     expr::argument,
     scope::Scope,
+    types::SqlType,
 };
 use crate::{
     ast::{catalog_forms::CatalogTypes, shorthands::is_try, time_forms},
@@ -103,6 +104,10 @@ impl Binder<'_> {
             && text_of(&value).is_none_or(|text| text.len() > 1)
         {
             value = self.function("ancho_pg_char")?.call(vec![value]);
+        }
+        // Its number is rounded.
+        if self.is_postgresql() && to.data_type().is_integer() && self.type_of(&value, scope) == SqlType::Jsonb {
+            value = cast(value, DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0));
         }
         // An integer counts seconds.
         if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = to.data_type()

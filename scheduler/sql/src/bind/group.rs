@@ -8,7 +8,7 @@ use ancho_semantics::{
 };
 use datafusion::{
     common::{Column, DFSchema, tree_node::TreeNodeRecursion},
-    functions_aggregate::expr_fn::count,
+    functions_aggregate::expr_fn::{count, min},
     logical_expr::{
         Aggregate, Expr, GroupingSet, LogicalPlan, lit,
         sqlparser::ast::{self, GroupByExpr, Spanned},
@@ -25,6 +25,7 @@ use super::{
     order::{is_position, position},
     scope::{Scope, ScopeColumn},
     select::{Selected, innermost, rebase},
+    types::SqlType,
 };
 use crate::{
     ast::hypothetical::GIVEN,
@@ -281,6 +282,40 @@ impl Binder<'_> {
         bound.of_row("GROUP BY")
     }
 
+    /// Equal `JSONB` values may have several texts, so among the first `written` keys the least one stands for its group.
+    fn group_by_value(
+        &self,
+        grouping: &mut Grouping,
+        written: usize,
+        scope: &Scope<'_>,
+        selected: &mut Selected,
+    ) -> Result<()> {
+        let needs_keys = |part: &Expr| {
+            matches!(part, Expr::AggregateFunction(call) if call.func.name() == "grouping")
+                || subquery_of(part)
+                    .is_some_and(|rows| !outer_references(&rows.subquery).is_ok_and(|all| all.is_empty()))
+        };
+        let is_jsonb = |key: &&Expr| {
+            self.type_of(key, scope) == SqlType::Jsonb
+                && !key.contains_outer()
+                && !has(key, |part| is_unnest(part) || subquery_of(part).is_some())
+        };
+        let keys = Vec::from_iter(grouping.keys[..written].iter().filter(is_jsonb).cloned());
+        if keys.is_empty() || selected.exprs().iter().any(|own| has(own, needs_keys)) {
+            return Ok(());
+        }
+        // Aggregates and the other keys stay as they are.
+        let mut kept = innermost(&selected.exprs(), is_aggregate)?;
+        kept.extend(grouping.keys.iter().filter(|key| !keys.contains(key)).cloned());
+        let least = keys.iter().map(|key| (key.clone(), min(key.clone())));
+        let replaced = Vec::from_iter(least.chain(kept.into_iter().map(|own| (own.clone(), own))));
+        selected.exprs().into_iter().try_for_each(|expr| rebase(expr, &replaced))?;
+        for key in grouping.keys.iter_mut().chain(&mut grouping.listed).filter(|key| keys.contains(key)) {
+            self.by_value(SqlType::Jsonb, key)?;
+        }
+        Ok(())
+    }
+
     /// Groups the rows, if the query does. `of_subqueries`: its aggregates that stand in subqueries, with their names.
     pub(super) fn aggregate(
         &mut self,
@@ -302,6 +337,7 @@ impl Binder<'_> {
         {
             return Ok(plan);
         }
+        let written_keys = grouping.keys.len();
         for (value, span) in selected.values() {
             // The counts would see the key's value where the group has NULL.
             if has(value, |part| grouping.is_given_by_sets(part)) {
@@ -327,6 +363,9 @@ impl Binder<'_> {
                     None => {}
                 }
             }
+        }
+        if self.is_postgresql() && self.has_text_types && !grouping.has_sets() {
+            self.group_by_value(&mut grouping, written_keys, &Scope::new(columns, plan.schema(), None), selected)?;
         }
         let (mut calls, mut keys) = (innermost(&selected.exprs(), is_aggregate)?, grouping.keys.clone());
         let (written, mut of_subqueries) = ([keys.as_slice(), &calls].concat(), of_subqueries);

@@ -38,6 +38,8 @@ use crate::{
     syntax::{self, function},
 };
 
+const LETTERS: &str = "ancho_pg_letters";
+
 /// The rules for operators in both dialects, in order. Each takes an operator over, or prepares its operands.
 static RULES: LazyLock<[Arc<dyn ExprPlanner>; 6]> = LazyLock::new(|| {
     [
@@ -191,11 +193,26 @@ impl Binder<'_> {
         };
         let is_similar = matches!(written, ast::Expr::SimilarTo { .. });
         let (mut respelled, mut escape) = (None, None);
+        let mut value = self.expr(expr, scope)?;
+        // Bytes are matched as a character each.
+        if self.is_postgresql()
+            && matches!(written, ast::Expr::Like { .. })
+            && numbers::type_of(&value, scope.schema).is_binary()
+        {
+            let mut bytes = ast::Expr::clone(pattern);
+            if syntax::is_string(&bytes) {
+                bytes = shorthands::cast(bytes, ast::DataType::Bytea);
+            } else {
+                self.since_v4("LIKE of two binary strings")?;
+            }
+            value = self.function(LETTERS)?.call(vec![value]);
+            respelled = Some(Box::new(function(LETTERS, vec![bytes])));
+        }
         match escape_char.as_ref().map(|escape| &escape.value) {
             None => {}
             Some(Value::SingleQuotedString(text)) if !is_similar => {
                 self.naming.is_as_written = true;
-                calls::with_backslashes(respelled.insert(pattern.clone()), text)?;
+                calls::with_backslashes(respelled.get_or_insert_with(|| pattern.clone()), text)?;
             }
             // No escape character: the default one stands for itself.
             Some(Value::SingleQuotedString(text)) if text.is_empty() => {
@@ -208,7 +225,7 @@ impl Binder<'_> {
                 return Err(if is_similar { error } else { error.with(Condition::BadArgument) }.into());
             }
         }
-        let (value, pattern) = (self.expr(expr, scope)?, self.expr(respelled.as_ref().unwrap_or(pattern), scope)?);
+        let pattern = self.expr(respelled.as_ref().unwrap_or(pattern), scope)?;
         let ignores_case = matches!(written, ast::Expr::ILike { .. });
         let test = Like::new(*negated, Box::new(value), Box::new(pattern), escape, ignores_case);
         self.adapted(if is_similar { Expr::SimilarTo(test) } else { Expr::Like(test) }, scope)

@@ -356,6 +356,9 @@ impl Binder<'_> {
             values.push(lit(name));
             let member = match to {
                 ast::DataType::JSON | ast::DataType::JSONB => "nullif(CAST(json_extract_path(r, _) AS TEXT), 'null')",
+                _ if self.field(to).is_ok_and(|own| own.data_type().is_list()) => {
+                    "ancho_json_array_literal(json_extract_path(r, _))"
+                }
                 ast::DataType::Array(_) | ast::DataType::Struct(..) => {
                     return unsupported(format!("a column of type {to} in a record"));
                 }

@@ -297,6 +297,9 @@ impl Binder<'_> {
                 canonical(results.chain(case.else_expr.as_deref_mut()).collect())
             }
             Expr::AggregateFunction(call) if !call.params.distinct => by_value(&mut call.params.order_by),
+            Expr::AggregateFunction(call) if call.func.name() == "count" => {
+                wrap(json::ORDER, call.params.args.iter_mut().filter(|value| is_jsonb(value)).collect())
+            }
             Expr::WindowFunction(call) => by_value(&mut call.params.order_by),
             _ => Ok(()),
         }

@@ -18,7 +18,7 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
     };
     let is_escape = |format: &Expr| text_of(format).is_some_and(|text| text.eq_ignore_ascii_case("escape"));
     match (name.as_str(), function.args.as_mut_slice()) {
-        ("get_bit" | "get_byte" | "set_bit" | "set_byte", [bytes, ..]) => read(bytes),
+        ("bit_count" | "get_bit" | "get_byte" | "set_bit" | "set_byte", [bytes, ..]) => read(bytes),
         ("sha224" | "sha256" | "sha384" | "sha512", [literal]) if text_of(literal).is_some() => read(literal),
         ("encode", [bytes, format]) if is_escape(format) => {
             read(bytes);

@@ -56,7 +56,7 @@ pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         (CANONICAL, [value]) if is_jsonb(value, schema) => take(value),
         (CANONICAL, [value]) => canonical(take(value))?,
         ("ancho_json_concat", [left, right]) => canonical(json::concatenated(take(left), take(right)))?,
-        ("jsonb_set" | "jsonb_insert", [_, _, value, ..]) => {
+        ("jsonb_set" | "jsonb_set_lax" | "jsonb_insert", [_, _, value, ..]) => {
             *value = canonical(take(value))?;
             return Ok(());
         }
@@ -94,6 +94,7 @@ fn constructed(name: &str, values: &mut [Expr], schema: &DFSchema) -> Result<Exp
     let values = values.iter_mut().map(|value| member(take(value), schema)).collect::<Result<Vec<_>>>()?;
     let function = match name {
         "ancho_json_agg" if values.iter().any(|list| is_structured(list, schema)) => "ancho_pg_json_lines",
+        "ancho_to_json" if values.len() == 2 => "ancho_pg_json_pretty",
         "ancho_json_agg" => "ancho_pg_json_agg",
         _ if name.ends_with("_array") => "ancho_pg_json_array",
         _ if name.ends_with("_object") => "ancho_pg_json_object",

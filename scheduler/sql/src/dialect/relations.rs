@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ancho_core::{dialect::Declared, tree::Tree};
 use ancho_semantics::functions::postgresql::Function;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
     common::{DFSchema, NullEquality, tree_node::Transformed},
     error::Result,
@@ -16,6 +16,7 @@ use super::{
     numbers::{promotion, replace, type_of},
     quoted_numbers,
 };
+use crate::logical::text_types::declared;
 
 /// Types the set operations and `VALUES` at the top of a plan. A view ends in a projection, so it keeps its own types.
 pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -35,13 +36,16 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
     }
     let typed = plan.map_children(type_set_operations)?;
     let is_changed = typed.transformed;
+    let is_char = |field: &FieldRef| matches!(Declared::of(field), Some(Declared::Char(_)));
+    let has_chars = typed.data.inputs().iter().any(|input| input.schema().fields().iter().any(is_char));
+    let shared = if has_chars { declared::of_columns(&typed.data) } else { Vec::new() };
     typed.transform_data(|plan| match plan {
         LogicalPlan::Union(mut union) => {
             let is_changed = read_quoted_numbers(&mut union.inputs)? || is_changed;
             let schemas: Vec<_> = union.inputs.iter().map(|input| Arc::clone(input.schema())).collect();
             let (mut inputs, mut is_changed) = (Vec::new(), is_changed);
             for input in union.inputs {
-                let input = with_common_types(Arc::unwrap_or_clone(input), &schemas)?;
+                let input = with_common_types(Arc::unwrap_or_clone(input), &schemas, &shared)?;
                 is_changed |= input.transformed;
                 inputs.push(Arc::new(input.data));
             }
@@ -56,7 +60,7 @@ pub(crate) fn type_set_operations(plan: LogicalPlan) -> Result<Transformed<Logic
             let plan = if is_changed { other.recompute_schema()? } else { other };
             let LogicalPlan::Join(join) = &plan else { return Ok(Transformed::no(plan)) };
             let schemas = [Arc::clone(join.left.schema()), Arc::clone(join.right.schema())];
-            with_common_types(plan, &schemas)
+            with_common_types(plan, &schemas, &[])
         }
     })
 }
@@ -106,12 +110,18 @@ fn with_all_digits(list: &Values) -> Result<Option<LogicalPlan>> {
     LogicalPlanBuilder::values(rows)?.build().map(Some)
 }
 
-fn with_common_types(plan: LogicalPlan, branches: &[Arc<DFSchema>]) -> Result<Transformed<LogicalPlan>> {
+/// `shared`: for each column, the declared type that all branches have.
+fn with_common_types(
+    plan: LogicalPlan,
+    branches: &[Arc<DFSchema>],
+    shared: &[Option<Declared>],
+) -> Result<Transformed<LogicalPlan>> {
     let (schema, is_join) = (Arc::clone(plan.schema()), matches!(plan, LogicalPlan::Join(_)));
     with_columns(plan, &|index, column| {
         let (own, all) = (schema.field(index), || branches.iter().filter_map(|branch| branch.fields().get(index)));
         // Otherwise one branch's padding would apply to all.
         if matches!(Declared::of(own), Some(Declared::Char(_)))
+            && shared.get(index).is_none_or(Option::is_none)
             && all().any(|other| Declared::of(other) != Declared::of(own))
         {
             return Some(Function::Text.call(vec![column]));

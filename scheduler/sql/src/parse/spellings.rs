@@ -42,7 +42,7 @@ fn may_start(token: &Token) -> bool {
     use Keyword::{DO, FOR, INTERVAL, MATCHED, MEMBER, ONLY, TRIM, USING};
     matches!(keyword(token), DO | FOR | INTERVAL | MATCHED | MEMBER | ONLY | TRIM | USING)
         || matches!(token, Token::Placeholder(text) if text == "?")
-        || matches!(keyword(token), Keyword::ARRAY | Keyword::SIMILAR | Keyword::VARIADIC)
+        || matches!(keyword(token), Keyword::ARRAY | Keyword::ESCAPE | Keyword::SIMILAR | Keyword::VARIADIC)
         || *token == Token::DoubleColon
         || matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.ends_with(['#', '@']))
 }
@@ -122,6 +122,10 @@ fn replacement(before: &Token, next: [&Token; 4], inserts: bool) -> Option<(usiz
                         && is_postgresql)) =>
         {
             (1, vec![word("VARIADIC"), Token::RArrow])
+        }
+        // The parser would cast the result of `LIKE`.
+        ([Keyword::ESCAPE, _, _, Keyword::BYTEA], [escape, letter @ SingleQuotedString(_), DoubleColon, _]) => {
+            (4, vec![escape.clone(), letter.clone()])
         }
         // Of `substring`.
         ([Keyword::SIMILAR, _, Keyword::ESCAPE, _], [_, pattern, ..]) if is_postgresql && !is(pattern, &["to"]) => {

@@ -1,4 +1,4 @@
-//! Casts to `JSON[]` and `JSONB[]`.
+//! Casts to `JSON[]` and `JSONB[]`, and from JSON to other arrays.
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_core::{
@@ -6,12 +6,12 @@ use ancho_core::{
     literals::{self, Element},
     text_types::TextType,
 };
-use arrow::array::ArrayRef;
+use arrow::{array::ArrayRef, datatypes::DataType::Utf8View};
 use datafusion::{common::Result, logical_expr::ScalarUDF};
 
-use super::{ARRAY_CAST, JSONB_ARRAY_CAST, path, read::Convert};
+use super::{ARRAY_CAST, JSONB_ARRAY_CAST, path, read::Convert, tree::check_depth};
 use crate::functions::{
-    row::map_to_lists,
+    row::{map_to_lists, map_to_texts},
     scalar::{
         Scalar,
         Takes::{self, OneOf, Text, Texts},
@@ -29,8 +29,33 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         Scalar::new(JSONB_ARRAY_CAST, OPERAND, list_of_texts(), |a, n| {
             convert(a, n, |text| Ok(Some(Cow::Owned(jsonb(text)?))))
         }),
+        Scalar::new("ancho_json_array_literal", &[Text], Utf8View, |a, n| {
+            map_to_texts(a, n, |row| literal(row.text(0).trim(), 0))
+        }),
     ];
     all.into_iter().map(Scalar::function).collect()
+}
+
+/// The array literal of a JSON array, or an element of one. At the top, a string holds such a literal.
+fn literal(json: &str, depth: usize) -> Result<Option<String>> {
+    check_depth(depth)?;
+    if json.starts_with('[') {
+        let mut parts = Vec::new();
+        for element in path::elements(json)? {
+            parts.push(literal(element.get(), depth + 1)?.unwrap_or_else(|| "NULL".to_owned()));
+        }
+        return Ok(Some(format!("{{{}}}", parts.join(","))));
+    }
+    let text = match json {
+        "null" => return Ok(None),
+        _ if json.starts_with('"') => path::unquoted(json)?,
+        _ if depth == 0 => return Err(bad_argument("the value of an array column must be a JSON array".to_owned())),
+        _ => Cow::Borrowed(json),
+    };
+    Ok(Some(match depth {
+        0 => text.into_owned(),
+        _ => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+    }))
 }
 
 /// A string is a JSON array, as in DuckDB, or else an array literal.

@@ -32,6 +32,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             })
         })
         .optional(1),
+        Scalar::new("jsonb_set_lax", &[Text, Texts, Text, Boolean, Text], Utf8View, set_lax).optional(2),
         Scalar::new("jsonb_insert", &[Text, Texts, Text, Boolean], Utf8View, |a, n| {
             edit(a, n, |row, tree| {
                 at_path(row, tree, Change::Insert { value: Tree::parse(row.text(2))?, after: row.boolean(3, false) })
@@ -84,7 +85,37 @@ fn at_path<'a>(row: Row<'a>, tree: &mut Tree<'a>, change: Change<'a>) -> Result<
     if matches!(tree, Tree::Scalar(_)) {
         return Err(bad_argument("a JSON scalar has no path to change".to_owned()));
     }
+    // The path is not even checked.
+    if matches!(tree, Tree::Array(elements) if elements.is_empty())
+        && matches!(change, Change::Delete | Change::Set { creates: false, .. })
+    {
+        return Ok(());
+    }
     apply(tree, &row.texts(1), change)
+}
+
+/// `jsonb_set` with a last argument that says what a NULL value does.
+fn set_lax(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let (values, treatments) = (texts(&arguments[2])?, arguments.get(4).map(texts).transpose()?);
+    let strict = Vec::from_iter(arguments[..2].iter().chain(arguments.get(3)).cloned());
+    map_to_texts(&strict, rows, |row| {
+        let (mut tree, value) = (Tree::parse(row.text(0))?, text_at(values, row.index));
+        let treatment = treatments.map_or(Some("use_json_null"), |own| text_at(own, row.index));
+        match (value, treatment) {
+            (Some(_), Some(_)) | (None, Some("use_json_null")) => {
+                let value = Tree::parse(value.unwrap_or("null"))?;
+                at_path(row, &mut tree, Change::Set { value, creates: row.boolean(2, true) })?;
+            }
+            (None, Some("delete_key")) => at_path(row, &mut tree, Change::Delete)?,
+            (None, Some("return_target")) => {}
+            (None, Some("raise_exception")) => return Err(bad_argument("the JSON value must not be NULL".to_owned())),
+            _ => {
+                let known = "use_json_null, delete_key, return_target or raise_exception";
+                return Err(bad_argument(format!("null_value_treatment must be {known}")));
+            }
+        }
+        Ok(Some(tree.to_string()))
+    })
 }
 
 /// The position of an element, or the end of the array that the index lies beyond.
