@@ -103,6 +103,12 @@ impl Binder<'_> {
             _ if json::is_constructor(name) => self.members(name, call, scope)?,
             _ => self.arguments(name, function.signature(), call, scope)?,
         };
+        let varies =
+            |part: &Expr| matches!(part, Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_));
+        if matches!(function.name(), "date_bin" | "date_trunc") && values.iter().step_by(2).any(|own| has(own, varies))
+        {
+            self.since_v4(&format!("a column as the unit, stride or origin of {name}"))?;
+        }
         let written = || arguments_of(call).iter().map(plain);
         if time_forms::OF_ONE_TYPE.contains(&name) && written().flatten().any(|own| !matches!(own, ast::Expr::Value(_)))
         {

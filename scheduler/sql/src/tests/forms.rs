@@ -180,6 +180,20 @@ async fn a_column_of_units_needs_no_new_cluster_version() {
 }
 
 #[tokio::test]
+async fn a_stored_truncation_by_a_column_needs_version_4() {
+    let mut database = database(SqlDialect::Ancho).await;
+    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
+    let sql = "SELECT # FROM (SELECT 'day' AS u, INTERVAL '1 hour' AS i, TIMESTAMP '2024-01-01 10:00:00' AS t) q";
+    for call in ["date_trunc(lower('DAY'), t)", "date_bin(INTERVAL '1 hour', t, TIMESTAMP '2020-01-01 00:00:00')"] {
+        database.plan(&sql.replace('#', call)).await.unwrap();
+    }
+    for call in ["date_trunc(u, t)", "date_bin(i, t)", "date_bin(INTERVAL '1 hour', t, t)"] {
+        let error = Error::from(database.plan(&sql.replace('#', call)).await.unwrap_err());
+        assert!(error.message.contains("a column as the unit, stride or origin"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_stored_join_without_a_condition_stays_a_cross_join() {
     let database = database(SqlDialect::Ancho).await;
     let mut view = Sql::Query(parse_query("SELECT count(*) FROM x JOIN sales").unwrap());
