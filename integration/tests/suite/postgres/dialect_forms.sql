@@ -75,6 +75,7 @@ SELECT ARRAY[1, NULL] @> ARRAY[NULL::int], ARRAY[1] <@ ARRAY[1, NULL], ARRAY[1, 
 SELECT (ARRAY[1, 2, 3])[k:], (ARRAY[1, 2, 3])[:k], (ARRAY[1, 2, 3])[-1:2], '{{1},{2}}'::int[], cardinality('{ {{a,b}}, {{c,d}} }'::text[]), '{1}'::_int8 FROM docs ORDER BY k
 SELECT array_fill(7, ARRAY[2, k - 1]), array_fill('a'::text, '{2}'), array_fill(1, '{}'), array_remove(ARRAY[1.0, 2.5], k), array_append(ARRAY[1.5], 100)::float8[], array_position(ARRAY[1.5, 2.0], k) FROM docs ORDER BY k
 SELECT m[1:2][1:1], m[k:][2:], m[2][k:9], m[-1:k][2], m[1:2][4:5], m[1:1][1:1][1:1], m[1:2][NULL:1], m[2:3], (m[2:3][2:3])[1][k] FROM docs, (SELECT '{{1,2,3},{4,NULL,6},{7,8,9}}'::int[] AS m) q ORDER BY k
+SELECT ARRAY[[1.6], [-2.5]]::int[] AS a, ARRAY[[[k + 0.5]]]::bigint[][][] AS b, ARRAY[[k + 0.5::float8]]::int2[] AS c, ARRAY['1.6'::jsonb]::int[] AS d, (ARRAY[1.6, 2.2]::int[2])[1] AS e FROM docs ORDER BY k
 SELECT array_fill(1, ARRAY[2, -1])
 SELECT '{{1,2},{3}}'::int[]
 SELECT '{{{1},{2}},{{3,4},{5,6}}}'::int[]
@@ -158,6 +159,9 @@ SELECT to_json(z) AS a, to_json(ROW(1, z)) AS b, row_to_json(q) AS c, json_build
 SELECT json_agg(r ORDER BY a) AS a, array_to_json(array_agg(r ORDER BY a), true) AS b, row_to_json(ROW('",', ARRAY[1, 2]), true) AS c FROM (SELECT a, ROW(a, ARRAY[ROW(note)]) AS r FROM links) q
 SELECT j -> 0 = '1' AS a, count(*) AS n, count(DISTINCT j) AS d FROM (VALUES ('[1]'::jsonb), ('[1.0]'::jsonb), ('[2]'::jsonb)) v(j) GROUP BY j ORDER BY 2
 SELECT j, count(*) FROM docs GROUP BY j ORDER BY j
+SELECT count(*) FROM (SELECT DISTINCT j, n FROM (VALUES ('[1]'::jsonb, 1), ('[1.0]'::jsonb, 1), ('[1]'::jsonb, 2)) v(j, n)) q
+SELECT DISTINCT j, c FROM docs ORDER BY j
+SELECT k FROM docs WHERE j -> 'n' IN (SELECT '9'::jsonb) AND '{"n":9}' IN (SELECT j FROM docs)
 SELECT c FROM docs UNION SELECT v::char(3) FROM docs ORDER BY 1
 SELECT format('%s %s', VARIADIC ARRAY[true, NULL]::text[]) AS a, concat(VARIADIC ARRAY[[1.6], [2.2]]::int[]) AS b, '-2.5'::jsonb::int AS c, '[]'::jsonb #- '{x}' AS d
 SELECT substring('Mrs X' FROM 'Mr|Mrs') AS a, regexp_replace('v10', 'v(\d|\d[0-9])', '<\1>') AS b, regexp_match('abcd', '(a|ab)(c|bcd)') AS c, regexp_match('ab', 'x*?(a|ab)') AS d

@@ -123,9 +123,18 @@ impl Binder<'_> {
         {
             value = self.function("ancho_pg_char")?.call(vec![value]);
         }
-        // Its number is rounded.
-        if self.is_postgresql() && to.data_type().is_integer() && self.type_of(&value, scope) == SqlType::Jsonb {
-            value = cast(value, DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0));
+        // The number in a `JSONB` is rounded.
+        if self.is_postgresql() {
+            let whole = DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0);
+            value = match to.data_type() {
+                own if own.is_integer() && self.type_of(&value, scope) == SqlType::Jsonb => cast(value, whole),
+                DataType::List(item)
+                    if item.data_type().is_integer() && self.type_of(&value, scope).is_jsonb_list() =>
+                {
+                    cast(value, DataType::new_list(whole, true))
+                }
+                _ => value,
+            };
         }
         // An integer counts seconds.
         if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = to.data_type()

@@ -202,7 +202,7 @@ impl Binder<'_> {
             project(input, values).at(mistyped)?
         };
         if is_distinct {
-            plan = LogicalPlan::Distinct(Distinct::All(Arc::new(plan)));
+            plan = LogicalPlan::Distinct(self.distinct_rows(plan, &columns)?);
         }
         if !keys.is_empty() {
             plan = self.with_ties(plan, &keys, &clauses.ordering)?;
@@ -212,6 +212,20 @@ impl Binder<'_> {
             plan = project(plan, columns.iter().map(ScopeColumn::value).collect())?;
         }
         Ok(Relation { plan, columns })
+    }
+
+    /// Equal `JSONB` values may have several texts, of which any one is kept.
+    fn distinct_rows(&self, rows: LogicalPlan, columns: &[ScopeColumn]) -> Result<Distinct> {
+        let is_jsonb = |column: &ScopeColumn| column.sql_type == SqlType::Jsonb;
+        if !(self.is_postgresql() && columns.iter().any(is_jsonb) && rows.all_out_ref_exprs().is_empty()) {
+            return Ok(Distinct::All(Arc::new(rows)));
+        }
+        let values = columns_of(&rows);
+        let mut keys = values.clone();
+        for (key, _) in keys.iter_mut().zip(columns).filter(|pair| is_jsonb(pair.1)) {
+            self.by_value(SqlType::Jsonb, key)?;
+        }
+        Ok(Distinct::On(DistinctOn::try_new(keys, values, None, Arc::new(rows))?))
     }
 
     /// Leaves out the rows after the last wanted one and its ties.

@@ -100,7 +100,7 @@ impl SqlType {
         matches!(self, Self::JsonList { .. })
     }
 
-    fn is_jsonb_list(self) -> bool {
+    pub(super) fn is_jsonb_list(self) -> bool {
         matches!(self, Self::JsonList { is_jsonb: true, .. })
     }
 
@@ -490,6 +490,13 @@ impl Binder<'_> {
         let (own, schema) = (self.type_of_rows(rows), rows.subquery.schema());
         if own == SqlType::Uuid && self.is_other_string(value, scope) {
             to_uuid(value);
+        } else if self.is_postgresql()
+            && own == SqlType::Jsonb
+            && matches!(self.type_of(value, scope), SqlType::Jsonb | SqlType::Untyped)
+        {
+            let mut key: Expr = schema.qualified_field(0).into();
+            wrap(json::ORDER, vec![value, &mut key])?;
+            rows.subquery = Arc::new(LogicalPlanBuilder::from(Arc::clone(&rows.subquery)).project([key])?.build()?);
         } else if let Some(stored) = text_of(value).filter(|_| self.reads_literals(own)).and_then(|t| own.stored(t)) {
             *value = lit(stored);
         } else if own != SqlType::Uuid

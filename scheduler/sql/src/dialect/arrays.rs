@@ -18,7 +18,7 @@ use datafusion::{
 
 use super::{
     casts,
-    numbers::{cast_in_place, text_of, type_of},
+    numbers::{cast_in_place, text_of, type_of, with_scale},
 };
 
 const AS_TEXTS: &str = "ancho_pg_text_elements";
@@ -150,7 +150,16 @@ fn fit_numbers(array: &mut Expr, values: &mut [Expr], schema: &DFSchema) {
 
 /// An array whose elements the engine casts as PostgreSQL would cast those of this one.
 pub(super) fn converted(array: &Expr, from: &DataType, to: &DataType) -> Option<Expr> {
-    let name = match (element(from)?, element(to)?) {
+    // A type such as `INT[2]` has a fixed size.
+    let mut target = item_of(to)?.data_type();
+    while let Some(item) = item_of(target) {
+        target = item.data_type();
+    }
+    let name = match (element(from)?, target) {
+        (own, to) if own.is_decimal() && to.is_integer() => {
+            let whole = DataType::new_list(with_scale(own, 0), true);
+            return Some(cast(array.clone(), casts::with_dimensions(&whole, from)));
+        }
         (own, to) if own.is_floating() && to.is_integer() => "ancho_pg_round_elements",
         (own, to) if to.is_string() && has_own_text(own) && *own != DataType::Boolean => AS_TEXTS,
         _ => return None,

@@ -56,18 +56,13 @@ pub(super) fn converted(value: Expr, to: &DataType, schema: &DFSchema) -> Expr {
             Some(text) => lit(without_offset(text)),
             None => Function::WithoutOffset.call(vec![value]),
         }
-    } else if let (DataType::List(own), DataType::List(item)) = (&from, to)
-        && own.data_type().is_decimal()
-        && item.data_type().is_integer()
-    {
-        cast(value, DataType::new_list(with_scale(own.data_type(), 0), true))
     } else {
         value
     }
 }
 
 /// An array type says nothing about dimensions, so a cast keeps those of its operand.
-fn with_dimensions(to: &DataType, from: &DataType) -> DataType {
+pub(super) fn with_dimensions(to: &DataType, from: &DataType) -> DataType {
     match (from, to) {
         (DataType::List(own), DataType::List(item))
             if matches!(own.data_type(), DataType::List(_)) && !item.data_type().is_nested() =>
@@ -126,8 +121,9 @@ pub(super) fn explicit(mut written: Cast, schema: &DFSchema) -> Expr {
     {
         return cast(*written.expr, (1..depth).fold(to.clone(), |inner, _| DataType::new_list(inner, true)));
     }
-    if with_dimensions(&to, &from) != to {
-        return cast(*written.expr, with_dimensions(&to, &from));
+    let nested = with_dimensions(&to, &from);
+    if nested != to {
+        return cast(converted(*written.expr, &nested, schema), nested);
     }
     // A cast alone would keep the column's declared type.
     if to.is_string() && declared(&written.expr, schema).is_some() {

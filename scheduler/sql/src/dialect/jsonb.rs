@@ -16,7 +16,7 @@ use datafusion::{
 use super::{
     arrays::with_element,
     casts::declared,
-    numbers::{cast_in_place, text_of, type_of},
+    numbers::{text_of, type_of},
     texts::pad,
 };
 
@@ -48,13 +48,6 @@ pub(super) fn is_jsonb(value: &Expr, schema: &DFSchema) -> bool {
 
 /// Replaces a call of a JSON function by one that gives PostgreSQL's text.
 pub(super) fn adapt(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
-    // A number with a fraction is rounded.
-    if let Expr::Cast(written) = expr
-        && written.field.data_type().is_integer()
-        && is_jsonb(&written.expr, schema)
-    {
-        cast_in_place(&mut written.expr, DataType::Decimal256(76, 0));
-    }
     let Expr::ScalarFunction(function) = expr else { return Ok(()) };
     let name = function.name().to_owned();
     let as_asked =
