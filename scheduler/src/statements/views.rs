@@ -74,7 +74,7 @@ impl CreateView {
         }
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary)?;
-        let written = query_text(text)?;
+        let written = with_recursion(create, text, query_text(text)?)?;
         let new_form = versions::required_as_written(&create.query, &written);
         let sql = SqlDialect::parsing().view(written);
         Ok(Self {
@@ -244,6 +244,20 @@ fn query_text(sql: &str) -> Result<String> {
     let at = tokens.iter().position(|(token, _)| matches!(token, Token::Word(word) if word.keyword == Keyword::AS));
     let at = at.ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
     Ok(tokens.drain(at + 1..).map(|(_, text)| text).collect::<String>().trim().to_owned())
+}
+
+/// The query of `CREATE RECURSIVE VIEW` as the `WITH RECURSIVE` that it is short for.
+fn with_recursion(create: &ast::CreateView, sql: &str, query: String) -> Result<String> {
+    let first = as_of::written(sql)?.into_iter().find_map(|(token, _)| match token {
+        Token::Word(word) if matches!(word.keyword, Keyword::RECURSIVE | Keyword::VIEW) => Some(word.keyword),
+        _ => None,
+    });
+    let (Some(Keyword::RECURSIVE), Some(name)) = (first, create.name.0.last()) else { return Ok(query) };
+    if create.columns.is_empty() {
+        return Err(Error::invalid("a recursive view needs a list of its columns").with(Condition::Syntax));
+    }
+    let columns = Vec::from_iter(create.columns.iter().map(|column| column.name.to_string())).join(", ");
+    Ok(format!("WITH RECURSIVE {name} ({columns}) AS ({query}) SELECT * FROM {name}"))
 }
 
 #[cfg(test)]

@@ -116,6 +116,22 @@ SELECT a, b, count(*) FROM links GROUP BY GROUPING SETS (ROLLUP (a, b), GROUPING
 SELECT a, b, count(*) FROM links GROUP BY DISTINCT ROLLUP (a), ROLLUP (a, b) ORDER BY 1, 2, 3
 SELECT k, v::text FROM docs GROUP BY GROUPING SETS ((k, ts), (k)) ORDER BY 1
 SELECT count(*) FROM (TABLE links UNION ALL TABLE links) q
+SELECT DISTINCT ON (a % 2) a, generate_series(1, 2) AS g FROM links ORDER BY a % 2, a DESC LIMIT 5
+SELECT count(*) FROM (SELECT DISTINCT ON (a % 2) a, generate_series(1, 3) FROM links ORDER BY a % 2) q
+SELECT DISTINCT ON (a) a, generate_series(1, 3) AS g FROM links ORDER BY a, g DESC
+SELECT count(*) FROM (SELECT FROM links EXCEPT ALL SELECT FROM docs WHERE k = 1) q
+SELECT count(*) FROM (SELECT FROM links INTERSECT SELECT FROM docs) q
+SELECT count(*) FROM (SELECT UNION ALL SELECT) q
+SELECT a, b, count(*) FROM links GROUP BY ALL ROLLUP (a), ROLLUP (a, b) ORDER BY 1, 2, 3
+SELECT u.*, u.a + 1 AS n, l.b FROM links l FULL JOIN (SELECT k + 1 AS a FROM docs) d USING (a) AS u ORDER BY 1, 3
+SELECT q.* FROM links l, LATERAL (SELECT l.*, k FROM docs ORDER BY k LIMIT 1) q ORDER BY a
+SELECT a, k FROM links LEFT JOIN LATERAL (SELECT k FROM docs ORDER BY k DESC LIMIT a OFFSET b - 1) q ON true ORDER BY a, k
+SELECT a, (SELECT generate_series(5, 7) OFFSET a LIMIT 1) AS n, EXISTS (SELECT 1 FROM docs OFFSET a) AS e FROM links ORDER BY a
+SELECT a, sum(b) OVER (ORDER BY a ROWS 3 - 2 PRECEDING) AS r, sum(b) OVER (ORDER BY a RANGE BETWEEN (1) PRECEDING AND abs(-2) FOLLOWING) AS v FROM links ORDER BY a
+SELECT lag(a, b, 0) OVER w AS i, lead(a, 1, 0.5::real) OVER w AS r, lag(a, (SELECT min(k) FROM docs)) OVER w AS s, ntile(NULL) OVER w FROM links WINDOW w AS (ORDER BY a) ORDER BY a
+SELECT length(s), strpos(s, 'y'), octet_length(s), bit_length(s) FROM (SELECT string_agg(note, ',' ORDER BY a) AS s FROM links) q
+CREATE RECURSIVE VIEW halves (n) AS VALUES (20) UNION ALL SELECT n / 2 FROM halves WHERE n > 1
+SELECT * FROM halves ORDER BY n
 WITH RECURSIVE r AS (SELECT * FROM links WHERE a = 1 UNION ALL SELECT l.* FROM links l JOIN r ON l.a = r.b) SEARCH DEPTH FIRST BY a SET s CYCLE a, b SET c USING p SELECT a, c, p::text FROM r ORDER BY s
 WITH RECURSIVE r (n) AS (SELECT 2 UNION SELECT 3 - n FROM r) SEARCH BREADTH FIRST BY n SET s CYCLE n SET c TO 'y' DEFAULT 'n' USING p SELECT n, c, s::text FROM r ORDER BY r.s
 WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT (n + 1) % 3 FROM r) CYCLE n SET c USING p SELECT n, c, p::text FROM r ORDER BY n, c

@@ -69,7 +69,8 @@ pub fn required(node: &impl Walk) -> Option<(ClusterVersion, String)> {
 #[must_use]
 pub fn required_as_written(node: &impl Walk, sql: &str) -> Option<(ClusterVersion, String)> {
     if has_query_form(sql) {
-        let forms = "SEARCH, CYCLE, TABLE, GROUP BY DISTINCT, nested GROUPING SETS or nested joins without parentheses";
+        let forms = "SEARCH, CYCLE, TABLE, GROUP BY DISTINCT, nested GROUPING SETS or nested joins without parentheses, \
+                     an alias after USING, a bare SELECT, or ALL before grouping keys";
         return Some((ClusterVersion::V4, forms.to_owned()));
     }
     has_array_in_parentheses(sql).then(|| (ClusterVersion::V4, "ARRAY(type)".to_owned())).or_else(|| required(node))

@@ -257,7 +257,7 @@ impl Binder<'_> {
             self.exprs(window.partition_by.iter().filter(|key| !matches!(key, ast::Expr::Value(_))), scope)?;
         let mut order_by = self.sort_keys(&window.order_by, scope)?;
         let window_frame = match &window.window_frame {
-            Some(frame) => WindowFrame::try_from(frame.clone())?,
+            Some(frame) => self.frame(frame.clone(), scope)?,
             None => WindowFrame::new((!order_by.is_empty()).then_some(false)),
         };
         if window.window_frame.is_some() {

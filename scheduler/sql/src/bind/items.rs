@@ -242,8 +242,10 @@ impl Binder<'_> {
         if options.opt_rename.is_some() || options.opt_alias.is_some() {
             return unsupported("RENAME or AS after *");
         }
+        let has_table = |level: &Scope<'_>| table.is_some_and(|table| level.columns.iter().any(|own| own.is_of(table)));
+        let (depth, level) = scope.levels().enumerate().find(|(_, level)| has_table(level)).unwrap_or((0, scope));
         let mut columns = match table {
-            Some(table) => self.columns_of_table(table, scope)?,
+            Some(table) => self.columns_of_table(table, level)?,
             None => scope.columns.iter().filter(|own| own.reach != Reach::Qualified).collect(),
         };
         columns.retain(|own| own.reach != Reach::Named);
@@ -272,11 +274,15 @@ impl Binder<'_> {
             other_name: own.other_name.clone(),
             ..Item::new(Bound { expr: own.value(), sql_type: own.sql_type, span }, own.name.clone(), Source::Wildcard)
         }));
+        for item in items.iter_mut().filter(|_| depth > 0) {
+            self.since_v4("table.* of an outer query")?;
+            item.expr = self.as_outer(take(&mut item.expr), level)?;
+        }
         for replaced in options.opt_replace.iter().flat_map(|replace| &replace.items) {
             // `AS Name` means `name`, and has always found `"Name"`.
             let is_meant =
                 |name: &String| *name == folded(&replaced.column_name) || *name == replaced.column_name.value;
-            if !scope.columns.iter().any(|own| is_meant(&own.name)) {
+            if !level.columns.iter().any(|own| is_meant(&own.name)) {
                 let message = format!("column {} of REPLACE does not exist", replaced.column_name.value);
                 return invalid(Condition::UnknownColumn, message).at(|| replaced.column_name.span);
             }

@@ -21,7 +21,7 @@ use super::{
     scope::{Reach, Relation, Scope, ScopeColumn, columns_of, of_names, project},
     subqueries::subquery_of,
 };
-use crate::dialect::numbers::type_of;
+use crate::{dialect::numbers::type_of, parse::query_forms::KEYS_ALIAS};
 
 /// The first value, in the common type of both.
 const FIRST: &str = "CASE WHEN TRUE THEN _1 ELSE _2 END";
@@ -168,6 +168,11 @@ impl Binder<'_> {
         let marker =
             [asof::INNER, asof::LEFT].into_iter().find(|marker| names.first().is_some_and(|first| first == marker));
         names.drain(..usize::from(marker.is_some()));
+        let alias = names.iter().position(|name| name == KEYS_ALIAS).and_then(|at| names.split_off(at).pop());
+        let alias = alias.map(TableReference::bare);
+        if let Some(alias) = alias.as_ref().filter(|alias| scope.columns.iter().any(|own| own.is_of(alias))) {
+            return invalid(Condition::DuplicateAlias, format!("table name {alias} is specified more than once"));
+        }
         let (mut conditions, mut keys) = (Vec::new(), Vec::new());
         for (at, name) in names.iter().enumerate() {
             let (own, other) = (position(&left, name, marker)?, position(&right, name, marker)?);
@@ -202,6 +207,12 @@ impl Binder<'_> {
             merged.push((own, ScopeColumn { table: None, column, sql_type, key, ..first.clone() }));
             (first.reach, second.reach) = (Reach::Qualified, Reach::Qualified);
         }
+        right.columns.extend(merged.iter().filter(|_| alias.is_some()).map(|(_, own)| ScopeColumn {
+            table: alias.clone(),
+            name: own.name.clone(),
+            reach: Reach::Qualified,
+            ..ScopeColumn::new(own.column.clone(), own.sql_type)
+        }));
         // In PostgreSQL the merged columns come first, and otherwise each in the place of the left one.
         if !self.is_postgresql() {
             merged.sort_by_key(|(at, _)| *at);

@@ -2,7 +2,7 @@
 use std::{mem::take, sync::Arc};
 
 use ancho_core::{dialect::folded, error::Condition};
-use ancho_semantics::workarounds::correlated::has_subquery;
+use ancho_semantics::workarounds::{correlated::has_subquery, functions::row_number};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::Column,
@@ -19,7 +19,7 @@ use datafusion::{
 use super::{
     Binder,
     error::{At, Result, invalid, invalid_in_postgresql, unsupported},
-    expr::unnested,
+    expr::{has, is_unnest, unnested},
     group::Grouping,
     items::{Taken, projected},
     literals::digits_of,
@@ -38,7 +38,15 @@ pub(super) struct Key {
     /// It names the item as PostgreSQL would.
     pub(super) is_other_name: bool,
     pub(super) span: Span,
+    /// It is not written, and keeps the order of the rows that a function returns.
+    is_added: bool,
     sql_type: SqlType,
+}
+
+/// In PostgreSQL, a sorted `DISTINCT ON` comes before the functions that return rows, unless a key has one.
+fn precedes_lists(on: &[Key], order: &[Key]) -> bool {
+    let has_rows = |key: &Key| !key.is_added && has(&key.sort.expr, is_unnest);
+    !(on.is_empty() || order.is_empty() || on.iter().chain(order).any(has_rows))
 }
 
 /// NULL is the largest value.
@@ -97,13 +105,15 @@ impl Binder<'_> {
             }
         }
         // A limit keeps the first of the rows that a function returns for one row.
+        let is_subquery_of_one_row = scope.columns.is_empty() && scope.parent.is_some();
         if self.is_postgresql()
-            && clauses.distinct.is_none()
-            && clauses.ordering.fetch.is_some()
-            && !(order.is_empty() || grouping.is_present || clauses.ordering.with_ties)
+            && (clauses.distinct.is_none() || precedes_lists(&on, &order))
+            && (clauses.ordering.fetch.is_some() || clauses.ordering.skip.is_some())
+            && (!order.is_empty() || is_subquery_of_one_row)
+            && !(grouping.is_present || clauses.ordering.with_ties)
             && let Some(position) = self.position_in_lists(scope)?
         {
-            let first = output_key(0, Span::empty(), scope);
+            let first = Key { is_added: true, ..output_key(0, Span::empty(), scope) };
             order.push(Key { sort: position.sort(true, false), output: None, sql_type: SqlType::Arrow, ..first });
         }
         Ok((on, order))
@@ -144,8 +154,21 @@ impl Binder<'_> {
             output: None,
             is_other_name: false,
             span,
+            is_added: false,
             sql_type: bound.sql_type,
         })
+    }
+
+    /// Applies a `DISTINCT ON` that comes before the functions that return rows.
+    pub(super) fn distinct_before_lists(&mut self, plan: LogicalPlan, selected: &mut Selected) -> Result<LogicalPlan> {
+        let has_lists = selected.items.iter().any(|item| has(&item.expr, is_unnest));
+        if !(self.is_postgresql() && has_lists && precedes_lists(&selected.distinct_on, &selected.order)) {
+            return Ok(plan);
+        }
+        let written = Vec::from_iter(selected.order.iter().filter(|key| !key.is_added).cloned());
+        let (on, order) = matched_keys(take(&mut selected.distinct_on), &written)?;
+        let (plan, number) = self.with_column(plan, row_number().partition_by(on).order_by(order).build()?)?;
+        filtered(plan, cast(number, DataType::Int64).eq(lit(1_i64)))
     }
 
     /// The columns of the query, distinct and sorted.
@@ -236,6 +259,7 @@ fn output_key(at: usize, span: Span, scope: &Scope<'_>) -> Key {
         output: Some(at),
         is_other_name: false,
         span,
+        is_added: false,
         sql_type: item.sql_type,
     }
 }
@@ -253,19 +277,24 @@ fn missing(key: &Expr, computed: &[(Expr, Expr)]) -> Result<Vec<Expr>> {
 }
 
 /// The sort keys must begin with the keys of `DISTINCT ON`, in any order, or be only some of them.
-fn distinct_on(input: LogicalPlan, values: Vec<Expr>, selected: Selected) -> Result<LogicalPlan> {
-    let mut on = Vec::from_iter(selected.distinct_on.into_iter().map(|key| key.sort.expr));
-    let mut order = Vec::from_iter(selected.order.iter().map(|key| key.sort.clone()));
-    for at in (0..on.len()).filter(|_| !selected.order.is_empty()) {
+fn matched_keys(on: Vec<Key>, written: &[Key]) -> Result<(Vec<Expr>, Vec<SortExpr>)> {
+    let mut on = Vec::from_iter(on.into_iter().map(|key| key.sort.expr));
+    let mut order = Vec::from_iter(written.iter().map(|key| key.sort.clone()));
+    for at in (0..on.len()).filter(|_| !written.is_empty()) {
         match order.get(at).map(|key| on[at..].iter().position(|own| *own == key.expr)) {
             None => order.push(on[at].clone().sort(true, false)),
             Some(Some(found)) => on.swap(at, at + found),
             Some(None) => {
                 let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
-                return invalid_in_postgresql(Condition::BadPosition, message).at(|| selected.order[at].span);
+                return invalid_in_postgresql(Condition::BadPosition, message).at(|| written[at].span);
             }
         }
     }
+    Ok((on, order))
+}
+
+fn distinct_on(input: LogicalPlan, values: Vec<Expr>, selected: Selected) -> Result<LogicalPlan> {
+    let (on, order) = matched_keys(selected.distinct_on, &selected.order)?;
     let order = (!order.is_empty()).then_some(order);
     Ok(LogicalPlan::Distinct(Distinct::On(DistinctOn::try_new(on, values, order, Arc::new(input))?)))
 }

@@ -123,7 +123,12 @@ impl Binder<'_> {
 
     fn count(&mut self, written: Option<&ast::Expr>, outer: Option<&Scope<'_>>) -> Result<Option<Expr>> {
         let none = DFSchema::empty();
-        written.map(|count| self.bind(count, &Scope::new(&[], &none, outer))?.of_row("LIMIT or OFFSET")).transpose()
+        let Some(written) = written else { return Ok(None) };
+        let count = self.bind(written, &Scope::new(&[], &none, outer))?.of_row("LIMIT or OFFSET")?;
+        if count.contains_outer() {
+            self.since_v4("a LIMIT or OFFSET that refers to the outer query")?;
+        }
+        Ok(Some(count))
     }
 
     fn ordering<'q>(

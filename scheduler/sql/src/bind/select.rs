@@ -214,6 +214,7 @@ impl Binder<'_> {
         if let Some(qualify) = selected.qualify.take() {
             plan = filtered(plan, qualify.expr).at(|| qualify.span)?;
         }
+        plan = self.distinct_before_lists(plan, &mut selected)?;
         plan = self.unnest(plan, selected.exprs())?;
         self.output(plan, selected, clauses)
     }

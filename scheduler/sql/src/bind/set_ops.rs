@@ -44,7 +44,12 @@ impl Binder<'_> {
             );
         }
         if left.columns.is_empty() && op != SetOperator::Union {
-            return unsupported(format!("{op} of queries without columns"));
+            self.since_v4(&format!("{op} of queries without columns"))?;
+            // All their rows are equal.
+            let constant = lit(true).alias(self.hidden_name("row"));
+            let [left, right] = [left, right].map(|side| project(side.plan, vec![constant.clone()]).map(Relation::new));
+            let rows = self.set_operation(left?, op, quantifier, right?)?;
+            return project(rows.plan, Vec::new()).map(Relation::new);
         }
         self.read_branch(&mut left, &right)?;
         self.read_branch(&mut right, &left)?;

@@ -2,7 +2,7 @@
 use std::{mem::take, sync::Arc};
 
 use ancho_core::error::Error;
-use ancho_semantics::workarounds::functions::row_number;
+use ancho_semantics::workarounds::{correlated::has_subquery, functions::row_number};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{Column, ScalarValue},
@@ -12,8 +12,12 @@ use datafusion::{
         Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, SortExpr, Window, WindowFrame, WindowFrameBound,
         WindowFrameUnits, WindowFunctionDefinition, cast,
         expr::{NullTreatment, Unnest, WindowFunction},
-        lit, when,
+        lit,
+        simplify::SimplifyContext,
+        sqlparser::ast,
+        when,
     },
+    optimizer::simplify_expressions::ExprSimplifier,
 };
 
 use super::{
@@ -30,8 +34,10 @@ use crate::dialect::numbers::text_of;
 const UNORDERED: [&str; 7] = ["avg", "bool_and", "bool_or", "count", "max", "min", "sum"];
 
 fn has_varying_offset(call: &Expr) -> bool {
+    let varies =
+        |offset: &Expr| offset.any_column_refs() || offset.contains_outer() || has_subquery(offset).unwrap_or(true);
     matches!(call, Expr::WindowFunction(call) if matches!(call.fun.name(), "lag" | "lead")
-        && call.params.args.get(1).is_some_and(|offset| offset.any_column_refs() || offset.contains_outer()))
+        && call.params.args.get(1).is_some_and(varies))
 }
 
 impl Binder<'_> {
@@ -56,6 +62,32 @@ impl Binder<'_> {
             }
             selected.exprs().into_iter().try_for_each(|expr| rebase(expr, &computed))?;
         }
+    }
+
+    /// In PostgreSQL's dialect, an offset may be a constant expression of numbers.
+    pub(super) fn frame(&mut self, mut frame: ast::WindowFrame, scope: &Scope<'_>) -> Result<WindowFrame> {
+        use ast::WindowFrameBound::{Following, Preceding};
+        for bound in [&mut frame.start_bound].into_iter().chain(&mut frame.end_bound) {
+            let (Preceding(Some(offset)) | Following(Some(offset))) = bound else { continue };
+            if !self.is_postgresql() || matches!(**offset, ast::Expr::Value(_) | ast::Expr::Interval(_)) {
+                continue;
+            }
+            let value = self.bind(offset, scope)?.expr;
+            if value.any_column_refs() || has_subquery(&value)? {
+                return unsupported("a frame whose offset is not constant");
+            }
+            let context = SimplifyContext::builder().with_config_options(Arc::clone(self.session.config_options()));
+            let simplifier = ExprSimplifier::new(context.build());
+            let value = simplifier.simplify(simplifier.coerce(value, scope.schema)?)?;
+            if let Some(number) = value.as_literal().filter(|own| own.data_type().is_numeric())
+                && let ScalarValue::Utf8(Some(digits)) = number.cast_to(&DataType::Utf8)?
+                && digits.starts_with(|first: char| first.is_ascii_digit())
+            {
+                self.since_v4("a frame whose offset is an expression")?;
+                **offset = ast::Expr::value(ast::Value::Number(digits, false));
+            }
+        }
+        Ok(WindowFrame::try_from(frame)?)
     }
 
     /// The plan with the calls as further columns, and each call with its column.

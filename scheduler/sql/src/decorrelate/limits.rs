@@ -34,7 +34,7 @@ pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
     plan.transform_plans_up(|node| {
         if let LogicalPlan::Limit(limit) = &node
             && is_sorted_further_down(&limit.input)
-            && !outer_references(&limit.input)?.is_empty()
+            && !outer_references(&node)?.is_empty()
         {
             let input = Arc::new(sorted_on_top(&limit.input, &mut keys)?);
             return Ok(Transformed::yes(LogicalPlan::Limit(Limit { input, ..limit.clone() })));

@@ -8,10 +8,10 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
     error::Result,
-    logical_expr::{Expr, WindowFunctionDefinition, cast, lit},
+    logical_expr::{Expr, WindowFunctionDefinition, cast, lit, when},
 };
 
-use super::numbers::{WHOLE, cast_in_place, is_exact, narrow, replace, type_of};
+use super::numbers::{WHOLE, cast_in_place, is_exact, narrow, replace, type_of, unify};
 
 /// Those whose result has a type that depends on that of their first argument.
 const TYPED_BY_VALUE: [&str; 13] = [
@@ -53,9 +53,17 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
             cast_in_place(value, DataType::Float64);
             call
         }
-        "lag" | "lead" if own == DataType::Int16 => {
-            let has_int = matches!(&call, Expr::WindowFunction(shift) if matches!(shift.params.args[..], [_, _, Expr::Literal(ScalarValue::Int64(_), _)]));
-            if has_int { cast(call, DataType::Int32) } else { call }
+        "lag" | "lead" => {
+            if let Expr::WindowFunction(shift) = &mut call
+                && let [value, _, default] = shift.params.args.as_mut_slice()
+            {
+                unify(vec![value, default], schema);
+            }
+            call
+        }
+        "ntile" if value.as_literal().is_some_and(ScalarValue::is_null) => {
+            *value = lit(1_i64);
+            when(lit(false), cast(call, DataType::Int32)).end()?
         }
         "ntile" => cast(call, DataType::Int32),
         "array_agg" | "string_agg" => {

@@ -88,6 +88,12 @@ pub(super) fn scalar(mut function: ScalarFunction, schema: &DFSchema, zone: &str
         "array_ndims" | "array_position" | "cardinality" | "regexp_count" | "regexp_instr" => {
             cast(result, DataType::Int32)
         }
+        // Of a large string, such as the result of `string_agg`.
+        "bit_length" | "character_length" | "octet_length" | "strpos"
+            if type_of(&result, schema) == DataType::Int64 =>
+        {
+            cast(result, DataType::Int32)
+        }
         "date_part" => match extract(result, schema) {
             Expr::Cast(whole) if *whole.field.data_type() == WHOLE => cast(*whole.expr, DataType::Float64),
             other => cast(other, DataType::Float64),

@@ -23,6 +23,10 @@ pub(super) fn rewrite(tokens: &mut Vec<TokenWithSpan>) {
         note("UNLOGGED");
         **unlogged = BLANK;
     }
+    // `CREATE VIEW` finds the word in its text.
+    if let Some(at) = words.windows(2).take(5).position(|pair| is(pair[0], &["recursive"]) && is(pair[1], &["view"])) {
+        *words[at] = BLANK;
+    }
     let creates_table = words.first().is_some_and(|first| is(first, &["create"]))
         && words.iter().take(6).take_while(|word| !is(word, &["view"])).any(|word| is(word, &["table"]));
     match words.as_mut_slice() {

@@ -3,10 +3,14 @@
 //! * A join whose `ON` follows further joins gets parentheses around its right side.
 //! * `GROUPING SETS` inside of others are dissolved, and `GROUP BY DISTINCT` becomes a first key.
 //! * `SEARCH` and `CYCLE` move into their query, as `SETTINGS`.
-//! * `TABLE t` inside a query is `SELECT * FROM t`.
+//! * `TABLE t` inside a query is `SELECT * FROM t`, and a bare `SELECT` in a set operation gets a `FROM`.
+//! * The alias after a join's `USING` moves into its list, and `ALL` before the keys of `GROUP BY` is dropped.
 use std::collections::HashMap;
 
-use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan};
+use datafusion::logical_expr::sqlparser::{
+    keywords::Keyword,
+    tokenizer::{Token, TokenWithSpan},
+};
 
 use super::is;
 
@@ -18,18 +22,27 @@ pub(crate) const BREADTH: &str = "__ancho_breadth";
 /// That of `CYCLE`, whose value is `(mark, to, default, path, column, …)`.
 pub(crate) const CYCLE: &str = "__ancho_cycle";
 
+/// In the list of `USING`, what stands before the alias of its columns.
+pub(crate) const KEYS_ALIAS: &str = "__ancho_alias";
+const SET_OPERATORS: [&str; 3] = ["union", "intersect", "except"];
+
 /// What is inside a pair of parentheses.
 #[derive(Default)]
 struct Level {
     /// Where the joins are that still lack their condition.
     open_joins: Vec<usize>,
     last_join: usize,
+    /// The list of a join's `USING` is open.
+    has_keys: bool,
     has_sets: bool,
     is_dissolved: bool,
 }
 
 pub(super) fn rewritten(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    if !tokens.iter().any(|own| is(&own.token, &["join", "group", "recursive", "table"])) {
+    if !tokens
+        .iter()
+        .any(|own| is(&own.token, &["join", "group", "recursive", "table"]) || is(&own.token, &SET_OPERATORS))
+    {
         return tokens;
     }
     let mut changes = replacements(&tokens);
@@ -67,6 +80,14 @@ pub(super) fn replacements(tokens: &[TokenWithSpan]) -> HashMap<usize, Vec<Token
             Token::RParen => {
                 if std::mem::replace(&mut level, outer.pop().unwrap_or_default()).is_dissolved {
                     changes.insert(at, Vec::new());
+                } else if std::mem::take(&mut level.has_keys)
+                    && let [before, alias @ Token::Word(_), ..] = words[at + 1..]
+                    && is(before, &["as"])
+                {
+                    changes
+                        .insert(at, vec![Token::Comma, word(KEYS_ALIAS), Token::Comma, alias.clone(), Token::RParen]);
+                    changes.extend([at + 1, at + 2].map(|own| (own, Vec::new())));
+                    at += 2;
                 } else if let Some((settings, count)) = as_settings(&words[at + 1..]) {
                     changes.insert(at, settings);
                     changes.extend((at + 1..=at + count).map(|own| (own, Vec::new())));
@@ -74,6 +95,10 @@ pub(super) fn replacements(tokens: &[TokenWithSpan]) -> HashMap<usize, Vec<Token
                 }
             }
             _ if at > 0 && *words[at - 1] == Token::Period => {}
+            _ if is(token, &["select"]) && is_bare(&words[..at], &words[at + 1..]) => {
+                let one_row = [Token::LParen, word("SELECT"), word("TRUE"), Token::RParen];
+                changes.insert(at, [word("SELECT"), word("FROM")].into_iter().chain(one_row).collect());
+            }
             _ if is(token, &["select", "where"]) => level.open_joins.clear(),
             _ if is(token, &["join"]) => {
                 let kinds = ["inner", "left", "right", "full", "outer"];
@@ -82,6 +107,7 @@ pub(super) fn replacements(tokens: &[TokenWithSpan]) -> HashMap<usize, Vec<Token
                 level.last_join = at;
             }
             _ if is(token, &["on", "using"]) => {
+                level.has_keys = is(token, &["using"]) && !level.open_joins.is_empty();
                 if let Some(join) = level.open_joins.pop().filter(|join| *join < level.last_join) {
                     changes.insert(join, vec![word("JOIN"), Token::LParen]);
                     changes.insert(at, vec![Token::RParen, token.clone()]);
@@ -90,12 +116,14 @@ pub(super) fn replacements(tokens: &[TokenWithSpan]) -> HashMap<usize, Vec<Token
             _ if is(token, &["distinct"]) && is_before(2, &["group"]) && is_before(1, &["by"]) => {
                 changes.insert(at, vec![word(DISTINCT), Token::Comma]);
             }
+            _ if is(token, &["all"]) && is_before(2, &["group"]) && is_before(1, &["by"]) => {
+                changes.extend(words.get(at + 1).filter(|next| begins_key(next)).map(|_| (at, Vec::new())));
+            }
             _ if is(token, &["table"]) && matches!(words.get(at + 1), Some(Token::Word(_))) => {
                 let first = words[..at].iter().rfind(|own| ***own != Token::LParen && !is(own, &["all", "distinct"]));
                 let is_nested = at > 0 && *words[at - 1] == Token::LParen;
                 if first.is_some_and(|own| {
-                    is(own, &["union", "intersect", "except"])
-                        || (is_nested && is(own, &["from", "join", "in", "exists", "as"]))
+                    is(own, &SET_OPERATORS) || (is_nested && is(own, &["from", "join", "in", "exists", "as"]))
                 }) {
                     changes.insert(at, vec![word("SELECT"), Token::Mul, word("FROM")]);
                 }
@@ -105,6 +133,28 @@ pub(super) fn replacements(tokens: &[TokenWithSpan]) -> HashMap<usize, Vec<Token
         at += 1;
     }
     changes
+}
+
+/// Whether the `SELECT` between these words is a whole operand of a set operation.
+fn is_bare(before: &[&Token], after: &[&Token]) -> bool {
+    match after {
+        [] | [Token::RParen | Token::SemiColon | Token::EOF, ..] => {
+            before.iter().rfind(|own| !is(own, &["all", "distinct"])).is_some_and(|own| is(own, &SET_OPERATORS))
+        }
+        [operator, next, ..] => {
+            is(operator, &SET_OPERATORS)
+                && is(next, &["select", "all", "distinct"])
+                && !before.last().is_some_and(|own| is(own, &["as"]))
+        }
+        _ => false,
+    }
+}
+
+/// Other keywords may begin the next clause.
+fn begins_key(token: &Token) -> bool {
+    matches!(token, Token::LParen | Token::Number(..))
+        || matches!(token, Token::Word(word) if word.keyword == Keyword::NoKeyword)
+        || is(token, &["rollup", "cube", "grouping"])
 }
 
 /// The end of a query in parentheses that `words` follow, if they begin with `SEARCH` or `CYCLE`, and how many these have.

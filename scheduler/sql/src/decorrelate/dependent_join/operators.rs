@@ -247,8 +247,8 @@ fn bounds(limit: &Limit) -> Result<(Expr, Option<Expr>)> {
         return Ok((count(skip), fetch.map(|fetch| count(skip.saturating_add(fetch)))));
     }
     let mut counts = limit.skip.iter().chain(&limit.fetch);
-    if counts.any(|count| count.contains_outer() || count.is_volatile() || !matches!(has_subquery(count), Ok(false))) {
-        return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is neither a constant nor a parameter");
+    if counts.any(|count| count.is_volatile() || !matches!(has_subquery(count), Ok(false))) {
+        return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is volatile or has a subquery");
     }
     // NULL is no limit, and a negative count fails in the cast.
     let count = |rows: &Expr, none: u64| coalesce(vec![cast(rows.clone(), DataType::UInt64), lit(none)]);
@@ -260,6 +260,8 @@ fn of_limit(node: &LogicalPlan, limit: &Limit, domain: &Domain, names: &mut Name
     let (skip, last) = bounds(limit)?;
     let Ordered { rows: input, order, above } = ordered(&limit.input);
     let rows = per_outer_row(input, domain, names)?;
+    let skip = rows.bind(&skip, node, domain)?;
+    let last = last.map(|last| rows.bind(&last, node, domain)).transpose()?;
     let name = names.next();
     let number = numbering(rows.key_values(), rows.bind_order(&order, node, domain)?)?.alias(&name);
     let numbered = LogicalPlan::Window(Window::try_new(vec![number], Arc::new(rows.plan))?);
