@@ -23,7 +23,7 @@ use datafusion::{
 use futures::FutureExt;
 
 #[doc(hidden)]
-pub use crate::bind::{Catalog, SqlFunction, has_parameter_in_values, with_parameter_types, without_row_texts};
+pub use crate::bind::{Catalog, SqlFunction, has_parameter_in_values, with_parameter_types};
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{
     ast::{catalog_forms, clauses},
@@ -34,7 +34,7 @@ use crate::{
     },
     dialect::spellings,
     limits,
-    logical::{asof_join, equal_sets, intervals, misplaced, parameters, set_ops, unsupported},
+    logical::{asof_join, equal_sets, intervals, parameters, set_ops, unsupported},
     parse::{parse_query, precedence},
 };
 
@@ -61,7 +61,6 @@ pub(crate) const OF_PLAN: &[(&str, OfPlan)] = &[
     ("limit_plan", limits::admit_plan),
     ("asof_joins", |plan| Ok(asof_join::resolve(plan)?)),
     ("equal_sets", |plan| Ok(equal_sets::normalize(plan)?)),
-    ("misplaced_aggregates", |plan| misplaced::check(&plan).map(|()| plan)),
     ("subquery_order", |plan| Ok(subquery_order::drop_unobserved(plan)?)),
     ("time_parameters", |plan| Ok(parameters::points_in_time(plan)?)),
     (SIMPLIFY_QUANTIFIERS, |plan| Ok(quantifiers::simplify(plan)?)),
@@ -115,8 +114,17 @@ pub struct Unlocated;
 /// # Errors
 /// The statement is wrong.
 pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    plan_for(session, statement, false).await
+}
+
+/// The same. Only a result that `is_for_client` has the text of PostgreSQL's rows in place of structs.
+///
+/// # Errors
+/// As [`plan`].
+#[doc(hidden)]
+pub async fn plan_for(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     // Its type is erased, since callers nest futures up to the compiler's limit.
-    let planned = bind::plan(session, statement).boxed().await;
+    let planned = bind::plan(session, statement, is_for_client).boxed().await;
     planned.map_err(|located| match session.config().get_extension::<Unlocated>() {
         Some(_) => located.error,
         None => located.with_position(),

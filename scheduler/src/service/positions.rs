@@ -7,7 +7,7 @@ use ancho_common::{
 };
 use ancho_frontend::positions::at_offset;
 
-/// Adds a position to a missing table, an unknown column to be written, and a literal that its cast cannot read.
+/// Adds a position to a missing table, and to a literal that its cast cannot read.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
     use Verb::{Delete, Insert, Merge, Select, Table, Update, Values, With};
     let has_query = matches!(Verb::of(sql), Select | With | Values | Table | Insert | Update | Delete | Merge);
@@ -23,10 +23,7 @@ fn culprit(error: &Error, sql: &str) -> Option<usize> {
             name_after(sql, table, &["from", "join", "into", "update", "using"])
         }
         Some(_) => None,
-        None => match error.unknown_target() {
-            Some(column) => name_after(sql, column, &["set", ","]),
-            None => cast_literal(sql, error.unreadable_value()?),
-        },
+        None => cast_literal(sql, error.unreadable_value()?),
     }
 }
 
@@ -77,14 +74,11 @@ mod tests {
     #[test]
     fn tables_columns_and_literals_are_found_in_the_text() {
         let table = Error::not_found("table nope does not exist");
-        let column = Error::invalid("table t has no column nope").with(Condition::UnknownColumn);
         let cast = Error::invalid("'a' cannot be read as Int32").with(Condition::BadCast);
         for (error, sql, expected) in [
             (&table, "SELECT 1\nFROM nope", Some((2, 6))),
             (&table, "SELECT nope FROM nope a JOIN nope b USING (k)", Some((1, 18))),
             (&table, "SELECT * FROM view_of_it", None),
-            (&column, "UPDATE t SET nope = nope + 1", Some((1, 14))),
-            (&column, "MERGE INTO t USING s ON true WHEN MATCHED THEN UPDATE SET nope = 1", Some((1, 59))),
             (&cast, "SELECT 'a', 'a'::text, 'a'::int", Some((1, 24))),
             (&cast, "SELECT CAST('a' AS INT)", Some((1, 13))),
             (&cast, "SELECT name::int FROM t WHERE name = 'a'", None),

@@ -18,7 +18,7 @@ use ancho_planner::{
 use ancho_sql::{
     logical::parameters::bind,
     parse::parse_query,
-    passes::{of_query, with_parameter_types, without_row_texts},
+    passes::{of_query, with_parameter_types},
 };
 use arrow::{
     array::{ArrayRef, RecordBatch},
@@ -77,7 +77,7 @@ async fn plan_reading(
         error.message = error.message.replace(&format!("\"{INPUT}\"."), "");
         error
     })?;
-    bind(rules::rewrite(without_row_texts(plan), &session)?, parameters)
+    bind(rules::rewrite(plan, &session)?, parameters)
 }
 
 /// The rows as a table.

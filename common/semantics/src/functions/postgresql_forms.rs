@@ -45,8 +45,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             map_elements(&a[0], |values| text_form(slice::from_ref(values), values.len()))
         })
         .returning(|given| Ok(with_elements(&given[0], Utf8View))),
-        Scalar::new("ancho_pg_row_text", &[Any, Boolean], Utf8View, |a, _| map_elements(&a[0], row_texts))
-            .optional(1)
+        Scalar::new("ancho_pg_row_text", &[Any], Utf8View, |a, _| map_elements(&a[0], row_texts))
             .returning(|given| Ok(with_elements(&given[0], Utf8View))),
         Scalar::new("ancho_pg_round_elements", &[Any], Float64, |a, _| map_elements(&a[0], rounded))
             .returning(|given| Ok(with_elements(&given[0], Float64))),

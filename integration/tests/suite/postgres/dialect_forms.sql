@@ -108,6 +108,10 @@ INSERT INTO links VALUES (1, 2, 'x "y"'), (2, 3, ''), (3, 1, NULL), (NULL, NULL,
 SELECT l::text, ROW(l.*, true, ARRAY[a, b], (b, 'z'))::text AS r, ARRAY[l]::text AS s, concat(l, '!'), l IS NULL AS n, l IS NOT NULL AS m FROM links l ORDER BY a
 SELECT ROW(a, b) = ROW(1, NULL) AS e, ROW(a, b) = ANY (ARRAY[ROW(2, 3)]) AS f, (SELECT links::text) AS r FROM links ORDER BY a
 SELECT n, l::text, count(l.*) OVER () FROM generate_series(1, 2) g(n) LEFT JOIN links l ON n = 1 AND l.a IS NULL ORDER BY n
+SELECT g, g + n AS twice, to_json(g), (SELECT g) AS below FROM generate_series(1, 2) g(n) ORDER BY g DESC
+SELECT u, a FROM (SELECT ARRAY[1, 2] AS l) q, unnest(l) u(n), abs(-n) a(m) ORDER BY n
+SELECT g::text FROM generate_series(1, 2) WITH ORDINALITY g(n) ORDER BY n
+SELECT q::text FROM (SELECT * FROM generate_series(1, 2) g(n)) q ORDER BY n
 SELECT (r).f1, (r).f2 FROM (SELECT ROW(a, note) AS r FROM links) q ORDER BY 1
 SELECT json_each_text('{"a":"b c"}')::text AS pair
 -- Nested joins and grouping sets, SEARCH and CYCLE

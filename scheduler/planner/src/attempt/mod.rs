@@ -30,7 +30,7 @@ use ancho_common::{
 use ancho_sql::{
     ast::duplicate_columns,
     logical::{client_types, parameters::bind, result_types},
-    passes::{with_parameter_types, without_row_texts},
+    passes::with_parameter_types,
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -214,8 +214,7 @@ impl Attempt {
     ) -> Result<LogicalPlan> {
         let _span = Span::child("analyze");
         let typed = with_parameter_types(&self.session, &statement, parameters);
-        let plan = files::plan(typed.as_deref().unwrap_or(&self.session), statement).await?;
-        let plan = if is_for_client { plan } else { without_row_texts(plan) };
+        let plan = files::plan_for(typed.as_deref().unwrap_or(&self.session), statement, is_for_client).await?;
         bind(rules::rewrite(plan, &self.session)?, parameters)
     }
 

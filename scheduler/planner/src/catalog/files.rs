@@ -66,10 +66,20 @@ impl FileTables {
 ///
 /// # Errors
 /// The statement is wrong, or its files cannot be opened.
-pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    // Its type is erased, since callers nest futures up to the compiler's limit.
+    futures::FutureExt::boxed(plan_for(session, statement, false)).await
+}
+
+/// The same, as [`ancho_sql::passes::plan_for`].
+pub(crate) async fn plan_for(
+    session: &SessionState,
+    mut statement: Statement,
+    is_for_client: bool,
+) -> Result<LogicalPlan> {
     let has_views = views::prepare(session, &mut statement).await?;
     let key = described::key(session, &statement);
-    let plan = plan_tagged(session, statement, "").await?;
+    let plan = plan_tagged(session, statement, "", is_for_client).await?;
     if let Some(key) = key {
         return described::with_key(plan, &key);
     }
@@ -80,7 +90,12 @@ pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<Lo
 }
 
 /// The same once its views are planned. `tag` tells its scans of files from those of other parts of the final plan.
-pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement, tag: &str) -> Result<LogicalPlan> {
+pub(super) async fn plan_tagged(
+    session: &SessionState,
+    mut statement: Statement,
+    tag: &str,
+    is_for_client: bool,
+) -> Result<LogicalPlan> {
     let calls = match &mut statement {
         Statement::Statement(sql) => {
             let calls = file_calls::take(sql)?;
@@ -95,7 +110,7 @@ pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement
         true => None,
         false => Some(Box::pin(with_tables(session, calls, tag)).await?),
     };
-    postgres::plan(with_files.as_deref().unwrap_or(session), statement).await
+    postgres::plan(with_files.as_deref().unwrap_or(session), statement, is_for_client).await
 }
 
 /// The session with the stand-ins of the calls.

@@ -100,13 +100,13 @@ pub enum Moment {
     Snapshot(String),
 }
 
-/// As [`passes::plan`], looking up in the object store what these functions need.
-pub(super) async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+/// As [`passes::plan_for`], looking up in the object store what these functions need.
+pub(super) async fn plan(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     if !matches!(&statement, Statement::Statement(sql) if sql.walk(&mut FindCall).is_break()) {
-        return passes::plan(session, statement).await;
+        return passes::plan_for(session, statement, is_for_client).await;
     }
     loop {
-        let planned = Box::pin(passes::plan(session, statement.clone())).await;
+        let planned = Box::pin(passes::plan_for(session, statement.clone(), is_for_client)).await;
         if !PastTables::fetch(session).await {
             return planned;
         }

@@ -143,7 +143,7 @@ impl PlannedViews {
         let in_public = functions::has_calls(&view.bindings).then(|| Lookup::Public.apply(session)).flatten();
         let session = in_public.as_deref().unwrap_or(session);
         self.reserve_for_calls(session, &mut statement).await;
-        let plan = with_columns(passes::without_row_texts(files::plan_tagged(session, statement, &tag).await?), view)?;
+        let plan = with_columns(files::plan_tagged(session, statement, &tag, false).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
         let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
         self.planned.lock().insert(view.name.clone(), Arc::new(table));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ancho_common::tree::Tree;
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult},
+    common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,
     error::Result,
     physical_expr::expressions::{CaseExpr, LambdaExpr, LambdaVariable},
@@ -28,17 +28,24 @@ pub struct PushProjections(pub Arc<dyn PhysicalOptimizerRule + Send + Sync>);
 
 impl PhysicalOptimizerRule for PushProjections {
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        let has_branches = plan.exists(|node| {
+        let (mut has_branches, mut has_lambdas) = (false, false);
+        plan.apply(|node| {
             let filter = node.downcast_ref::<NestedLoopJoinExec>().and_then(NestedLoopJoinExec::filter);
-            Ok(filter.is_some_and(|filter| chooses(filter.expression()) || has_lambda(filter.expression())))
+            has_branches |=
+                filter.is_some_and(|filter| chooses(filter.expression()) || has_lambda(filter.expression()));
+            has_lambdas |= with_lambdas(node).is_some();
+            Ok(TreeNodeRecursion::Continue)
         })?;
+        let renumber = |plan: Arc<dyn ExecutionPlan>| match has_lambdas {
+            true => plan.transform_down(renumber_parameters).data(),
+            false => Ok(plan),
+        };
         // Before, as a scan may take a projection in; and after, as merging two may nest their lambdas.
-        let plan = plan.transform_down(renumber_parameters).data()?;
-        let pushed = match has_branches {
+        let plan = renumber(plan)?;
+        renumber(match has_branches {
             true => plan.transform_down(remove_unnecessary_projections).data()?,
             false => self.0.optimize(plan, config)?,
-        };
-        pushed.transform_down(renumber_parameters).data()
+        })
     }
 
     fn name(&self) -> &'static str {
@@ -58,11 +65,12 @@ fn has_lambda(expr: &Arc<dyn PhysicalExpr>) -> bool {
     expr.downcast_ref::<LambdaExpr>().is_some() || expr.children().into_iter().any(has_lambda)
 }
 
+fn with_lambdas(node: &Arc<dyn ExecutionPlan>) -> Option<&ProjectionExec> {
+    node.downcast_ref::<ProjectionExec>().filter(|own| own.expr().iter().any(|item| has_lambda(&item.expr)))
+}
+
 fn renumber_parameters(node: Arc<dyn ExecutionPlan>) -> Result<Transformed<Arc<dyn ExecutionPlan>>> {
-    let projection = node.downcast_ref::<ProjectionExec>();
-    let Some(projection) = projection.filter(|own| own.expr().iter().any(|item| has_lambda(&item.expr))) else {
-        return Ok(Transformed::no(node));
-    };
+    let Some(projection) = with_lambdas(&node) else { return Ok(Transformed::no(node)) };
     let items = projection.expr().iter().map(|item| Ok((renumbered(&item.expr, &[])?, item.alias.clone())));
     let (items, input) = (items.collect::<Result<Vec<_>>>()?, Arc::clone(projection.input()));
     Ok(Transformed::yes(Arc::new(ProjectionExec::try_new_with_schema_metadata(items, input, &node.schema())?)))

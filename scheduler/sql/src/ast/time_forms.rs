@@ -22,15 +22,20 @@ pub(crate) const TAKE_UNIT: [&str; 7] =
 /// Functions whose arguments must have one type while the plan is built.
 pub(crate) const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"];
 
-pub(crate) fn respell(expr: &mut Expr) {
-    let (data_type, literal) = match expr {
-        Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
+/// The type and the value of a typed literal, or of a cast of a literal.
+fn typed_literal(expr: &mut Expr) -> Option<(&mut DataType, &mut ValueWithSpan)> {
+    match expr {
+        Expr::TypedString(TypedString { data_type, value, .. }) => Some((data_type, value)),
         Expr::Cast { expr: operand, data_type, .. } => match operand.as_mut() {
-            Expr::Value(value) => (data_type, value),
-            _ => return,
+            Expr::Value(value) => Some((data_type, value)),
+            _ => None,
         },
-        _ => return,
-    };
+        _ => None,
+    }
+}
+
+pub(crate) fn respell(expr: &mut Expr) {
+    let Some((data_type, literal)) = typed_literal(expr) else { return };
     if matches!(data_type, DataType::Date | DataType::Timestamp(..))
         && let Some(text) = string_of(literal).and_then(respell_time)
     {
@@ -40,15 +45,10 @@ pub(crate) fn respell(expr: &mut Expr) {
 
 /// Respells literals early, since the unit of a timestamp depends on its year.
 fn respell_written(expr: &mut Expr) {
-    let (data_type, literal) = match expr {
-        Expr::TypedString(TypedString { data_type, value, .. }) => (data_type, value),
-        Expr::Cast { expr: operand, data_type, .. } => match operand.as_mut() {
-            Expr::Value(value) => (data_type, value),
-            _ => return,
-        },
-        Expr::Interval(interval) => return drop_fields(interval),
-        _ => return,
-    };
+    if let Expr::Interval(interval) = expr {
+        return drop_fields(interval);
+    }
+    let Some((data_type, literal)) = typed_literal(expr) else { return };
     // Arrow reads `20240131`, and the text is the column's released name.
     if matches!(data_type, DataType::Date) && string_of(literal).and_then(Date32Type::parse).is_some() {
         return;

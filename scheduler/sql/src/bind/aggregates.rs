@@ -5,9 +5,13 @@ use ancho_core::{
     error::{Condition, Error},
     tree::Tree,
 };
+use ancho_semantics::workarounds::correlated::{has_subquery, outer_references, subquery_of};
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{Dependency, tree_node::Transformed},
+    common::{
+        Dependency,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     logical_expr::{
         AggregateUDF, Expr, Signature, SortExpr, WindowFrame, WindowFunctionDefinition,
         expr::{AggregateFunction, NullTreatment, WindowFunction, WindowFunctionParams},
@@ -190,14 +194,30 @@ impl Binder<'_> {
 
     /// An aggregate that reads only columns of outer queries belongs to the innermost of these.
     fn in_its_query(&mut self, call: Expr, scope: &Scope<'_>) -> Result<Expr> {
-        let has_subquery = ancho_semantics::workarounds::correlated::has_subquery;
-        if !call.contains_outer() || call.any_column_refs() || has_subquery(&call)? {
+        if call.any_column_refs() {
             return Ok(call);
         }
+        let mut nested = Vec::new();
+        call.apply(|part| {
+            if let Some(subquery) = subquery_of(part) {
+                nested.extend(outer_references(&subquery.subquery)?);
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        let is_own =
+            |part: &Expr| matches!(part, Expr::OuterReferenceColumn(_, column) if scope.schema.has_column(column));
+        if nested.iter().any(is_own) || (nested.is_empty() && !call.contains_outer()) {
+            return Ok(call);
+        }
+        let can_move = !has_subquery(&call)?;
         let reads = |level: &&Scope<'_>| {
             has(&call, |part| matches!(part, Expr::OuterReferenceColumn(_, column) if level.schema.has_column(column)))
         };
-        let Some(level) = scope.levels().skip(1).find(reads) else { return Ok(call) };
+        let Some(level) = scope.levels().skip(1).find(reads).filter(|_| can_move) else {
+            let message = "an aggregate in a subquery that reads only the outer query's columns is not supported; \
+                           compute it in the outer query";
+            return Err(Error::unsupported(message).into());
+        };
         let own = call.transform_up(|part| match part {
             Expr::OuterReferenceColumn(_, column) if level.schema.has_column(&column) => {
                 Ok(Transformed::yes(Expr::Column(column)))

@@ -18,7 +18,7 @@ use datafusion::logical_expr::{
     Cast, Expr, ExprSchemable, TryCast, cast, lit,
     planner::TypePlanner,
     sqlparser::{
-        ast::{self, ArrayElemTypeDef, CastKind, ExactNumberInfo, Spanned, TimezoneInfo, Value},
+        ast::{self, ArrayElemTypeDef, CastKind, ExactNumberInfo, Spanned, TimezoneInfo},
         tokenizer::Span,
     },
 };
@@ -37,6 +37,7 @@ use crate::{
         refusals, spellings,
     },
     logical::text_types::declared::cast_label,
+    syntax,
 };
 
 impl Binder<'_> {
@@ -57,7 +58,7 @@ impl Binder<'_> {
                 let value = self.expr(expr, scope)?;
                 let bound = self.converted(value, data_type, is_try(kind), scope)?;
                 // Drivers cast every parameter, also that of a look-up by key.
-                let is_parameter = matches!(&**expr, ast::Expr::Value(v) if matches!(v.value, Value::Placeholder(_)));
+                let is_parameter = syntax::is_parameter(expr);
                 match self.is_postgresql() {
                     true => self.with_length(bound, data_type, is_parameter || is_try(kind)),
                     false => Ok(self.named_cast(bound, written, data_type)),

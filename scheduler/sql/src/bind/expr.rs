@@ -11,7 +11,6 @@ use ancho_core::{
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},
-    error::DataFusionError,
     logical_expr::{
         Between, Case, Expr, ExprSchemable, Operator, binary_expr,
         expr::InList,
@@ -19,7 +18,6 @@ use datafusion::{
             ast::{self, Spanned},
             tokenizer::Span,
         },
-        type_coercion::other::get_coerce_type_for_case_expression,
     },
 };
 
@@ -27,6 +25,7 @@ use super::{
     Binder,
     error::{At, BindError, Result, invalid, unsupported},
     literals::Numbers,
+    mismatches,
     scope::Scope,
     types::SqlType,
 };
@@ -71,7 +70,7 @@ impl Binder<'_> {
     pub(super) fn finish(&mut self, expr: Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<Bound> {
         let span = written.span();
         let expr = self.completed(expr, scope).at(|| span)?;
-        if let Some(error) = type_error(&expr, scope.schema) {
+        if let Some(error) = type_error(&expr, scope.schema, self.has_parameters) {
             let was_locating = replace(&mut self.is_locating, true);
             let located = if was_locating { None } else { self.expr(written, scope).err() };
             self.is_locating = was_locating;
@@ -107,9 +106,11 @@ impl Binder<'_> {
             }
         };
         self.numbers = numbers;
-        let checked = bound.and_then(|expr| match self.is_locating.then(|| type_error(&expr, scope.schema)) {
-            Some(Some(error)) => Err(error.into()),
-            _ => Ok(expr),
+        let checked = bound.and_then(|expr| {
+            match self.is_locating.then(|| type_error(&expr, scope.schema, self.has_parameters)) {
+                Some(Some(error)) => Err(error.into()),
+                _ => Ok(expr),
+            }
         });
         checked.at(|| written.span())
     }
@@ -372,8 +373,10 @@ impl Bound {
 }
 
 /// The error of an operator or call that takes no such operands. The analyzer decides on types that it converts first.
-fn type_error(expr: &Expr, schema: &DFSchema) -> Option<Error> {
-    let Some((culprit, error)) = mistyped(expr, schema, false) else { return mixed_case(expr, schema) };
+fn type_error(expr: &Expr, schema: &DFSchema, has_parameters: bool) -> Option<Error> {
+    let Some((culprit, error)) = mistyped(expr, schema, false) else {
+        return if has_parameters { None } else { mismatches::first(expr, schema) };
+    };
     let is_settled = |operand: &Expr| is_plain(&numbers::type_of(operand, schema)) && !has_case(operand);
     let unsettled = culprit.apply_children(|operand| {
         Ok(if is_settled(operand) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
@@ -389,36 +392,6 @@ fn is_plain(own: &DataType) -> bool {
 /// Until it is coerced, a `CASE` has the type of its first branch.
 fn has_case(expr: &Expr) -> bool {
     has(expr, |part| matches!(part, Expr::Case(_)))
-}
-
-/// The error of a `CASE` whose results have no common type.
-fn mixed_case(expr: &Expr, schema: &DFSchema) -> Option<Error> {
-    let of_case = |case: &Case| {
-        let results = || case.when_then_expr.iter().map(|(_, then)| then.as_ref()).chain(case.else_expr.as_deref());
-        // A string literal may yet be read as another type.
-        if results().any(|result| has_case(result) || numbers::text_of(result).is_some()) {
-            return None;
-        }
-        let types = Vec::from_iter(results().map(|result| numbers::type_of(result, schema)));
-        let is_settled =
-            |own: &DataType| is_plain(own) || matches!(own, DataType::List(of) if is_plain(of.data_type()));
-        let (thens, otherwise) = types.split_at(case.when_then_expr.len());
-        if !types.iter().all(is_settled) || get_coerce_type_for_case_expression(thens, otherwise.first()).is_some() {
-            return None;
-        }
-        let thens = Vec::from_iter(thens.iter().map(DataType::to_string)).join(", ");
-        let otherwise = otherwise.first().cloned().unwrap_or(DataType::Null);
-        // The analyzer's words, which decide on the SQLSTATE.
-        let message =
-            format!("Failed to coerce then ({thens}) and else ({otherwise}) to common types in CASE WHEN expression");
-        Some(Error::from(DataFusionError::Plan(message)))
-    };
-    let mut error = None;
-    let _ = expr.apply(|part| {
-        error = if let Expr::Case(case) = part { of_case(case) } else { None };
-        Ok(if error.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    });
-    error
 }
 
 /// The innermost operator or call without a type. Finding the type of one checks its operands of these kinds too.

@@ -1,6 +1,7 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
-//! * `scope` says what a name means, `types`, `uuid_lists` and `registered` which SQL type a value has, and `error` where a statement is wrong.
+//! * `scope` says what a name means, `types`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
+//!   `mismatches` which types do not go together, and `error` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
@@ -20,7 +21,9 @@ mod group;
 mod items;
 mod join;
 mod lambdas;
+mod lists;
 mod literals;
+mod mismatches;
 mod operators;
 mod order;
 mod parameters;
@@ -57,6 +60,7 @@ use datafusion::{
 };
 
 pub(crate) use self::error::BindError;
+pub use self::parameters::{has_parameter_in_values, with_parameter_types};
 use self::{
     error::Result,
     expr::Budget,
@@ -66,10 +70,6 @@ use self::{
     scope::{Relation, Scope},
     statement::Insertion,
     types::SqlType,
-};
-pub use self::{
-    parameters::{has_parameter_in_values, with_parameter_types},
-    rows::without_row_texts,
 };
 use crate::ast::versions::Storing;
 
@@ -102,7 +102,7 @@ pub struct SqlFunction {
 ///
 /// # Errors
 /// The statement is wrong, or beyond a limit.
-pub(crate) async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+pub(crate) async fn plan(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     let mut binder = Binder::new(session);
     for name in session.resolve_table_references(&statement)? {
         let name = binder.resolved(name);
@@ -113,7 +113,7 @@ pub(crate) async fn plan(session: &SessionState, statement: Statement) -> Result
             binder.tables.insert(name, provider_as_source(table));
         }
     }
-    binder.statement(statement).await
+    binder.statement(statement, is_for_client).await
 }
 
 /// A condition on the rows of a plan, which reads no table.

@@ -3,7 +3,7 @@
 //! Otherwise the other rows would type the column: `VALUES ($1), (2)` would turn 2.5 into 2.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_core::walk::{Walk, walk_expressions};
+use ancho_core::walk::Walk;
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, SchemaRef},
@@ -18,6 +18,7 @@ use datafusion::{
 };
 
 use super::{Binder, error::Result, scope::Scope};
+use crate::syntax::{contains, is_parameter};
 
 /// The types of the values of `$1`, `$2`, …, as an extension of a session.
 pub(super) struct GivenTypes(SchemaRef);
@@ -57,10 +58,7 @@ impl Visitor for FindParameter {
         let mut bodies = vec![query.body.as_ref()];
         while let Some(body) = bodies.pop() {
             match body {
-                SetExpr::Values(list) => walk_expressions(list, |part| match name_of(part) {
-                    Some(_) => ControlFlow::Break(()),
-                    None => ControlFlow::Continue(()),
-                })?,
+                SetExpr::Values(list) if contains(list, is_parameter) => return ControlFlow::Break(()),
                 SetExpr::SetOperation { left, right, .. } => bodies.extend([left.as_ref(), right.as_ref()]),
                 _ => {}
             }

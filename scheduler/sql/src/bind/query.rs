@@ -1,12 +1,12 @@
 //! A query: its body, its limit, and the steps of a pipe.
-use std::mem::take;
+use std::{mem::take, sync::Arc};
 
 use ancho_core::{
     dialect::{folded, quoted},
     error::{Condition, Error},
     limits::watch::checkpoint,
 };
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
     common::DFSchema,
     logical_expr::{
@@ -19,10 +19,11 @@ use super::{
     Binder,
     error::{At, Result, invalid, unsupported},
     expr::with_stack,
+    mismatches::{check_node, clash},
     scope::{Relation, Scope},
     select::Clauses,
 };
-use crate::limits::size::check_columns;
+use crate::{dialect::numbers::type_of, limits::size::check_columns};
 
 /// What a query's columns are for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -236,7 +237,12 @@ fn limited(mut rows: Relation, Ordering { skip, fetch, with_ties, .. }: Ordering
     // The sort has left out the rows after the ties.
     let fetch = fetch.filter(|_| !with_ties);
     if skip.is_some() || fetch.is_some() {
+        let schema = Arc::clone(rows.plan.schema());
+        let is_suspect = skip.iter().chain(&fetch).any(|count| clash(&type_of(count, &schema), &DataType::Int64));
         rows.plan = LogicalPlanBuilder::from(rows.plan).limit_by_expr(skip, fetch)?.build()?;
+        if is_suspect {
+            check_node(&rows.plan, &schema)?;
+        }
     }
     Ok(rows)
 }

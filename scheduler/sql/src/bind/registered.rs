@@ -8,7 +8,10 @@ use datafusion::{
     logical_expr::{Expr, ExprSchemable},
 };
 
-use super::{Binder, types::ELEMENT};
+use super::{
+    Binder,
+    lists::{ELEMENT, keeps_elements},
+};
 use crate::{ast::catalog_forms::cast_function, dialect::numbers::type_of};
 
 /// The type of a value, if it is one of these or a list of them.
@@ -28,9 +31,7 @@ fn inherited(expr: &Expr, schema: &DFSchema) -> Option<PgType> {
         Expr::ScalarFunction(call) => match call.name() {
             ELEMENT => first(&call.args)?.element(),
             "make_array" => any(&call.args)?.array_type(),
-            "array_append" | "array_concat" | "array_prepend" | "array_remove_all" | "array_slice" | "coalesce" => {
-                any(&call.args).filter(|own| own.array)
-            }
+            name if keeps_elements(name) || name == "coalesce" => any(&call.args).filter(|own| own.array),
             _ => None,
         },
         _ => None,

@@ -1,5 +1,5 @@
 //! Rows as values, in PostgreSQL's dialect: `ROW(…)`, and the name of a table. They are structs with a text of their own.
-use std::{collections::HashSet, mem::take, ops::ControlFlow, sync::Arc};
+use std::{collections::HashSet, mem::take, ops::ControlFlow};
 
 use ancho_core::{dialect::folded, error::Condition, walk::walk_expressions};
 use arrow::datatypes::DataType;
@@ -30,20 +30,6 @@ const OF_TEXTS: [&str; 6] = ["array_to_string", "concat", "concat_ws", "format",
 
 fn element(own: &DataType) -> &DataType {
     if let DataType::List(item) = own { element(item.data_type()) } else { own }
-}
-
-/// The plan of a query whose result is for no client, so that its rows stay structs.
-#[doc(hidden)]
-#[must_use]
-pub fn without_row_texts(plan: LogicalPlan) -> LogicalPlan {
-    let is_shown = |value: &Expr| {
-        let Expr::Alias(alias) = value else { return false };
-        matches!(alias.expr.as_ref(), Expr::ScalarFunction(call) if call.name() == ROW_TEXT && call.args.len() == 2)
-    };
-    match plan {
-        LogicalPlan::Projection(top) if top.expr.iter().any(is_shown) => Arc::unwrap_or_clone(top.input),
-        other => other,
-    }
 }
 
 /// `ROW(a, b)` as `(a, b)`, which is compared field by field.
@@ -106,6 +92,9 @@ impl Binder<'_> {
         self.since_v4("the row of a table")?;
         self.naming.is_as_written = true;
         let columns = self.columns_of_table(&table, level)?;
+        if let Some(only) = columns.first().filter(|first| first.is_scalar) {
+            return Ok(Some(if depth == 0 { only.value() } else { self.as_outer(only.value(), level)? }));
+        }
         let mut row = self.row_of(columns.iter().map(|own| (own.name.clone(), own.value())).collect())?;
         if let Some(found) = columns[0].found.clone() {
             row = when(Expr::Column(found).is_not_null(), row).end()?;
@@ -226,12 +215,12 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// A result has the text of its rows. The second argument marks the calls for [`without_row_texts`].
+    /// A client gets the text of the rows in a result.
     pub(super) fn shown(&self, result: LogicalPlan) -> Result<LogicalPlan> {
         let (mut values, mut has_rows) = (columns_of(&result), false);
         for (value, (table, field)) in values.iter_mut().zip(result.schema().iter()) {
             if self.has_rows(value, result.schema()) {
-                let text = self.function(ROW_TEXT)?.call(vec![take(value), lit(true)]);
+                let text = self.function(ROW_TEXT)?.call(vec![take(value)]);
                 *value = text.alias_qualified(table.cloned(), field.name());
                 has_rows = true;
             }

@@ -43,6 +43,8 @@ pub(super) struct ScopeColumn {
     pub(super) key: Option<Arc<[Column]>>,
     /// NULL just where an outer join has found no row of its table.
     pub(super) found: Option<Column>,
+    /// It is the result of a scalar function in `FROM`, so the name of its table means this value and no row.
+    pub(super) is_scalar: bool,
 }
 
 /// How a column can be referred to.
@@ -60,7 +62,17 @@ pub(super) enum Reach {
 impl ScopeColumn {
     pub(super) fn new(column: Column, sql_type: SqlType) -> Self {
         let (table, name) = (column.relation.clone(), column.name.clone());
-        Self { table, name, other_name: None, column, sql_type, reach: Reach::Any, key: None, found: None }
+        Self {
+            table,
+            name,
+            other_name: None,
+            column,
+            sql_type,
+            reach: Reach::Any,
+            key: None,
+            found: None,
+            is_scalar: false,
+        }
     }
 
     pub(super) fn value(&self) -> Expr {
@@ -101,7 +113,7 @@ impl Relation {
             if own.name == own.column.name {
                 own.name.clone_from(&now.name);
             }
-            (own.table, own.column, own.key) = (now.relation.clone(), now, None);
+            (own.table, own.column, own.key, own.is_scalar) = (now.relation.clone(), now, None, false);
         }
         Self { plan, columns }
     }
@@ -169,6 +181,14 @@ impl Relation {
         let key = before.map(|key| key.iter().map(|part| Column::new(Some(table.clone()), &part.name)).collect());
         called.columns.iter_mut().for_each(|column| column.key.clone_from(&key));
         Ok(called)
+    }
+
+    /// As the result of a function, which is scalar if it has one column.
+    pub(super) fn of_scalar_function(mut self) -> Self {
+        if let [only] = self.columns.as_mut_slice() {
+            only.is_scalar = true;
+        }
+        self
     }
 
     pub(super) fn aliased(self, alias: Option<&ast::TableAlias>) -> Result<Self> {

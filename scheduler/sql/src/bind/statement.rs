@@ -42,7 +42,7 @@ impl Insertion {
 }
 
 impl Binder<'_> {
-    pub(super) async fn statement(&mut self, statement: Statement) -> Result<LogicalPlan> {
+    pub(super) async fn statement(&mut self, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
         let sql = match statement {
             Statement::Statement(sql) => sql,
             other => return Ok(self.session.statement_to_plan(other).await?),
@@ -50,7 +50,7 @@ impl Binder<'_> {
         match *sql {
             Sql::Query(query) => {
                 let rows = self.rows(&query, Role::Result)?;
-                self.shown(rows.plan)
+                if is_for_client { self.shown(rows.plan) } else { Ok(rows.plan) }
             }
             Sql::Insert(insert) => self.insert(&insert).at(|| insert.span()),
             Sql::CreateTable(create) if create.query.is_some() => self.create_table(create).await,

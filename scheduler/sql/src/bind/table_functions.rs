@@ -127,11 +127,13 @@ impl Binder<'_> {
         } else {
             return self.unnested_lists(&name, &written, is_numbered, (&own_name, names), scope);
         };
-        if let ([only], true) = (rows.columns.as_mut_slice(), names.is_empty() && (is_series || is_unnest)) {
-            if self.is_postgresql() {
-                return rows.with_names(vec![own_name.clone()])?.called(&own_name);
-            }
-            only.other_name = Some(own_name);
+        let is_value = rows.columns.len() == 1 && (is_series || is_unnest);
+        if is_value && self.is_postgresql() {
+            let named = if names.is_empty() { rows.with_names(vec![own_name.clone()]) } else { rows.renamed(names) };
+            return Ok(named?.called(&own_name)?.of_scalar_function());
+        }
+        if is_value && names.is_empty() {
+            rows.columns[0].other_name = Some(own_name);
         }
         rows.aliased(alias)
     }
@@ -155,7 +157,7 @@ impl Binder<'_> {
         let own_name = alias.map_or_else(|| full.table().to_owned(), |alias| folded(&alias.name));
         let item = SelectItem::ExprWithAlias { expr, alias: quoted(&own_name) };
         let rows = self.select_from(Relation::one_row()?, &Clauses::of(from_ref(&item)), outer)?;
-        rows.renamed(alias.map_or(&[][..], |alias| &alias.columns))?.called(&own_name)
+        Ok(rows.renamed(alias.map_or(&[][..], |alias| &alias.columns))?.called(&own_name)?.of_scalar_function())
     }
 
     /// Several series may stand in one `FROM` without aliases.
@@ -270,10 +272,10 @@ impl Binder<'_> {
                 .chain(defaults.map(|own| ast::TableAliasColumnDef { name: quoted(&own), data_type: None })),
         );
         let mut rows = rows.renamed(&all)?;
-        if is_one && (names.is_empty() || (self.is_postgresql() && !is_numbered)) {
+        if is_one && names.is_empty() {
             rows.columns[0].other_name = Some(own_name.to_owned());
         }
-        rows.called(own_name)
+        Ok(rows.called(own_name)?.of_scalar_function())
     }
 
     /// A call in a select list; `None` if it returns no rows.

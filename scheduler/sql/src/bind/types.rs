@@ -20,7 +20,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Subquery, cast, lit},
 };
 
-use super::{Binder, scope::Scope, uuid_lists::read_uuid};
+use super::{Binder, lists::ELEMENT, scope::Scope, uuid_lists::read_uuid};
 use crate::{
     dialect::numbers::{self, text_of},
     logical::text_types::{self, CHOOSERS, declared},
@@ -28,8 +28,14 @@ use crate::{
 
 /// Functions that return one of their arguments.
 const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
-/// The function that a subscript becomes.
-pub(super) const ELEMENT: &str = "array_element";
+
+/// The types that the elements of a list keep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Element {
+    Json,
+    Jsonb,
+    Uuid,
+}
 
 /// The type of a value in SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,19 +46,25 @@ pub(super) enum SqlType {
     Untyped,
     Json,
     Jsonb,
-    /// A list of either. A column or a cast declares it; `ARRAY[…]` and `array_agg` do not, and keep their released meaning.
-    JsonList {
-        is_jsonb: bool,
+    Uuid,
+    /// Only the elements of a declared list have their type outside of it. A column or a cast declares a list of JSON;
+    /// `ARRAY[…]` and `array_agg` do not, and keep their released meaning.
+    List {
+        of: Element,
         is_declared: bool,
     },
-    Uuid,
-    /// A list that the statement makes of UUIDs.
-    UuidList,
     Char(u32),
     VarChar(Option<u32>),
 }
 
 impl SqlType {
+    /// A list that the statement makes of UUIDs.
+    pub(super) const UUIDS: Self = Self::declared_list(Element::Uuid);
+
+    const fn declared_list(of: Element) -> Self {
+        Self::List { of, is_declared: true }
+    }
+
     fn of(declared: Option<Declared>, text: Option<TextType>) -> Self {
         match (declared, text) {
             (Some(Declared::Jsonb), _) => Self::Jsonb,
@@ -66,8 +78,8 @@ impl SqlType {
 
     pub(super) fn of_field(field: &Field) -> Self {
         match TextColumn::of(field) {
-            Some(TextColumn::JsonList) => Self::JsonList { is_jsonb: false, is_declared: true },
-            Some(TextColumn::JsonbList) => Self::JsonList { is_jsonb: true, is_declared: true },
+            Some(TextColumn::JsonList) => Self::declared_list(Element::Json),
+            Some(TextColumn::JsonbList) => Self::declared_list(Element::Jsonb),
             _ => Self::of(Declared::of(field), TextType::of(field)),
         }
     }
@@ -78,37 +90,39 @@ impl SqlType {
         let list = |at: usize| {
             let base =
                 is_list_of_texts(plan.schema().field(at).data_type()).then(|| declared::of_elements(plan, at))??;
-            matches!(base, Base::Json | Base::Jsonb).then(|| Self::JsonList {
-                is_jsonb: base == Base::Jsonb,
-                is_declared: declared::is_json_array(plan, at),
-            })
+            let of = match base {
+                Base::Json => Element::Json,
+                Base::Jsonb => Element::Jsonb,
+                _ => return None,
+            };
+            Some(Self::List { of, is_declared: declared::is_json_array(plan, at) })
         };
         types.enumerate().map(|(at, (own, text))| list(at).unwrap_or_else(|| Self::of(own, text))).collect()
     }
 
     /// The type of what a subscript or `unnest` takes from a value of this type.
     pub(super) fn element(self) -> Self {
-        match self {
-            Self::JsonList { is_jsonb: true, is_declared: true } => Self::Jsonb,
-            Self::JsonList { is_jsonb: false, is_declared: true } => Self::Json,
-            Self::UuidList => Self::Uuid,
-            _ => Self::Arrow,
+        let Self::List { of, is_declared: true } = self else { return Self::Arrow };
+        match of {
+            Element::Json => Self::Json,
+            Element::Jsonb => Self::Jsonb,
+            Element::Uuid => Self::Uuid,
         }
     }
 
     fn is_json_list(self) -> bool {
-        matches!(self, Self::JsonList { .. })
+        matches!(self, Self::List { of: Element::Json | Element::Jsonb, .. })
     }
 
     fn is_jsonb_list(self) -> bool {
-        matches!(self, Self::JsonList { is_jsonb: true, .. })
+        matches!(self, Self::List { of: Element::Jsonb, .. })
     }
 
     pub(super) fn mark(self, field: &Field) -> Field {
         let field = field.clone();
         match self {
             _ if !field.data_type().is_string() => field,
-            Self::Arrow | Self::Untyped | Self::JsonList { .. } | Self::UuidList => field,
+            Self::Arrow | Self::Untyped | Self::List { .. } => field,
             Self::Json => TextType::Json.mark(field),
             Self::Jsonb => Declared::Jsonb.mark(TextType::Json.mark(field)),
             Self::Uuid => TextType::Uuid.mark(field),
@@ -126,8 +140,10 @@ impl SqlType {
         match (self, other) {
             (Self::Untyped, known) | (known, Self::Untyped) => known,
             _ if self == other => self,
-            (Self::JsonList { is_jsonb, is_declared }, Self::JsonList { is_jsonb: too, is_declared: or }) => {
-                Self::JsonList { is_jsonb: is_jsonb && too, is_declared: is_declared || or }
+            (Self::List { of, is_declared }, Self::List { of: too, is_declared: or })
+                if self.is_json_list() && other.is_json_list() =>
+            {
+                Self::List { of: if of == too { of } else { Element::Json }, is_declared: is_declared || or }
             }
             _ if self.is_json() && other.is_json() => Self::Json,
             _ => Self::Arrow,
@@ -153,8 +169,9 @@ impl Binder<'_> {
     pub(super) fn type_of(&self, expr: &Expr, scope: &Scope<'_>) -> SqlType {
         let first = |values: &[Expr]| values.first().map_or(SqlType::Arrow, |value| self.type_of(value, scope));
         let list_of = |values: &[Expr]| match self.common_type(values.iter().collect(), scope) {
-            own if own.is_json() => SqlType::JsonList { is_jsonb: own == SqlType::Jsonb, is_declared: false },
-            SqlType::Uuid => SqlType::UuidList,
+            SqlType::Json => SqlType::List { of: Element::Json, is_declared: false },
+            SqlType::Jsonb => SqlType::List { of: Element::Jsonb, is_declared: false },
+            SqlType::Uuid => SqlType::UUIDS,
             _ => SqlType::Arrow,
         };
         let chosen = |name: &str, values: &[Expr]| match first(values) {
@@ -194,9 +211,9 @@ impl Binder<'_> {
             Expr::ScalarFunction(call) => match call.name() {
                 name if CHOICES.contains(&name) => self.common_type(call.args.iter().collect(), scope),
                 name if json::PARTS.contains(&name) && first(&call.args) == SqlType::Jsonb => SqlType::Jsonb,
-                json::ARRAY_CAST => SqlType::JsonList { is_jsonb: false, is_declared: true },
-                json::JSONB_ARRAY_CAST => SqlType::JsonList { is_jsonb: true, is_declared: true },
-                uuids::ARRAY_CAST => SqlType::UuidList,
+                json::ARRAY_CAST => SqlType::declared_list(Element::Json),
+                json::JSONB_ARRAY_CAST => SqlType::declared_list(Element::Jsonb),
+                uuids::ARRAY_CAST => SqlType::UUIDS,
                 ELEMENT => first(&call.args).element(),
                 name if json::returns_jsonb(name) => SqlType::Jsonb,
                 name if json::returns_json(name) => SqlType::Json,
@@ -206,7 +223,7 @@ impl Binder<'_> {
                 // Such as `array_slice`.
                 _ => match first(&call.args) {
                     own if own.is_json_list() && is_list_of_texts(&numbers::type_of(expr, scope.schema)) => own,
-                    own if self.returns_uuids(call, own, scope) => SqlType::UuidList,
+                    own if self.returns_uuids(call, own, scope) => SqlType::UUIDS,
                     _ => SqlType::Arrow,
                 },
             },
@@ -229,7 +246,7 @@ impl Binder<'_> {
             (None, _) => !matches!(value, Expr::Placeholder(_)),
         };
         match common {
-            SqlType::JsonList { .. } => common,
+            _ if common.is_json_list() => common,
             _ if types.first().is_some_and(|first| first.is_json_list()) => types[0],
             SqlType::Arrow | SqlType::Untyped => SqlType::Arrow,
             _ if values.iter().all(fits) => common,
@@ -465,7 +482,7 @@ impl Binder<'_> {
     fn compare_with_elements(&self, value: &mut Expr, array: &mut Expr, scope: &Scope<'_>) -> Result<()> {
         let is_null = |expr: &Expr| expr.as_literal().is_some_and(|literal| literal.is_null());
         match array {
-            _ if self.type_of(array, scope) == SqlType::UuidList => read_uuid(value),
+            _ if self.type_of(array, scope) == SqlType::UUIDS => read_uuid(value),
             _ if self.type_of(value, scope) != SqlType::Uuid || is_null(array) => {}
             Expr::ScalarFunction(call) if call.name() == "make_array" => {
                 let is_other = |element: &&mut Expr| !is_null(element) && self.type_of(element, scope) != SqlType::Uuid;

@@ -7,39 +7,11 @@ use datafusion::logical_expr::{Expr, expr::ScalarFunction, lit};
 
 use super::{
     Binder,
+    lists::{Operand, keeps_elements, operand},
     scope::Scope,
     types::{SqlType, is_list_of_texts},
 };
 use crate::dialect::numbers::text_of;
-
-#[derive(Clone, Copy, PartialEq)]
-enum Operand {
-    List,
-    Element,
-    Other,
-}
-
-/// Functions whose result is no list.
-const SEARCHES: [&str; 5] = ["array_has", "array_has_all", "array_has_any", "array_position", "array_positions"];
-
-/// What the argument at an index is to a function of lists; `None` for any other function.
-fn operand(function: &str, at: usize) -> Option<Operand> {
-    use Operand::{Element, List, Other};
-    let first: &[Operand] = match function {
-        "array_concat" | "array_except" | "array_has_all" | "array_has_any" | "array_intersect" | "array_union" => {
-            return Some(List);
-        }
-        "array_append" | "array_has" | "array_position" | "array_positions" | "array_remove" | "array_remove_all"
-        | "array_remove_n" => &[List, Element],
-        "array_prepend" => &[Element, List],
-        "array_replace" | "array_replace_all" | "array_replace_n" => &[List, Element, Element],
-        "array_resize" => &[List, Other, Element],
-        "array_compact" | "array_distinct" | "array_pop_back" | "array_pop_front" | "array_reverse" | "array_slice"
-        | "array_sort" => &[List],
-        _ => return None,
-    };
-    Some(first.get(at).copied().unwrap_or(Other))
-}
 
 /// Gives a literal its stored form, if it is a UUID.
 pub(super) fn read_uuid(value: &mut Expr) {
@@ -80,17 +52,17 @@ impl Binder<'_> {
         for (at, value) in call.args.iter().enumerate() {
             let Some(kind) = operand(call.name(), at) else { return false };
             match (kind, if at == 0 { first } else { self.type_of(value, scope) }) {
-                (Operand::List, SqlType::UuidList) => has_list = true,
+                (Operand::List, SqlType::UUIDS) => has_list = true,
                 (Operand::Element, SqlType::Uuid) | (Operand::Other, _) => {}
                 _ if is_stored(value) || is_list_of_stored(value) => {}
                 _ => return false,
             }
         }
-        has_list && !SEARCHES.contains(&call.name())
+        has_list && keeps_elements(call.name())
     }
 
     pub(super) fn adapt_uuid_lists(&self, expr: &mut Expr, scope: &Scope<'_>) {
-        let is_list = |value: &Expr| self.type_of(value, scope) == SqlType::UuidList;
+        let is_list = |value: &Expr| self.type_of(value, scope) == SqlType::UUIDS;
         match expr {
             Expr::BinaryExpr(pair) if compares(pair.op) && (is_list(&pair.left) || is_list(&pair.right)) => {
                 read_uuids(&mut pair.left);

@@ -50,6 +50,7 @@ const REWRITES: &[(&str, Pass)] = &[
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    ("misplaced_aggregates", Pass::Plan(|plan| super::misplaced::check(&plan).map(|()| plan))),
 ];
 
 const FIRST_OF_PLAN: usize = OF_STATEMENT.len() + REWRITES.len();

@@ -4,9 +4,10 @@ pub(crate) mod asof_join;
 pub mod client_types;
 pub(crate) mod equal_sets;
 pub mod intervals;
-pub mod misplaced;
 pub mod parameters;
 pub mod result_types;
 pub mod set_ops;
 pub mod text_types;
 pub mod unsupported;
+
+pub use crate::compat::misplaced;

@@ -113,7 +113,7 @@ impl Database {
     }
 
     pub(super) async fn bound(&self, statement: Statement) -> Result<LogicalPlan, BindError> {
-        bind::plan(&self.session, statement).await
+        bind::plan(&self.session, statement, true).await
     }
 
     /// The plan of the rows that a statement returns or writes, after the passes over plans.

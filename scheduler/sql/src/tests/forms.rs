@@ -113,6 +113,24 @@ async fn a_case_of_mixed_types_has_a_position() {
 }
 
 #[tokio::test]
+async fn operands_without_a_common_type_have_a_position() {
+    for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
+        let database = database(dialect).await;
+        for (wrong, state) in [
+            ("CASE WHEN id = 1 THEN 1.5 ELSE true END", "42804"),
+            ("CASE WHEN id = 1 THEN true WHEN id = 2 THEN NULL ELSE id END", "42804"),
+            ("CASE WHEN id = 1 THEN CASE WHEN id = 2 THEN 1 ELSE 2 END ELSE true END", "42804"),
+            ("id IN (now(), now())", "42883"),
+            ("id BETWEEN now() AND now()", "42883"),
+        ] {
+            let BindError { error, span } = database.plan(&format!("SELECT id,\n  {wrong} FROM x")).await.unwrap_err();
+            assert_eq!(span.start.line, 2, "{wrong}: {error}");
+            assert!(!dialect.is_postgresql() || dialect.reported(error).sqlstate() == state, "{wrong}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_parameter_in_values_has_the_type_of_its_value() {
     let database = database(SqlDialect::Ancho).await;
     let given = RecordBatch::try_from_iter([("$1", Arc::new(Float64Array::from(vec![2.5])) as _)]).unwrap();

@@ -16,7 +16,7 @@ mod upsert;
 pub(crate) mod with;
 mod written;
 
-use std::sync::Arc;
+use std::{fmt::Display, sync::Arc};
 
 use ancho_common::{
     dialect::{folded, quoted},
@@ -35,10 +35,13 @@ use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     logical_expr::{
         Expr, LogicalPlan, Projection,
-        sqlparser::ast::{
-            Assignment, AssignmentTarget, CascadeOption, Delete, Distinct, Expr as SqlExpr, FromTable, Merge,
-            ObjectName, OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate,
-            TruncateIdentityOption, Update, UpdateTableFromKind, Value, With,
+        sqlparser::{
+            ast::{
+                Assignment, AssignmentTarget, CascadeOption, Delete, Distinct, Expr as SqlExpr, FromTable, Merge,
+                ObjectName, OutputClause, Query, Select, SelectItem, SetExpr, Spanned, Statement as Sql,
+                TableWithJoins, Truncate, TruncateIdentityOption, Update, UpdateTableFromKind, Value, With,
+            },
+            tokenizer::Span,
         },
     },
 };
@@ -377,9 +380,12 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
 fn column_index(name: &ObjectName, table: &Table) -> Result<usize> {
     let last = name.0.last().and_then(|part| part.as_ident()).map(folded);
     let index = last.as_deref().and_then(|name| table.schema.0.index_of(name).ok());
-    index.ok_or_else(|| {
-        Error::invalid(format!("table {} has no column {name}", table.name)).with(Condition::UnknownColumn)
-    })
+    index.ok_or_else(|| no_column(table, name, name.span()))
+}
+
+/// An empty span gives no position.
+fn no_column(table: &Table, name: impl Display, span: Span) -> Error {
+    Error::invalid(format!("table {} has no column {name}{}", table.name, span.start)).with(Condition::UnknownColumn)
 }
 
 /// Gives parameters that stand alone in place of a column's value the column's type.

@@ -26,9 +26,12 @@ use datafusion::{
     },
     logical_expr::{
         Expr, LogicalPlan, LogicalPlanBuilder, lit,
-        sqlparser::ast::{
-            AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert, Query,
-            SqliteOnConflict, Value, Visitor,
+        sqlparser::{
+            ast::{
+                AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert,
+                Query, SqliteOnConflict, Value, Visitor,
+            },
+            tokenizer::Span,
         },
     },
 };
@@ -253,9 +256,7 @@ fn new(index: usize) -> String {
 }
 
 fn index_of(table: &Table, column: &str) -> Result<usize> {
-    table.schema.0.index_of(column).map_err(|_| {
-        Error::invalid(format!("table {} has no column {column}", table.name)).with(Condition::UnknownColumn)
-    })
+    table.schema.0.index_of(column).map_err(|_| super::no_column(table, column, Span::empty()))
 }
 
 /// The expression with the columns of the new row in the place of `excluded.column`.
@@ -275,9 +276,10 @@ fn with_excluded(mut expr: SqlExpr, table: &Table) -> Result<SqlExpr> {
             _ => return ControlFlow::Continue(()),
         };
         if folded(qualifier) == "excluded" {
-            match index_of(table, &folded(column)) {
+            let name = folded(column);
+            match table.schema.0.index_of(&name) {
                 Ok(index) => (*qualifier, *column) = (Ident::new(EXCLUDED), Ident::new(new(index))),
-                Err(error) => return ControlFlow::Break(error),
+                Err(_) => return ControlFlow::Break(super::no_column(table, name, qualifier.span)),
             }
         }
         ControlFlow::Continue(())

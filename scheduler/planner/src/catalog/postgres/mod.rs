@@ -90,7 +90,11 @@ pub(crate) fn is_physical_call(expr: &dyn PhysicalExpr) -> bool {
 }
 
 /// As [`time_travel::plan`], with this catalog if the statement needs it.
-pub(super) fn plan(session: &SessionState, mut statement: Statement) -> BoxFuture<'_, Result<LogicalPlan>> {
+pub(super) fn plan(
+    session: &SessionState,
+    mut statement: Statement,
+    is_for_client: bool,
+) -> BoxFuture<'_, Result<LogicalPlan>> {
     let mut uses = Uses {
         dialect: SqlDialect::of(session.config()),
         tables: false,
@@ -103,8 +107,10 @@ pub(super) fn plan(session: &SessionState, mut statement: Statement) -> BoxFutur
         uses.tables |= uses.dialect.is_postgresql() && described(sql).is_some();
     }
     match session.config().get_extension::<Topology>().filter(|_| uses.tables || !uses.functions.is_empty()) {
-        Some(topology) => Box::pin(plan_with_catalog(session, statement, Arc::clone(&topology.state), uses)),
-        None => Box::pin(time_travel::plan(session, statement)),
+        Some(topology) => {
+            Box::pin(plan_with_catalog(session, statement, Arc::clone(&topology.state), uses, is_for_client))
+        }
+        None => Box::pin(time_travel::plan(session, statement, is_for_client)),
     }
 }
 
@@ -113,6 +119,7 @@ async fn plan_with_catalog(
     mut statement: Statement,
     state: Arc<ClusterState>,
     uses: Uses,
+    is_for_client: bool,
 ) -> Result<LogicalPlan> {
     // It would run with the privileges of whoever writes the row.
     if let Some(name) = &uses.stored_call {
@@ -137,7 +144,7 @@ async fn plan_with_catalog(
         }
     }
     let session = extended(session, &catalog, &uses)?;
-    let plan = dead_branches::remove(time_travel::plan(&session, statement).await?)?;
+    let plan = dead_branches::remove(time_travel::plan(&session, statement, is_for_client).await?)?;
     let plan = registered::name_operands(plan, &catalog)?;
     Ok(match plan {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(mut create)) => {

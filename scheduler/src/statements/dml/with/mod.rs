@@ -34,6 +34,11 @@ use crate::{
     write::held::{Held, HeldWrite},
 };
 
+/// A position in the text of a part would mislead.
+fn unlocated(error: Error) -> Error {
+    error.at_position(None)
+}
+
 impl StatementContext {
     /// The columns of the last part, and the parameters of all.
     pub(crate) fn announce_parts<'a>(
@@ -46,7 +51,7 @@ impl StatementContext {
             let engine = self.holding(&held);
             let (mut schema, mut all) = (Arc::new(Schema::empty()), BTreeMap::<String, FieldRef>::new());
             for part in parts {
-                let (columns, parameters) = engine.announce_part(part).boxed().await?;
+                let (columns, parameters) = engine.announce_part(part).boxed().await.map_err(unlocated)?;
                 for field in parameters.fields() {
                     if all.get(field.name()).is_none_or(|known| known.data_type().is_null()) {
                         all.insert(field.name().clone(), Arc::clone(field));
@@ -116,7 +121,7 @@ impl StatementContext {
             let result = if part.writes {
                 let returned = Arc::new(sink());
                 let caller = caller.unnamed().returning(Some(Arc::clone(&returned)));
-                engine.run_update(&part.sql, parameters.cloned(), &caller).boxed().await?;
+                engine.run_update(&part.sql, parameters.cloned(), &caller).boxed().await.map_err(unlocated)?;
                 check_overlap(part, &held.writes.lock())?;
                 returned.take(Arc::new(Schema::empty()))?
             } else {

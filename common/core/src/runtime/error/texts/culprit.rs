@@ -38,14 +38,6 @@ impl Error {
         self
     }
 
-    /// The column that a statement would write, and that its table lacks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unknown_target(&self) -> Option<&str> {
-        let (_, name) = self.message.split_once(" has no column ")?;
-        (self.condition == Some(Condition::UnknownColumn)).then_some(name)
-    }
-
     /// The value that a cast cannot read, with its quotes.
     #[doc(hidden)]
     #[must_use]

@@ -1,0 +1,38 @@
+//! What the functions of lists take and return, for the element types that Arrow's do not tell apart.
+
+/// The function that a subscript becomes.
+pub(super) const ELEMENT: &str = "array_element";
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Operand {
+    List,
+    Element,
+    Other,
+}
+
+/// Functions whose result is no list.
+const SEARCHES: [&str; 5] = ["array_has", "array_has_all", "array_has_any", "array_position", "array_positions"];
+
+/// Whether a function makes a list of the elements that it is given.
+pub(super) fn keeps_elements(function: &str) -> bool {
+    operand(function, 0).is_some() && !SEARCHES.contains(&function)
+}
+
+/// What the argument at an index is to a function of lists; `None` for any other function.
+pub(super) fn operand(function: &str, at: usize) -> Option<Operand> {
+    use Operand::{Element, List, Other};
+    let first: &[Operand] = match function {
+        "array_concat" | "array_except" | "array_has_all" | "array_has_any" | "array_intersect" | "array_union" => {
+            return Some(List);
+        }
+        "array_append" | "array_has" | "array_position" | "array_positions" | "array_remove" | "array_remove_all"
+        | "array_remove_n" => &[List, Element],
+        "array_prepend" => &[Element, List],
+        "array_replace" | "array_replace_all" | "array_replace_n" => &[List, Element, Element],
+        "array_resize" => &[List, Other, Element],
+        "array_compact" | "array_distinct" | "array_pop_back" | "array_pop_front" | "array_reverse" | "array_slice"
+        | "array_sort" => &[List],
+        _ => return None,
+    };
+    Some(first.get(at).copied().unwrap_or(Other))
+}
