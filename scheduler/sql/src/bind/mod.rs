@@ -45,11 +45,11 @@ mod values;
 mod window;
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{HashMap, HashSet, hash_map::Entry},
     sync::Arc,
 };
 
-use ancho_core::{dialect::SqlDialect, release::ClusterVersion};
+use ancho_core::{dialect::SqlDialect, error::Error, release::ClusterVersion};
 use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{ResolvedTableReference, TableReference},
@@ -60,7 +60,6 @@ use datafusion::{
 };
 
 pub(crate) use self::error::BindError;
-pub use self::parameters::{has_parameter_in_values, with_parameter_types};
 use self::{
     error::Result,
     expr::Budget,
@@ -71,6 +70,10 @@ use self::{
     statement::Insertion,
     types::SqlType,
 };
+pub use self::{
+    parameters::{has_parameter_in_values, with_parameter_types},
+    scope::reference_of,
+};
 use crate::ast::versions::Storing;
 
 /// What the binder asks of the catalog besides the session's tables and functions. A session has one as the extension
@@ -80,8 +83,11 @@ pub trait Catalog: Send + Sync {
     fn primary_key(&self, session: &SessionState, table: &TableReference) -> Option<Vec<String>>;
 
     /// The function in the language SQL that has this name and so many parameters.
-    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>>;
+    fn function(&self, session: &SessionState, name: &TableReference, arguments: usize) -> FoundFunction;
 }
+
+/// An error if its stored definition cannot be parsed.
+pub type FoundFunction = std::result::Result<Option<Arc<SqlFunction>>, Error>;
 
 /// A function whose body is an expression.
 #[derive(Debug)]
@@ -138,6 +144,7 @@ struct Binder<'a> {
     session: &'a SessionState,
     catalog: Option<Arc<Box<dyn Catalog>>>,
     tables: HashMap<ResolvedTableReference, Arc<dyn TableSource>>,
+    functions: HashMap<(TableReference, usize), Option<Arc<SqlFunction>>>,
     /// That of the session, or of the innermost `in_dialect` or SQL function.
     dialect: SqlDialect,
     /// The `WITH` queries in scope, innermost last.
@@ -181,6 +188,7 @@ impl<'a> Binder<'a> {
             session,
             catalog: session.config().get_extension(),
             tables: HashMap::new(),
+            functions: HashMap::new(),
             dialect: SqlDialect::of(session.config()),
             ctes: Vec::new(),
             parameters: HashMap::new(),
@@ -217,8 +225,12 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    fn defined_function(&self, name: &TableReference, arguments: usize) -> Option<Arc<SqlFunction>> {
-        self.catalog.as_ref()?.function(self.session, name, arguments)
+    fn defined_function(&mut self, name: &TableReference, arguments: usize) -> FoundFunction {
+        let Some(catalog) = &self.catalog else { return Ok(None) };
+        Ok(match self.functions.entry((name.clone(), arguments)) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(catalog.function(self.session, name, arguments)?).clone(),
+        })
     }
 
     fn resolved(&self, table: TableReference) -> ResolvedTableReference {
