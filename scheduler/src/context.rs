@@ -31,6 +31,7 @@ use ancho_planner::{
     refusal::{PlanError, PlanResult},
     session::Sessions,
 };
+use ancho_sql::passes::Sought;
 use datafusion::logical_expr::LogicalPlan;
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -119,6 +120,8 @@ pub struct StatementContext {
     pub(crate) assignments: Option<Arc<Mutex<Vec<Assignment>>>>,
     /// Set while the parts of a statement with DML in `WITH` run.
     pub(crate) held: Option<Arc<Held>>,
+    /// Set while a failed statement is bound again, for the position of its error.
+    pub(crate) sought: Option<Arc<Sought>>,
     /// The identity values that the short path drew for the statement before it declined.
     pub(crate) declined_draws: Option<Arc<Draws>>,
     /// Set for an update. Other work ends by being dropped.
@@ -207,6 +210,7 @@ impl Engine {
             kept_files: None,
             assignments: None,
             held: None,
+            sought: None,
             declined_draws: None,
             caller: None,
             is_reserved: false,
@@ -383,6 +387,11 @@ impl StatementContext {
         Self { held: Some(Arc::clone(held)), ..self.clone() }
     }
 
+    /// The same, to locate an error.
+    pub(crate) fn seeking(&self, sought: Sought) -> Self {
+        Self { sought: Some(Arc::new(sought)), ..self.for_request(&self.request) }
+    }
+
     /// The same, for a statement that has reserved its tables.
     pub(crate) fn under_reservation(&self) -> Self {
         Self { is_reserved: true, ..self.clone() }
@@ -484,7 +493,9 @@ impl StatementContext {
         self.register_set_config(&mut session)?;
         if let Some(held) = &self.held {
             held.register(&mut session)?;
-            session.config_mut().set_extension(Arc::new(ancho_sql::passes::Unlocated));
+        }
+        if let Some(sought) = &self.sought {
+            session.config_mut().set_extension(Arc::clone(sought));
         }
         scope.apply(&mut session, state)?;
         self.guard(&mut session, state)?;

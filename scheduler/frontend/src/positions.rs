@@ -13,7 +13,8 @@ pub fn at_offset(error: Error, sql: &str, at: usize) -> Error {
 }
 
 /// Moves the position of an error from the text that was planned to the written one. `offset` maps their bytes.
-pub(crate) fn moved(error: Error, planned: &str, written: &str, offset: impl FnOnce(usize) -> usize) -> Error {
+#[must_use]
+pub fn moved(error: Error, planned: &str, written: &str, offset: impl FnOnce(usize) -> usize) -> Error {
     let Some(Culprit::Token(line, column, _)) = error.culprit() else { return error };
     let Some(at) = position_of(planned, Culprit::Token(line, column, None)) else { return error };
     at_offset(error, written, offset(at))

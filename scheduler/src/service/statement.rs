@@ -61,15 +61,16 @@ impl StatementContext {
         match operation {
             Operation::Prepare => Box::pin(async move {
                 let outcome = self.request.before_deadline(self.plan_statement(sql, parameters.as_ref())).await;
-                self.prepared(sql, outcome).map(Outcome::Prepared)
+                self.prepared(sql, self.located(sql, parameters.as_ref(), outcome).await).map(Outcome::Prepared)
             }),
             Operation::Split(most) => Box::pin(async move {
                 let outcome = self.request.before_deadline(self.split_query(sql, parameters.as_ref(), most)).await;
+                let outcome = self.located(sql, parameters.as_ref(), outcome).await;
                 Ok(self.prepared(sql, outcome)?.map_or(Outcome::Declined, Outcome::Parts))
             }),
             Operation::Query => Box::pin(async move {
-                let outcome = self.request.before_deadline(self.run_query(sql, parameters)).await;
-                self.ran(sql, outcome).map(Outcome::Rows)
+                let outcome = self.request.before_deadline(self.run_query(sql, parameters.clone())).await;
+                self.ran(sql, self.located(sql, parameters.as_ref(), outcome).await).map(Outcome::Rows)
             }),
             Operation::QueryMany => Box::pin(async { Ok(Outcome::Declined) }),
             Operation::Update(caller) => Box::pin(async move {
@@ -99,8 +100,8 @@ impl StatementContext {
     /// Runs an update with at most one row of parameters. Each row is authorized and audited by itself.
     pub(crate) async fn update_row(&self, sql: &Text, row: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let statement = self.for_request(&self.request);
-        let outcome = statement.run_update(sql, row, caller).await;
-        statement.ran(sql, outcome)
+        let outcome = statement.run_update(sql, row.clone(), caller).await;
+        statement.ran(sql, statement.located(sql, row.as_ref(), outcome).await)
     }
 
     async fn run_ingest(&self, ingest: Ingest, caller: Caller) -> Result<Outcome> {

@@ -81,7 +81,7 @@ impl QueryPlan {
 impl StatementContext {
     /// What an earlier call made of a query, on whatever state. Use it through [`Self::usable`].
     pub(super) fn cached(&self, call: Call<'_>) -> Option<Query> {
-        if self.sees_own_definitions() {
+        if self.sees_own_definitions() || self.sought.is_some() {
             return None;
         }
         let get = |values: Option<&RecordBatch>| {
@@ -113,8 +113,11 @@ impl StatementContext {
         call: Call<'_>,
         statement: &DfStatement,
     ) -> Result<Query> {
-        counter!("ancho_scheduler_plan_cache_misses_total").increment(1);
+        counter!("ancho_scheduler_plan_cache_misses_total").increment(u64::from(self.sought.is_none()));
         let mut plan = attempt.logical_for(resolved(attempt, state, statement).await?, None, true).await?;
+        if let Some(sought) = &self.sought {
+            return Err(sought.error.clone());
+        }
         let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
         let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
             Key::of(self.scope(), self.dialect(), call.sql, values)

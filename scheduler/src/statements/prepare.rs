@@ -17,7 +17,7 @@ use ancho_sql::{
         client_types,
         parameters::{operands_of_arithmetic, parameter_types},
     },
-    passes::of_query,
+    passes::{Sought, of_query},
 };
 use arrow::{
     array::RecordBatch,
@@ -63,7 +63,7 @@ impl StatementContext {
         let statement = self.parse(sql, &state)?;
         self.admit_in_state(&statement, &state)?;
         let kind = statement.kind();
-        let attempt = self.announcing(&state)?;
+        let mut attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());
         let (schema, parameters) = match &statement {
             Statement::Query(statement) => {
@@ -92,6 +92,10 @@ impl StatementContext {
             }
             Statement::Change(change) => {
                 let table = existing(&state, &change.table()?)?;
+                if let Some(sought) = self.sought.as_deref() {
+                    let targets = table.schema.0.fields().to_vec();
+                    attempt = attempt.with_extension(Arc::new(Sought { targets, ..sought.clone() }));
+                }
                 match change.plan(&table)? {
                     dml::Planned::Clear => (Arc::clone(&none), none),
                     dml::Planned::Changes(form, query) => {

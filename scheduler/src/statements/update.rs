@@ -51,7 +51,11 @@ impl StatementContext {
 
     async fn changed(&self, sql: &Text, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let parts = dml::with::split(sql)?;
-        let statement = self.parsed(parts.first().map_or(sql, |part| &part.sql)).await?;
+        let statement = self.parsed(parts.first().map_or(sql, |part| &part.sql)).await;
+        let statement = statement.map_err(|error| match parts.first() {
+            Some(part) => part.locate(error),
+            None => error,
+        })?;
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());
         let caller = unnamed.as_ref().unwrap_or(caller);

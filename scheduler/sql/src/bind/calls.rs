@@ -29,6 +29,7 @@ use super::{
     error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_window},
     literals::Numbers,
+    nesting::NESTED_ALIASES,
     scope::{Scope, table_name},
 };
 use crate::{
@@ -120,6 +121,12 @@ impl Binder<'_> {
         };
         if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
             return self.map_of_pairs(values);
+        }
+        if name != function.name() {
+            self.nesting.aliases += 1;
+            if self.nesting.aliases >= NESTED_ALIASES {
+                return Ok(function.call(values).unalias_nested().data);
+            }
         }
         let alias = self.called_as(name, function.name(), &values);
         Ok(alias(function.call(values)))

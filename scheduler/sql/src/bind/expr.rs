@@ -1,5 +1,8 @@
 //! Expressions: what each kind of node is bound by, and the checks of a whole one.
-use std::{mem::replace, ops::ControlFlow};
+use std::{
+    mem::{replace, take},
+    ops::ControlFlow,
+};
 
 use ancho_core::{
     dialect::folded,
@@ -25,7 +28,6 @@ use super::{
     Binder,
     error::{At, BindError, Result, invalid, unsupported},
     literals::Numbers,
-    mismatches,
     scope::Scope,
     types::SqlType,
 };
@@ -70,13 +72,20 @@ impl Binder<'_> {
     pub(super) fn finish(&mut self, expr: Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<Bound> {
         let span = written.span();
         let expr = self.completed(expr, scope).at(|| span)?;
-        if let Some(error) = type_error(&expr, scope.schema, self.has_parameters) {
+        if let Err(BindError { error, .. }) = self.check_types(&expr, written, scope) {
             let was_locating = replace(&mut self.is_locating, true);
             let located = if was_locating { None } else { self.expr(written, scope).err() };
             self.is_locating = was_locating;
             return Err(BindError { error, span: located.map_or(span, |located| located.span) });
         }
         Ok(Bound { sql_type: self.type_of(&expr, scope), expr, span })
+    }
+
+    fn check_types(&mut self, expr: &Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<()> {
+        match type_error(expr, scope.schema) {
+            Some(error) => Err(error.into()),
+            None => self.seek_in(expr, scope, || written.span()),
+        }
     }
 
     pub(super) fn completed(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -97,7 +106,7 @@ impl Binder<'_> {
     /// A part of an expression.
     pub(super) fn expr(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         self.step()?;
-        let numbers = self.numbers;
+        let (numbers, beside) = (self.numbers, take(&mut self.nesting));
         let bound = match numbers != Numbers::Exact && scope.keys.contains(&written) {
             true => self.group_key_among_doubles(written, scope),
             false => {
@@ -106,12 +115,11 @@ impl Binder<'_> {
             }
         };
         self.numbers = numbers;
-        let checked = bound.and_then(|expr| {
-            match self.is_locating.then(|| type_error(&expr, scope.schema, self.has_parameters)) {
-                Some(Some(error)) => Err(error.into()),
-                _ => Ok(expr),
-            }
-        });
+        self.nesting.include(beside);
+        let checked = match bound {
+            Ok(expr) if self.is_locating => self.check_types(&expr, written, scope).map(|()| expr),
+            other => other,
+        };
         checked.at(|| written.span())
     }
 
@@ -272,7 +280,7 @@ impl Binder<'_> {
                 if booleans::has_candidate(written) {
                     booleans::adapt(&mut bound, scope.schema)?;
                 }
-                Ok(bound)
+                Ok(if matches!(written, Sql::Case { .. }) { self.nesting.shielded(bound) } else { bound })
             }
             _ => self.special_call(written, scope),
         }
@@ -375,10 +383,8 @@ impl Bound {
 }
 
 /// The error of an operator or call that takes no such operands. The analyzer decides on types that it converts first.
-fn type_error(expr: &Expr, schema: &DFSchema, has_parameters: bool) -> Option<Error> {
-    let Some((culprit, error)) = mistyped(expr, schema, false) else {
-        return if has_parameters { None } else { mismatches::first(expr, schema) };
-    };
+fn type_error(expr: &Expr, schema: &DFSchema) -> Option<Error> {
+    let (culprit, error) = mistyped(expr, schema, false)?;
     let is_settled = |operand: &Expr| is_plain(&numbers::type_of(operand, schema)) && !has_case(operand);
     let unsettled = culprit.apply_children(|operand| {
         Ok(if is_settled(operand) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })

@@ -150,6 +150,16 @@ impl Binder<'_> {
             };
             items.extend(added.at(|| item.span())?);
         }
+        if let Some(sought) = self.sought.clone() {
+            let targets = match clauses.role {
+                Role::Rows(targets) => targets,
+                Role::Result => sought.targets.as_slice(),
+                _ => &[],
+            };
+            for (item, to) in items.iter().zip(targets) {
+                self.seek_in_assignment(&item.expr, to, scope, item.span)?;
+            }
+        }
         Ok(items)
     }
 

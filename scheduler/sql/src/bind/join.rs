@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Condition, Error},
 };
 use ancho_semantics::{asof, workarounds::correlated::outer_references};
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality, SchemaError, TableReference},
     logical_expr::{
@@ -18,7 +18,6 @@ use datafusion::{
 use super::{
     Binder,
     error::{At, Result, invalid, unsupported},
-    mismatches::{check_node, clash},
     scope::{Reach, Relation, Scope, ScopeColumn, columns_of, of_names, project},
     subqueries::subquery_of,
 };
@@ -100,12 +99,8 @@ impl Binder<'_> {
             Some(ast::JoinConstraint::On(condition)) => {
                 let on = self.unnamed(|binder| binder.condition(condition, scope))?;
                 let on = self.finish(on, condition, scope)?.of_row("ON")?;
-                let own = type_of(&on, &schema);
                 let rows = joined(left, right, kind, Some(on))?;
-                if !self.has_parameters && !own.is_string() && clash(&own, &DataType::Boolean) {
-                    check_node(&rows.plan, &schema).at(|| condition.span())?;
-                }
-                return Ok(rows);
+                return self.seek_in_plan(&rows.plan, || condition.span()).map(|()| rows);
             }
             Some(ast::JoinConstraint::Using(names)) => names.iter().map(key_name).collect::<Result<Vec<_>>>()?,
             Some(ast::JoinConstraint::Natural) => {

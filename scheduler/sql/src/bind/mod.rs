@@ -1,11 +1,11 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
 //! * `scope` says what a name means, `types`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
-//!   `mismatches` which types do not go together, and `error` where a statement is wrong.
+//!   and `error` and `sought` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
-//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `rows` and `forms`.
+//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `nesting`, `rows` and `forms`.
 //!
 //! Each node gets the typed rules of its [dialect](crate::dialect). A form that is short for another one is expanded where
 //! it is met; the statement's tree never changes. Plan columns keep their written names, unless two would clash.
@@ -23,7 +23,7 @@ mod join;
 mod lambdas;
 mod lists;
 mod literals;
-mod mismatches;
+pub(crate) mod nesting;
 mod operators;
 mod order;
 mod parameters;
@@ -35,6 +35,7 @@ mod scope;
 mod search;
 mod select;
 mod set_ops;
+mod sought;
 mod statement;
 mod subqueries;
 mod table_functions;
@@ -65,6 +66,7 @@ use self::{
     expr::Budget,
     items::Naming,
     literals::Numbers,
+    nesting::Nesting,
     parameters::GivenTypes,
     scope::{Relation, Scope},
     statement::Insertion,
@@ -73,6 +75,7 @@ use self::{
 pub use self::{
     parameters::{has_parameter_in_values, with_parameter_types},
     scope::reference_of,
+    sought::Sought,
 };
 use crate::ast::versions::Storing;
 
@@ -168,6 +171,7 @@ struct Binder<'a> {
     row_types: HashSet<Vec<String>>,
     numbers: Numbers,
     naming: Naming,
+    nesting: Nesting,
     budget: Budget,
     /// The forms whose expansions are being bound, outermost first.
     expanding: Vec<ast::Expr>,
@@ -176,6 +180,9 @@ struct Binder<'a> {
     calls_deep: usize,
     /// Whether the type of each node is checked, to locate an error.
     is_locating: bool,
+    sought: Option<Arc<Sought>>,
+    /// How many parts have been tried for that error.
+    trials: usize,
     /// How many queries with `GROUP BY` there have been.
     groupings: usize,
     /// Numbers the columns that the statement does not name.
@@ -203,11 +210,14 @@ impl<'a> Binder<'a> {
             row_types: HashSet::new(),
             numbers: Numbers::Exact,
             naming: Naming::default(),
+            nesting: Nesting::default(),
             budget: Budget::default(),
             expanding: Vec::new(),
             lambdas_deep: 0,
             calls_deep: 0,
             is_locating: false,
+            sought: session.config().get_extension(),
+            trials: 0,
             groupings: 0,
             hidden_names: 0,
         }

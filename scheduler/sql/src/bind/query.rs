@@ -1,12 +1,12 @@
 //! A query: its body, its limit, and the steps of a pipe.
-use std::{mem::take, sync::Arc};
+use std::mem::take;
 
 use ancho_core::{
     dialect::{folded, quoted},
     error::{Condition, Error},
     limits::watch::checkpoint,
 };
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::FieldRef;
 use datafusion::{
     common::DFSchema,
     logical_expr::{
@@ -19,11 +19,10 @@ use super::{
     Binder,
     error::{At, Result, invalid, unsupported},
     expr::with_stack,
-    mismatches::{check_node, clash},
     scope::{Relation, Scope},
     select::Clauses,
 };
-use crate::{dialect::numbers::type_of, limits::size::check_columns};
+use crate::limits::size::check_columns;
 
 /// What a query's columns are for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -54,7 +53,7 @@ impl Binder<'_> {
         let is_as_written = self.naming.is_as_written || naming.is_as_written;
         self.naming = naming;
         self.naming.is_as_written = is_as_written;
-        rows
+        rows.and_then(|rows| self.seek_in_plan(&rows.plan, || query.span()).map(|()| rows))
     }
 
     fn query_in_scope(&mut self, query: &ast::Query, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {
@@ -237,12 +236,7 @@ fn limited(mut rows: Relation, Ordering { skip, fetch, with_ties, .. }: Ordering
     // The sort has left out the rows after the ties.
     let fetch = fetch.filter(|_| !with_ties);
     if skip.is_some() || fetch.is_some() {
-        let schema = Arc::clone(rows.plan.schema());
-        let is_suspect = skip.iter().chain(&fetch).any(|count| clash(&type_of(count, &schema), &DataType::Int64));
         rows.plan = LogicalPlanBuilder::from(rows.plan).limit_by_expr(skip, fetch)?.build()?;
-        if is_suspect {
-            check_node(&rows.plan, &schema)?;
-        }
     }
     Ok(rows)
 }

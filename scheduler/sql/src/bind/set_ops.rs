@@ -11,7 +11,6 @@ use datafusion::logical_expr::{
 use super::{
     Binder,
     error::{Result, invalid, unsupported},
-    mismatches::{check_node, clash},
     scope::{Relation, project},
     types::SqlType,
 };
@@ -52,15 +51,6 @@ impl Binder<'_> {
         if op == SetOperator::Union {
             let names = Vec::from_iter(left.plan.schema().fields().iter().map(|field| field.name().clone()));
             (left.plan, right.plan) = (named_like_union(left.plan, &names)?, named_like_union(right.plan, &names)?);
-        }
-        // A string may yet be read as the other branch's type.
-        let is_suspect = left.plan.schema().fields().iter().zip(right.plan.schema().fields()).any(|(own, other)| {
-            let (own, other) = (own.data_type(), other.data_type());
-            !own.is_string() && !other.is_string() && clash(own, other)
-        });
-        if is_suspect && !self.has_parameters && op == SetOperator::Union {
-            let union = LogicalPlanBuilder::from(left.plan.clone()).union(right.plan.clone())?.build()?;
-            check_node(&union, union.schema())?;
         }
         let mut columns = left.columns;
         columns

@@ -59,10 +59,13 @@ impl Binder<'_> {
                     format!("row {} of VALUES has {} values; expected {width}", number + 1, row.content.len());
                 return invalid(Condition::Syntax, message);
             }
-            let cells = row.content.iter().zip(&numbers).map(|(cell, numbers)| {
+            let cells = row.content.iter().zip(&numbers).enumerate().map(|(at, (cell, numbers))| {
                 let value = self.with_doubles(*numbers, |binder| binder.output_value(cell, scope))?;
-                let value = self.finish(value, cell, scope)?.of_row("VALUES")?;
-                let value = self.with_typed_cases(value)?;
+                let value = self.finish(value, cell, scope)?;
+                if let Some(targets) = targets {
+                    self.seek_in_assignment(&value.expr, &targets[at], scope, value.span)?;
+                }
+                let value = self.with_typed_cases(value.of_row("VALUES")?)?;
                 Ok(if role == Role::Start && self.is_postgresql() { unconstrained(value, &none) } else { value })
             });
             rows.push(cells.collect::<Result<Vec<_>>>()?);

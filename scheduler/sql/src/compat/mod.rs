@@ -10,6 +10,7 @@ pub mod inner_values;
 pub mod join_using;
 pub mod key_groups;
 pub mod misplaced;
+pub mod nesting;
 pub mod parameters_in_values;
 pub mod passes;
 pub mod positions;

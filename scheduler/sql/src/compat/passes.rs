@@ -37,6 +37,7 @@ const DUPLICATE_COLUMNS: &str = "duplicate_columns";
 
 const REWRITES: &[(&str, Pass)] = &[
     ("double_columns", Pass::Result(mark_double_columns)),
+    ("nesting", Pass::Query(|query| done(|| super::nesting::rewrite(query)))),
     ("query_clauses", Pass::Query(clauses::resolve)),
     ("forms", Pass::Query(|query| forms::simplify(&mut Shared(query)))),
     ("calls", Pass::Query(|query| calls::rewrite(&mut Shared(query)))),

@@ -1,14 +1,11 @@
 //! Calls of functions by their aliases, such as `ifnull` for `nvl`.
 //!
 //! DataFusion names such a call after its arguments, each with its own name, so nesting doubles the name at each level.
-use std::{collections::HashMap, ops::ControlFlow, sync::LazyLock};
+use std::{collections::HashMap, sync::LazyLock};
 
-use ancho_core::{dialect::folded, walk::walk_expressions_mut};
+use ancho_core::dialect::folded;
 use ancho_semantics::functions::functions;
-use datafusion::{
-    execution::SessionStateDefaults,
-    logical_expr::sqlparser::ast::{Expr, Ident, ObjectName},
-};
+use datafusion::{execution::SessionStateDefaults, logical_expr::sqlparser::ast::Expr};
 
 /// The function's own name, by each alias.
 static NAMES: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
@@ -27,18 +24,8 @@ static NAMES: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
 });
 
 /// The own name of the function that `expr` calls by an alias.
-pub(super) fn own_name(expr: &Expr) -> Option<&'static str> {
+pub(crate) fn own_name(expr: &Expr) -> Option<&'static str> {
     let Expr::Function(function) = expr else { return None };
     let [name] = function.name.0.as_slice() else { return None };
     NAMES.get(&folded(name.as_ident()?)).map(String::as_str)
-}
-
-/// Calls all functions in `expr` by their own names.
-pub(super) fn resolve(expr: &mut Expr) {
-    let _: ControlFlow<()> = walk_expressions_mut(expr, |part| {
-        if let (Some(name), Expr::Function(function)) = (own_name(part), part) {
-            function.name = ObjectName::from(vec![Ident::new(name)]);
-        }
-        ControlFlow::Continue(())
-    });
 }

@@ -8,12 +8,11 @@ use ancho_core::{
     limits::chain_sql::{self, Link},
     walk::Walk,
 };
-use ancho_semantics::functions::marker::Marker;
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, CaseWhen, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitorMut,
+    BinaryOperator, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitorMut,
 };
 
-use super::{aliases, measure::MAX_EXPRESSION_DEPTH};
+use super::measure::MAX_EXPRESSION_DEPTH;
 use crate::syntax::function;
 
 /// Chains of up to this many operators stay as they are.
@@ -22,10 +21,6 @@ const SHORT: usize = 32;
 const SHORT_IN_POSTGRESQL: usize = 100;
 /// Most operands that one call takes. It holds a batch of each at once.
 const OPERANDS_PER_CALL: usize = 4096;
-/// From this many levels of CASE on, [`shield`] applies.
-const NESTED_CASES: usize = 6;
-/// From this many levels of calls by an alias on, where the name would take kilobytes, the functions' own names are used.
-const NESTED_ALIASES: usize = 9;
 
 /// Flattens the chains in a part of a statement. It gives up where that is too deep anyway.
 pub(super) fn flatten(node: &mut impl Walk) {
@@ -48,15 +43,7 @@ pub(crate) fn balanced<T>(mut items: Vec<T>, join: impl Fn(T, T) -> T) -> Option
 
 #[derive(Default)]
 struct Flatten {
-    /// One for each expression that is being visited.
-    open: Vec<Levels>,
-}
-
-/// The most levels of CASE, and of calls by an alias, found in an expression so far.
-#[derive(Clone, Copy, Default)]
-struct Levels {
-    cases: usize,
-    aliases: usize,
+    depth: usize,
 }
 
 impl VisitorMut for Flatten {
@@ -74,10 +61,10 @@ impl VisitorMut for Flatten {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if self.open.len() > MAX_EXPRESSION_DEPTH {
+        if self.depth > MAX_EXPRESSION_DEPTH {
             return ControlFlow::Break(());
         }
-        self.open.push(Levels::default());
+        self.depth += 1;
         match expr {
             Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
                 let op = op.clone();
@@ -98,20 +85,8 @@ impl VisitorMut for Flatten {
         ControlFlow::Continue(())
     }
 
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        let is_alias = aliases::own_name(expr).is_some();
-        let mut levels = self.open.pop().unwrap_or_default();
-        levels.cases += usize::from(matches!(expr, Expr::Case { .. }));
-        levels.aliases += usize::from(is_alias);
-        if let Some(outer) = self.open.last_mut() {
-            *outer = Levels { cases: outer.cases.max(levels.cases), aliases: outer.aliases.max(levels.aliases) };
-        }
-        if is_alias && levels.aliases >= NESTED_ALIASES {
-            aliases::resolve(expr);
-        }
-        if levels.cases >= NESTED_CASES {
-            shield(expr);
-        }
+    fn post_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<()> {
+        self.depth -= 1;
         ControlFlow::Continue(())
     }
 }
@@ -158,19 +133,6 @@ fn chain_call(links: &[Link], operands: Vec<Expr>) -> Expr {
         let letters = Expr::value(Value::SingleQuotedString(links.iter().map(|link| link.letter()).collect()));
         function(chain_sql::NAME, [letters, left].into_iter().chain(operands.by_ref().take(links.len())).collect())
     })
-}
-
-/// DataFusion derives the type and the nullability of a CASE in two walks, each of which does both for a CASE in a
-/// function below. A first branch that is never taken and yields NULL settles the nullability without a walk.
-fn shield(expr: &mut Expr) {
-    let Expr::Case { operand, conditions, .. } = expr else { return };
-    let condition = if operand.is_some() { null() } else { function(Marker::Never.name(), Vec::new()) };
-    // The text of a MERGE is parsed twice.
-    if conditions.first().is_some_and(|first| first.result == null() && first.condition == condition) {
-        return;
-    }
-    conditions.insert(0, CaseWhen { condition, result: null() });
-    *expr = function(Marker::Case.name(), vec![mem::replace(expr, null())]);
 }
 
 /// Balances a long run of unions or intersections. The last operation stays on top, where a recursive query has its

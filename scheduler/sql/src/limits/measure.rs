@@ -9,6 +9,8 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, ObjectName, Query, Select, SetExpr, TableFactor, Visitor};
 
+use crate::bind::nesting::NESTED_CASES;
+
 /// Most levels of an expression.
 pub(super) const MAX_EXPRESSION_DEPTH: usize = 500;
 /// Most levels of queries, joins and set operations.
@@ -72,6 +74,7 @@ struct Open {
 struct Measure {
     open: Vec<Open>,
     depth: usize,
+    cases: usize,
     copying: usize,
     factors: usize,
     /// Expressions in the text so far.
@@ -191,13 +194,20 @@ impl Visitor for Measure {
             within(items.len(), MAX_CUBE, "items in a CUBE")?;
         }
         self.depth += levels(expr);
+        self.cases += usize::from(matches!(expr, Expr::Case { .. }));
         self.copying += usize::from(copies(expr));
-        within(self.depth, MAX_EXPRESSION_DEPTH, "levels in an expression")?;
+        // The shield of a deep CASE is a level too.
+        within(
+            self.depth + self.cases.saturating_sub(NESTED_CASES - 1),
+            MAX_EXPRESSION_DEPTH,
+            "levels in an expression",
+        )?;
         within(self.copying, MAX_COPYING_DEPTH, "levels of nested rows, maps and window functions")
     }
 
     fn post_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Error> {
         self.depth -= levels(expr);
+        self.cases -= usize::from(matches!(expr, Expr::Case { .. }));
         self.copying -= usize::from(copies(expr));
         ControlFlow::Continue(())
     }

@@ -5,7 +5,6 @@
 //! | text | `text` | counts tokens and nesting before the parser runs |
 //! | | [`ancho_core::dialect`] | bounds the parser's backtracking |
 //! | syntax tree | `flatten` | balances long chains of AND, OR and UNION; makes one call of other chains |
-//! | | `aliases` | calls deeply nested functions by their own names |
 //! | | `measure` | refuses what is still too deep, or too large once common table expressions are expanded |
 //! | logical plan | `conjuncts` | keeps the optimizer from making a deep chain of many conjuncts again |
 //! | | `constructors` | checks the type of each struct and map as it is built |
@@ -13,7 +12,7 @@
 //! | | `passes` | checks time, cancellation and the plan's `size` between its passes |
 //!
 //! Limits on values, and the functions that these rewrites use, are in [`ancho_core::limits`].
-mod aliases;
+pub(crate) mod aliases;
 mod conjuncts;
 pub(crate) mod constructors;
 mod fence;
@@ -47,7 +46,7 @@ pub use ancho_core::dialect::with_dialect;
 
 pub(crate) use self::flatten::balanced;
 pub use self::partitioning::admit_partitioning;
-pub use crate::compat::guarded::guarded;
+pub use crate::compat::{guarded::guarded, nesting::admit_query};
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
 const BYTES_PER_TOKEN: u64 = 256;
@@ -94,10 +93,7 @@ pub(crate) fn admit(statement: &mut Statement) -> Result<()> {
 }
 
 /// The same for a query.
-///
-/// # Errors
-/// It is beyond a limit even so.
-pub fn admit_query(query: &mut Query) -> Result<()> {
+pub(crate) fn admit_parsed(query: &mut Query) -> Result<()> {
     flatten::flatten(query);
     measure::check(&*query)
 }

@@ -50,7 +50,7 @@ pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
     match parse_unlocated(sql, |parser| parser.parse_statement().map_err(|e| wrong(e.to_string())))? {
         DfStatement::Statement(statement) => match *statement {
             Sql::Query(mut query) => {
-                limits::admit_query(&mut query)?;
+                limits::admit_parsed(&mut query)?;
                 precedence::restore(&mut Shared(&mut query));
                 Ok(query)
             }

@@ -20,7 +20,7 @@ use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
 use super::database::{Database, Definitions, lines, on_large_stack};
 use crate::{
     ast::{clauses::restore_cross_joins, versions::Storing},
-    bind::{BindError, SqlFunction},
+    bind::{BindError, Sought, SqlFunction},
     logical::parameters::bind,
     parse::parse_query,
     passes,
@@ -103,31 +103,48 @@ async fn the_position_of_an_error_reaches_clients() {
     assert!(matches!(error.culprit(), Some(Culprit::Token(2, 3, _))), "{error}");
 }
 
-#[tokio::test]
-async fn a_case_of_mixed_types_has_a_position() {
-    let database = database(SqlDialect::Ancho).await;
-    let sql = "SELECT id,\n  NOT CASE WHEN id = 1 THEN true ELSE ARRAY[1] END FROM x";
-    let BindError { error, span } = database.plan(sql).await.unwrap_err();
-    assert!(error.message.contains("common types in CASE"), "{error}");
-    assert_eq!((span.start.line, span.start.column), (2, 7));
+#[test]
+fn errors_after_binding_are_located() {
+    on_large_stack(|| async {
+        for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
+            for (wrong, column, state) in [
+                ("NOT CASE WHEN id = 1 THEN true ELSE ARRAY[1] END", 5, "42804"),
+                ("CASE WHEN id = 1 THEN 1.5 ELSE true END", 1, "42804"),
+                ("CASE WHEN id = 1 THEN true WHEN id = 2 THEN NULL ELSE id END", 1, "42804"),
+                ("CASE WHEN id = 1 THEN CASE WHEN id = 2 THEN 1 ELSE 2 END ELSE true END", 1, "42804"),
+                ("CASE WHEN id = 1 THEN 'a' WHEN id = 2 THEN id ELSE true END", 1, ""),
+                ("CASE WHEN id = $1 THEN id ELSE true END", 1, "42804"),
+                ("id IN (now(), now())", 1, "42883"),
+                ("id BETWEEN now() AND now()", 1, "42883"),
+                ("1, (id > 1)::date", 5, "42846"),
+                ("try('a'::int), 'a'::text, 1 + 'a'::int", 31, ""),
+            ] {
+                let mut database = database(dialect).await;
+                let sql = format!("SELECT id,\n{wrong} FROM x");
+                let error = rows(&database, &sql).await.unwrap_err().error;
+                database.session.config_mut().set_extension(Arc::new(Sought::of(&error, None).unwrap()));
+                let BindError { error, span } = database.plan(&sql).await.unwrap_err();
+                assert_eq!((span.start.line, span.start.column), (2, column), "{wrong}: {error}");
+                let is_told = dialect.is_postgresql() && !state.is_empty();
+                assert!(!is_told || dialect.reported(error).sqlstate() == state, "{wrong}");
+            }
+        }
+    });
 }
 
-#[tokio::test]
-async fn operands_without_a_common_type_have_a_position() {
-    for dialect in [SqlDialect::Ancho, SqlDialect::PostgreSql] {
-        let database = database(dialect).await;
-        for (wrong, state) in [
-            ("CASE WHEN id = 1 THEN 1.5 ELSE true END", "42804"),
-            ("CASE WHEN id = 1 THEN true WHEN id = 2 THEN NULL ELSE id END", "42804"),
-            ("CASE WHEN id = 1 THEN CASE WHEN id = 2 THEN 1 ELSE 2 END ELSE true END", "42804"),
-            ("id IN (now(), now())", "42883"),
-            ("id BETWEEN now() AND now()", "42883"),
+#[test]
+fn deep_nests_keep_their_names_short() {
+    on_large_stack(|| async {
+        let database = database(SqlDialect::Ancho).await;
+        for (form, named) in [
+            ("ifnull(#, id)", "nvl(#,x.id)"),
+            ("CASE WHEN id IS NULL THEN abs(#) END", "CASE WHEN x.id IS NULL THEN abs(#) END"),
         ] {
-            let BindError { error, span } = database.plan(&format!("SELECT id,\n  {wrong} FROM x")).await.unwrap_err();
-            assert_eq!(span.start.line, 2, "{wrong}: {error}");
-            assert!(!dialect.is_postgresql() || dialect.reported(error).sqlstate() == state, "{wrong}");
+            let nested = |form: &str, id: &str| (0..30).fold(id.to_owned(), |inner, _| form.replace('#', &inner));
+            let plan = database.plan(&format!("SELECT {} FROM x", nested(form, "id"))).await.unwrap();
+            assert_eq!(*plan.schema().field(0).name(), nested(named, "x.id"));
         }
-    }
+    });
 }
 
 #[tokio::test]

@@ -113,6 +113,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::Plan,      "Cannot coerce",                              Invalid(Condition::TypeMismatch)),
     (Variant::Plan,      "Cannot get result type for",                 Invalid(Condition::TypeMismatch)),
     (Variant::Plan,      "Join condition must be boolean",             Invalid(Condition::TypeMismatch)),
+    (Variant::Internal,  "Failed to coerce types ",                    Invalid(Condition::TypeMismatch)),
     (Variant::NotImplemented, "Unsupported CAST from",                 Invalid(Condition::NoCast)),
     // What DataFusion does not support, and reports in another variant or as a syntax tree.
     (Variant::NotImplemented, "Physical plan does not support logical expression", Worded(wording::subquery)),

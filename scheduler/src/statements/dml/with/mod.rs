@@ -20,7 +20,7 @@ use arrow::{
     datatypes::{FieldRef, Schema, SchemaRef},
 };
 use datafusion::sql::parser::Statement as DfStatement;
-use futures::{FutureExt, TryStreamExt, future::BoxFuture};
+use futures::{FutureExt, TryFutureExt, TryStreamExt, future::BoxFuture};
 use parking_lot::Mutex;
 
 use self::parts::Part;
@@ -34,11 +34,6 @@ use crate::{
     write::held::{Held, HeldWrite},
 };
 
-/// A position in the text of a part would mislead.
-fn unlocated(error: Error) -> Error {
-    error.at_position(None)
-}
-
 impl StatementContext {
     /// The columns of the last part, and the parameters of all.
     pub(crate) fn announce_parts<'a>(
@@ -51,7 +46,7 @@ impl StatementContext {
             let engine = self.holding(&held);
             let (mut schema, mut all) = (Arc::new(Schema::empty()), BTreeMap::<String, FieldRef>::new());
             for part in parts {
-                let (columns, parameters) = engine.announce_part(part).boxed().await.map_err(unlocated)?;
+                let (columns, parameters) = engine.announce_part(part).boxed().await.map_err(|e| part.locate(e))?;
                 for field in parameters.fields() {
                     if all.get(field.name()).is_none_or(|known| known.data_type().is_null()) {
                         all.insert(field.name().clone(), Arc::clone(field));
@@ -121,11 +116,11 @@ impl StatementContext {
             let result = if part.writes {
                 let returned = Arc::new(sink());
                 let caller = caller.unnamed().returning(Some(Arc::clone(&returned)));
-                engine.run_update(&part.sql, parameters.cloned(), &caller).boxed().await.map_err(unlocated)?;
+                engine.run_update(&part.sql, parameters.cloned(), &caller).boxed().await.map_err(|e| part.locate(e))?;
                 check_overlap(part, &held.writes.lock())?;
                 returned.take(Arc::new(Schema::empty()))?
             } else {
-                caller.unless_gone(engine.select_part(part, parameters).boxed()).await?
+                caller.unless_gone(engine.select_part(part, parameters).map_err(|e| part.locate(e)).boxed()).await?
             };
             count_bytes(&mut bytes, &result)?;
             held.results.lock().push(result);

@@ -1,9 +1,10 @@
 //! Splits a statement with DML in `WITH` into ordinary statements, each of which can read the results of the earlier ones.
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     limits::too_large,
     sql_text::{Text, Verb, significant},
 };
+use ancho_frontend::positions::moved;
 
 use crate::write::held::result_function;
 
@@ -16,10 +17,22 @@ pub(crate) struct Part {
     pub(super) writes: bool,
     /// An `INSERT` without `ON CONFLICT`.
     pub(super) only_adds: bool,
+    written: Text,
+    /// Where each piece of `sql` starts, there and in the written statement.
+    origins: Vec<(usize, usize)>,
+}
+
+impl Part {
+    /// Moves the position of an error into the written statement.
+    pub(crate) fn locate(&self, error: Error) -> Error {
+        let piece = |at: usize| self.origins.iter().rfind(|(start, _)| *start <= at);
+        moved(error, &self.sql, &self.written, |at| piece(at).map_or(at, |(start, origin)| origin + (at - start)))
+    }
 }
 
 /// A query of the `WITH` clause.
 struct Named<'a> {
+    start: usize,
     name: &'a str,
     /// From the name to `AS`.
     head: &'a str,
@@ -40,32 +53,37 @@ pub(crate) fn split(sql: &Text) -> Result<Vec<Part>> {
     if queries.len() > MAX_QUERIES {
         return Err(too_large(format!("a WITH clause that changes rows may have {MAX_QUERIES} queries")));
     }
-    let part = |defined: &[String], body: &str| Part {
-        sql: match defined {
-            [] => Text::new(body),
-            _ => Text::new(&format!("{keywords}{} {body}", defined.join(", "))),
-        },
-        writes: writes(body),
-        only_adds: Verb::of(body) == Verb::Insert && !mentions(body, "conflict"),
+    let part = |defined: &[(usize, String)], start: usize, body: &str| {
+        let (mut text, mut origins) = (String::new(), Vec::new());
+        for (origin, query) in defined {
+            text.push_str(if origins.is_empty() { keywords } else { ", " });
+            origins.push((text.len(), *origin));
+            text.push_str(query);
+        }
+        text.extend((!defined.is_empty()).then_some(' '));
+        origins.push((text.len(), start));
+        text.push_str(body);
+        let only_adds = Verb::of(body) == Verb::Insert && !mentions(body, "conflict");
+        Part { sql: Text::new(&text), writes: writes(body), only_adds, written: sql.clone(), origins }
     };
-    let mut defined: Vec<String> = Vec::new();
-    for (index, &Named { name, head, body }) in queries.iter().enumerate() {
-        let result = format!("{head}(SELECT * FROM {}())", result_function(parts.len()));
+    let mut defined: Vec<(usize, String)> = Vec::new();
+    for (index, &Named { start, name, head, body }) in queries.iter().enumerate() {
+        let result = (start, format!("{head}(SELECT * FROM {}())", result_function(parts.len())));
         if writes(body) {
-            parts.push(part(&defined, body));
+            parts.push(part(&defined, start + head.len() + 1, body));
             defined.extend(mentions(body, "returning").then_some(result));
             continue;
         }
-        defined.push(format!("{head}({body})"));
+        defined.push((start, format!("{head}({body})")));
         // All readers must get the same rows, also of `random()` or `LIMIT`.
         let later = queries[index + 1..].iter().map(|query| query.body).chain([main]);
         if later.filter(|reader| mentions(reader, name)).count() > 1 {
-            parts.push(part(&defined, &format!("SELECT * FROM {name}")));
+            parts.push(part(&defined, start, &format!("SELECT * FROM {name}")));
             defined.pop();
             defined.push(result);
         }
     }
-    parts.push(part(&defined, main));
+    parts.push(part(&defined, sql.len() - main.len(), main));
     Ok(parts)
 }
 
@@ -85,7 +103,7 @@ fn clause(sql: &str) -> Option<(&str, Vec<Named<'_>>, &str)> {
             depth == 0
         })?;
         let (head, body) = (&sql[name.start..open.start], &sql[open.start + 1..close.start]);
-        queries.push(Named { name: name.text, head, body });
+        queries.push(Named { start: name.start, name: name.text, head, body });
         if tokens.next_if(|token| token.is(",")).is_none() {
             return Some((keywords, queries, &sql[tokens.next()?.start..]));
         }

@@ -38,14 +38,6 @@ impl Error {
         self
     }
 
-    /// The value that a cast cannot read, with its quotes.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unreadable_value(&self) -> Option<&str> {
-        let (value, _) = self.message.rsplit_once(" cannot be read as ")?;
-        matches!(self.condition, Some(Condition::BadCast | Condition::BadDateTime)).then_some(value)
-    }
-
     /// The unknown or ambiguous name, whether or not the error has a position.
     #[doc(hidden)]
     #[must_use]

@@ -13,6 +13,7 @@ const STARTS: &[(&str, Refinement)] = &[
     ("cannot infer common argument type for comparison ", Of(UnknownFunction)),
     ("there isn't a common type to coerce ", Of(UnknownFunction)),
     ("can not find compatible types to compare ", Of(UnknownFunction)),
+    ("failed to coerce types ", Of(UnknownFunction)),
     ("cannot create filter with non-boolean ", Of(TypeMismatch)),
     ("incompatible inputs for Union", Of(TypeMismatch)),
     ("types don't match ", Of(TypeMismatch)),

@@ -83,6 +83,7 @@ const STATEMENTS: &[(&str, &str, &str)] = &[
     ("SELECT atan2(d, d) FROM t", "42883", "there is no function atan2"),
     ("SELECT abs()", "42883", "there is no function abs()"),
     ("SELECT array_append(1, 1)", "42883", "there is no function array_append"),
+    ("SELECT d BETWEEN TRUE AND FALSE FROM t", "42804", "failed to coerce types Date32 and Boolean"),
     ("SELECT CAST(1 AS NOTYPE)", "42704", "type NOTYPE does not exist"),
     ("SELECT $1", "42P02", "placeholder '$1'"),
     ("CREATE TABLE n (a INT, PRIMARY KEY (b))", "42703", "column for primary key"),

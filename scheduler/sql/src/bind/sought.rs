@@ -1,0 +1,122 @@
+//! The position of an error that arose after binding, where nothing has a span.
+//!
+//! The failed statement is bound again, and each part is coerced and folded alone. The first that fails alike is at fault.
+use std::sync::Arc;
+
+use ancho_core::{
+    error::{self, Condition, Error, ErrorKind},
+    tree::Tree,
+};
+use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers};
+use arrow::{array::RecordBatch, datatypes::FieldRef};
+use datafusion::{
+    common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
+    logical_expr::{Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, TryCast, lit, sqlparser::tokenizer::Span},
+};
+
+use super::{
+    Binder,
+    error::{BindError, Result},
+    scope::{Scope, project},
+};
+use crate::{
+    dialect::assigned,
+    logical::{parameters, result_types::folded},
+};
+
+/// Most parts of a query that are tried.
+const MAX_TRIALS: usize = 1000;
+
+/// The error to locate, as an extension of a session. Binding then fails with it at its position.
+#[derive(Debug, Clone)]
+pub struct Sought {
+    /// It has no position.
+    pub error: Error,
+    /// The values that the statement failed with.
+    pub parameters: Option<RecordBatch>,
+    /// The columns of a table that the first columns of the result are assigned to.
+    pub targets: Vec<FieldRef>,
+}
+
+impl Sought {
+    /// If the error may be one of types or of a literal, and points at nothing yet.
+    #[must_use]
+    pub fn of(error: &Error, parameters: Option<&RecordBatch>) -> Option<Self> {
+        use Condition::{BadCast, BadDateTime, NoCast, Refined, TypeMismatch, UnknownFunction};
+        let is_of_types = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported)
+            && matches!(
+                error.condition,
+                None | Some(BadCast | BadDateTime | NoCast | TypeMismatch | UnknownFunction | Refined(_))
+            );
+        (is_of_types && error.culprit().is_none()).then(|| Self {
+            error: error.clone(),
+            parameters: parameters.cloned(),
+            targets: Vec::new(),
+        })
+    }
+}
+
+impl Binder<'_> {
+    /// Fails if `trial` fails with the sought error. SQL without positions is not tried.
+    fn seek(&mut self, span: impl FnOnce() -> Span, trial: impl FnOnce(&Self) -> error::Result<()>) -> Result<()> {
+        let Some(sought) = self.sought.clone().filter(|_| self.trials < MAX_TRIALS) else { return Ok(()) };
+        let span = span();
+        if span == Span::empty() {
+            return Ok(());
+        }
+        self.trials += 1;
+        match trial(self) {
+            Err(own) if own.message == sought.error.message => Err(BindError { error: sought.error.clone(), span }),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn seek_in_plan(&mut self, plan: &LogicalPlan, span: impl FnOnce() -> Span) -> Result<()> {
+        self.seek(span, |binder| binder.try_plan(plan.clone()))
+    }
+
+    pub(super) fn seek_in(&mut self, value: &Expr, scope: &Scope<'_>, span: impl FnOnce() -> Span) -> Result<()> {
+        if matches!(value, Expr::Column(_) | Expr::Literal(..)) {
+            return Ok(());
+        }
+        self.seek(span, |binder| binder.try_value(binder.completed(value.clone(), scope)?, scope.schema))
+    }
+
+    pub(super) fn seek_in_assignment(
+        &mut self,
+        value: &Expr,
+        to: &FieldRef,
+        scope: &Scope<'_>,
+        span: Span,
+    ) -> Result<()> {
+        let (to, schema) = (to.data_type(), scope.schema);
+        self.seek(|| span, |binder| binder.try_value(assigned(binder.dialect, value.clone(), to, schema)?, schema))
+    }
+
+    fn try_plan(&self, plan: LogicalPlan) -> error::Result<()> {
+        let typed = unify_numbers(widen(parameters::points_in_time(plan)?)?)?;
+        let values = self.sought.as_ref().and_then(|sought| sought.parameters.as_ref());
+        folded(&parameters::bind(typed, values)?, self.session)?;
+        Ok(())
+    }
+
+    fn try_value(&self, value: Expr, schema: &DFSchema) -> error::Result<()> {
+        let rows =
+            LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::new(schema.clone()) });
+        self.try_plan(project(rows, vec![value.clone().alias("value")])?)?;
+        // Only physical planning finds that there is no such cast.
+        value.apply(|part| {
+            if let Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) = part {
+                let null = ScalarValue::try_from(&expr.get_type(schema)?)?;
+                let (expr, field) = (Box::new(lit(null)), Arc::clone(field));
+                let alone = match part {
+                    Expr::Cast(_) => Expr::Cast(Cast { expr, field }),
+                    _ => Expr::TryCast(TryCast { expr, field }),
+                };
+                self.session.create_physical_expr(alone, schema)?;
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        Ok(())
+    }
+}
