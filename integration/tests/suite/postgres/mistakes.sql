@@ -162,8 +162,12 @@ UPDATE nope SET a = 1
 UPDATE p SET age = 1 WHERE nope
 UPDATE p SET age = 1, age = 2
 UPDATE p SET age = max(age)
-UPDATE p SET age = 'x'
-UPDATE p SET born = ok
+^ UPDATE p SET age = 'x'
+^ UPDATE p SET born = ok
+^ INSERT INTO p (id, name, age) VALUES (7, 'c', 'x')
+^ WITH q AS (SELECT 1),\n u AS (UPDATE p SET nope = 1 RETURNING id) SELECT * FROM u
+^ WITH u AS (UPDATE p SET age = 1 RETURNING id) INSERT INTO o (nope) SELECT id FROM u
+^ WITH u AS (UPDATE p SET born = ok RETURNING id) SELECT * FROM u
 UPDATE p SET age = -1
 UPDATE p SET name = NULL
 UPDATE p SET name = name || name
