@@ -196,12 +196,8 @@ impl Visitor for Measure {
         self.depth += levels(expr);
         self.cases += usize::from(matches!(expr, Expr::Case { .. }));
         self.copying += usize::from(copies(expr));
-        // The shield of a deep CASE is a level too.
-        within(
-            self.depth + self.cases.saturating_sub(NESTED_CASES - 1),
-            MAX_EXPRESSION_DEPTH,
-            "levels in an expression",
-        )?;
+        let shields = self.cases.saturating_sub(NESTED_CASES - 1);
+        within(self.depth + shields, MAX_EXPRESSION_DEPTH, "levels in an expression")?;
         within(self.copying, MAX_COPYING_DEPTH, "levels of nested rows, maps and window functions")
     }
 
