@@ -99,7 +99,8 @@ impl Binder<'_> {
             Some(ast::JoinConstraint::On(condition)) => {
                 let on = self.unnamed(|binder| binder.condition(condition, scope))?;
                 let on = self.finish(on, condition, scope)?.of_row("ON")?;
-                return joined(left, right, kind, Some(on));
+                let rows = joined(left, right, kind, Some(on))?;
+                return self.seek_in_plan(&rows.plan, || condition.span()).map(|()| rows);
             }
             Some(ast::JoinConstraint::Using(names)) => names.iter().map(key_name).collect::<Result<Vec<_>>>()?,
             Some(ast::JoinConstraint::Natural) => {

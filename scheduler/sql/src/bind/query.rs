@@ -53,7 +53,7 @@ impl Binder<'_> {
         let is_as_written = self.naming.is_as_written || naming.is_as_written;
         self.naming = naming;
         self.naming.is_as_written = is_as_written;
-        rows
+        rows.and_then(|rows| self.seek_in_plan(&rows.plan, || query.span()).map(|()| rows))
     }
 
     fn query_in_scope(&mut self, query: &ast::Query, role: Role<'_>, outer: Option<&Scope<'_>>) -> Result<Relation> {

@@ -37,6 +37,7 @@ const DUPLICATE_COLUMNS: &str = "duplicate_columns";
 
 const REWRITES: &[(&str, Pass)] = &[
     ("double_columns", Pass::Result(mark_double_columns)),
+    ("nesting", Pass::Query(|query| done(|| super::nesting::rewrite(query)))),
     ("query_clauses", Pass::Query(clauses::resolve)),
     ("forms", Pass::Query(|query| forms::simplify(&mut Shared(query)))),
     ("calls", Pass::Query(|query| calls::rewrite(&mut Shared(query)))),
@@ -50,6 +51,7 @@ const REWRITES: &[(&str, Pass)] = &[
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    ("misplaced_aggregates", Pass::Plan(|plan| super::misplaced::check(&plan).map(|()| plan))),
 ];
 
 const FIRST_OF_PLAN: usize = OF_STATEMENT.len() + REWRITES.len();
