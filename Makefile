@@ -21,6 +21,7 @@
 #   make bench-refresh    the copy of PostgreSQL tables, and the lag of their changes (SCALE=1 RATE=5000 DURATION=2m)
 #   make bench-short      look-ups and small writes, against DuckDB and PostgreSQL  (SCALE=1 EXECUTORS=2 SHORT_ARGS="--only inserts")
 #   make bench-dashboard  short queries against DuckDB, and beside other work       (SCALE=1 EXECUTORS=2 DASHBOARD_ARGS="--only import")
+#   make bench-aged       tables that are written to, against DuckDB                (EXECUTORS=2 AGED_ARGS="--only updates")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
 #   make manual   build the manual as a site with search, and check its links       (MANUAL_DIR=/tmp/manual)
@@ -72,7 +73,7 @@ STORAGE_ARGS ?=
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-storage check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh bench-short bench-dashboard bench-aged bench-storage check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -210,6 +211,9 @@ bench-short: release
 bench-dashboard: release
 	@sh deploy/setup.sh postgres
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench dashboard --scale $(SCALE) --executors $(EXECUTORS) $(DASHBOARD_ARGS)
+
+bench-aged: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench aged --executors $(EXECUTORS) $(AGED_ARGS)
 
 bench-storage: release
 	@sh deploy/setup.sh postgres

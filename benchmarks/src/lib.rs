@@ -11,6 +11,7 @@
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
 //! * `dashboard`: short queries next to DuckDB, and beside other work on the same cluster;
+//! * `aged`: keyed tables that are written to, next to DuckDB;
 //! * [`findings`]: the figures and failures of a run in sections;
 //! * [`clients`]: concurrent clients, checked answers and alternating rounds, for such sections;
 //! * [`load`]: how fast files load, next to DuckDB;
@@ -21,6 +22,9 @@
 //!
 //! With the feature `no-bench`, only what `ancho demo` needs is built.
 
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub mod aged;
 #[cfg(not(feature = "no-bench"))]
 pub mod clients;
 pub mod compare;

@@ -75,7 +75,7 @@ mod conditions {
     mod full {
         use std::fs;
 
-        use crate::{bench, bench_with};
+        use crate::{aims, bench, bench_with};
 
         #[test]
         fn web_and_log_queries_agree_with_duckdb() {
@@ -137,6 +137,44 @@ mod conditions {
             }
             assert_eq!(text.matches("scheduler's CPU for each query").count(), 6, "{text}");
             assert!(text.contains("long queries beside short ones, by CPU time"), "{text}");
+        }
+
+        #[test]
+        fn aged_measures_every_target_and_agrees_with_duckdb() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let flags = "--rows 5000 --repeat 1 --settle 1s --buckets 2 --data-dir data";
+            let (text, report) = bench_with(dir.path(), &format!("aged {flags}"));
+            assert!(text.ends_with("failures: 0\n"), "{text}");
+            assert_eq!(
+                aims(&report),
+                [1.0, 0.8, 2.0, 0.7, 3.0, 2.0, 2.0, 2.0, 4.0, 4.0, 4.0, 1.2, 1.2, 1.0, 1.0],
+                "{text}"
+            );
+            let measures = report["measures"].as_array().expect("measures");
+            for measure in measures {
+                assert!(measure["ancho"].is_number() && measure["peer_figure"].as_f64() > Some(0.0), "{measure}");
+            }
+            let compaction = measures.iter().find(|measure| measure["name"] == "rows that compaction rewrote");
+            assert_eq!(compaction.and_then(|measure| measure["peer_figure"].as_f64()), Some(1030.0), "{text}");
+            assert_eq!(text.matches(", first run").count(), 12, "{text}");
+            assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
+        }
+
+        #[test]
+        fn parts_give_the_stored_answers_beside_a_recorded_duckdb() {
+            let dir = tempfile::tempdir().expect("a directory");
+            let flags = "--scale 0.01 --buckets 2 --repeat 1 --queries 1,9,13 --data-dir data";
+            let (text, report) =
+                bench_with(dir.path(), &format!("tpch --parts 3 --verify --peers duckdb --cold {flags}"));
+            assert_eq!(report["verified_against"], "reference answers at scale 0.01");
+            assert_eq!(report["summaries"][0]["queries"], 3, "{text}");
+            assert!(report["stored_bytes"]["duckdb"].as_u64() > Some(0), "{report}");
+
+            let (text, report) = bench(dir.path(), "tpch --parts 2 --queries 1,6 --verify --clients 4");
+            assert_eq!(report["verified_against"], "answers of duckdb");
+            assert!(report["concurrent"]["results"][1]["queries_per_second"].is_number(), "{text}");
+            assert_eq!(text.matches("); ÷ duckdb: ").count(), 2, "{text}");
+            assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
         }
 
         #[test]

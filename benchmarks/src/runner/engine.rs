@@ -96,6 +96,18 @@ pub trait SqlEngine: Send {
     fn stored_paths(&self) -> Vec<PathBuf> {
         Vec::new()
     }
+
+    /// The peak memory that it had at this point, if it only repeats recorded runs.
+    #[doc(hidden)]
+    fn recorded_peak_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// The size that its files had, if it only repeats recorded runs.
+    #[doc(hidden)]
+    fn recorded_stored_bytes(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// Runs each script on its client, in a task of its own. The first failure cancels the others.

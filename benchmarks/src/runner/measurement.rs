@@ -1,6 +1,7 @@
 //! What a suite finds beside the median times: first runs, peak memory, stored sizes, and when each run took place.
 
 use super::conditions::each_file;
+use super::duckdb::DuckDbEngine;
 use super::engine::SqlEngine;
 use super::report::Report;
 use crate::resident::peak_resident_bytes;
@@ -10,7 +11,7 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Added to both sides of a ratio, so that a few milliseconds do not decide it.
-pub(super) const ADDED_MS: f64 = 10.0;
+pub(crate) const ADDED_MS: f64 = 10.0;
 
 /// A whole run. Its JSON and its text add to those of the report.
 #[derive(Debug, Serialize)]
@@ -68,11 +69,30 @@ pub fn unix_seconds() -> f64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64()
 }
 
+/// The size of an engine's files.
+pub(crate) fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
+    let mut bytes = engine.recorded_stored_bytes().unwrap_or(0);
+    for path in engine.stored_paths() {
+        each_file(&path, &mut |file| file.metadata().map(|found| bytes += found.len()))?;
+    }
+    Ok(bytes)
+}
+
 impl Observations {
     /// Records a run that has just ended, and the engine's peak memory so far.
     pub fn add_run(&mut self, label: String, engine: &dyn SqlEngine, start: f64, elapsed: Option<Duration>) {
         let ms = elapsed.map(|time| time.as_secs_f64() * 1e3);
         self.runs.push(Run { label, engine: engine.name().to_owned(), start, end: unix_seconds(), ms });
+        self.add_peaks(engine);
+    }
+
+    /// Records the engine's peak memory so far.
+    pub fn add_peaks(&mut self, engine: &dyn SqlEngine) {
+        if let Some(peak) = engine.recorded_peak_bytes().filter(|peak| *peak > 0) {
+            let name = engine.name().to_owned();
+            let process = self.processes.entry(name.clone()).or_default().entry(name).or_default();
+            process.peak_bytes = process.peak_bytes.max(peak);
+        }
         for (name, pid) in engine.process_ids() {
             let Some(peak) = peak_resident_bytes(pid) else { continue };
             let process = self.processes.entry(engine.name().to_owned()).or_default().entry(name).or_default();
@@ -89,9 +109,9 @@ impl Observations {
     }
 
     pub(super) fn add_stored_size(&mut self, engine: &dyn SqlEngine) -> anyhow::Result<()> {
-        for path in engine.stored_paths() {
-            let bytes = self.stored_bytes.entry(engine.name().to_owned()).or_default();
-            each_file(&path, &mut |file| file.metadata().map(|found| *bytes += found.len()))?;
+        let bytes = stored_bytes(engine)?;
+        if bytes > 0 {
+            self.stored_bytes.insert(engine.name().to_owned(), bytes);
         }
         Ok(())
     }
@@ -153,12 +173,18 @@ impl fmt::Display for Measurement {
 
 impl fmt::Display for Observations {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sum = |processes: &BTreeMap<String, Process>| -> u64 {
+            processes.values().map(|process| process.peak_bytes).sum()
+        };
+        let peer = DuckDbEngine::NAME;
         for (engine, processes) in &self.processes {
-            let sum: u64 = processes.values().map(|process| process.peak_bytes).sum();
-            write!(f, "peak memory of {engine}: {} MiB", sum >> 20)?;
+            write!(f, "peak memory of {engine}: {} MiB", sum(processes) >> 20)?;
             if processes.len() > 1 {
                 let each = processes.iter().map(|(name, process)| format!("{name} {}", process.peak_bytes >> 20));
                 write!(f, " ({})", each.collect::<Vec<_>>().join(", "))?;
+            }
+            if let Some(theirs) = self.processes.get(peer).filter(|_| engine != peer) {
+                write!(f, "; ÷ {peer}: {:.2}", sum(processes) as f64 / sum(theirs) as f64)?;
             }
             writeln!(f)?;
         }

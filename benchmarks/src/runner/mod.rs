@@ -25,6 +25,8 @@ mod growth;
 #[cfg(not(feature = "no-bench"))]
 mod measurement;
 #[cfg(not(feature = "no-bench"))]
+mod recording;
+#[cfg(not(feature = "no-bench"))]
 mod report;
 #[cfg(not(feature = "no-bench"))]
 mod suite;
@@ -51,8 +53,13 @@ pub use flight_sql::FlightSqlEngine;
 #[doc(hidden)]
 pub use growth::Growth;
 #[cfg(not(feature = "no-bench"))]
+pub(crate) use measurement::{ADDED_MS, stored_bytes};
+#[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
 pub use measurement::{Measurement, Observations, unix_seconds};
+#[cfg(not(feature = "no-bench"))]
+#[doc(hidden)]
+pub use recording::record;
 #[cfg(not(feature = "no-bench"))]
 pub use report::{EngineResult, QueryReport, Report};
 #[cfg(not(feature = "no-bench"))]

@@ -112,6 +112,25 @@ pub fn write_parquet(
     Ok(data)
 }
 
+/// Writes only part `part` of `parts` (counted from 1), as `files` files of each large table. The small tables are in
+/// the first part. Returns the rows of each table that has some.
+///
+/// # Errors
+/// As [`write_parquet`].
+#[doc(hidden)]
+pub fn write_part(dir: &Path, scale: f64, part: u32, parts: u32, files: u32) -> anyhow::Result<BTreeMap<String, u64>> {
+    ensure!((1..=parts).contains(&part), "part {part} of {parts} does not exist");
+    let mut jobs = prepare(dir, files)?;
+    jobs.retain(|job| part == 1 || job.table.bucket_column().is_some());
+    for job in jobs.iter_mut().filter(|job| job.table.bucket_column().is_some()) {
+        job.part += (part - 1) * files;
+        job.parts *= parts;
+    }
+    let totals = Totals::new(scale);
+    run_jobs(&jobs, |job| write_file(job, scale, &totals, &|_| {}))?;
+    Ok(totals.per_table())
+}
+
 /// One file to write.
 struct Job {
     table: Table,

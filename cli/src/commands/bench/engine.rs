@@ -27,6 +27,11 @@ impl ClusterEngine {
         let sql = FlightSqlEngine::from_channel(NAME, connection::channel(url).await?);
         Ok(Self { options: options.clone(), executor_flags: executor_flags.to_vec(), url: url.to_owned(), sql })
     }
+
+    /// The IDs of its processes, the scheduler first.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.process_ids().into_iter().map(|(_, pid)| pid).collect()
+    }
 }
 
 #[async_trait]

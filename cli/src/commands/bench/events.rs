@@ -10,7 +10,7 @@ use anyhow::Context;
 
 use super::{
     peers::{self, External},
-    suite::{PeerArgs, SuiteArgs, bucket_count},
+    suite::{PeerArgs, SuiteArgs, Tables, bucket_count},
     working_dir,
 };
 use crate::tpch::bar;
@@ -69,7 +69,11 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         let data = data.context("the generator ended early")??;
         let start_peers =
             async |_: Vec<PathBuf>| peers::external(&args.suite, duckdb, clickhouse, &data, options).await;
-        outcomes.push(args.suite.measure(&dir, &data, args.buckets, Workload::Events, options, start_peers).await?);
+        outcomes.push(
+            args.suite
+                .measure(&dir, Tables::Files(&data), args.buckets, Workload::Events, options, start_peers)
+                .await?,
+        );
     }
     args.suite.conclude(Benchmark::Events, &outcomes)
 }

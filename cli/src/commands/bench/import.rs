@@ -11,7 +11,6 @@ use ancho_benchmarks::{
     dataset::Dataset,
     findings::{Findings, percentile},
     load::Checksum,
-    python::PythonEnv,
     runner::{DuckDbEngine, Observations, SqlEngine, unix_seconds},
 };
 use anyhow::{Context, ensure};
@@ -20,8 +19,8 @@ use tokio::process::Command;
 use super::{
     OutputArgs,
     conditions::program,
-    cores,
     engine::{ClusterEngine, NAME},
+    peers::{empty_duckdb, quoted},
     with_processes,
 };
 use crate::{connection::Connection, local::UpOptions, tpch::check_rows};
@@ -128,15 +127,14 @@ async fn table_bytes(connection: &mut Connection) -> anyhow::Result<u64> {
 }
 
 async fn in_duckdb(dir: &Path, memory: u64, data: &Dataset, observed: &mut Observations) -> anyhow::Result<Stored> {
-    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
     let scratch = tempfile::tempdir_in(dir).context("create a directory for DuckDB")?;
-    let (file, empty) = (scratch.path().join("import.duckdb"), Dataset { tables: Vec::new(), ..data.clone() });
-    let mut engine = DuckDbEngine::start_with(&python, &file, &empty, cores(), None).await?;
+    let mut engine = empty_duckdb(scratch.path(), None).await?;
+    let file = engine.stored_paths().pop().context("DuckDB has no file")?;
     engine.restart_with(Some(memory), false).await?;
     let mut script = String::new();
     for table in &data.tables {
-        let files = data.dir.join(&table.name).join("*.parquet").display().to_string().replace('\'', "''");
-        script += &format!("CREATE TABLE {} AS SELECT * FROM read_parquet('{files}'); ", table.name);
+        let files = quoted(&data.dir.join(&table.name).join("*.parquet"));
+        script += &format!("CREATE TABLE {} AS SELECT * FROM read_parquet({files}); ", table.name);
     }
     timed(STEPS[0], &mut engine, &format!("{script}CHECKPOINT"), observed).await?;
     let imported = fs::metadata(&file)?.len();

@@ -1,17 +1,21 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
+mod aged;
 mod conditions;
 mod control;
+mod counters;
 mod dashboard;
 mod engine;
 mod events;
 mod import;
 mod load;
 mod partitions;
+mod parts;
 mod peers;
 mod recovery;
 mod refresh;
 mod scale_out;
 mod secure_cost;
+mod settle;
 mod short;
 mod storage;
 mod suite;
@@ -31,12 +35,12 @@ use ancho_benchmarks::{
     runner::Workload,
     tpch::{AnswerKey, DEFAULT_BUCKETS, QUERIES},
 };
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{Subcommand, ValueEnum};
 
 use self::{
     storage::StorageArgs,
-    suite::{PeerArgs, SuiteArgs, bucket_count, write_file},
+    suite::{PeerArgs, SuiteArgs, Tables, bucket_count, write_file},
     tpcds::TpcdsArgs,
 };
 use super::{server::stop_signal, up::report};
@@ -77,6 +81,8 @@ pub enum BenchCommand {
 pub(crate) enum AddedBenchmark {
     /// Short queries with fresh literals beside DuckDB, and beside long queries, an import and a shortage of memory
     Dashboard(dashboard::Args),
+    /// Queries during scattered writes, deletes by key and updates of one column, beside DuckDB
+    Aged(aged::Args),
 }
 
 impl AddedBenchmark {
@@ -84,6 +90,7 @@ impl AddedBenchmark {
         warn_if_unoptimised();
         match self {
             Self::Dashboard(args) => Box::pin(dashboard::run(args)).await,
+            Self::Aged(args) => Box::pin(aged::run(args)).await,
         }
     }
 }
@@ -117,6 +124,14 @@ pub struct TpchArgs {
         "peers", "url", "chart", "memory", "segment_cache", "restart", "cold", "writes", "growth", "reuse", "binary"
     ])]
     secure_cost: bool,
+    /// Generate and append the tables in this many parts, keep no files, and run one engine at a time (Linux only)
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=10_000),
+        conflicts_with_all = ["url", "writes", "new_texts", "secure_cost"]
+    )]
+    parts: Option<u32>,
 }
 
 /// Measures.
@@ -153,7 +168,9 @@ fn warn_if_unoptimised() {
 
 async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     let scales = args.suite.options(Benchmark::Tpch, 1..=QUERIES.len(), args.verify)?;
-    args.suite.check_peers(args.compare.peers.iter().any(|peer| *peer != Peer::Duckdb))?;
+    let other_peers = args.compare.peers.iter().any(|peer| *peer != Peer::Duckdb);
+    args.suite.check_peers(other_peers)?;
+    ensure!(args.parts.is_none() || !other_peers, "--parts is not supported with other peers than DuckDB");
     let dir = working_dir(args.suite.data_dir.as_deref())?;
     let mut wanted = args.compare.peers.clone();
     if args.suite.chart.is_some() || (args.verify && args.suite.conditions.only_for_duckdb().is_some()) {
@@ -166,6 +183,11 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     }
     let mut outcomes = Vec::new();
     for options in &scales {
+        if let Some(count) = args.parts {
+            let duckdb = wanted.contains(&Peer::Duckdb) || (args.verify && !stored);
+            outcomes.push(Box::pin(parts::measure(&args.suite, &dir, count, args.buckets, duckdb, options)).await?);
+            continue;
+        }
         let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
         let tables = data.dataset();
         if args.secure_cost {
@@ -174,7 +196,11 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
         let start_peers = async |executor_dirs: Vec<PathBuf>| {
             peers::start(&args.suite, &wanted, &data, &executor_dirs, options).await
         };
-        outcomes.push(args.suite.measure(&dir, &tables, args.buckets, Workload::Tpch, options, start_peers).await?);
+        outcomes.push(
+            args.suite
+                .measure(&dir, Tables::Files(&tables), args.buckets, Workload::Tpch, options, start_peers)
+                .await?,
+        );
     }
     args.suite.conclude(Benchmark::Tpch, &outcomes)
 }

@@ -1,8 +1,11 @@
 //! The systems that run the same queries as the cluster.
-use std::path::PathBuf;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use ancho_benchmarks::{
-    dataset::Dataset,
+    dataset::{Benchmark, Dataset},
     python::PythonEnv,
     runner::{ClickHouseEngine, DataFusionEngine, DuckDbEngine, SqlEngine, SuiteOptions},
     tpch::GeneratedData,
@@ -10,7 +13,7 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::{Peer, suite::SuiteArgs};
+use super::{Peer, cores, suite::SuiteArgs};
 
 /// The systems that run every benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -48,6 +51,18 @@ pub(super) async fn start_duckdb(data: &Dataset, options: &SuiteOptions) -> anyh
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
     let database = data.dir.with_added_extension("duckdb");
     DuckDbEngine::start_with(&python, &database, data, options.cores, Some(options.timeout)).await
+}
+
+/// Starts DuckDB on a new file in `dir`, without tables.
+pub(super) async fn empty_duckdb(dir: &Path, timeout: Option<Duration>) -> anyhow::Result<DuckDbEngine> {
+    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
+    let empty = Dataset { benchmark: Benchmark::Tpch, dir: dir.to_owned(), version: String::new(), tables: Vec::new() };
+    DuckDbEngine::start_with(&python, &dir.join("tables.duckdb"), &empty, cores(), timeout).await
+}
+
+/// A path as a string literal.
+pub(super) fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', "''"))
 }
 
 /// Starts DuckDB and ClickHouse, each if it is wanted.

@@ -10,8 +10,8 @@ use std::{
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset},
     runner::{
-        ClientsReport, DuckDbEngine, FlightSqlEngine, Growth, Measurement, SqlEngine, SuiteOptions, Workload, chart,
-        run_clients, run_under,
+        ClientsReport, DuckDbEngine, FlightSqlEngine, Growth, Measurement, Observations, SqlEngine, SuiteOptions,
+        Workload, chart, run_clients, run_under,
     },
 };
 use anyhow::{Context, bail, ensure};
@@ -25,6 +25,7 @@ use super::{
     conditions::{ConditionArgs, program},
     cores,
     engine::{ClusterEngine, NAME},
+    parts::Parts,
     with_processes,
 };
 use crate::{
@@ -88,10 +89,20 @@ pub(super) struct SuiteArgs {
     pub(super) conditions: ConditionArgs,
 }
 
+/// Where the rows of a cluster come from.
+#[derive(Clone, Copy)]
+pub(super) enum Tables<'a> {
+    Files(&'a Dataset),
+    /// Not for `--url`.
+    Parts(&'a Parts),
+}
+
 /// The run at one scale.
 pub(super) struct Outcome {
     pub(super) measured: Measurement,
     concurrent: Option<ClientsReport>,
+    /// The peak memory up to the end of the concurrent clients.
+    with_clients: Option<Observations>,
     /// Rows of the largest table.
     rows: u64,
 }
@@ -204,20 +215,24 @@ impl SuiteArgs {
     pub(super) async fn measure(
         &self,
         dir: &Path,
-        data: &Dataset,
+        tables: Tables<'_>,
         buckets: u32,
         workload: Workload<'_>,
         options: &SuiteOptions,
         start_peers: impl AsyncFnOnce(Vec<PathBuf>) -> anyhow::Result<Vec<Box<dyn SqlEngine>>>,
     ) -> anyhow::Result<Outcome> {
+        let data = match tables {
+            Tables::Files(data) => data,
+            Tables::Parts(parts) => &parts.data,
+        };
         if let Some(url) = &self.url {
             let mut engines = vec![loaded_engine(NAME, self.login.access(url)?, data, buckets).await?];
             engines.extend(start_peers(Vec::new()).await?);
             return self.run(data, workload, &mut engines, options).await;
         }
         let (reuse, flags) = (self.conditions.reuse, self.conditions.executor_flags());
-        let program = Some(program(self.conditions.binary.as_deref())?);
-        let mut up = UpOptions { program, ..self.cluster(dir).options() };
+        let program = program(self.conditions.binary.as_deref())?;
+        let mut up = UpOptions { program: Some(program.clone()), ..self.cluster(dir).options() };
         if reuse {
             up.data_dir = data.dir.with_added_extension(format!("cluster-{}x{buckets}", self.executors));
         }
@@ -226,10 +241,17 @@ impl SuiteArgs {
         let measure = async |url: String, executor_dirs: Vec<PathBuf>| -> anyhow::Result<Outcome> {
             let mut cluster = ClusterEngine::connect(&up, &flags, &url).await?;
             if loaded {
-                check_rows(&mut Connection::open(&url).await?, data).await?;
+                // Only their load knew the row counts of parts.
+                if matches!(tables, Tables::Files(_)) {
+                    check_rows(&mut Connection::open(&url).await?, data).await?;
+                }
                 cluster.run("SELECT 1").await?;
             } else {
-                loaded_engine(NAME, Access::at(&url), data, buckets).await?;
+                if let Tables::Parts(parts) = tables {
+                    parts.append(&mut cluster, &program, &url, buckets).await?;
+                } else {
+                    loaded_engine(NAME, Access::at(&url), data, buckets).await?;
+                }
                 write_file(&up.data_dir.join(LOADED), &data.version)?;
                 // The load must not count in peak memory, nor warm a cache for the first runs.
                 cluster.restart_processes().await?;
@@ -262,14 +284,20 @@ impl SuiteArgs {
         let mut out = io::stdout();
         let conditions = self.conditions.begin(data, engines).await?;
         let measured = run_under(&conditions, workload, engines, options, &mut out).await?;
-        let mut concurrent = None;
+        let (mut concurrent, mut with_clients) = (None, None);
         if let Some(clients) = self.clients {
             let report =
                 run_clients(workload, engines, &measured.report, usize::from(clients), options.timeout).await?;
-            write!(out, "\n{report}")?;
+            let mut peaks = Observations::default();
+            for engine in engines.iter() {
+                peaks.add_peaks(engine.as_ref());
+            }
+            write!(out, "\nwith concurrent clients:\n{peaks}{report}")?;
             concurrent = Some(report);
+            with_clients = Some(peaks);
         }
-        Ok(Outcome { measured, concurrent, rows: data.tables.iter().map(|table| table.rows).max().unwrap_or(0) })
+        let rows = data.tables.iter().map(|table| table.rows).max().unwrap_or(0);
+        Ok(Outcome { measured, concurrent, with_clients, rows })
     }
 
     /// Reports the growth between two outcomes, writes the files of the last one, and fails if a query did.
@@ -282,6 +310,8 @@ impl SuiteArgs {
             measured: &'a Measurement,
             #[serde(skip_serializing_if = "Option::is_none")]
             growth: Option<Growth>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            with_clients: Option<&'a Observations>,
         }
         let (last, earlier) = outcomes.split_last().context("nothing was measured")?;
         let report = &last.measured.report;
@@ -291,10 +321,8 @@ impl SuiteArgs {
         }
         if let Some(file) = &self.json {
             let report = serde_json::from_str(&report.to_json_with(last.concurrent.as_ref())?)?;
-            write_file(
-                file,
-                &(serde_json::to_string_pretty(&Json { report, measured: &last.measured, growth })? + "\n"),
-            )?;
+            let json = Json { report, measured: &last.measured, growth, with_clients: last.with_clients.as_ref() };
+            write_file(file, &(serde_json::to_string_pretty(&json)? + "\n"))?;
         }
         if let Some(file) = &self.chart {
             write_file(file, &chart(report, benchmark, DuckDbEngine::NAME)?)?;

@@ -10,7 +10,7 @@ use anyhow::Context;
 
 use super::{
     peers::{self, External},
-    suite::{PeerArgs, SuiteArgs, bucket_count},
+    suite::{PeerArgs, SuiteArgs, Tables, bucket_count},
     working_dir,
 };
 use crate::tpch::bar;
@@ -47,7 +47,9 @@ pub(super) async fn run(args: TpcdsArgs) -> anyhow::Result<()> {
         // A later run may pick other queries.
         let needed = if args.suite.conditions.reuse { all.clone() } else { data.dataset_for(&options.queries) };
         let start_peers = async |_: Vec<PathBuf>| peers::external(&args.suite, duckdb, clickhouse, &all, options).await;
-        outcomes.push(args.suite.measure(&dir, &needed, args.buckets, workload, options, start_peers).await?);
+        outcomes.push(
+            args.suite.measure(&dir, Tables::Files(&needed), args.buckets, workload, options, start_peers).await?,
+        );
     }
     args.suite.conclude(Benchmark::Tpcds, &outcomes)
 }

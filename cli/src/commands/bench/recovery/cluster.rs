@@ -13,7 +13,7 @@ use nix::{
 
 use super::{PATIENCE, numbers};
 use crate::{
-    commands::bench::{Cluster, hosts, nodes, report, stop_cluster, until_signal},
+    commands::bench::{Cluster, counters::counter, hosts, nodes, report, stop_cluster, until_signal},
     connection::Connection,
     local::{self, ClusterFile, UpOptions},
 };
@@ -125,15 +125,9 @@ impl Replicated {
 
     /// The sum of a counter over its labels and the schedulers.
     pub(super) async fn counter(&self, name: &str) -> anyhow::Result<u64> {
-        let (client, mut sum) = (reqwest::Client::builder().no_proxy().build()?, 0);
-        for scheduler in self.file()?.schedulers {
-            let response = client.get(format!("http://{}/metrics", scheduler.metrics)).send().await?;
-            let text = response.error_for_status()?.text().await?;
-            for (_, value) in text.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' ')) {
-                sum += value.parse::<u64>()?;
-            }
-        }
-        Ok(sum)
+        let urls: Vec<String> =
+            self.file()?.schedulers.iter().map(|scheduler| format!("http://{}/metrics", scheduler.metrics)).collect();
+        counter(&urls, name).await
     }
 }
 

@@ -3,7 +3,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    time::{Duration, Instant},
 };
 
 use ancho_benchmarks::{
@@ -17,21 +16,14 @@ use anyhow::{Context, ensure};
 use super::Args;
 use crate::{
     commands::{
-        bench::{Cluster, command_on, conditions::program, engine::NAME, hosts, nodes, stop_cluster},
+        bench::{Cluster, command_on, conditions::program, engine::NAME, hosts, nodes, settle::settle, stop_cluster},
         up::report,
     },
-    connection::Connection,
     local::{self, ClusterFile, UpOptions},
 };
 
 /// Executors of the cluster with plain imports.
 pub(super) const IMPORT_EXECUTORS: usize = 4;
-
-/// A cluster has settled after this long without a move or other work.
-const QUIET: Duration = Duration::from_secs(3);
-/// An executor that uses more CPU seconds in a second is copying or compacting.
-const IDLE_CPU: f64 = 0.1;
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) struct Clusters {
     pub(super) program: PathBuf,
@@ -153,21 +145,7 @@ impl Clusters {
 
     /// Waits until tables have spread, partitions have moved and compaction has ended.
     pub(super) async fn settle(&self) -> anyhow::Result<()> {
-        let mut connection = Connection::open(&self.url).await?;
-        let (start, mut quiet_since, mut last) = (Instant::now(), Instant::now(), None);
-        while quiet_since.elapsed() < QUIET {
-            ensure!(start.elapsed() < SETTLE_TIMEOUT, "the cluster is still busy after {SETTLE_TIMEOUT:?}");
-            let before = self.clocks()?;
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            let busy = self.used_since(&before)?.iter().skip(1).any(|seconds| *seconds > IDLE_CPU);
-            let status = connection.cluster_status().await?;
-            let placed: Vec<u64> = status.executors.iter().map(|executor| executor.partitions).collect();
-            let changed = last.replace(placed.clone()).is_some_and(|last| last != placed);
-            if busy || changed || !status.moves.is_empty() || status.unassigned() > 0 {
-                quiet_since = Instant::now();
-            }
-        }
-        Ok(())
+        settle(&self.url, &self.pids).await
     }
 
     /// The bytes that executors have sent on the open connections to their ports, as the kernel counts them.
