@@ -1,5 +1,8 @@
 //! Expressions: what each kind of node is bound by, and the checks of a whole one.
-use std::{mem::replace, ops::ControlFlow};
+use std::{
+    mem::{replace, take},
+    ops::ControlFlow,
+};
 
 use ancho_core::{
     dialect::folded,
@@ -11,7 +14,6 @@ use ancho_core::{
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},
-    error::DataFusionError,
     logical_expr::{
         Between, Case, Expr, ExprSchemable, Operator, binary_expr,
         expr::InList,
@@ -19,7 +21,6 @@ use datafusion::{
             ast::{self, Spanned},
             tokenizer::Span,
         },
-        type_coercion::other::get_coerce_type_for_case_expression,
     },
 };
 
@@ -71,13 +72,20 @@ impl Binder<'_> {
     pub(super) fn finish(&mut self, expr: Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<Bound> {
         let span = written.span();
         let expr = self.completed(expr, scope).at(|| span)?;
-        if let Some(error) = type_error(&expr, scope.schema) {
+        if let Err(BindError { error, .. }) = self.check_types(&expr, written, scope) {
             let was_locating = replace(&mut self.is_locating, true);
             let located = if was_locating { None } else { self.expr(written, scope).err() };
             self.is_locating = was_locating;
             return Err(BindError { error, span: located.map_or(span, |located| located.span) });
         }
         Ok(Bound { sql_type: self.type_of(&expr, scope), expr, span })
+    }
+
+    fn check_types(&mut self, expr: &Expr, written: &ast::Expr, scope: &Scope<'_>) -> Result<()> {
+        match type_error(expr, scope.schema) {
+            Some(error) => Err(error.into()),
+            None => self.seek_in(expr, scope, || written.span()),
+        }
     }
 
     pub(super) fn completed(&self, mut expr: Expr, scope: &Scope<'_>) -> Result<Expr> {
@@ -98,7 +106,7 @@ impl Binder<'_> {
     /// A part of an expression.
     pub(super) fn expr(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Expr> {
         self.step()?;
-        let numbers = self.numbers;
+        let (numbers, beside) = (self.numbers, take(&mut self.nesting));
         let bound = match numbers != Numbers::Exact && scope.keys.contains(&written) {
             true => self.group_key_among_doubles(written, scope),
             false => {
@@ -107,10 +115,11 @@ impl Binder<'_> {
             }
         };
         self.numbers = numbers;
-        let checked = bound.and_then(|expr| match self.is_locating.then(|| type_error(&expr, scope.schema)) {
-            Some(Some(error)) => Err(error.into()),
-            _ => Ok(expr),
-        });
+        self.nesting.include(beside);
+        let checked = match bound {
+            Ok(expr) if self.is_locating => self.check_types(&expr, written, scope).map(|()| expr),
+            other => other,
+        };
         checked.at(|| written.span())
     }
 
@@ -271,7 +280,7 @@ impl Binder<'_> {
                 if booleans::has_candidate(written) {
                     booleans::adapt(&mut bound, scope.schema)?;
                 }
-                Ok(bound)
+                Ok(if matches!(written, Sql::Case { .. }) { self.nesting.shielded(bound) } else { bound })
             }
             _ => self.special_call(written, scope),
         }
@@ -375,7 +384,7 @@ impl Bound {
 
 /// The error of an operator or call that takes no such operands. The analyzer decides on types that it converts first.
 fn type_error(expr: &Expr, schema: &DFSchema) -> Option<Error> {
-    let Some((culprit, error)) = mistyped(expr, schema, false) else { return mixed_case(expr, schema) };
+    let (culprit, error) = mistyped(expr, schema, false)?;
     let is_settled = |operand: &Expr| is_plain(&numbers::type_of(operand, schema)) && !has_case(operand);
     let unsettled = culprit.apply_children(|operand| {
         Ok(if is_settled(operand) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
@@ -391,36 +400,6 @@ fn is_plain(own: &DataType) -> bool {
 /// Until it is coerced, a `CASE` has the type of its first branch.
 fn has_case(expr: &Expr) -> bool {
     has(expr, |part| matches!(part, Expr::Case(_)))
-}
-
-/// The error of a `CASE` whose results have no common type.
-fn mixed_case(expr: &Expr, schema: &DFSchema) -> Option<Error> {
-    let of_case = |case: &Case| {
-        let results = || case.when_then_expr.iter().map(|(_, then)| then.as_ref()).chain(case.else_expr.as_deref());
-        // A string literal may yet be read as another type.
-        if results().any(|result| has_case(result) || numbers::text_of(result).is_some()) {
-            return None;
-        }
-        let types = Vec::from_iter(results().map(|result| numbers::type_of(result, schema)));
-        let is_settled =
-            |own: &DataType| is_plain(own) || matches!(own, DataType::List(of) if is_plain(of.data_type()));
-        let (thens, otherwise) = types.split_at(case.when_then_expr.len());
-        if !types.iter().all(is_settled) || get_coerce_type_for_case_expression(thens, otherwise.first()).is_some() {
-            return None;
-        }
-        let thens = Vec::from_iter(thens.iter().map(DataType::to_string)).join(", ");
-        let otherwise = otherwise.first().cloned().unwrap_or(DataType::Null);
-        // The analyzer's words, which decide on the SQLSTATE.
-        let message =
-            format!("Failed to coerce then ({thens}) and else ({otherwise}) to common types in CASE WHEN expression");
-        Some(Error::from(DataFusionError::Plan(message)))
-    };
-    let mut error = None;
-    let _ = expr.apply(|part| {
-        error = if let Expr::Case(case) = part { of_case(case) } else { None };
-        Ok(if error.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    });
-    error
 }
 
 /// The innermost operator or call without a type. Finding the type of one checks its operands of these kinds too.

@@ -1,10 +1,11 @@
 //! The binder: one pass from a syntax tree to a logical plan, which resolves names and types.
 //!
-//! * `scope` says what a name means, `types`, `uuid_lists` and `registered` which SQL type a value has, and `error` where a statement is wrong.
+//! * `scope` says what a name means, `types`, `lists`, `uuid_lists` and `registered` which SQL type a value has,
+//!   and `error` and `sought` where a statement is wrong.
 //! * `statement`, `query`, `cte`, `search`, `set_ops` and `values` bind whole queries.
 //! * `from`, `join`, `table_functions` and `pivot` bind `FROM`.
 //! * `select` orders the steps of a `SELECT`: `items`, `group`, `window`, `unnest` and `order`.
-//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `rows` and `forms`.
+//! * `expr` binds expressions, with `literals`, `parameters`, `operators`, `casts`, `subqueries`, `calls`, `aggregates`, `lambdas`, `nesting`, `rows` and `forms`.
 //!
 //! Each node gets the typed rules of its [dialect](crate::dialect). A form that is short for another one is expanded where
 //! it is met; the statement's tree never changes. Plan columns keep their written names, unless two would clash.
@@ -20,7 +21,9 @@ mod group;
 mod items;
 mod join;
 mod lambdas;
+mod lists;
 mod literals;
+pub(crate) mod nesting;
 mod operators;
 mod order;
 mod parameters;
@@ -32,6 +35,7 @@ mod scope;
 mod search;
 mod select;
 mod set_ops;
+mod sought;
 mod statement;
 mod subqueries;
 mod table_functions;
@@ -62,6 +66,7 @@ use self::{
     expr::Budget,
     items::Naming,
     literals::Numbers,
+    nesting::Nesting,
     parameters::GivenTypes,
     scope::{Relation, Scope},
     statement::Insertion,
@@ -69,8 +74,8 @@ use self::{
 };
 pub use self::{
     parameters::{has_parameter_in_values, with_parameter_types},
-    rows::without_row_texts,
     scope::reference_of,
+    sought::Sought,
 };
 use crate::ast::versions::Storing;
 
@@ -106,7 +111,7 @@ pub struct SqlFunction {
 ///
 /// # Errors
 /// The statement is wrong, or beyond a limit.
-pub(crate) async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+pub(crate) async fn plan(session: &SessionState, statement: Statement, is_for_client: bool) -> Result<LogicalPlan> {
     let mut binder = Binder::new(session);
     for name in session.resolve_table_references(&statement)? {
         let name = binder.resolved(name);
@@ -117,7 +122,7 @@ pub(crate) async fn plan(session: &SessionState, statement: Statement) -> Result
             binder.tables.insert(name, provider_as_source(table));
         }
     }
-    binder.statement(statement).await
+    binder.statement(statement, is_for_client).await
 }
 
 /// A condition on the rows of a plan, which reads no table.
@@ -166,6 +171,7 @@ struct Binder<'a> {
     row_types: HashSet<Vec<String>>,
     numbers: Numbers,
     naming: Naming,
+    nesting: Nesting,
     budget: Budget,
     /// The forms whose expansions are being bound, outermost first.
     expanding: Vec<ast::Expr>,
@@ -174,6 +180,9 @@ struct Binder<'a> {
     calls_deep: usize,
     /// Whether the type of each node is checked, to locate an error.
     is_locating: bool,
+    sought: Option<Arc<Sought>>,
+    /// How many parts have been tried for that error.
+    trials: usize,
     /// How many queries with `GROUP BY` there have been.
     groupings: usize,
     /// Numbers the columns that the statement does not name.
@@ -201,11 +210,14 @@ impl<'a> Binder<'a> {
             row_types: HashSet::new(),
             numbers: Numbers::Exact,
             naming: Naming::default(),
+            nesting: Nesting::default(),
             budget: Budget::default(),
             expanding: Vec::new(),
             lambdas_deep: 0,
             calls_deep: 0,
             is_locating: false,
+            sought: session.config().get_extension(),
+            trials: 0,
             groupings: 0,
             hidden_names: 0,
         }
