@@ -163,8 +163,8 @@ mod tests {
         ] {
             let (root, location) = (storage.root.clone(), "s3://lake/f".to_owned());
             let part = FilePart { root, location, bytes, columns: vec![Mapping::default()], condition };
-            let batches = read(&storage, part, [1_u64, 4, 8].into_iter().collect(), batch.schema(), 2).await.unwrap();
-            let batches: Vec<RecordBatch> = batches.try_collect().await.unwrap();
+            let opened = open(&storage, part, [1_u64, 4, 8].into_iter().collect(), batch.schema(), 2).await.unwrap();
+            let batches: Vec<RecordBatch> = opened.batches.try_collect().await.unwrap();
             let ids = batches.iter().flat_map(|batch| batch.column(0).as_primitive::<Int64Type>().values().to_vec());
             assert_eq!(ids.collect::<Vec<i64>>(), expected);
         }
