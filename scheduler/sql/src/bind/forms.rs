@@ -339,6 +339,9 @@ impl Binder<'_> {
             _ => return Ok(None),
         };
         let columns = self.columns_of_table(&table, scope)?;
+        if self.is_postgresql() && columns[0].is_scalar && plain(argument).is_some() {
+            return Ok(None);
+        }
         let mut members = Vec::new();
         for own in &columns {
             members.extend([lit(&own.name), self.json_member(own.value(), scope.schema)?]);

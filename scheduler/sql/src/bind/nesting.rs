@@ -2,8 +2,8 @@
 use ancho_semantics::functions::marker::Marker;
 use datafusion::logical_expr::Expr;
 
-/// From this many levels of `CASE` on, each is shielded.
-pub(crate) const NESTED_CASES: usize = 6;
+use crate::limits::NESTED_CASES;
+
 /// From this many levels of calls by an alias on, where the name would take kilobytes, the functions' own names are used.
 pub(crate) const NESTED_ALIASES: usize = 9;
 

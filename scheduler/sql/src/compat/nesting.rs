@@ -9,8 +9,8 @@ use ancho_semantics::functions::marker::Marker;
 use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Ident, ObjectName, Query, Value, VisitorMut};
 
 use crate::{
-    bind::nesting::{NESTED_ALIASES, NESTED_CASES, Nesting},
-    limits::{admit_parsed, aliases::own_name},
+    bind::nesting::{NESTED_ALIASES, Nesting},
+    limits::{NESTED_CASES, admit_parsed, aliases::own_name},
     syntax::function,
 };
 

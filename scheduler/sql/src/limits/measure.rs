@@ -9,8 +9,8 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Expr, ObjectName, Query, Select, SetExpr, TableFactor, Visitor};
 
-use crate::bind::nesting::NESTED_CASES;
-
+/// From this many levels of `CASE` on, the binder shields each, which adds a level.
+pub(crate) const NESTED_CASES: usize = 6;
 /// Most levels of an expression.
 pub(super) const MAX_EXPRESSION_DEPTH: usize = 500;
 /// Most levels of queries, joins and set operations.

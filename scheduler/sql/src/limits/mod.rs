@@ -44,8 +44,8 @@ use tokio_util::sync::CancellationToken;
 
 pub use ancho_core::dialect::with_dialect;
 
-pub(crate) use self::flatten::balanced;
 pub use self::partitioning::admit_partitioning;
+pub(crate) use self::{flatten::balanced, measure::NESTED_CASES};
 pub use crate::compat::{guarded::guarded, nesting::admit_query};
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
