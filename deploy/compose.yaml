@@ -2,7 +2,7 @@
 # Build the image first: docker build -f deploy/Dockerfile -t ancho .
 #
 # The first start creates a CA, a certificate and admin's password in volumes. ANCHO_SECURITY=insecure turns TLS and
-# authentication off. See README.md.
+# authentication off. See docker.md.
 name: ancho
 
 x-image: &image
@@ -61,7 +61,7 @@ services:
         if [ -e $$last ]; then was=$$(cat $$last); elif [ -n "$$(ls /var/lib/ancho)" ]; then was=insecure; else was=require; fi
         if [ -z "$$ANCHO_SECURITY" ] && [ "$$was" != require ]; then
           echo "This cluster has run without authentication, and the default would lock out its clients." >&2
-          echo "Keep it as it is with ANCHO_SECURITY=$$was, or secure it with ANCHO_SECURITY=require; see deploy/README.md." >&2
+          echo "Keep it as it is with ANCHO_SECURITY=$$was, or secure it with ANCHO_SECURITY=require; see deploy/securing.md." >&2
           exit 1
         fi
         ancho-init-secrets /etc/ancho "$$ANCHO_HOSTS"

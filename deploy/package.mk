@@ -26,7 +26,7 @@ done; \
 "$(PACKAGED)" completions bash >"$$to/share/bash-completion/completions/ancho"; \
 "$(PACKAGED)" completions zsh >"$$to/share/zsh/site-functions/_ancho"; \
 "$(PACKAGED)" completions fish >"$$to/share/fish/vendor_completions.d/ancho.fish"; \
-install -m 644 LICENSE deploy/README.md deploy/examples/cluster.yaml "$$to/share/doc/ancho/"
+install -m 644 LICENSE deploy/*.md deploy/examples/cluster.yaml "$$to/share/doc/ancho/"
 endef
 
 .PHONY: install dist
@@ -45,7 +45,7 @@ dist: $(if $(BINARY),,release)
 	sha256sum "$$name.tar.gz" >"$$name.tar.gz.sha256"; \
 	echo "built $$PWD/$$name.tar.gz"
 
-# See "What is tested" in deploy/README.md.
+# See deploy/testing.md.
 GUEST_DIR ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/guest
 .PHONY: test-deploy
 test-deploy:

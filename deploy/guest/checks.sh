@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs in the guest, at each boot. It follows deploy/README.md.
+# Runs in the guest, at each boot. It follows deploy/systemd.md and deploy/docker.md.
 set -eu
 [ "$(cat /etc/hostname)" = guest ] && [ -e /mnt/base.tar ] || { echo "this script is for the guest: run  make test-deploy" >&2; exit 1; }
 cd /root

@@ -29,7 +29,7 @@ security:
   # cannot read what was generated before: there, set adminSecret and one of the other two.
   # A Secret with the key `password`.
   adminSecret: ""
-  # A Secret with ca.crt, tls.crt and tls.key; deploy/README.md says what the certificate needs.
+  # A Secret with ca.crt, tls.crt and tls.key; deploy/kubernetes.md says what the certificate needs.
   tlsSecret: ""
   # A cert-manager issuer whose CA serves only this cluster, such as {name: ancho-ca, kind: Issuer}.
   issuerRef: {}
@@ -45,7 +45,7 @@ service:
   type: ClusterIP
 
 scheduler:
-  # 1, 3 or 5. This forms the Raft group at the first install; see deploy/README.md before changing it.
+  # 1, 3 or 5. This forms the Raft group at the first install; see deploy/kubernetes.md before changing it.
   replicas: 3
   # Further flags. Statements on tables with one replica wait for an executor's pod to be replaced, which can outlast
   # the default --partition-wait of 30 s.

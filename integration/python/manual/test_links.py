@@ -54,6 +54,6 @@ class PagesTest(unittest.TestCase):
         self.assertCountEqual([name for name in chapters() if name.startswith("docs/")], manual_pages())
 
     def test_pages_are_short(self) -> None:
-        sizes = {name: _written_bytes((REPOSITORY / name).read_text(encoding="utf-8")) for name in manual_pages()}
+        sizes = {name: _written_bytes((REPOSITORY / name).read_text(encoding="utf-8")) for name in chapters()}
         large = {name: size for name, size in sizes.items() if size > _MAX_PAGE_BYTES}
         self.assertFalse(large, f"split these pages, which have over {_MAX_PAGE_BYTES} bytes")

@@ -12,7 +12,7 @@
 {{- $distance := sub (get $steps $mode) (get $steps $installed) -}}
 {{- if or (gt $distance 1) (lt $distance -1) -}}
 {{- $next := index $modes (add (get $steps $installed) (ternary 1 -1 (gt $distance 0))) -}}
-{{- fail (printf "this release runs with security.mode=%s, and its nodes cannot talk to nodes with %s. Keep it with --set security.mode=%s, or take the next step with --set security.mode=%s; see \"Securing an existing deployment\" in deploy/README.md" $installed $mode $installed $next) -}}
+{{- fail (printf "this release runs with security.mode=%s, and its nodes cannot talk to nodes with %s. Keep it with --set security.mode=%s, or take the next step with --set security.mode=%s; see \"Securing an existing deployment\" in deploy/securing.md" $installed $mode $installed $next) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-//! The dependency rules of `ARCHITECTURE.md`.
+//! The dependency rules of `ARCHITECTURE.md` and `docs/architecture/invariants.md`.
 use std::fs;
 
 use super::{imports::graph, members, product_sources, root};

@@ -100,14 +100,18 @@ fn the_architecture_names_what_exists_and_nothing_else() {
     }
 
     // What looks like a path of the project must be one.
-    let is_path = |word: &&&str| {
+    let is_path = |word: &str| {
         let plain = word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "/_-.".contains(c));
         let folder = word.ends_with('/') && word.len() > 1 && !word.starts_with(['/', '.']);
         let file = word.contains('/') && (word.ends_with(".rs") || word.ends_with(".md"));
         plain && (folder || file)
     };
-    let gone: Vec<&&str> = named.iter().filter(is_path).filter(|path| !root().join(path).exists()).collect();
-    assert!(gone.is_empty(), "ARCHITECTURE.md names what does not exist: {gone:?}");
+    for page in ["ARCHITECTURE.md", "docs/architecture/invariants.md", "docs/architecture/registries.md"] {
+        let text = fs::read_to_string(root().join(page)).expect(page);
+        let named: Vec<&str> = text.split('`').skip(1).step_by(2).collect();
+        let gone: Vec<&&str> = named.iter().filter(|word| is_path(word) && !root().join(word).exists()).collect();
+        assert!(gone.is_empty(), "{page} names what does not exist: {gone:?}");
+    }
 }
 
 #[test]
