@@ -22,7 +22,8 @@ ADVICE = """The public Rust API has changed.
 + Make a new item pub(crate), or #[doc(hidden)] if another crate needs it.
 - Keep a released item at its path, as an adapter in the crate's compat module.
 If the change is intended, mark new enums and option structs #[non_exhaustive] and run `make api`.
-A released gRPC message, enum or service never grows: see "A wire or stored format" in docs/contributing/adding-things.md.
+A released gRPC message, enum or service never grows:
+see "A wire or stored format" in docs/contributing/adding-things.md.
 """
 DIFFERENCES_SHA256 = "8c1ffe83e1df02b0c69c0d6b38ff2ffb77fd9d9efcd91ad2a7813821c9d42698"
 CLOSED = """differences.txt has changed. It gets no further line, ever: restore it from git.
