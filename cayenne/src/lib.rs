@@ -44,7 +44,7 @@
 //! | `error` | the one error type |
 //! | `stats`, `failpoint` | summaries of rows; hooks for tests |
 //!
-//! The crate knows nothing of other nodes. `OVERVIEW.md` beside this file's folder describes the layout, and `design/` the
+//! The crate knows nothing of other nodes. `OVERVIEW.md` beside this file's folder describes the layout, the
 //! write and read paths and what happens after a crash. Start reading at [`Partition`], then [`StagedWriter`], then [`scan`].
 
 mod aggregate;
