@@ -3,20 +3,34 @@ use ancho_common::{
     error::{Culprit, Error, ErrorKind, Result},
     sql_text::{Text, Verb, position_of, significant},
 };
-use ancho_frontend::positions::at_offset;
+use ancho_frontend::positions::{at_offset, moved};
 use ancho_sql::passes::Sought;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 
-use crate::context::StatementContext;
+use crate::{context::StatementContext, statements::views::written_query};
 
 impl StatementContext {
     /// Adds a position to an error that arose after binding, by binding the statement again.
     pub(super) async fn located<T>(&self, sql: &Text, values: Option<&RecordBatch>, outcome: Result<T>) -> Result<T> {
-        let Some(sought) = outcome.as_ref().err().and_then(|error| Sought::of(error, values)) else { return outcome };
-        let (error, again) = (sought.error.clone(), Box::new(self.seeking(sought)));
-        let found = self.request.before_deadline(again.plan_statement(sql, None).boxed()).await.err();
-        Err(found.filter(|found| found.clone().at_position(None) == error).unwrap_or(error))
+        let error = match outcome {
+            Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported) => error,
+            other => return other,
+        };
+        // The query of a view is bound as stored SQL, in which no error has a position.
+        let view = error.culprit().is_none().then(|| written_query(sql)).flatten();
+        let sought = match Sought::of(&error, values) {
+            Some(sought) => sought,
+            None if view.is_some() => Sought { error: error.clone(), parameters: None, targets: Vec::new() },
+            None => return Err(error),
+        };
+        let (planned, start) = view.map_or_else(|| (sql.clone(), 0), |(query, at)| (Text::new(&query), at));
+        let again = Box::new(self.seeking(sought));
+        let found = self.request.before_deadline(again.plan_statement(&planned, None).boxed()).await.err();
+        Err(match found.filter(|found| found.clone().at_position(None) == error) {
+            Some(found) => moved(found, &planned, sql, |at| start + at),
+            None => error,
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Condition, Error, Result},
     release::ClusterVersion,
     spec::query::StoredQuery,
+    sql_text::significant,
 };
 use ancho_control::state::{
     ClusterState, Command, Comments, ObjectChange, Schema, TableName, View, functions::Bindings,
@@ -246,6 +247,17 @@ fn query_text(sql: &str) -> Result<String> {
     let at = tokens.iter().position(|(token, _)| matches!(token, Token::Word(word) if word.keyword == Keyword::AS));
     let at = at.ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
     Ok(tokens.drain(at + 1..).map(|(_, text)| text).collect::<String>().trim().to_owned())
+}
+
+/// The query of a `CREATE VIEW`, and its byte offset. `None` for any other statement.
+pub(crate) fn written_query(sql: &str) -> Option<(String, usize)> {
+    let mut head = significant(sql).take_while(|token| !token.is("as"));
+    if !head.next()?.is("create") || !head.take(4).any(|token| token.is("view")) {
+        return None;
+    }
+    let (query, start) = (query_text(sql).ok()?, significant(sql).find(|token| token.is("as"))?.start + "as".len());
+    let at = start + sql.get(start..)?.find(&query)?;
+    Some((query, at))
 }
 
 /// The query of `CREATE RECURSIVE VIEW` as the `WITH RECURSIVE` that it is short for.

@@ -28,7 +28,7 @@ pub(super) async fn differences(ancho: &Client, oracle: &Client) -> Vec<String> 
 pub(super) async fn check_flight(flight: &Flight) -> Result<()> {
     for (sql, states, text) in [
         ("CREATE SCHEMA errs", ["42P07", "42P06"], "schema errs already exists"),
-        ("UPDATE errs.p SET age = 1, age = 2", ["42701", "42601"], "column age is set twice"),
+        ("UPDATE errs.p SET age = 1, age = 2", ["42701", "42601"], "column age is set twice at Line: 1, Column: 28"),
         ("DELETE FROM errs.p WHERE name::int = 1 AND id < 2", ["22018", "22P02"], "'ann' cannot be read as Int32"),
         (
             "UPDATE errs.p SET age = -1",

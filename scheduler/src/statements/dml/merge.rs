@@ -9,7 +9,7 @@ use ancho_sql::parse::{parse_query, spellings::NOTHING};
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
     Expr as SqlExpr, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, OutputClause,
-    Query, TableFactor,
+    Query, Spanned, TableFactor,
 };
 
 use super::{
@@ -159,10 +159,11 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
     };
     if indices.len() != row.content.len() {
         return Err(Error::invalid(format!(
-            "MERGE … INSERT names {} columns of table {} and gives {} values",
+            "MERGE … INSERT names {} columns of table {} and gives {} values{}",
             indices.len(),
             table.name,
-            row.content.len()
+            row.content.len(),
+            values.span().start
         )));
     }
     let mut new: Vec<Option<SqlExpr>> = vec![None; columns];
@@ -170,7 +171,7 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
         let name = table.schema.0.field(index).name();
         let value = checked(&generation, table.schema.0.field(index), value, Some(overriding))?;
         if !overriding.ignores(&generation, name) && new[index].replace(value).is_some() {
-            return Err(Error::invalid(format!("column {} is given twice", table.schema.0.field(index).name())));
+            return Err(Error::invalid(format!("column {name} is given twice{}", values.span().start)));
         }
     }
     let declared = table.constraints()?.defaults;

@@ -335,7 +335,11 @@ fn assigned(assignments: &[Assignment], table: &Table) -> Result<Vec<Option<SqlE
                     let items = ancho_sql::ast::array_subqueries::row(query, names.len())?;
                     names.iter().zip(&items).try_for_each(|(name, value)| assign(&mut values, name, value, table))?;
                 }
-                _ => return Err(Error::unsupported("SET (…) = … needs as many values in parentheses as columns")),
+                _ => {
+                    let text =
+                        format!("SET (…) = … needs as many values in parentheses as columns{}", value.span().start);
+                    return Err(Error::unsupported(text));
+                }
             },
         }
     }
@@ -355,7 +359,7 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
     match values[index].replace(value) {
         None => Ok(()),
         Some(_) => {
-            let text = format!("column {} is set twice", table.schema.0.field(index).name());
+            let text = format!("column {} is set twice{}", table.schema.0.field(index).name(), name.span().start);
             Err(Error::invalid(text).with(Condition::DuplicateColumn).in_postgresql(Condition::Syntax))
         }
     }

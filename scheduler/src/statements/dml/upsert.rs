@@ -29,7 +29,7 @@ use datafusion::{
         sqlparser::{
             ast::{
                 AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert,
-                Query, SqliteOnConflict, Value, Visitor,
+                Query, Spanned, SqliteOnConflict, Value, Visitor,
             },
             tokenizer::Span,
         },
@@ -218,8 +218,9 @@ impl Upsert {
             2.. if !skips_any => "several keys; name one with ON CONFLICT (columns)",
             _ => return Ok(keys.into_iter().map(|(_, key)| key).collect()),
         };
+        let at = self.target.as_ref().map_or_else(Span::empty, Spanned::span).start;
         let error =
-            Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name)).with(Condition::BadPosition);
+            Error::invalid(format!("ON CONFLICT: table {} has {problem}{at}", table.name)).with(Condition::BadPosition);
         Err(match &self.target {
             Some(ConflictTarget::OnConstraint(_)) => error.in_postgresql(Refinement::UnknownObject),
             Some(ConflictTarget::Columns(columns))
