@@ -44,7 +44,7 @@ const V4_FUNCTIONS: &[&str] = &[
 
 /// Those whose argument is a lambda, or is evaluated like one.
 #[rustfmt::skip]
-const V4_WITH_LAMBDA: &[&str] = &[
+pub(crate) const V4_WITH_LAMBDA: &[&str] = &[
     "any_match", "array_any_match", "array_filter", "array_first", "array_transform", "filter", "list_any_match",
     "list_filter", "list_first", "list_transform", "transform", "transform_values", "try",
 ];

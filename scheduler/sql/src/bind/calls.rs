@@ -51,11 +51,19 @@ const EQUIVALENTS: [(&str, &str); 10] = [
     ("lcase", "lower"), ("locate", "strpos"), ("rand", "random"), ("strlen", "length"), ("sysdate", "now"),
     ("ucase", "upper"),
 ];
+/// DuckDB's names, under which a NULL element is not looked for.
+const IGNORE_NULLS: [&str; 3] = ["list_has_all", "list_has_any", "list_intersect"];
 /// Most SQL functions inside each other.
 const MAX_CALL_DEPTH: usize = 32;
 
 pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
     if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
+}
+
+/// Whether a list is written out, with literals other than NULL.
+fn is_list_of_values(list: &Expr) -> bool {
+    matches!(list, Expr::ScalarFunction(call) if call.name() == "make_array"
+        && call.args.iter().all(|element| element.as_literal().is_some_and(|own| !own.is_null())))
 }
 
 impl Binder<'_> {
@@ -128,14 +136,23 @@ impl Binder<'_> {
         if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
             return self.map_of_pairs(values);
         }
-        if name != function.name() {
-            self.nesting.aliases += 1;
-            if self.nesting.aliases >= NESTED_ALIASES {
-                return Ok(function.call(values).unalias_nested().data);
-            }
+        let is_alias = name != function.name();
+        self.nesting.aliases += usize::from(is_alias);
+        let is_named = !is_alias || self.nesting.aliases < NESTED_ALIASES;
+        let alias = is_named.then(|| self.called_as(name, function.name(), &values));
+        if IGNORE_NULLS.contains(&name)
+            && !self.is_postgresql()
+            && let [_, sought] = values.as_mut_slice()
+            && is_list(sought)
+            && !is_list_of_values(sought)
+        {
+            *sought = self.function("array_compact")?.call(vec![sought.clone()]);
         }
-        let alias = self.called_as(name, function.name(), &values);
-        Ok(alias(function.call(values)))
+        let call = function.call(values);
+        Ok(match alias {
+            Some(alias) => alias(call),
+            None => call.unalias_nested().data,
+        })
     }
 
     /// Names a call after the name that was written, if that is not the function's own.

@@ -44,6 +44,18 @@ use crate::{
 const OVERLAPS: &str = "CASE WHEN _1 > _3 THEN _1 < _4 OR _2 < _4 WHEN _3 > _1 THEN _3 < _2 OR _4 < _2 \
                         WHEN _2 IS NOT NULL AND _4 IS NOT NULL THEN TRUE END";
 
+/// The word that stands for the unit in a call like `dateadd(day, 1, d)`, unless it is a column of strings.
+#[must_use]
+pub fn bare_unit(call: &ast::Function) -> Option<&ast::Expr> {
+    let [unit, _, _] = arguments_of(call) else { return None };
+    let name = function_name(call).filter(|name| name != "date_trunc")?;
+    plain(unit).filter(|unit| {
+        TAKE_UNIT.contains(&name.as_str())
+            && matches!(unit, ast::Expr::Identifier(word)
+                if word.quote_style.is_none() && Unit::parse(&folded(word)).is_ok())
+    })
+}
+
 impl Binder<'_> {
     /// The same expression in a spelling that has one meaning.
     pub(super) fn respelled(&mut self, written: &ast::Expr, scope: &Scope<'_>) -> Result<Option<ast::Expr>> {

@@ -25,7 +25,10 @@ use super::{
     expr::{has, is_aggregate, is_unnest, is_window, unnested},
     scope::Scope,
 };
-use crate::syntax::{contains, is_subquery, plain};
+use crate::{
+    ast::versions::V4_WITH_LAMBDA,
+    syntax::{contains, function_name, is_subquery, plain},
+};
 
 const TRANSFORM: &str = "array_transform";
 const TRANSFORM_VALUES: &str = "transform_values";
@@ -55,7 +58,9 @@ fn take_parameters(lambda: &mut ast::Expr) -> Option<Vec<String>> {
         | Sql::IsTrue(first)
         | Sql::IsNotTrue(first)
         | Sql::IsFalse(first)
-        | Sql::IsNotFalse(first) => take_parameters(first),
+        | Sql::IsNotFalse(first)
+        | Sql::IsUnknown(first)
+        | Sql::IsNotUnknown(first) => take_parameters(first),
         _ => None,
     }
 }
@@ -66,6 +71,15 @@ fn names_of(parameters: &ast::Expr) -> Option<Vec<String>> {
         ast::Expr::Tuple(several) => several.iter().map(name).collect(),
         one => Some(vec![name(one)?]),
     }
+}
+
+/// The lambda among the arguments of a call, and the names of its parameters.
+#[must_use]
+pub fn lambda_of(call: &ast::Function) -> Option<(&ast::Expr, Vec<String>)> {
+    let [_, lambda] = arguments_of(call) else { return None };
+    let name = function_name(call)?;
+    let lambda = plain(lambda).filter(|_| V4_WITH_LAMBDA.contains(&name.as_str()))?;
+    Some((lambda, take_parameters(&mut lambda.clone())?))
 }
 
 impl Binder<'_> {

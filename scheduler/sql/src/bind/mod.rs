@@ -73,6 +73,8 @@ use self::{
     types::SqlType,
 };
 pub use self::{
+    forms::bare_unit,
+    lambdas::lambda_of,
     parameters::{has_parameter_in_values, with_parameter_types},
     scope::reference_of,
     sought::Sought,

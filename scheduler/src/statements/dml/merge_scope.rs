@@ -2,11 +2,15 @@
 //! MATCHED BY SOURCE`. Both are computed over the join, where the name may be ambiguous.
 use std::{collections::HashSet, ops::ControlFlow, ptr};
 
-use ancho_common::{dialect::folded, walk::Walk};
+use ancho_common::{
+    dialect::folded,
+    walk::{Walk, walk_expressions},
+};
 use ancho_control::state::Table;
+use ancho_sql::passes::{bare_unit, lambda_of};
 use datafusion::logical_expr::sqlparser::ast::{
-    AccessExpr, Expr, Ident, Merge, MergeAction, MergeClauseKind, MergeInsertKind, Query, SetExpr, TableFactor,
-    VisitorMut,
+    AccessExpr, Expr, Function, Ident, Merge, MergeAction, MergeClauseKind, MergeInsertKind, Query, SetExpr,
+    TableFactor, VisitorMut,
 };
 
 use crate::statements::constraints::defaults;
@@ -52,7 +56,7 @@ struct Scope<'a> {
     table: &'a Table,
     /// Whether each subquery around the node has tables, whose columns only the planner knows.
     subqueries: Vec<bool>,
-    /// The identifiers that are parts of a path such as `s.list[1].field`.
+    /// The identifiers that are parts of a path such as `s.list[1].field`, parameters of lambdas, or units.
     no_columns: HashSet<*const Expr>,
 }
 
@@ -64,6 +68,27 @@ impl Scope<'_> {
     /// Whether the name before a dot is a struct column, not a table.
     fn is_struct(&self, name: &Ident) -> bool {
         self.is_target_column(name) && ![self.visible, self.hidden].map(folded).contains(&folded(name))
+    }
+
+    fn note_names_of(&mut self, call: &Function) {
+        if let Some((lambda, parameters)) = lambda_of(call) {
+            let _: ControlFlow<()> = walk_expressions(lambda, |part| {
+                let first = match part {
+                    Expr::Identifier(name) => Some(name),
+                    Expr::CompoundIdentifier(parts) => parts.first(),
+                    _ => None,
+                };
+                if first.is_some_and(|name| parameters.contains(&folded(name))) {
+                    self.no_columns.insert(ptr::from_ref(part));
+                }
+                ControlFlow::Continue(())
+            });
+        }
+        if let Some(unit @ Expr::Identifier(word)) = bare_unit(call)
+            && self.table.schema.0.column_with_name(&folded(word)).is_some_and(|(_, own)| !own.data_type().is_string())
+        {
+            self.no_columns.insert(ptr::from_ref(unit));
+        }
     }
 }
 
@@ -95,6 +120,7 @@ impl VisitorMut for Scope<'_> {
                     parts.insert(0, self.visible.clone());
                 }
             }
+            Expr::Function(call) => self.note_names_of(call),
             Expr::CompoundFieldAccess { root, access_chain } => {
                 if let (Expr::Identifier(first), Some(AccessExpr::Dot(_))) = (&**root, access_chain.first())
                     && !self.is_struct(first)
