@@ -59,7 +59,11 @@ impl Sought {
 impl Binder<'_> {
     /// Fails if `trial` fails with the sought error. SQL without positions is not tried.
     fn seek(&mut self, span: impl FnOnce() -> Span, trial: impl FnOnce(&Self) -> error::Result<()>) -> Result<()> {
-        let Some(sought) = self.sought.clone().filter(|_| self.trials < MAX_TRIALS) else { return Ok(()) };
+        let Some(sought) = self.sought.clone() else { return Ok(()) };
+        if self.trials >= MAX_TRIALS {
+            // Binding the rest of a long statement would find nothing. The caller keeps its own error.
+            return Err(Error::invalid(format!("the error is not among the first {MAX_TRIALS} expressions")).into());
+        }
         let span = span();
         if span == Span::empty() {
             return Ok(());
