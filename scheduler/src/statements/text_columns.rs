@@ -63,6 +63,7 @@ pub(super) fn all_declared(
     schema: &Schema,
     written: &[SqlType],
     (text_types, traced): (&[Option<TextType>], &[Option<Declared>]),
+    precisions: &[Option<Precision>],
 ) -> Result<SchemaRef> {
     let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
     let mut fields = schema.fields().to_vec();
@@ -72,6 +73,7 @@ pub(super) fn all_declared(
             Some(written) => declared(session, Field::clone(field), written)?,
             None => {
                 let own = text_types.get(at).copied().flatten().map(TextColumn::Text);
+                let own = own.or(precisions.get(at).copied().flatten().map(TextColumn::Rounded));
                 with_type(session, with_type(session, Field::clone(field), own)?, of_query.map(TextColumn::Declared))?
             }
         });

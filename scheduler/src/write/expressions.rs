@@ -3,8 +3,10 @@ use std::sync::Arc;
 
 pub(crate) use ancho_common::plan::row_checks::MAX_LISTED_ROWS;
 use ancho_common::{
+    calendar::precision::Precision,
     dialect::SqlDialect,
     error::{Condition, Error, Result},
+    functions::dates::rounded_to,
     workarounds::logical::simplify_expressions,
 };
 use ancho_planner::{
@@ -117,7 +119,7 @@ pub(crate) async fn assigned_to(session: &SessionState, row: &Schema, all: &[(&F
     let mut values = Vec::new();
     for (value, (field, sql)) in expr.into_iter().zip(all) {
         let value = assigned(SqlDialect::of_stored(sql).0, value.unalias(), field.data_type(), input.schema())?;
-        values.push(value.alias(field.name()));
+        values.push(rounded_to(value, Precision::of(field)).alias(field.name()));
     }
     Ok(Projection::try_new(values, input)?)
 }

@@ -2,6 +2,7 @@
 use std::{path::Path, sync::Arc};
 
 use ancho_common::{
+    calendar::precision::Precision,
     convert::find_name,
     error::{Error, ErrorKind, Result},
     source::data_format::Format,
@@ -119,6 +120,10 @@ pub(super) fn column_type(text: &str) -> Result<(String, String), String> {
         Ok(data_type)
     });
     let data_type = parsed.map_err(|_| format!("`{sql}` is not a SQL type"))?;
+    // The rows that are sent carry only their Arrow types, so the new table would not round.
+    if let Some(precision) = Precision::from_sql(&data_type) {
+        return Err(format!("{precision} is not supported here; create the table first, and import into it"));
+    }
     Ok((column.to_owned(), data_type.to_string()))
 }
 
@@ -278,6 +283,7 @@ mod tests {
 
     #[test]
     fn a_type_is_a_type_and_nothing_more() {
+        assert!(column_type("a=timestamp(2)").is_err_and(|problem| problem.contains("create the table first")));
         assert_eq!(column_type("a=b=decimal(10, 2)"), Ok(("a=b".to_owned(), "DECIMAL(10,2)".to_owned())));
         for wrong in ["zip", "=INT", "zip=", "zip=INT), 1 AS (x"] {
             assert!(column_type(wrong).is_err(), "{wrong}");

@@ -22,6 +22,7 @@ SELECT array_agg(k) FROM (SELECT DISTINCT ON (k % 2) k FROM docs ORDER BY k % 2 
 SELECT k, (SELECT json_agg(q) FROM (SELECT b.k FROM docs b WHERE b.k >= a.k ORDER BY b.k DESC LIMIT 2) q) FROM docs a ORDER BY k
 SELECT k, l.* FROM docs a LEFT JOIN LATERAL (SELECT coalesce(jsonb_agg(q.k), '[]') FROM (SELECT * FROM docs b WHERE b.k > a.k ORDER BY b.k DESC) q) l ON true ORDER BY k
 SELECT *, row_number() OVER (), lag(k) OVER () FROM (SELECT k FROM docs ORDER BY k DESC) q ORDER BY k
+SELECT g FROM (VALUES (1.5)) v(n), LATERAL (SELECT g FROM generate_series(1, 5) g ORDER BY g LIMIT n OFFSET n) q ORDER BY g
 -- Strings
 SELECT c LIKE 'a', c LIKE 'a_%', c LIKE 'a%', c ~ 'a$', concat(c, '|'), octet_length(c), c::char(5), c::char(5)::text, v::varchar(2), k::varchar, 'a'::char(2) = 'a  ' FROM docs ORDER BY k
 SELECT max(c), max(v) FROM docs
@@ -52,6 +53,10 @@ INSERT INTO stamps (k, at, z) VALUES (5, '2021-03-04 05:06:07 MST+7:00', 'Mar 4 
 UPDATE stamps SET at = at + INTERVAL '0.017 seconds', t = t + INTERVAL '0.06 seconds' WHERE k = 1
 SELECT *, z::timestamptz(1) AS a, t::time(0) AS b, TIMESTAMP(5) '2020-01-01 10:00:00.123456' AS c FROM stamps ORDER BY k
 SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'stamps'::regclass AND attnum > 0 ORDER BY attnum
+CREATE TABLE stamp_copies AS SELECT k, at, t, at::timestamp(1) AS c, at + INTERVAL '1 second' AS s FROM stamps WHERE k = 1
+INSERT INTO stamp_copies VALUES (2, '2020-01-01 10:00:00.126', '10:00:00.26', '2020-01-01 10:00:00.26', '2020-01-01 10:00:00.126') RETURNING *
+CREATE TABLE stamp_parts (at TIMESTAMP, g TIMESTAMP(1) GENERATED ALWAYS AS (at) STORED, t TIME(0) GENERATED ALWAYS AS (at::time) STORED)
+INSERT INTO stamp_parts (at) VALUES ('2020-01-01 10:00:00.76') RETURNING *
 SELECT extract(year FROM at) AS a, extract(isoyear FROM at) AS b, date_part('year', at) AS c, date_part('century', at) AS d, round(date_part('julian', at)) AS e, date_part('msec', at) AS f FROM stamps ORDER BY k
 SELECT k FROM stamps WHERE extract(year FROM at) IN (-44, 2020) OR date_part('year', at) = 1999 ORDER BY k
 SET timezone = '-05:30'
@@ -91,6 +96,8 @@ SELECT '-2.5'::jsonb::int2 AS a, (j -> 'n')::int AS b, '7.49'::jsonb::bigint AS 
 CREATE TABLE balances (n NUMERIC(100, 2), w NUMERIC(78))
 INSERT INTO balances VALUES (1.005, '123456789012345678901234567890123456789012345')
 SELECT n, w, 2.5::numeric(90) AS r FROM balances
+INSERT INTO balances VALUES (-123456789012345678901234567890123456789012345.125, 123456789012345678901234567890123456789012345) RETURNING *
+SELECT 1234567890123456789012345678901234567.125::numeric(60, 2) AS n
 SELECT div(1.5, 0)
 SELECT @k - 5 AS a, |/ 16.0 AS b, ||/ 8 AS c, to_char(k * 11 - 10, '99th'), to_char(k, 'FM9TH'), to_char(-k, '9th') FROM docs ORDER BY k
 SELECT sind(x), cosd(x * 2), tand(x * 1.5), cotd(x * 3), asind(sind(x)), acosd(sind(x)), atand(sign(x)), atan2d(x, 0) FROM (VALUES (0), (30), (-90), (210), (270)) v(x) ORDER BY x

@@ -30,6 +30,7 @@ use super::{
     Binder,
     error::{At, Result, unsupported},
     expr::argument,
+    literals::quoted_long_number,
     scope::Scope,
     types::SqlType,
 };
@@ -61,7 +62,9 @@ impl Binder<'_> {
                 Ok(rounded_to(value, precision))
             }
             ast::Expr::Cast { kind, expr, data_type, array: false, format: None } => {
-                let value = self.expr(expr, scope)?;
+                let is_decimal = matches!(data_type, ast::DataType::Numeric(_) | ast::DataType::Decimal(_));
+                let quoted = if is_decimal && self.is_postgresql() { quoted_long_number(expr) } else { None };
+                let value = self.expr(quoted.as_ref().unwrap_or(expr.as_ref()), scope)?;
                 let bound = self.converted(value, data_type, is_try(kind), scope)?;
                 // Drivers cast every parameter, also that of a look-up by key.
                 let is_parameter = syntax::is_parameter(expr);

@@ -9,7 +9,7 @@ use ancho_core::{
 };
 use arrow::{
     compute::kernels::cast_utils::{IntervalParseConfig, IntervalUnit, parse_interval_month_day_nano_config},
-    datatypes::{DECIMAL128_MAX_PRECISION, DataType},
+    datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType},
 };
 use datafusion::{
     common::ScalarValue,
@@ -17,7 +17,7 @@ use datafusion::{
         Expr, cast,
         expr::Placeholder,
         lit,
-        sqlparser::ast::{self, BinaryOperator, UnaryOperator, Value},
+        sqlparser::ast::{self, BinaryOperator, Spanned, UnaryOperator, Value},
     },
 };
 
@@ -69,6 +69,19 @@ fn is_integer(digits: &str) -> bool {
 fn fits_decimal(digits: &str) -> bool {
     let count = digits.trim_start_matches('0').bytes().filter(u8::is_ascii_digit).count();
     !digits.contains(['e', 'E']) && count <= usize::from(DECIMAL128_MAX_PRECISION)
+}
+
+/// A number that only a wide decimal holds, as a string, which a cast reads without a double in between.
+pub(super) fn quoted_long_number(written: &ast::Expr) -> Option<ast::Expr> {
+    let (sign, digits) = match written {
+        ast::Expr::Nested(inner) => return quoted_long_number(inner),
+        ast::Expr::UnaryOp { op: UnaryOperator::Minus, expr } => ("-", digits_of(expr)?),
+        _ => ("", digits_of(written)?),
+    };
+    let is_long = !fits_decimal(digits)
+        && !digits.contains(['e', 'E'])
+        && digits.bytes().filter(u8::is_ascii_digit).count() <= usize::from(DECIMAL256_MAX_PRECISION);
+    is_long.then(|| ast::Expr::Value(Value::SingleQuotedString(format!("{sign}{digits}")).with_span(written.span())))
 }
 
 /// Whether a value is a float by how it is written.

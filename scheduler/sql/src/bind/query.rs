@@ -6,7 +6,7 @@ use ancho_core::{
     error::{Condition, Error},
     limits::watch::checkpoint,
 };
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
     common::DFSchema,
     logical_expr::{
@@ -22,7 +22,10 @@ use super::{
     scope::{Relation, Scope},
     select::Clauses,
 };
-use crate::limits::size::check_columns;
+use crate::{
+    dialect::{assigned, numbers::type_of},
+    limits::size::check_columns,
+};
 
 /// What a query's columns are for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -127,6 +130,10 @@ impl Binder<'_> {
         let count = self.bind(written, &Scope::new(&[], &none, outer))?.of_row("LIMIT or OFFSET")?;
         if count.contains_outer() {
             self.since_v4("a LIMIT or OFFSET that refers to the outer query")?;
+            let own = type_of(&count, &none);
+            if own.is_decimal() || own.is_floating() {
+                return Ok(Some(assigned(self.dialect, count, &DataType::Int64, &none)?));
+            }
         }
         Ok(Some(count))
     }

@@ -20,7 +20,7 @@ use super::{
     Binder,
     error::{Result, invalid},
     expr::has,
-    literals::{Numbers, is_float},
+    literals::{Numbers, is_float, quoted_long_number},
     query::Role,
     scope::{Relation, Scope},
 };
@@ -60,6 +60,9 @@ impl Binder<'_> {
                 return invalid(Condition::Syntax, message);
             }
             let cells = row.content.iter().zip(&numbers).enumerate().map(|(at, (cell, numbers))| {
+                let is_decimal = targets.is_some_and(|all| all[at].data_type().is_decimal());
+                let quoted = if is_decimal && self.is_postgresql() { quoted_long_number(cell) } else { None };
+                let cell = quoted.as_ref().unwrap_or(cell);
                 let value = self.with_doubles(*numbers, |binder| binder.output_value(cell, scope))?;
                 let value = self.finish(value, cell, scope)?;
                 if let Some(targets) = targets {

@@ -2,6 +2,8 @@
 #[doc(hidden)]
 pub mod declared;
 mod json_lists;
+#[doc(hidden)]
+pub mod precisions;
 
 use ancho_core::text_types::{TextColumn, TextType};
 use ancho_semantics::functions::{attempt, json, ordered::is_ordered, uuids};
