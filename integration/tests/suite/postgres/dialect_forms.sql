@@ -93,9 +93,9 @@ SELECT width_bucket(k, ARRAY[1.5, 3]), width_bucket(k, '{}'), width_bucket(-(k -
 -- Numbers
 SELECT scale(1.50), scale(k), min_scale(k * 1.50), trim_scale(k * 1.50)::text, div(-9.5, k), scale(NULL::numeric), int4(2.5), int2(k), float8(k), text(k), bool(k - 1), float4send(k) FROM docs ORDER BY k
 SELECT '-2.5'::jsonb::int2 AS a, (j -> 'n')::int AS b, '7.49'::jsonb::bigint AS c FROM docs ORDER BY k
-CREATE TABLE balances (n NUMERIC(100, 2), w NUMERIC(78))
+CREATE TABLE balances (n NUMERIC(76, 2), w NUMERIC(76))
 INSERT INTO balances VALUES (1.005, '123456789012345678901234567890123456789012345')
-SELECT n, w, 2.5::numeric(90) AS r FROM balances
+SELECT n, w FROM balances
 INSERT INTO balances VALUES (-123456789012345678901234567890123456789012345.125, 123456789012345678901234567890123456789012345) RETURNING *
 SELECT 1234567890123456789012345678901234567.125::numeric(60, 2) AS n
 SELECT div(1.5, 0)

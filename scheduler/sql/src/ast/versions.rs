@@ -12,10 +12,7 @@ use super::{
     array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands, time_forms,
 };
 use crate::{
-    dialect::{
-        arrays::dimensions,
-        spellings::{element_by_name, scale_of_long_numeric},
-    },
+    dialect::{arrays::dimensions, spellings::element_by_name},
     parse::{has_array_in_parentheses, has_query_form},
     syntax::function_name,
 };
@@ -122,7 +119,6 @@ fn is_v4_type(data_type: &DataType) -> bool {
         || binary_names::occur_in(data_type)
         || element_by_name(data_type).is_some()
         || Precision::from_sql(data_type).is_some()
-        || scale_of_long_numeric(data_type).is_some()
         || matches!(data_type, DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)) if is_v4_type(item))
 }
 
@@ -272,7 +268,6 @@ mod tests {
             ("CAST(a AS JSONB[])", Some((ClusterVersion::V4, "JSONB[]"))),
             ("CAST(a AS BYTEA)", None),
             ("CAST(a AS TIME(2))", Some((ClusterVersion::V4, "TIME(2)"))),
-            ("CAST(a AS NUMERIC(80))", Some((ClusterVersion::V4, "NUMERIC(80)"))),
             ("CAST(a AS BLOB[])", Some((ClusterVersion::V4, "BLOB[]"))),
             ("VARBINARY 'a'", Some((ClusterVersion::V4, "VARBINARY"))),
             ("transform(a, x -> x)", Some((ClusterVersion::V4, "transform"))),

@@ -255,6 +255,18 @@ fn named(field: &FieldRef, name: &str) -> Field {
     field.as_ref().clone().with_name(name)
 }
 
+/// DataFusion keeps only the low byte of a precision or scale, so that `DECIMAL(300)` would have 44 digits.
+pub(super) fn check_decimals(written: &ast::DataType) -> Result<()> {
+    match written {
+        ast::DataType::Numeric(size) | ast::DataType::Decimal(size) => decimal(size).map(drop),
+        ast::DataType::Array(ArrayElemTypeDef::AngleBracket(of) | ArrayElemTypeDef::SquareBracket(of, _)) => {
+            check_decimals(of)
+        }
+        ast::DataType::Struct(fields, _) => fields.iter().try_for_each(|field| check_decimals(&field.field_type)),
+        _ => Ok(()),
+    }
+}
+
 fn decimal(size: &ExactNumberInfo) -> Result<DataType> {
     let (precision, scale) = match *size {
         ExactNumberInfo::None => return Ok(DataType::Decimal128(DECIMAL128_MAX_PRECISION, DECIMAL_DEFAULT_SCALE)),

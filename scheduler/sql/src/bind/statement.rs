@@ -19,6 +19,7 @@ use datafusion::{
 
 use super::{
     Binder,
+    casts::check_decimals,
     error::{At, Result, invalid, unsupported},
     query::Role,
     scope::{Relation, of_names, project, table_name},
@@ -47,6 +48,9 @@ impl Binder<'_> {
             Statement::Statement(sql) => sql,
             other => return Ok(self.session.statement_to_plan(other).await?),
         };
+        if let Sql::CreateTable(create) = sql.as_ref() {
+            create.columns.iter().try_for_each(|column| check_decimals(&column.data_type).at(|| column.name.span))?;
+        }
         match *sql {
             Sql::Query(query) => {
                 let rows = self.rows(&query, Role::Result)?;

@@ -179,24 +179,9 @@ pub(crate) fn element_by_name(data_type: &DataType) -> Option<DataType> {
     })
 }
 
-/// The scale of a `NUMERIC` that is declared with more digits than a decimal has, if half of those stay before the point.
-pub(crate) fn scale_of_long_numeric(data_type: &DataType) -> Option<i64> {
-    match data_type {
-        DataType::Numeric(size) | DataType::Decimal(size) => match *size {
-            ExactNumberInfo::Precision(77..=1000) => Some(0),
-            ExactNumberInfo::PrecisionAndScale(77..=1000, scale @ 0..=38) => Some(scale),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
 pub(crate) fn of_type(data_type: &mut DataType) {
     if let Some(element) = element_by_name(data_type) {
         *data_type = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(element), None));
-    }
-    if let Some(scale) = scale_of_long_numeric(data_type) {
-        *data_type = DataType::Numeric(ExactNumberInfo::PrecisionAndScale(76, scale));
     }
     match data_type {
         DataType::Float(ExactNumberInfo::None) | DataType::Double(ExactNumberInfo::None) => {
