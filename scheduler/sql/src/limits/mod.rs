@@ -93,7 +93,11 @@ pub(crate) fn admit(statement: &mut Statement) -> Result<()> {
 }
 
 /// The same for a query.
-pub(crate) fn admit_parsed(query: &mut Query) -> Result<()> {
+///
+/// # Errors
+/// It is beyond a limit even so.
+#[doc(hidden)]
+pub fn admit_parsed(query: &mut Query) -> Result<()> {
     flatten::flatten(query);
     measure::check(&*query)
 }

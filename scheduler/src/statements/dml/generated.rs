@@ -101,7 +101,8 @@ pub(super) fn not_null(column: &Field, value: &SqlExpr) -> Result<SqlExpr> {
         return Ok(value.clone());
     }
     let (check, to) = (identity_value::function(), column.data_type());
-    text::parse(&format!("arrow_cast({}({}, {}), '{to}')", check.name(), typed(value, to), literal(column.name())))
+    let value = typed(&text::to_sql(value), to);
+    text::parse(&format!("arrow_cast({}({value}, {}), '{to}')", check.name(), literal(column.name())))
 }
 
 /// `rows`, which has the table's columns, with that check of these columns.

@@ -5,7 +5,7 @@ use ancho_common::{
     plan::{changes::NEW_COLUMN, row_ids},
 };
 use ancho_control::state::Table;
-use ancho_sql::parse::{parse_query, spellings::NOTHING};
+use ancho_sql::parse::spellings::NOTHING;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
     Expr as SqlExpr, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, OutputClause,
@@ -15,10 +15,11 @@ use datafusion::logical_expr::sqlparser::ast::{
 use super::{
     assigned, check_clauses, column_index,
     generated::{Overriding, checked},
-    merge_keys, quoted,
+    merge_keys, quoted, select_of,
+    splices::Splices,
     target::Target,
 };
-use crate::statements::constraints::{defaults, text::to_sql};
+use crate::statements::constraints::defaults;
 
 /// Says which clause applies to a row of the join; 0 for none.
 const CLAUSE_COLUMN: &str = "__ancho_clause";
@@ -55,7 +56,9 @@ pub(super) fn check(merge: &Merge) -> Result<()> {
 pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     let target = Target::of(&merge.table, table)?;
     let merge = &super::merge_scope::resolved(merge, &target.alias, table);
-    let clauses = merge.clauses.iter().map(|clause| Clause::of(clause, table)).collect::<Result<Vec<_>>>()?;
+    let mut splices = Splices::default();
+    let clauses = merge.clauses.iter().map(|clause| Clause::of(clause, table, &mut splices));
+    let clauses = clauses.collect::<Result<Vec<_>>>()?;
     let number = |at: usize| if does_nothing(&merge.clauses[at].action) { 0 } else { at + 1 };
     let clause = case(clauses.iter().enumerate().map(|(i, c)| (c.condition(&target), number(i).to_string())), "0");
     let mut columns = Vec::new();
@@ -81,13 +84,24 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
         source(merge)?,
         join(merge),
         target.relation(),
-        merge_keys::condition(merge, &target, table),
+        merge_keys::condition(merge, &target, table, &mut splices),
         quoted("__ancho_merge"),
         quoted(CLAUSE_COLUMN),
     );
-    let mut query = parse_query(&text)?;
+    let mut query = splices.parse(&text)?;
+    set_first_table(&mut query, &merge.source)?;
     target.unqualify(&mut query);
     Ok(query)
+}
+
+/// Replaces the table that the innermost of the leading subqueries reads.
+fn set_first_table(query: &mut Query, table: &TableFactor) -> Result<()> {
+    let first = select_of(query)?.from.first_mut().ok_or_else(|| Error::internal("the query of MERGE has no table"))?;
+    if let TableFactor::Derived { subquery, .. } = &mut first.relation {
+        return set_first_table(subquery, table);
+    }
+    first.relation = table.clone();
+    Ok(())
 }
 
 fn does_nothing(action: &MergeAction) -> bool {
@@ -98,25 +112,27 @@ fn does_nothing(action: &MergeAction) -> bool {
     }
 }
 
-/// One `WHEN` clause.
-struct Clause<'a> {
+/// One `WHEN` clause, with the names that stand for its expressions.
+struct Clause {
     kind: MergeClauseKind,
-    predicate: Option<&'a SqlExpr>,
+    predicate: Option<String>,
     /// Values of the new row's columns that are not those of the old one.
-    values: Vec<Option<SqlExpr>>,
+    values: Vec<Option<String>>,
     /// There is a new row.
     adds: bool,
 }
 
-impl<'a> Clause<'a> {
-    fn of(clause: &'a MergeClause, table: &Table) -> Result<Self> {
+impl Clause {
+    fn of(clause: &MergeClause, table: &Table, splices: &mut Splices) -> Result<Self> {
         let (values, adds) = match &clause.action {
             action if does_nothing(action) => (Vec::new(), false),
             MergeAction::Update(update) => (assigned(&update.assignments, table)?, true),
             MergeAction::Insert(insert) => (inserted(insert, table)?, true),
             MergeAction::Delete { .. } => (vec![None; table.schema.0.fields().len()], false),
         };
-        Ok(Self { kind: clause.clause_kind, predicate: clause.predicate.as_ref(), values, adds })
+        let predicate = clause.predicate.clone().map(|predicate| splices.name(predicate));
+        let values = values.into_iter().map(|value| value.map(|value| splices.name(value))).collect();
+        Ok(Self { kind: clause.clause_kind, predicate, values, adds })
     }
 
     /// When it applies, unless one before it does.
@@ -127,7 +143,7 @@ impl<'a> Clause<'a> {
             MergeClauseKind::NotMatched | MergeClauseKind::NotMatchedByTarget => format!("{row} IS NULL"),
             MergeClauseKind::NotMatchedBySource => format!("{} IS NULL", quoted(SOURCE_COLUMN)),
         };
-        match self.predicate {
+        match &self.predicate {
             Some(predicate) => format!("{matched} AND ({predicate})"),
             None => matched,
         }
@@ -185,8 +201,7 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
 }
 
 /// A value in the column's type: all branches of a `CASE` must have one.
-pub(super) fn typed(value: &SqlExpr, data_type: &DataType) -> String {
-    let value = to_sql(value);
+pub(super) fn typed(value: &str, data_type: &DataType) -> String {
     if data_type.is_nested() || matches!(data_type, DataType::Dictionary(..)) {
         return format!("({value})");
     }
@@ -198,7 +213,7 @@ pub(super) fn typed(value: &SqlExpr, data_type: &DataType) -> String {
         binary if binary.is_binary() => format!("CAST({value} AS BYTEA)"),
         // It would also read `'30'` as months.
         DataType::Interval(_) => format!("CAST({value} AS INTERVAL)"),
-        _ => value,
+        _ => value.to_owned(),
     };
     format!("arrow_cast({value}, '{}')", data_type.to_string().replace('\'', "''"))
 }
@@ -208,7 +223,7 @@ fn case(branches: impl Iterator<Item = (String, String)>, otherwise: &str) -> St
     if branches.is_empty() { otherwise.to_owned() } else { format!("CASE {} ELSE {otherwise} END", branches.join(" ")) }
 }
 
-/// The source with a mark in every row.
+/// The source with a mark in every row. [`set_first_table`] puts it in.
 fn source(merge: &Merge) -> Result<String> {
     let name = match &merge.source {
         TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
@@ -220,7 +235,7 @@ fn source(merge: &Merge) -> Result<String> {
         }
         _ => return Err(Error::unsupported("the source of MERGE must be a table or a query in parentheses")),
     };
-    Ok(format!("(SELECT *, TRUE AS {} FROM {}) AS {name}", quoted(SOURCE_COLUMN), merge.source))
+    Ok(format!("(SELECT *, TRUE AS {} FROM __ancho_written) AS {name}", quoted(SOURCE_COLUMN)))
 }
 
 /// Rows without a partner are kept on the sides that a clause speaks of.

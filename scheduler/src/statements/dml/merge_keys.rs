@@ -6,11 +6,11 @@ use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr as SqlExpr, Ident, Merge, SelectItem, SetExpr, TableFactor, Value,
 };
 
-use super::target::Target;
+use super::{splices::Splices, target::Target};
 use crate::{statements::constraints::text::to_sql, write::expressions::MAX_LISTED_ROWS};
 
 /// The `ON` condition, with `target.column IN (…)` for each column that it equates with constants of the source.
-pub(super) fn condition(merge: &Merge, target: &Target<'_>, table: &Table) -> String {
+pub(super) fn condition(merge: &Merge, target: &Target<'_>, table: &Table, splices: &mut Splices) -> String {
     let (mut pending, mut implied): (Vec<&SqlExpr>, Vec<String>) = (vec![merge.on.as_ref()], Vec::new());
     while let Some(part) = pending.pop() {
         match part {
@@ -23,7 +23,8 @@ pub(super) fn condition(merge: &Merge, target: &Target<'_>, table: &Table) -> St
             _ => {}
         }
     }
-    if implied.is_empty() { merge.on.to_string() } else { format!("({}) AND {}", merge.on, implied.join(" AND ")) }
+    let on = splices.name(merge.on.as_ref().clone());
+    if implied.is_empty() { on } else { format!("({on}) AND {}", implied.join(" AND ")) }
 }
 
 /// What `stored = given` implies for the target.

@@ -70,6 +70,11 @@ impl Scope<'_> {
         self.is_target_column(name) && ![self.visible, self.hidden].map(folded).contains(&folded(name))
     }
 
+    /// The visible table, at the position of its column.
+    fn qualifier_of(&self, column: &Ident) -> Ident {
+        Ident { span: column.span, ..self.visible.clone() }
+    }
+
     fn note_names_of(&mut self, call: &Function) {
         if let Some((lambda, parameters)) = lambda_of(call) {
             let _: ControlFlow<()> = walk_expressions(lambda, |part| {
@@ -111,13 +116,14 @@ impl VisitorMut for Scope<'_> {
         }
         match expr {
             Expr::Identifier(name) if self.is_target_column(name) => {
-                *expr = Expr::CompoundIdentifier(vec![self.visible.clone(), name.clone()]);
+                *expr = Expr::CompoundIdentifier(vec![self.qualifier_of(name), name.clone()]);
             }
             Expr::CompoundIdentifier(parts) => {
                 if let Some(first) = parts.first()
                     && self.is_struct(first)
                 {
-                    parts.insert(0, self.visible.clone());
+                    let qualifier = self.qualifier_of(first);
+                    parts.insert(0, qualifier);
                 }
             }
             Expr::Function(call) => self.note_names_of(call),

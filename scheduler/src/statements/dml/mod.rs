@@ -10,6 +10,7 @@ mod merge_keys;
 mod merge_scope;
 mod returning;
 pub(crate) mod run;
+mod splices;
 mod target;
 pub(crate) mod template;
 mod upsert;

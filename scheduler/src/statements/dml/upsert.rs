@@ -17,7 +17,7 @@ use ancho_common::{
 };
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::ROWS_SCHEMA, refusal::PlanResult, write::is_sorted};
-use ancho_sql::{logical::result_types, parse::parse_query};
+use ancho_sql::logical::result_types;
 use arrow::array::RecordBatch;
 use datafusion::{
     common::{
@@ -41,16 +41,14 @@ use super::{
     merge::typed,
     quoted,
     run::{Write, hold},
+    splices::Splices,
     target::Target,
 };
-use crate::{
-    statements::constraints::text::to_sql,
-    write::{
-        WriteKind,
-        expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
-        in_columns,
-        keys::SeenKeys,
-    },
+use crate::write::{
+    WriteKind,
+    expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
+    in_columns,
+    keys::SeenKeys,
 };
 
 /// The new rows in the query. Their columns have names of their own, so that a bare name means the stored row.
@@ -116,6 +114,7 @@ impl Upsert {
             _ => vec![alias.to_owned()],
         };
         let target = Target::aliased(&table, &aliases[0]);
+        let mut splices = Splices::default();
         let sql = match &self.action {
             Action::Skip => skipping(&table, &keys, &aliases)?,
             Action::Update(update) => {
@@ -123,10 +122,11 @@ impl Upsert {
                 let mut texts = Vec::new();
                 for (value, field) in values.into_iter().zip(fields) {
                     let value = value.map(|value| with_excluded(value, &table)).transpose()?;
-                    texts.push(value.map(|value| typed(&value, field.data_type())));
+                    texts.push(value.map(|value| typed(&splices.name(value), field.data_type())));
                 }
                 let condition = update.selection.clone().map(|value| with_excluded(value, &table)).transpose()?;
-                updating(&table, &target, &keys[0], &texts, condition.as_ref())?
+                let condition = condition.map(|condition| splices.name(condition));
+                updating(&table, &target, &keys[0], &texts, condition.as_deref())?
             }
             Action::Replace => {
                 let is_given = |name: &String| named.is_empty() || named.contains(name);
@@ -134,7 +134,7 @@ impl Upsert {
                 updating(&table, &target, &keys[0], &values.collect::<Vec<_>>(), None)?
             }
         };
-        let mut query = parse_query(&sql)?;
+        let mut query = splices.parse(&sql)?;
         target.unqualify(&mut query);
 
         let source = in_columns(insert.rows, &table.name.to_string(), fields)?;
@@ -279,7 +279,10 @@ fn with_excluded(mut expr: SqlExpr, table: &Table) -> Result<SqlExpr> {
         if folded(qualifier) == "excluded" {
             let name = folded(column);
             match table.schema.0.index_of(&name) {
-                Ok(index) => (*qualifier, *column) = (Ident::new(EXCLUDED), Ident::new(new(index))),
+                Ok(index) => {
+                    *qualifier = Ident::with_span(qualifier.span, EXCLUDED);
+                    *column = Ident::with_span(column.span, new(index));
+                }
                 Err(_) => return ControlFlow::Break(super::no_column(table, name, qualifier.span)),
             }
         }
@@ -339,15 +342,14 @@ fn updating(
     target: &Target<'_>,
     key: &[String],
     set: &[Option<String>],
-    condition: Option<&SqlExpr>,
+    condition: Option<&str>,
 ) -> Result<String> {
     let is_new = format!("{} IS NULL", target.named(row_ids::ROW_COLUMN));
     let value = |(index, set): (usize, &Option<String>)| {
         let updated = set.clone().unwrap_or_else(|| target.column(index).to_string());
         format!("CASE WHEN {is_new} THEN {} ELSE {updated} END", new(index))
     };
-    let filter =
-        condition.map(|condition| format!("WHERE CASE WHEN {is_new} THEN TRUE ELSE ({}) END", to_sql(condition)));
+    let filter = condition.map(|condition| format!("WHERE CASE WHEN {is_new} THEN TRUE ELSE ({condition}) END"));
     Ok(format!(
         "SELECT {} FROM (SELECT {} FROM {INPUT}) AS {EXCLUDED} {} {}",
         changes(table, target, set.iter().enumerate().map(value).collect()),
