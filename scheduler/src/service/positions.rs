@@ -1,6 +1,6 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_common::{
-    error::{Culprit, Error, ErrorKind, Result},
+    error::{Condition, Culprit, Error, ErrorKind, Result},
     sql_text::{Text, Verb, position_of, significant},
 };
 use ancho_frontend::positions::{at_offset, moved};
@@ -34,7 +34,8 @@ impl StatementContext {
     }
 }
 
-/// Adds a position to a missing table. It is found in the text, so one that authorization hides reads exactly alike.
+/// Adds a position to a missing table, or to an error in a definition. A table is found in the text, so one that
+/// authorization hides reads exactly alike.
 pub(super) fn with_position(error: Error, sql: &str) -> Error {
     use Verb::{Delete, Insert, Merge, Select, Table, Update, Values, With};
     let has_query = matches!(Verb::of(sql), Select | With | Values | Table | Insert | Update | Delete | Merge);
@@ -42,10 +43,33 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
         Some(Culprit::Name(table)) if has_query && error.kind == ErrorKind::NotFound => {
             name_after(sql, table, &["from", "join", "into", "update", "using"])
         }
+        None if error.kind == ErrorKind::Invalid => in_definition(&error, sql),
         _ => None,
     };
     let Some(at) = at else { return error };
     at_offset(error, sql, at)
+}
+
+/// The place of an error in `CREATE` or `ALTER`, whose expressions are bound as stored SQL.
+fn in_definition(error: &Error, sql: &str) -> Option<usize> {
+    let mut tokens = significant(sql);
+    let first = tokens.next().filter(|token| token.is("create") || token.is("alter"))?;
+    if first.is("create") && error.condition == Some(Condition::DuplicateColumn) {
+        // The query that gives the columns.
+        let mut depth = 0;
+        tokens.find(|token| {
+            depth += i32::from(token.is("(")) - i32::from(token.is(")"));
+            depth == 0 && token.is("as")
+        })?;
+        return tokens.next().map(|token| token.start);
+    }
+    // The message first names the clause, as in `CHECK (a > 0): column a does not exist here`.
+    error.message.match_indices(": ").find_map(|(at, separator)| {
+        let mut cause = error.clone();
+        cause.message.replace_range(..at + separator.len(), "");
+        let name = cause.unresolved_name()?;
+        position_of(sql, Culprit::Name(name))
+    })
 }
 
 /// Where a name is written, if only once; or else where it first follows one of these tokens.

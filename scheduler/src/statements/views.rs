@@ -25,7 +25,7 @@ use datafusion::{
     logical_expr::sqlparser::{
         ast::{self, CreateTableOptions},
         keywords::Keyword,
-        tokenizer::Token,
+        tokenizer::{Location, Token},
     },
     sql::parser::Statement as DfStatement,
 };
@@ -43,7 +43,7 @@ pub struct CreateView {
     pub or_replace: bool,
     pub(super) if_not_exists: bool,
     /// Names for the first columns.
-    columns: Vec<String>,
+    columns: Vec<(String, Location)>,
     /// The query as written. Printing a syntax tree does not always give the same query back.
     sql: String,
     /// The cluster version that it needs, and for what.
@@ -83,7 +83,7 @@ impl CreateView {
             query: ViewQuery::parse(&sql, names)?,
             or_replace: create.or_replace,
             if_not_exists: create.if_not_exists,
-            columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
+            columns: create.columns.iter().map(|column| (folded(&column.name), column.name.span.start)).collect(),
             sql,
             new_form,
         })
@@ -174,17 +174,20 @@ impl CreateView {
     /// The columns of the view, given those of its query.
     fn named(&self, outputs: &ArrowSchema) -> Result<Schema> {
         let (given, available) = (self.columns.len(), outputs.fields().len());
-        if given > available {
+        if let Some((_, at)) = self.columns.get(available) {
             return Err(Error::invalid(format!(
-                "view {} names {given} columns, but its query has {available}",
+                "view {} names {given} columns, but its query has {available}{at}",
                 self.name
             )));
         }
         let (mut fields, mut seen) = (Vec::new(), BTreeSet::new());
         for (index, output) in outputs.fields().iter().enumerate() {
-            let name = self.columns.get(index).unwrap_or_else(|| output.name());
+            let (name, at) = match self.columns.get(index) {
+                Some((name, at)) => (name, *at),
+                None => (output.name(), Location::empty()),
+            };
             if !seen.insert(name) {
-                let text = format!("view {} has column {name} more than once; give each its own name", self.name);
+                let text = format!("view {} has column {name} more than once; give each its own name{at}", self.name);
                 return Err(Error::invalid(text).with(Condition::DuplicateColumn));
             }
             fields.push(Field::new(name, output.data_type().clone(), true).with_metadata(output.metadata().clone()));

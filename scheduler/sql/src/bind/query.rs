@@ -128,6 +128,7 @@ impl Binder<'_> {
         let none = DFSchema::empty();
         let Some(written) = written else { return Ok(None) };
         let count = self.bind(written, &Scope::new(&[], &none, outer))?.of_row("LIMIT or OFFSET")?;
+        self.seek_in_count(&count, written.span())?;
         if count.contains_outer() {
             self.since_v4("a LIMIT or OFFSET that refers to the outer query")?;
             let own = type_of(&count, &none);

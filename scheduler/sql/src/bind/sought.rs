@@ -8,10 +8,10 @@ use ancho_core::{
     tree::Tree,
 };
 use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers};
-use arrow::{array::RecordBatch, datatypes::FieldRef};
+use arrow::{array::{RecordBatch, RecordBatchOptions}, datatypes::{FieldRef, Schema}};
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
-    logical_expr::{Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, TryCast, lit, sqlparser::tokenizer::Span},
+    logical_expr::{Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame, expr::ScalarFunction, lit, sqlparser::tokenizer::Span},
 };
 
 use super::{
@@ -42,11 +42,11 @@ impl Sought {
     /// If the error may be one of types or of a literal, and points at nothing yet.
     #[must_use]
     pub fn of(error: &Error, parameters: Option<&RecordBatch>) -> Option<Self> {
-        use Condition::{BadCast, BadDateTime, NoCast, Refined, TypeMismatch, UnknownFunction};
+        use Condition::{BadArgument, BadCast, BadDateTime, BadLimit, NoCast, Refined, TypeMismatch, UnknownFunction};
         let is_of_types = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported)
             && matches!(
                 error.condition,
-                None | Some(BadCast | BadDateTime | NoCast | TypeMismatch | UnknownFunction | Refined(_))
+                None | Some(BadArgument | BadCast | BadDateTime | BadLimit | NoCast | TypeMismatch | UnknownFunction | Refined(_))
             );
         (is_of_types && error.culprit().is_none()).then(|| Self {
             error: error.clone(),
@@ -76,7 +76,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn seek_in_plan(&mut self, plan: &LogicalPlan, span: impl FnOnce() -> Span) -> Result<()> {
-        self.seek(span, |binder| binder.try_plan(plan.clone()))
+        self.seek(span, |binder| binder.try_plan(plan.clone()).map(drop))
     }
 
     pub(super) fn seek_in(&mut self, value: &Expr, scope: &Scope<'_>, span: impl FnOnce() -> Span) -> Result<()> {
@@ -97,19 +97,68 @@ impl Binder<'_> {
         self.seek(|| span, |binder| binder.try_value(assigned(binder.dialect, value.clone(), to, schema)?, schema))
     }
 
-    fn try_plan(&self, plan: LogicalPlan) -> error::Result<()> {
+    /// Tries a number of rows as `LIMIT` and as `OFFSET`.
+    pub(super) fn seek_in_count(&mut self, count: &Expr, span: Span) -> Result<()> {
+        for (skip, fetch) in [(None, Some(count)), (Some(count), None)] {
+            let trial = |binder: &Self| -> error::Result<()> {
+                let plan = LogicalPlanBuilder::empty(true).limit_by_expr(skip.cloned(), fetch.cloned())?.build()?;
+                if let LogicalPlan::Limit(limit) = binder.try_plan(plan)? {
+                    limit.get_skip_type()?;
+                    limit.get_fetch_type()?;
+                }
+                Ok(())
+            };
+            self.seek(|| span, trial)?;
+        }
+        Ok(())
+    }
+
+    /// Only physical planning compares the bounds of a frame. Its error names them.
+    pub(super) fn seek_in_frame(&self, frame: &WindowFrame, span: Span) -> Result<()> {
+        let Some(sought) = self.sought.as_ref().filter(|_| span != Span::empty()) else { return Ok(()) };
+        let named = format!("({}) cannot be larger than end bound ({})", frame.start_bound, frame.end_bound);
+        if sought.error.message.ends_with(&named) {
+            return Err(BindError { error: sought.error.clone(), span });
+        }
+        Ok(())
+    }
+
+    /// Calls a function with NULL for all but its literals. Some check these, or their types, only when they run.
+    fn try_call(&self, call: &ScalarFunction, schema: &DFSchema) -> error::Result<()> {
+        let mut arguments = Vec::new();
+        for argument in &call.args {
+            arguments.push(match argument {
+                Expr::Literal(..) => argument.clone(),
+                _ => lit(ScalarValue::try_from(&argument.get_type(schema)?)?),
+            });
+        }
+        let options = RecordBatchOptions::new().with_row_count(Some(1));
+        let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options)?;
+        self.session.create_physical_expr(call.func.call(arguments), &DFSchema::empty())?.evaluate(&row)?;
+        Ok(())
+    }
+
+    fn try_plan(&self, plan: LogicalPlan) -> error::Result<LogicalPlan> {
         let typed = unify_numbers(widen(parameters::points_in_time(plan)?)?)?;
         let values = self.sought.as_ref().and_then(|sought| sought.parameters.as_ref());
-        folded(&parameters::bind(typed, values)?, self.session)?;
-        Ok(())
+        Ok(folded(&parameters::bind(typed, values)?, self.session)?)
     }
 
     fn try_value(&self, value: Expr, schema: &DFSchema) -> error::Result<()> {
         let rows =
             LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::new(schema.clone()) });
         self.try_plan(project(rows, vec![value.clone().alias("value")])?)?;
-        // Only physical planning finds that there is no such cast.
+        let mut failure = None;
         value.apply(|part| {
+            if let Expr::ScalarFunction(call) = part
+                && call.func.signature().volatility == Volatility::Immutable
+                && let Err(own) = self.try_call(call, schema)
+                && self.sought.as_ref().is_some_and(|sought| sought.error.message == own.message)
+            {
+                failure = Some(own);
+                return Ok(TreeNodeRecursion::Stop);
+            }
+            // Only physical planning finds that there is no such cast.
             if let Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field }) = part {
                 let null = ScalarValue::try_from(&expr.get_type(schema)?)?;
                 let (expr, field) = (Box::new(lit(null)), Arc::clone(field));
@@ -121,6 +170,6 @@ impl Binder<'_> {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
-        Ok(())
+        failure.map_or(Ok(()), Err)
     }
 }

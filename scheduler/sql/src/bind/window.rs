@@ -14,7 +14,7 @@ use datafusion::{
         expr::{NullTreatment, Unnest, WindowFunction},
         lit,
         simplify::SimplifyContext,
-        sqlparser::ast,
+        sqlparser::{ast::{self, Spanned}, tokenizer::Span},
         when,
     },
     optimizer::simplify_expressions::ExprSimplifier,
@@ -67,8 +67,10 @@ impl Binder<'_> {
     /// In PostgreSQL's dialect, an offset may be a constant expression of numbers.
     pub(super) fn frame(&mut self, mut frame: ast::WindowFrame, scope: &Scope<'_>) -> Result<WindowFrame> {
         use ast::WindowFrameBound::{Following, Preceding};
+        let mut span = Span::empty();
         for bound in [&mut frame.start_bound].into_iter().chain(&mut frame.end_bound) {
             let (Preceding(Some(offset)) | Following(Some(offset))) = bound else { continue };
+            span = span.union(&offset.span());
             if !self.is_postgresql() || matches!(**offset, ast::Expr::Value(_) | ast::Expr::Interval(_)) {
                 continue;
             }
@@ -87,7 +89,9 @@ impl Binder<'_> {
                 **offset = ast::Expr::value(ast::Value::Number(digits, false));
             }
         }
-        Ok(WindowFrame::try_from(frame)?)
+        let frame = WindowFrame::try_from(frame)?;
+        self.seek_in_frame(&frame, span)?;
+        Ok(frame)
     }
 
     /// The plan with the calls as further columns, and each call with its column.
