@@ -148,6 +148,15 @@ impl Binder<'_> {
         {
             *sought = self.function("array_compact")?.call(vec![sought.clone()]);
         }
+        // Under DuckDB's names, a NULL list has nothing in common with another, and NULL is last in both directions.
+        match (name, values.as_mut_slice()) {
+            _ if self.is_postgresql() => {}
+            ("list_intersect", [_, other]) if !is_list_of_values(other) => {
+                *other = self.template("coalesce(_1, [])", vec![other.clone()], scope)?;
+            }
+            ("list_sort", [_, _]) => values.push(lit("NULLS LAST")),
+            _ => {}
+        }
         let call = function.call(values);
         Ok(match alias {
             Some(alias) => alias(call),
