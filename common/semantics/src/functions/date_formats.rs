@@ -277,6 +277,10 @@ impl Format {
             Style::Template => 0,
             Style::Translated => 1970,
         };
+        // In DuckDB the years of two digits start at 1969, and in chrono at 1970.
+        if self.style == Style::Strptime && parsed.year().is_none() && parsed.year_mod_100() == Some(69) {
+            let _ = parsed.set_year_div_100(19);
+        }
         complete(&mut parsed, year);
         let offset = parsed.offset().unwrap_or(0);
         let local = parsed.to_naive_datetime_with_offset(offset).ok()?;
