@@ -8,10 +8,16 @@ use ancho_core::{
     tree::Tree,
 };
 use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers};
-use arrow::{array::{RecordBatch, RecordBatchOptions}, datatypes::{FieldRef, Schema}};
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::{FieldRef, Schema},
+};
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
-    logical_expr::{Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame, expr::ScalarFunction, lit, sqlparser::tokenizer::Span},
+    logical_expr::{
+        Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame,
+        expr::ScalarFunction, lit, sqlparser::tokenizer::Span,
+    },
 };
 
 use super::{
@@ -46,7 +52,16 @@ impl Sought {
         let is_of_types = matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported)
             && matches!(
                 error.condition,
-                None | Some(BadArgument | BadCast | BadDateTime | BadLimit | NoCast | TypeMismatch | UnknownFunction | Refined(_))
+                None | Some(
+                    BadArgument
+                        | BadCast
+                        | BadDateTime
+                        | BadLimit
+                        | NoCast
+                        | TypeMismatch
+                        | UnknownFunction
+                        | Refined(_)
+                )
             );
         (is_of_types && error.culprit().is_none()).then(|| Self {
             error: error.clone(),

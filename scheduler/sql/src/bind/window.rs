@@ -14,7 +14,10 @@ use datafusion::{
         expr::{NullTreatment, Unnest, WindowFunction},
         lit,
         simplify::SimplifyContext,
-        sqlparser::{ast::{self, Spanned}, tokenizer::Span},
+        sqlparser::{
+            ast::{self, Spanned},
+            tokenizer::Span,
+        },
         when,
     },
     optimizer::simplify_expressions::ExprSimplifier,
