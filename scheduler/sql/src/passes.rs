@@ -24,8 +24,8 @@ use futures::FutureExt;
 
 #[doc(hidden)]
 pub use crate::bind::{
-    Catalog, FoundFunction, Sought, SqlFunction, bare_unit, has_parameter_in_values, lambda_of, reference_of,
-    with_parameter_types,
+    Catalog, FoundFunction, Sought, SqlFunction, bare_unit, check_decimals, has_parameter_in_values, lambda_of,
+    reference_of, with_parameter_types,
 };
 pub use crate::compat::passes::{PASSES, Pass, run_on_query, run_on_result, run_on_table_query};
 use crate::{

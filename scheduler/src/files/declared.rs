@@ -8,7 +8,7 @@ use ancho_common::{
     storable,
 };
 use ancho_planner::catalog::definition::stored_type;
-use ancho_sql::ast::versions;
+use ancho_sql::{ast::versions, passes::check_decimals};
 use arrow::datatypes::{Field, FieldRef, SchemaRef};
 use datafusion::{
     execution::SessionState,
@@ -61,6 +61,7 @@ pub(crate) async fn declared_field(session: &SessionState, name: &str, sql: &str
 
 /// The schema that DataFusion gives a table of this one column.
 pub(crate) async fn planned_column(session: &SessionState, column: ColumnDef) -> Result<SchemaRef> {
+    check_decimals(&column.data_type)?;
     let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column]).build();
     match session.statement_to_plan(Statement::Statement(Box::new(Sql::CreateTable(table)))).boxed().await? {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) => Ok(Arc::clone(create.input.schema().inner())),

@@ -256,9 +256,12 @@ fn named(field: &FieldRef, name: &str) -> Field {
 }
 
 /// DataFusion keeps only the low byte of a precision or scale, so that `DECIMAL(300)` would have 44 digits.
-pub(super) fn check_decimals(written: &ast::DataType) -> Result<()> {
+///
+/// # Errors
+/// A decimal in the type has a precision or scale that none can have.
+pub fn check_decimals(written: &ast::DataType) -> ancho_core::error::Result<()> {
     match written {
-        ast::DataType::Numeric(size) | ast::DataType::Decimal(size) => decimal(size).map(drop),
+        ast::DataType::Numeric(size) | ast::DataType::Decimal(size) => decimal(size).map(drop).map_err(Error::from),
         ast::DataType::Array(ArrayElemTypeDef::AngleBracket(of) | ArrayElemTypeDef::SquareBracket(of, _)) => {
             check_decimals(of)
         }

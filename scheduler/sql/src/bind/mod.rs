@@ -73,6 +73,7 @@ use self::{
     types::SqlType,
 };
 pub use self::{
+    casts::check_decimals,
     forms::bare_unit,
     lambdas::lambda_of,
     parameters::{has_parameter_in_values, with_parameter_types},
