@@ -61,6 +61,14 @@ use datafusion::{
 };
 
 pub(crate) use self::error::BindError;
+pub use self::{
+    casts::check_decimals,
+    forms::bare_unit,
+    lambdas::lambda_of,
+    parameters::{has_parameter_in_values, with_parameter_types},
+    scope::reference_of,
+    sought::Sought,
+};
 use self::{
     error::Result,
     expr::Budget,
@@ -71,14 +79,6 @@ use self::{
     scope::{Relation, Scope},
     statement::Insertion,
     types::SqlType,
-};
-pub use self::{
-    casts::check_decimals,
-    forms::bare_unit,
-    lambdas::lambda_of,
-    parameters::{has_parameter_in_values, with_parameter_types},
-    scope::reference_of,
-    sought::Sought,
 };
 use crate::ast::versions::Storing;
 
