@@ -10,14 +10,15 @@ use ancho_core::{
 use ancho_semantics::{dialect::time::widening::widen, exact::unify_numbers};
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
-    datatypes::{FieldRef, Schema},
+    datatypes::{DataType, FieldRef, Schema},
 };
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
     logical_expr::{
         Cast, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TryCast, Volatility, WindowFrame,
-        expr::ScalarFunction, lit, sqlparser::tokenizer::Span,
+        WindowFrameBound, expr::ScalarFunction, lit, sqlparser::tokenizer::Span,
     },
+    physical_planner::is_window_frame_bound_valid,
 };
 
 use super::{
@@ -128,14 +129,21 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Only physical planning compares the bounds of a frame. Its error names them.
+    /// Only physical planning compares the bounds of a frame, and a statement with reversed ones always fails.
     pub(super) fn seek_in_frame(&self, frame: &WindowFrame, span: Span) -> Result<()> {
         let Some(sought) = self.sought.as_ref().filter(|_| span != Span::empty()) else { return Ok(()) };
-        let named = format!("({}) cannot be larger than end bound ({})", frame.start_bound, frame.end_bound);
-        if sought.error.message.ends_with(&named) {
-            return Err(BindError { error: sought.error.clone(), span });
+        let mut numeric = frame.clone();
+        for bound in [&mut numeric.start_bound, &mut numeric.end_bound] {
+            if let WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset) = bound {
+                let Ok(number) = offset.cast_to(&DataType::Float64) else { return Ok(()) };
+                *offset = number;
+            }
         }
-        Ok(())
+        if is_window_frame_bound_valid(&numeric) {
+            Ok(())
+        } else {
+            Err(BindError { error: sought.error.clone(), span })
+        }
     }
 
     /// Calls a function with NULL for all but its literals. Some check these, or their types, only when they run.
