@@ -63,13 +63,7 @@ fn in_definition(error: &Error, sql: &str) -> Option<usize> {
         })?;
         return tokens.next().map(|token| token.start);
     }
-    // The message first names the clause, as in `CHECK (a > 0): column a does not exist here`.
-    error.message.match_indices(": ").find_map(|(at, separator)| {
-        let mut cause = error.clone();
-        cause.message.replace_range(..at + separator.len(), "");
-        let name = cause.unresolved_name()?;
-        position_of(sql, Culprit::Name(name))
-    })
+    position_of(sql, Culprit::Name(error.unresolved_name_in_context()?))
 }
 
 /// Where a name is written, if only once; or else where it first follows one of these tokens.

@@ -42,6 +42,17 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn unresolved_name(&self) -> Option<&str> {
+        self.name_in(&self.message)
+    }
+
+    /// That name after a [`context`](Self::context), as in `CHECK (a > 0): column a does not exist here`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unresolved_name_in_context(&self) -> Option<&str> {
+        self.message.match_indices(": ").find_map(|(at, separator)| self.name_in(&self.message[at + separator.len()..]))
+    }
+
+    fn name_in<'a>(&self, cause: &'a str) -> Option<&'a str> {
         let (start, end) = match (self.condition, self.kind) {
             (_, ErrorKind::Invalid) if self.sqlstate() == ErrorKind::NotFound.sqlstate() => {
                 ("column ", " does not exist here")
@@ -53,7 +64,7 @@ impl Error {
             (None, ErrorKind::NotFound) => ("table ", " does not exist"),
             _ => return None,
         };
-        Some(self.message.strip_prefix(start)?.split_once(end)?.0)
+        Some(cause.strip_prefix(start)?.split_once(end)?.0)
     }
 }
 
