@@ -63,7 +63,6 @@ fn values_types_names_and_sqlstates_are_those_of_postgresql() {
             "CREATE TABLE spans (i INTERVAL(3))",
             "SELECT k AS a, k AS b FROM docs GROUP BY a, ROLLUP (b)",
             "SELECT rank(a) WITHIN GROUP (ORDER BY b) FROM links GROUP BY ROLLUP (a)",
-            "SELECT to_json(q) FROM (SELECT ARRAY[ROW(a, b)] AS z FROM links) q",
             "SELECT sum(a) OVER (ORDER BY a ROWS (SELECT 1) PRECEDING) FROM links",
         ] {
             assert_eq!(sqlstate(&ancho, sql).await, "0A000", "{sql}");

@@ -184,6 +184,7 @@ SELECT to_json(r) AS a, row_to_json(q) AS b FROM (SELECT a, ROW(a, ROW(note)) AS
 SELECT jsonb_agg(r ORDER BY a) FROM (SELECT a, ROW(a, note) AS r FROM links) q
 SELECT to_json(z) AS a, to_json(ROW(1, z)) AS b, row_to_json(q) AS c, json_build_array(VARIADIC z) AS d FROM (SELECT a, ARRAY[ROW(a, note), NULL] AS z FROM links) q ORDER BY q.a
 SELECT json_agg(r ORDER BY a) AS a, array_to_json(array_agg(r ORDER BY a), true) AS b, row_to_json(ROW('",', ARRAY[1, 2]), true) AS c FROM (SELECT a, ROW(a, ARRAY[ROW(note)]) AS r FROM links) q
+SELECT to_json(q) FROM (SELECT ARRAY[ROW(a, b)] AS z FROM links WHERE a = 1) q
 SELECT j -> 0 = '1' AS a, count(*) AS n, count(DISTINCT j) AS d FROM (VALUES ('[1]'::jsonb), ('[1.0]'::jsonb), ('[2]'::jsonb)) v(j) GROUP BY j ORDER BY 2
 SELECT j, count(*) FROM docs GROUP BY j ORDER BY j
 SELECT count(*) FROM (SELECT DISTINCT j, n FROM (VALUES ('[1]'::jsonb, 1), ('[1.0]'::jsonb, 1), ('[1]'::jsonb, 2)) v(j, n)) q
