@@ -7,6 +7,7 @@ use ancho_common::{
     calendar::instants::{is_utc, resolution, zone_of},
     table_options::aggregates::MAINTAINED_AGGREGATES,
     tree::{PlanTree, Tree},
+    workarounds::floats::is_key_function,
 };
 use arrow::datatypes::{DataType, Date32Type};
 use datafusion::{
@@ -87,7 +88,8 @@ fn days_with<'a>(value: &'a Expr, constant: &ScalarValue) -> Option<(&'a Expr, R
         (Expr::Cast(cast), ScalarValue::Date32(Some(day))) if *cast.field.data_type() == DataType::Date32 => {
             return Some((cast.expr.as_ref(), *day..day.checked_add(1)?));
         }
-        // `date_part` in PostgreSQL's dialect.
+        // `date_part` in PostgreSQL's dialect. As a float, it is made canonical for the comparison.
+        (Expr::ScalarFunction(key), _) if is_key_function(key.name()) => return days_with(key.args.first()?, constant),
         (Expr::ScalarFunction(_), ScalarValue::Float64(Some(year))) if year.fract() == 0.0 => {
             return days_with(value, &ScalarValue::Int32(Some(*year as i32)));
         }

@@ -149,14 +149,13 @@ impl Binder<'_> {
             *sought = self.function("array_compact")?.call(vec![sought.clone()]);
         }
         let is_null = |value: &Expr| value.as_literal().is_some_and(|own| own.data_type().is_null());
-        // Under DuckDB's names, a NULL list has nothing in common with another, and NULL is last in both directions.
-        match (name, values.as_mut_slice()) {
-            _ if self.is_postgresql() => {}
-            ("list_intersect", [_, other]) if (is_list(other) || is_null(other)) && !is_list_of_values(other) => {
-                *other = self.template("coalesce(_1, [])", vec![other.clone()], scope)?;
-            }
-            ("list_sort", [_, _]) => values.push(lit("NULLS LAST")),
-            _ => {}
+        // Under DuckDB's name, a NULL list has nothing in common with another.
+        if let ("list_intersect", [_, other]) = (name, values.as_mut_slice())
+            && !self.is_postgresql()
+            && (is_list(other) || is_null(other))
+            && !is_list_of_values(other)
+        {
+            *other = self.template("coalesce(_1, [])", vec![other.clone()], scope)?;
         }
         let call = function.call(values);
         Ok(match alias {
