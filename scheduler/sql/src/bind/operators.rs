@@ -13,7 +13,7 @@ use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::ScalarValue,
     functions_nested::{
-        expr_fn::{array_has, array_max, array_min, array_position, cardinality},
+        expr_fn::{array_has, array_position, cardinality},
         planner::{FieldAccessPlanner, NestedFunctionPlanner},
     },
     logical_expr::{
@@ -412,7 +412,8 @@ impl Binder<'_> {
         for _ in 0..4 {
             self.copy(&value).and_then(|_| self.copy(&list))?;
         }
-        let (least, greatest) = (array_min(list.clone()), array_max(list.clone()));
+        let least = self.function("array_min")?.call(vec![list.clone()]);
+        let greatest = self.function("array_max")?.call(vec![list.clone()]);
         let fails = match op {
             Operator::NotEq => array_has(list.clone(), value.clone()),
             Operator::Eq => !least.eq(value.clone()).and(greatest.eq(value.clone())),

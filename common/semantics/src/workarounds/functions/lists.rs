@@ -1,8 +1,8 @@
-//! Membership in lists, lists of untyped NULLs, and series of dates.
+//! Membership in lists, their extremes, lists of untyped NULLs, and series of dates.
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, AsArray, BooleanArray},
+    array::{Array, AsArray, BooleanArray, new_empty_array},
     buffer::NullBuffer,
     datatypes::{DataType, IntervalMonthDayNanoType},
 };
@@ -13,6 +13,7 @@ use datafusion::{
         array_has::{ArrayHas, array_has_all_udf, array_has_any_udf, array_has_udf},
         concat::array_concat_udf,
         expr_fn::{array_empty, array_position},
+        min_max::{array_max_udf, array_min_udf},
         range::{gen_series_udf, range_udf},
     },
     logical_expr::{
@@ -34,6 +35,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         array_has(),
         NullLists.on(array_has_all_udf()),
         NullLists.on(array_has_any_udf()),
+        NoRows.on(array_max_udf()),
+        NoRows.on(array_min_udf()),
         DateSteps.on(gen_series_udf()),
         DateSteps.on(range_udf()),
     ]
@@ -113,6 +116,21 @@ impl Patch for NullLists {
         let result = result.into_array(rows)?;
         let nulls = NullBuffer::union(nulls.as_ref(), result.nulls());
         Ok(ColumnarValue::Array(Arc::new(BooleanArray::new(result.as_boolean().values().clone(), nulls))))
+    }
+}
+
+/// The least and greatest of elements such as strings fail without rows, as after a `FILTER`. No report is known.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct NoRows;
+
+impl Patch for NoRows {
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        match args.args.as_slice() {
+            [ColumnarValue::Array(lists)] if lists.is_empty() => {
+                Ok(ColumnarValue::Array(new_empty_array(args.return_type())))
+            }
+            _ => builtin.inner().invoke_with_args(args),
+        }
     }
 }
 
