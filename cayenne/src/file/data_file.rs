@@ -42,6 +42,20 @@ pub(crate) struct DataFile {
     statistics: Mutex<Weak<Statistics>>,
     /// The schema that it was written with; summary and statistics have its columns.
     pub(crate) schema: Arc<TableSchema>,
+    /// Of a file that this process has derived, outside a transaction.
+    pub(crate) origin: OnceLock<Origin>,
+}
+
+/// The file whose rows a derived file has at the same positions.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub(crate) file: Uuid,
+    /// The write may also carry over the rows that it does not update.
+    pub(crate) may_carry: bool,
+    /// The key and the time column are as they were, so the write's keys leave these rows out.
+    pub(crate) keeps_keys: bool,
+    /// The write leaves no row of that file.
+    pub(crate) is_superseded: AtomicBool,
 }
 
 impl DataFile {
@@ -64,7 +78,19 @@ impl DataFile {
             fills_budget: record.fills_budget,
             summary: record.summary.clone(),
             statistics: Mutex::default(),
+            origin: OnceLock::new(),
         })
+    }
+
+    /// See [`Origin::keeps_keys`].
+    pub(crate) fn keeps_keys(&self) -> bool {
+        self.origin.get().is_some_and(|origin| origin.keeps_keys)
+    }
+
+    /// The file whose place it takes, if it has that one's keys at the same positions.
+    pub(crate) fn inherits_keys_of(&self) -> Option<Uuid> {
+        let origin = self.origin.get()?;
+        (origin.keeps_keys && origin.is_superseded.load(Ordering::SeqCst)).then_some(origin.file)
     }
 
     /// Where it is in the cold tier, if it is not on disk.

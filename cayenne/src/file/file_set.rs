@@ -1,5 +1,8 @@
 //! Writes rows into as many data files as they need.
 
+pub(crate) mod derived;
+mod flat;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,6 +12,7 @@ use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
 use uuid::Uuid;
 
+use self::derived::Unsynced;
 use super::data_file::DataFile;
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
@@ -47,13 +51,16 @@ pub(crate) struct FileSet {
     /// The files get the time of this one in their IDs.
     as_old_as: Option<Uuid>,
     encoding: DeltaEncoding,
-    /// All rows so far, while they are few enough for the tail.
+    /// All rows so far, while they are few enough for the tail or a flat file: up to `held_bytes`.
     few: Vec<RecordBatch>,
+    held_bytes: u64,
     open: Option<DataFileWriter>,
     /// Of the open file and of all later ones.
     integers: IntegerColumns,
     created: CreatedFiles,
     finished: Vec<FileRecord>,
+    derived: Vec<FileRecord>,
+    unsynced: Option<Unsynced>,
     /// Set while a batch is being taken in: if that fails or is cancelled, rows are missing for good.
     broken: bool,
 }
@@ -117,10 +124,13 @@ impl FileSet {
             encoding: DeltaEncoding::Auto,
             pool: context.options.memory_pool.clone(),
             few: Vec::new(),
+            held_bytes: options.tail_bytes,
             open: None,
             integers: IntegerColumns::default(),
             created: CreatedFiles { context: Arc::clone(context), names: Vec::new() },
             finished: Vec::new(),
+            derived: Vec::new(),
+            unsynced: None,
             broken: false,
         }
     }
@@ -156,6 +166,10 @@ impl FileSet {
     /// The schema of the rows.
     pub(crate) fn schema(&self) -> &TableSchema {
         &self.schema
+    }
+
+    pub(crate) fn shared_schema(&self) -> Arc<TableSchema> {
+        Arc::clone(&self.schema)
     }
 
     pub(crate) fn has_open_file(&self) -> bool {
@@ -227,13 +241,13 @@ impl FileSet {
         }
         self.few.push(batch);
         let first = self.open.is_none() && self.finished.is_empty() && self.options.tail_bytes > 0;
-        if first && self.few.iter().map(slice_bytes).sum::<u64>() <= self.options.tail_bytes {
+        if first && self.few.iter().map(slice_bytes).sum::<u64>() <= self.held_bytes {
             return Ok(());
         }
         self.write_few().await
     }
 
-    /// The rows that were held back become a file of the tail, if they can.
+    /// The rows that were held back become a file of the tail or a flat one, if they can.
     async fn end_tail(&mut self) -> Result<()> {
         let Some(first) = self.few.first() else { return Ok(()) };
         let id = layout::new_file_id();
@@ -241,9 +255,12 @@ impl FileSet {
         let Ok(rows) = arrow::compute::concat_batches(first.schema_ref(), &self.few) else {
             return self.write_few().await;
         };
-        let Some(record) = tail::encode(&self.context, &self.schema, (id, self.write_id), &rows)? else {
-            return self.write_few().await;
+        let encoded = if self.few.iter().map(slice_bytes).sum::<u64>() <= self.options.tail_bytes {
+            tail::encode(&self.context, &self.schema, (id, self.write_id), &rows)?
+        } else {
+            Box::pin(self.write_flat(id, &rows)).await?
         };
+        let Some(record) = encoded else { return self.write_few().await };
         let mut index = Collector::new(&self.context, &self.schema, id, self.pool.as_ref())?;
         self.created.names.extend_from_slice(index.names());
         index.push(&rows).await;
@@ -286,6 +303,8 @@ impl FileSet {
     /// Every file is synced, read back and compared with what was written.
     pub(crate) async fn finish(mut self) -> Result<FinishedFiles> {
         self.end_file().await?;
+        Box::pin(self.sync_derived()).await?;
+        self.finished.append(&mut self.derived);
         let mut summary = DataSummary::empty(self.schema.columns());
         for file in &self.finished {
             summary.merge(&file.summary);
@@ -350,7 +369,7 @@ impl Drop for CreatedFiles {
     }
 }
 
-fn check_batch(context: &FileContext, schema: &TableSchema, batch: &RecordBatch) -> Result<()> {
+pub(crate) fn check_batch(context: &FileContext, schema: &TableSchema, batch: &RecordBatch) -> Result<()> {
     let mismatch = |column: &str, detail: String| {
         Err(Error::SchemaMismatch { place: Arc::clone(&context.place), column: column.to_owned(), detail })
     };

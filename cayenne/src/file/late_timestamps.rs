@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ancho_types::INTERVAL;
-use arrow::array::AsArray;
+use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef, TimeUnit};
 use arrow::record_batch::RecordBatch;
 
@@ -32,11 +32,16 @@ impl IntegerColumns {
     pub(crate) fn cover(&mut self, batch: &RecordBatch) -> bool {
         let before = self.0.len();
         for (index, column) in batch.columns().iter().enumerate() {
-            if !self.0.contains(&index) && beyond_vortex(column) {
-                self.0.insert(index);
-            }
+            self.cover_column(index, column);
         }
         self.0.len() > before
+    }
+
+    /// Adds a column if these values of it have such a timestamp.
+    pub(crate) fn cover_column(&mut self, index: usize, values: &ArrayRef) {
+        if !self.0.contains(&index) && beyond_vortex(values) {
+            self.0.insert(index);
+        }
     }
 
     /// Adds the columns whose least or greatest value is such a timestamp.
@@ -97,7 +102,7 @@ fn with_timestamps(field: &FieldRef, of_zone: &dyn Fn(Option<Arc<str>>) -> DataT
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{ArrayRef, TimestampSecondArray};
+    use arrow::array::TimestampSecondArray;
     use arrow::datatypes::{Field, Int64Type};
     use vortex::arrow::ArrowSessionExt;
     use vortex::scalar::{PValue, Scalar, ScalarValue};

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
@@ -31,20 +32,38 @@ pub const LARGEST_TAIL_FILE: u64 = 1 << 20;
 pub(crate) fn encode(
     context: &FileContext,
     schema: &TableSchema,
-    (file, write_id): (Uuid, Uuid),
+    ids: (Uuid, Uuid),
     rows: &RecordBatch,
 ) -> Result<Option<FileRecord>> {
+    let Some((mut record, bytes)) = encode_flat(context, schema, ids, rows, LARGEST_TAIL_FILE)? else {
+        return Ok(None);
+    };
+    record.sha256 = Sha256::digest(&bytes).into();
+    let buffer = ByteBuffer::from(bytes);
+    let written = read_session().open_options().open_buffer(buffer.clone());
+    let written = written.map_err(|source| vortex_error(context, "encode", &record.path, source))?;
+    check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
+    context.options.cache.segments().put(Key::Tail(ids.0), Piece::Bytes(buffer));
+    Ok(Some(record))
+}
+
+/// Rows as a file of one segment, and its record without the hash. `None` if it has more than `most` bytes.
+pub(super) fn encode_flat(
+    context: &FileContext,
+    schema: &TableSchema,
+    (file, write_id): (Uuid, Uuid),
+    rows: &RecordBatch,
+    most: u64,
+) -> Result<Option<(FileRecord, Bytes)>> {
     let path = layout::file_name(file);
     let failed = |source| vortex_error(context, "encode", &path, source);
     let mut integers = IntegerColumns::default();
     integers.cover(rows);
     let stored = integers.convert(schema.to_stored(rows.clone())?)?;
     let bytes = flat_file::encode(stored, &integers.schema(&schema.stored)).map_err(failed)?;
-    if bytes.len() as u64 > LARGEST_TAIL_FILE {
+    if bytes.len() as u64 > most {
         return Ok(None);
     }
-    let buffer = ByteBuffer::from(bytes.clone());
-    let written = read_session().open_options().open_buffer(buffer.clone()).map_err(failed)?;
     let mut summary = SummaryBuilder::new(&schema.logical);
     summary.update(rows);
     let record = FileRecord {
@@ -52,9 +71,9 @@ pub(crate) fn encode(
         fills_budget: false,
         schema_id: schema.id,
         path,
-        sha256: Sha256::digest(&bytes).into(),
+        sha256: [0; 32],
         summary: summary.finish(bytes.len() as u64),
-        storage: Storage::NewInTail(bytes),
+        storage: Storage::NewInTail(bytes.clone()),
         added: None,
         removed: None,
         sequence: None,
@@ -63,9 +82,7 @@ pub(crate) fn encode(
         runs: Vec::new(),
         statistics: Vec::new(),
     };
-    check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
-    context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer));
-    Ok(Some(record))
+    Ok(Some((record, bytes)))
 }
 
 pub(crate) fn damaged(context: &FileContext, file: &str, detail: String) -> Error {

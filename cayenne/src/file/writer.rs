@@ -1,7 +1,7 @@
 //! Writes one Vortex file and checks it.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +15,7 @@ use vortex::array::ArrayRef;
 use vortex::array::stream::ArrayStreamAdapter;
 use vortex::arrow::ArrowSessionExt;
 use vortex::buffer::ByteBuffer;
-use vortex::dtype::PType;
+use vortex::dtype::{DType, PType};
 use vortex::error::{VortexError, VortexResult};
 use vortex::expr::stats::Stat;
 use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
@@ -28,6 +28,7 @@ use super::late_timestamps::IntegerColumns;
 use super::record::{FileRecord, Storage};
 use super::resident::{Reclaim, ResidentWriter};
 use super::statistics::StatisticsBuilder;
+use super::tail::damaged;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::context::FileContext;
@@ -61,8 +62,7 @@ pub(crate) struct DataFileWriter {
     schema: Arc<TableSchema>,
     integers: IntegerColumns,
     name: String,
-    path: PathBuf,
-    /// In the place of that path.
+    /// In the place of a file on disk.
     resident: Option<ResidentWriter>,
     batches: Option<mpsc::Sender<Rows>>,
     encoder: JoinHandle<VortexResult<(u64, FileDigest, u32)>>,
@@ -92,10 +92,7 @@ impl DataFileWriter {
     ) -> Result<Self> {
         let name = layout::file_name(file);
         let path = context.dir.join(&name);
-        let dtype = write_session()
-            .arrow()
-            .from_arrow_schema(&integers.schema(&schema.stored))
-            .map_err(|source| vortex_error(context, "prepare", &name, source))?;
+        let dtype = file_dtype(context, &name, (schema.as_ref(), &integers))?;
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &context.place, &schema.logical)).transpose()?;
         let usual_bytes = encoder_memory::open_file_bytes(
             &schema.logical,
@@ -123,10 +120,7 @@ impl DataFileWriter {
         // A write that may not use the tail is meant to stay as it is, and in memory every byte counts.
         let may_be_light =
             (rewrites || options.tail_bytes > 0) && !context.in_memory() && encoding == DeltaEncoding::Auto;
-        let begin = context.options.failpoints.is_some().then(|| {
-            let hook = Arc::clone(context);
-            Arc::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
-        });
+        let begin = begin_column(context);
         let hook = Arc::clone(context);
         // Compaction has threads of its own.
         let session = if rewrites { write_session() } else { bounded_write_session() };
@@ -163,7 +157,6 @@ impl DataFileWriter {
             schema: Arc::clone(schema),
             integers,
             name,
-            path,
             resident,
             batches: Some(sender),
             encoder,
@@ -209,13 +202,7 @@ impl DataFileWriter {
         if let Some(memory) = &self.memory {
             self.short_of_memory = !self.budget.follow(memory, self.raw_bytes, self.rows());
         }
-        let batch = self.integers.convert(self.schema.to_stored(batch)?)?;
-        let batch = encoder_memory::with_own_booleans(batch)
-            .map_err(|source| Error::Arrow { action: "cannot copy Booleans", source })?;
-        let array = write_session()
-            .arrow()
-            .from_arrow_record_batch(batch, &self.integers.schema(&self.schema.stored))
-            .map_err(|source| vortex_error(&self.context, "encode", &self.name, source))?;
+        let array = to_vortex(&self.context, &self.name, (self.schema.as_ref(), &self.integers), batch)?;
         let sent = match &self.batches {
             Some(batches) => batches.send((array, self.raw_bytes)).await.is_ok(),
             None => false,
@@ -281,19 +268,58 @@ impl DataFileWriter {
             let file = file.map_err(|source| vortex_error(&self.context, "read back", &self.name, source))?;
             return check_content(&file, record).map(|()| None).map_err(|detail| self.damaged(detail));
         }
-        let (path, bytes) = (self.path.clone(), record.summary.bytes);
-        let sums = tokio::task::spawn_blocking(move || read_back(&File::open(path)?, bytes, crc))
-            .await
-            .map_err(|error| self.context.died("reading a data file back", error))?
-            .map_err(|source| Error::io("read back", &self.path, source))?;
-        if sums.is_none() {
-            return Err(self.damaged("what is on disk differs from what was written".to_owned()));
-        }
-        let file = open_vortex_file(&self.path, record.summary.bytes)
-            .await
-            .map_err(|source| vortex_error(&self.context, "read back", &self.name, source))?;
-        check_content(&file, record).map(|()| sums).map_err(|detail| self.damaged(detail))
+        verify_on_disk(&self.context, record, crc).await.map(Some)
     }
+}
+
+/// The type of a file's rows.
+pub(super) fn file_dtype(
+    context: &FileContext,
+    name: &str,
+    (schema, integers): (&TableSchema, &IntegerColumns),
+) -> Result<DType> {
+    let dtype = write_session().arrow().from_arrow_schema(&integers.schema(&schema.stored));
+    dtype.map_err(|source| vortex_error(context, "prepare", name, source))
+}
+
+/// Rows of the table as a file's encoder takes them.
+pub(super) fn to_vortex(
+    context: &FileContext,
+    name: &str,
+    (schema, integers): (&TableSchema, &IntegerColumns),
+    batch: RecordBatch,
+) -> Result<ArrayRef> {
+    let batch = integers.convert(schema.to_stored(batch)?)?;
+    let batch = encoder_memory::with_own_booleans(batch)
+        .map_err(|source| Error::Arrow { action: "cannot copy Booleans", source })?;
+    write_session()
+        .arrow()
+        .from_arrow_record_batch(batch, &integers.schema(&schema.stored))
+        .map_err(|source| vortex_error(context, "encode", name, source))
+}
+
+pub(super) fn begin_column(context: &Arc<FileContext>) -> Option<BeginColumn> {
+    context.options.failpoints.is_some().then(|| {
+        let hook = Arc::clone(context);
+        Arc::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
+    })
+}
+
+/// Reads a new file back, whose bytes had this CRC-32.
+pub(super) async fn verify_on_disk(context: &FileContext, record: &FileRecord, crc: u32) -> Result<BlockSums> {
+    let (path, bytes) = (context.dir.join(&record.path), record.summary.bytes);
+    let read = path.clone();
+    let sums = tokio::task::spawn_blocking(move || read_back(&File::open(read)?, bytes, crc))
+        .await
+        .map_err(|error| context.died("reading a data file back", error))?
+        .map_err(|source| Error::io("read back", &path, source))?;
+    let Some(sums) = sums else {
+        return Err(damaged(context, &record.path, "what is on disk differs from what was written".to_owned()));
+    };
+    let file = open_vortex_file(&path, bytes)
+        .await
+        .map_err(|source| vortex_error(context, "read back", &record.path, source))?;
+    check_content(&file, record).map(|()| sums).map_err(|detail| damaged(context, &record.path, detail))
 }
 
 impl Drop for DataFileWriter {

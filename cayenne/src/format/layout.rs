@@ -10,6 +10,7 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use uuid::Uuid;
 
@@ -36,6 +37,15 @@ pub(crate) fn new_file_id() -> Uuid {
 /// A fresh id with the time of another one.
 pub(crate) fn new_file_id_as_old_as(other: Uuid) -> Uuid {
     other.get_timestamp().map_or_else(new_file_id, Uuid::new_v7)
+}
+
+/// A fresh id with the lower half of another one, which decides the positions in a file's sample.
+pub(crate) fn new_file_id_sampled_as(other: Uuid) -> Uuid {
+    /// The last bits of the upper half tell apart the ids of one millisecond.
+    const COUNTED: u64 = 0xfff;
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let upper = (new_file_id().as_u64_pair().0 & !COUNTED) | (COUNT.fetch_add(1, Ordering::Relaxed) & COUNTED);
+    Uuid::from_u64_pair(upper, other.as_u64_pair().1)
 }
 
 /// The time in a file's id, in milliseconds since 1970.

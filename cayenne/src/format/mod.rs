@@ -11,5 +11,6 @@ pub(crate) mod null_values;
 pub(crate) mod row_id;
 pub(crate) mod session;
 pub(crate) mod sink;
+pub(crate) mod splice;
 pub(crate) mod stats;
 pub(crate) mod value_range;

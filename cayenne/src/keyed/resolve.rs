@@ -81,11 +81,16 @@ impl KeyedWrite {
     /// Its files with the rows that it shows.
     fn visible_files(&self, schema: &TableSchema) -> Vec<VisibleFile> {
         let hidden = |file: &DataFile| self.deletes.get(&file.id).cloned().map(Arc::new);
-        self.files.iter().map(|file| VisibleFile::new(file, 0, schema).without(hidden(file))).collect()
+        self.files_with_new_keys().map(|file| VisibleFile::new(file, 0, schema).without(hidden(file))).collect()
     }
 
     fn rows(&self) -> u64 {
-        self.files.iter().map(|file| file.summary.rows).sum()
+        self.files_with_new_keys().map(|file| file.summary.rows).sum()
+    }
+
+    /// The others come last. Each of their rows has the key of a row that the write deletes, so no other row has it.
+    fn files_with_new_keys(&self) -> impl Iterator<Item = &Arc<DataFile>> {
+        self.files.iter().filter(|file| !file.keeps_keys())
     }
 }
 
@@ -189,6 +194,9 @@ pub(crate) async fn resolve(
     if write.overwrites {
         effects.counts.inserted = write.rows().saturating_sub(repeats);
         return Ok(effects);
+    }
+    for file in write.files.iter().filter(|file| file.keeps_keys()) {
+        effects.counts.inserted += file.summary.rows - write.deletes.get(&file.id).map_or(0, DeletionVector::rows);
     }
     keyed.cover(pin, guard).await?;
     if let Some(keys) = &write.keys {

@@ -81,6 +81,16 @@ impl KeyIndex {
         number
     }
 
+    /// Another file takes a file's place, with the same keys at the same positions. False if the former is not known.
+    pub(crate) fn rename(&mut self, former: Uuid, file: Uuid) -> bool {
+        let Some(number) = self.numbers.remove(&former) else { return false };
+        self.files[number as usize].id = file;
+        self.numbers.insert(file, number);
+        // Earlier generations have the former file.
+        self.history = History::default();
+        true
+    }
+
     pub(crate) fn number_of(&self, id: Uuid) -> Option<u32> {
         self.numbers.get(&id).copied()
     }

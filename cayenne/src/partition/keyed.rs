@@ -174,14 +174,16 @@ impl Keyed {
             let followed = indexed.generation.is_some_and(|before| before + 1 == generation);
             indexed.generation = None;
             let Some(keys) = keys else { return };
+            let unread: Vec<Uuid> =
+                files.iter().filter(|file| file.keeps_keys() && !indexed.inherit(file)).map(|file| file.id).collect();
             let numbers: Vec<u32> =
                 files.iter().map(|file| indexed.index.add_file(file.id, file.summary.rows)).collect();
             indexed.index.insert_all(keys, |number| {
                 let at = keys.row(number).filter(|at| shown(*at))?;
                 Some(Position { file: numbers[at.file as usize], row: at.row })
             });
-            indexed.covered.extend(files.iter().map(|file| file.id));
-            if followed {
+            indexed.covered.extend(files.iter().map(|file| file.id).filter(|id| !unread.contains(id)));
+            if followed && unread.is_empty() {
                 indexed.generation = Some(generation);
                 indexed.index.mark_complete(generation);
             }
@@ -194,6 +196,11 @@ impl Indexed {
         let index = KeyIndex::new(encoder.encoding(), timed, KeyMemory::new(budget, pool));
         let cold = ColdFilters::new(KeyMemory::new(budget, pool));
         Self { index, budget, covered: HashSet::new(), cold, generation: None }
+    }
+
+    /// Gives a derived file the keys of the file whose place it takes. False if they have to be read.
+    fn inherit(&mut self, file: &DataFile) -> bool {
+        file.inherits_keys_of().is_some_and(|former| self.covered.remove(&former) && self.index.rename(former, file.id))
     }
 
     /// The positions in the pinned version of the cold files whose keys the index does not have. A key that the index does

@@ -6,6 +6,7 @@ pub(crate) mod garbage;
 pub(crate) mod index_usage;
 pub(crate) mod keyed;
 pub(crate) mod pin;
+pub(crate) mod read;
 pub(crate) mod removal;
 pub(crate) mod tail;
 pub(crate) mod tuning;

@@ -37,6 +37,16 @@ impl TableSchema {
         self.logical.fields().len()
     }
 
+    /// Some of its columns.
+    pub(crate) fn project(&self, columns: &[usize]) -> Result<Self> {
+        let some = |all: &SchemaRef| {
+            all.project(columns)
+                .map(Arc::new)
+                .map_err(|source| Error::Arrow { action: "cannot choose columns", source })
+        };
+        Ok(Self { logical: some(&self.logical)?, stored: some(&self.stored)?, ..self.clone() })
+    }
+
     /// Whether the table and its files use the same names.
     pub(crate) fn same_names(&self) -> bool {
         self.logical == self.stored

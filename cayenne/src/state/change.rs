@@ -245,6 +245,7 @@ impl State {
     /// Follows the commit of a publication.
     pub(crate) fn publish(&mut self, write_id: Uuid, change: Change, now_ms: u64) {
         self.staged.remove(&write_id);
+        self.note_carried(write_id);
         if let Some(superseded) = self.versions.get_mut(&self.current.version) {
             superseded.superseded_ms = Some(now_ms);
         }

@@ -1,5 +1,6 @@
 //! The in-memory picture of the metastore: what a reader or a publisher needs without touching SQLite.
 
+pub(crate) mod carry;
 mod change;
 mod moved;
 pub(crate) mod records;
@@ -202,6 +203,7 @@ pub(crate) struct State {
     /// Writes that have a writer in this process.
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
+    carriers: carry::Carriers,
     current: VersionView,
     /// Making a view again visits every retained file.
     recent: VecDeque<VersionView>,
@@ -286,6 +288,7 @@ impl State {
             staged,
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
+            carriers: carry::Carriers::default(),
             current,
             recent: VecDeque::new(),
         })

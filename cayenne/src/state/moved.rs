@@ -29,11 +29,16 @@ struct Moved {
     offset: u64,
     /// The new files in order, with their rows.
     into: Arc<[(Uuid, u64)]>,
+    /// The new file was derived: the rows that were left behind keep their places in it.
+    in_place: bool,
 }
 
 impl Moved {
     /// How many of the rows before a position were written.
     fn written_before(&self, position: u64) -> u64 {
+        if self.in_place {
+            return position;
+        }
         position - self.left.as_ref().zip(position.checked_sub(1)).map_or(0, |(left, last)| left.positions().rank(last))
     }
 
@@ -59,7 +64,7 @@ impl Moved {
             let middle = low.midpoint(high);
             if self.written_before(middle + 1) > own { high = middle } else { low = middle + 1 }
         }
-        Some(low)
+        self.left.as_ref().is_none_or(|left| !left.positions().contains(low)).then_some(low)
     }
 }
 
@@ -69,8 +74,8 @@ impl MovedRows {
         let into: Arc<[(Uuid, u64)]> = into.iter().map(|file| (file.id, file.summary.rows)).collect();
         let mut offset = 0;
         for entry in from {
-            let moved =
-                Moved { rows: entry.file.summary.rows, left: entry.deleted.clone(), offset, into: Arc::clone(&into) };
+            let (rows, left) = (entry.file.summary.rows, entry.deleted.clone());
+            let moved = Moved { rows, left, offset, into: Arc::clone(&into), in_place: false };
             self.0.insert(entry.file.id, moved);
             offset += entry.rows();
         }
@@ -124,6 +129,13 @@ impl MovedRows {
             known.insert(file, rows.clone());
         }
         rows
+    }
+
+    /// A derived file has these rows of a former one, unchanged and at the same positions.
+    pub(super) fn note_in_place(&mut self, former: Uuid, derived: &DataFile, carried: RoaringTreemap) {
+        let (rows, left) = (derived.summary.rows, DeletionVector::new(super::carry::all_rows(derived) - carried));
+        let into: Arc<[(Uuid, u64)]> = Arc::new([(derived.id, rows)]);
+        self.0.insert(former, Moved { rows, left: Some(Arc::new(left)), offset: 0, into, in_place: true });
     }
 
     /// Forgets the ways that begin at none of these files.

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::fetch::Fetch;
 use super::install::InstallOptions;
-use super::source::{FileSource, read_file, read_range};
+use super::source::{FileSource, read_range};
 use crate::error::{Error, Place, Result};
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
@@ -25,6 +25,7 @@ use crate::format::encoding::{Blob, Checksum};
 use crate::format::layout;
 use crate::manifest::partition::ManifestFile;
 use crate::metastore::Metastore;
+use crate::partition::read::read_file;
 use crate::partition::{Inner, Partition};
 use crate::scrub::cold::probe;
 use crate::stats::DataSummary;

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::fetch::Fetch;
 use super::install::InstallOptions;
-use super::source::{FileSource, read_file};
+use super::source::FileSource;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
@@ -33,6 +33,7 @@ use crate::manifest::partition::{ManifestFile, ManifestSchema};
 pub use crate::manifest::staged::{StagedManifest, StagedVector};
 use crate::metastore::decode_defaults;
 use crate::options::WriteMode;
+use crate::partition::read::read_file;
 use crate::partition::{Inner, Partition};
 use crate::schema::TableSchema;
 use crate::state::records::Schemas;

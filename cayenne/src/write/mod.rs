@@ -2,8 +2,10 @@
 //! replacing files.
 
 pub(crate) mod alter;
+mod assigned;
 pub(crate) mod publish;
 pub(crate) mod replace;
 mod savepoint;
 pub(crate) mod staged_writer;
 pub(crate) mod transaction;
+mod updated_rows;

@@ -1,5 +1,7 @@
 //! Stages one write: durable once finished, invisible until published.
 
+mod updates;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,6 +10,7 @@ use arrow::record_batch::RecordBatch;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
+use self::updates::Updates;
 use super::publish::key_is_there;
 use super::transaction::{EARLIER_GONE, TransactionPart, TransactionSummary};
 use crate::error::{Error, Result};
@@ -24,7 +27,7 @@ use crate::options::{WriteMode, WriteOptions};
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::{Inner, Partition};
 use crate::state::records::WriteRecord;
-use crate::state::{Deletes, Staged, StagedKeys, State, VisibleFile};
+use crate::state::{Deletes, Staged, StagedKeys, State};
 use crate::stats::WriteSummary;
 
 /// The keys of a staged write stay in memory if they take at most this part of the budget.
@@ -44,6 +47,7 @@ pub struct StagedWriter {
     deletes: BTreeMap<Uuid, RoaringTreemap>,
     /// In a table that keeps one row per key.
     keys: Option<KeyedRows>,
+    updates: Option<Box<Updates>>,
     /// Last, so that the files go before the id is free again.
     _reserved: ReservedId,
 }
@@ -149,6 +153,7 @@ impl Partition {
             files,
             deletes: BTreeMap::new(),
             keys,
+            updates: None,
             _reserved,
         })
     }
@@ -322,8 +327,12 @@ impl StagedWriter {
         self.end(Some(part)).await
     }
 
-    async fn end(self, within: Option<TransactionPart>) -> Result<TransactionSummary> {
-        let Self { partition, write_id, mode, base_version, files, complete, deletes, keys, _reserved } = self;
+    async fn end(mut self, within: Option<TransactionPart>) -> Result<TransactionSummary> {
+        while self.has_due_update(true) {
+            Box::pin(self.write_update(true)).await?;
+        }
+        let Self { partition, write_id, mode, base_version, files, complete, deletes, mut keys, updates, _reserved } =
+            self;
         let finished = files.finish().await?;
         let deletes: Deletes =
             deletes.into_iter().map(|(file, positions)| (file, DeletionVector::new(positions))).collect();
@@ -343,8 +352,18 @@ impl StagedWriter {
             by_key: None,
             kept: Vec::new(),
         };
-        let own = staged.summary.clone();
+        let mut own = staged.summary.clone();
+        let has_updates = updates.is_some();
+        if let Some(updates) = updates {
+            if !updates.settle(&mut staged, keys.as_mut(), within.is_some()) {
+                return Err(Error::WriterBroken { place: Arc::clone(&partition.inner.place), write_id });
+            }
+            own.data.rows = staged.summary.data.rows;
+        }
         if let Some(part) = &within {
+            if keys.is_some() || !staged.deletes.is_empty() {
+                partition.await_carriers(write_id).await;
+            }
             staged = partition.after(part, write_id, staged)?;
         }
         // Held until the write is recorded: what it counts is what it finds.
@@ -358,13 +377,15 @@ impl StagedWriter {
         let whole = staged.summary.clone();
         let over = within.and_then(|part| part.over);
         // From here on the blocking task answers for the files: it may commit after the caller has gone.
-        partition
+        let whole = partition
             .blocking("recording a staged write", move |inner| {
                 let sealed = seal(inner, write_id, staged, finished, over);
+                // An update may have carried rows over.
+                let recorded = has_updates.then(|| Some(inner.state.lock().staged().get(&write_id)?.summary.clone()));
                 // Others may go on while this one becomes durable.
                 drop(guard);
                 inner.make_durable(sealed?)?;
-                inner.step(Step::Sealed)
+                inner.step(Step::Sealed).map(|()| recorded.flatten().unwrap_or(whole))
             })
             .await?;
         if let Some(uploads) = partition.limit_unpublished(&last) {
@@ -398,9 +419,8 @@ impl Partition {
         let (hidden, keys) = match collected {
             Some(CollectedKeys { keys, hidden }) => (hidden, Some(Arc::new(keys))),
             None => {
-                let schema = &pin.view().schema;
-                let files: Vec<VisibleFile> =
-                    staged.files.iter().map(|file| VisibleFile::new(file, 0, schema)).collect();
+                let mut files = staged.visible_files(0, &pin.view().schema);
+                files.retain(|entry| !entry.file.keeps_keys());
                 let hidden = hide_repeats(keyed, &pin, rule, &files, &deletes).await?;
                 (hidden.map_err(|repeated| duplicate(&self.inner, repeated.key, true))?, None)
             }
@@ -468,6 +488,7 @@ pub(crate) fn seal(
         deletes.and_then(|()| check_schema_changes(&state, &files))
     };
     checked.map_err(|detail| inner.conflict(write_id, write.base_version, detail))?;
+    inner.state.lock().carry_other_rows(write_id, &mut write);
     if inner.unique_key().is_some() && write.by_key.is_none() && !write.files.is_empty() {
         metastore.let_keys_repeat()?;
         inner.keys_repeat.store(true, Ordering::SeqCst);

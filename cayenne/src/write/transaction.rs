@@ -179,7 +179,8 @@ fn as_inserts(keyed: &Keyed, keys: &WriteKeys) -> WriteKeys {
     inserts
 }
 
-/// Whether a key of a write is one of a row that came or went between two versions. Rows that were only moved count, too.
+/// Whether a key of a write is one of a row that came or went between two versions. Rows that only moved do not count, as far as
+/// they can be followed.
 async fn keys_changed(
     keyed: &Keyed,
     before: &PinnedVersion,
@@ -195,18 +196,23 @@ async fn keys_changed(
     }
     let collected = collect(keyed, now, KeyRule::LastArrival, &files, deleted, KeyShare::ALL).await?;
     let Ok(CollectedKeys { keys, .. }) = collected else { return Ok(true) };
-    for (one, other) in [(before, now), (now, before)] {
+    let (mut gone, mut came) = (BTreeMap::<Uuid, RoaringTreemap>::new(), BTreeMap::new());
+    for (one, other, matched) in [(before, now, &mut gone), (now, before, &mut came)] {
         for (file, rows) in only_in(one, other) {
             let mut batches = KeyReader::new(one, keyed).read_rows(&file, rows)?;
             while let Some(batch) = batches.next().await {
                 let StoredKeys { keys: found, rows, .. } = batch?;
-                if (0..rows.len()).any(|index| keys.number(found.get(index)).is_some()) {
-                    return Ok(true);
+                for (index, row) in rows.into_iter().enumerate() {
+                    if keys.number(found.get(index)).is_some() {
+                        matched.entry(file.file.id).or_default().insert(u64::from(row));
+                    }
                 }
             }
         }
     }
-    Ok(false)
+    let mut gone = vectors(gone);
+    now.inner().state.lock().moved.follow(&mut gone);
+    Ok(gone != vectors(came))
 }
 
 /// Rows that one version shows and another one does not.

@@ -130,7 +130,18 @@ async fn run(
                 taken = part.take_in(&sender, batch, bytes) => taken?,
             },
             Some(Message::Deletes(names)) => part.delete(&names)?,
-            Some(Message::Finish(within)) => return part.finish(within).await,
+            Some(Message::Finish(within)) => loop {
+                // An update of many files takes long.
+                let has_written = tokio::select! {
+                    biased;
+                    written = Box::pin(part.write_update(true)) => written?,
+                    () = write.cancel.cancelled() => return given_up(),
+                };
+                if !has_written {
+                    return part.finish(within).await;
+                }
+                write.touch();
+            },
             None => return given_up(),
         }
     }

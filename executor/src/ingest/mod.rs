@@ -13,7 +13,7 @@
 //! Between seal and commit, `Replicate` has followers stage the same, and `Journal` brings it into the object store.
 //!
 //! Rows to delete come as batches of their names, on the same way. If another write is committed between a seal and its
-//! commit, `Rebase` says whether it changed one of these rows.
+//! commit, `Rebase` says whether it changed one of these rows. An update of some columns sends names with new values.
 //!
 //! A write that goes wrong anywhere goes wrong as a whole: the first fault poisons it, and sealing it then fails with
 //! that fault.

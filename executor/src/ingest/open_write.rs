@@ -134,6 +134,11 @@ impl OpenWrite {
         state.poison.get_or_insert(error);
     }
 
+    /// It is being worked on.
+    pub(super) fn touch(&self) {
+        self.state.lock().touched = Instant::now();
+    }
+
     pub(super) fn check(&self) -> Result<()> {
         self.state.lock().poison.clone().map_or(Ok(()), Err)
     }

@@ -1,4 +1,6 @@
 //! Rows of one partition of one write: held back while they are few, written to files when they are many.
+mod updates;
+
 use std::sync::Arc;
 
 use ancho_common::error::{Condition, Error, Result};
@@ -45,6 +47,7 @@ pub(super) struct PartWriter {
     deleted: u64,
     /// Keys to delete, whether or not rows have them.
     deleted_keys: u64,
+    has_updates: bool,
     /// A version that deletes are checked against when the part is sealed, or a later one.
     base_version: u64,
     _part: OpenPart,
@@ -89,6 +92,7 @@ impl PartWriter {
             named: 0,
             deleted: 0,
             deleted_keys: 0,
+            has_updates: false,
             base_version,
             _part: encoders.open_part(),
         })
@@ -101,12 +105,12 @@ impl PartWriter {
 
     /// Takes in a sender's rows of about `bytes`. May wait for a file to be opened.
     pub(super) async fn take_in(&mut self, sender: &str, batch: RecordBatch, bytes: usize) -> Result<()> {
+        if is_update(&batch) {
+            return Box::pin(self.update(batch)).await;
+        }
         // Rows have the columns of the table as the sender knows it, which may be older or newer than what is here.
         if !same_types(&batch, &self.schema) {
-            return Err(Error::stale_route(format!(
-                "table {}: the columns of the rows are others than those of the partition; read the routes again",
-                self.table
-            )));
+            return Err(self.other_columns());
         }
         // Now, and not when the rows are written: the sender is told at once.
         self.writer.check(&batch).map_err(|e| fault(&self.partition, &self.doing, e))?;
@@ -138,8 +142,14 @@ impl PartWriter {
         Ok(())
     }
 
-    /// Makes everything durable, perhaps as a part of a transaction.
-    pub(super) async fn finish(mut self, within: Option<TransactionPart>) -> Result<Staged> {
+    fn other_columns(&self) -> Error {
+        Error::stale_route(format!(
+            "table {}: the columns of the rows are others than those of the partition; read the routes again",
+            self.table
+        ))
+    }
+
+    fn check_named_once(&self) -> Result<()> {
         if self.deleted != self.named {
             return Err(Error::invalid(format!(
                 "table {}: a stored row is matched by more than one row of the source; make the condition unique for it",
@@ -147,12 +157,19 @@ impl PartWriter {
             ))
             .with(Condition::TooManyRows));
         }
+        Ok(())
+    }
+
+    /// Makes everything durable, perhaps as a part of a transaction.
+    pub(super) async fn finish(mut self, within: Option<TransactionPart>) -> Result<Staged> {
+        self.check_named_once()?;
         self.write_held().await?;
-        if self.file_bytes > SMALL_FILE_BYTES {
+        if self.file_bytes > SMALL_FILE_BYTES || (self.has_updates && self.has_file()) {
             self.end_file().await?;
         }
-        let Self { doing, writer, permit, base_version, partition, deleted_keys, .. } = self;
+        let Self { doing, writer, permit, base_version, partition, deleted_keys, has_updates, .. } = self;
         let finished = match within {
+            _ if has_updates => Box::pin(writer.finish_update(within)).await,
             None => writer.finish().await.map(|whole| TransactionSummary { own: whole.clone(), whole }),
             Some(part) => writer.finish_within(part).await,
         };
@@ -242,6 +259,11 @@ impl PartWriter {
         }
         Ok(())
     }
+}
+
+/// Whether a batch of rows has new values for stored ones, from cluster version 4 on. Each counts as a row and as a delete.
+pub(super) fn is_update(rows: &RecordBatch) -> bool {
+    rows.column_by_name(cayenne::FILE_COLUMN).is_some()
 }
 
 /// What the engine says, unless the reason is that the partition was made anew with other columns.

@@ -16,6 +16,7 @@ use super::{
     Ingest, decode,
     feed::{Feed, FeedSender},
     open_write::{OpenWrite, Received, WriteScope},
+    part_writer::is_update,
 };
 use crate::ids::write_id;
 
@@ -136,7 +137,8 @@ impl Ingest {
             let (taken, received) = if batch.deletes {
                 (route.feed.delete(rows).await, Received { rows: 0, deletes: count })
             } else {
-                (route.feed.send(sender, rows, bytes).await, Received { rows: count, deletes: 0 })
+                let deletes = if is_update(&rows) { count } else { 0 };
+                (route.feed.send(sender, rows, bytes).await, Received { rows: count, deletes })
             };
             if !taken {
                 return Err(fault_of(write));

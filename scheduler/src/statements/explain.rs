@@ -90,7 +90,11 @@ pub(super) async fn logical(
                 Planned::Clear => return Ok(None),
                 Planned::Changes(form, query) => {
                     let plan = with_typed_parameters(attempt.logical(of_query(query)?, parameters).await?, &table)?;
-                    planned(state, &table, result_types::resolve(plan, attempt.session())?, WriteKind::Change(form))?
+                    let mut changes = result_types::resolve(plan, attempt.session())?;
+                    if let Some(narrow) = change.narrow(attempt, state, &table)? {
+                        changes = narrow.project(&table, changes, true)?;
+                    }
+                    planned(state, &table, changes, WriteKind::Change(form))?
                 }
             }
         }

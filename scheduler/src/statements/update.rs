@@ -1,5 +1,8 @@
 //! Runs statements that change data or definitions.
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -169,6 +172,7 @@ impl StatementContext {
         caller: &Caller,
     ) -> Result<u64> {
         Box::pin(self.catch_up_with_source(&change.table()?, caller)).await?;
+        let has_lost = &AtomicBool::new(false);
         self.statement_attempts(caller, |state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
@@ -186,6 +190,14 @@ impl StatementContext {
                 dml::Planned::Changes(form, query) => {
                     let plan = caller.unless_gone(attempt.logical(of_query(query)?, parameters).boxed()).await?;
                     let rows = result_types::resolve(plan, attempt.session())?;
+                    if let Some(narrow) = change.narrow(&attempt, &state, &table)?.filter(|_| self.held.is_none()) {
+                        let lost = has_lost.load(Ordering::Relaxed);
+                        let written = self.run_narrow(&attempt, (&state, &table), (narrow, rows), lost, caller).await;
+                        if written.as_ref().is_err_and(|failure| failure.error.kind == ErrorKind::Conflict) {
+                            has_lost.store(true, Ordering::Relaxed);
+                        }
+                        return written;
+                    }
                     let returning = change.returning(&table)?;
                     let kind = WriteKind::Change(form);
                     let write = Write { table, rows, kind, first_of: Vec::new(), returning, named: Vec::new() };

@@ -16,7 +16,7 @@ use ancho_planner::{
     attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
     refusal::PlanResult,
 };
-use arrow::{array::RecordBatch, util::display::FormatOptions};
+use arrow::{array::RecordBatch, datatypes::Schema, util::display::FormatOptions};
 use datafusion::{
     common::TableReference,
     datasource::provider_as_source,
@@ -46,7 +46,7 @@ const COPIES: &str = "__ancho_copies";
 /// The `CHECK` constraints of a table, ready to run, each with the message of its violation.
 async fn conditions(
     session: &SessionState,
-    table: &Table,
+    (table, columns): (&Table, &Schema),
     constraints: &[(String, Constraint)],
     dialect: SqlDialect,
 ) -> Result<Vec<(Arc<dyn PhysicalExpr>, String)>> {
@@ -66,7 +66,7 @@ async fn conditions(
     if conditions.is_empty() {
         return Ok(Vec::new());
     }
-    let conditions = Evaluator::new(session, of_one_row(session, &table.schema.0, &conditions).await?)?;
+    let conditions = Evaluator::new(session, of_one_row(session, columns, &conditions).await?)?;
     Ok(conditions.0.into_iter().zip(violations).collect())
 }
 
@@ -104,7 +104,8 @@ impl Writer {
         }
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        guard.checks.conditions = Box::pin(conditions(&session, table, &constraints, dialect)).await?;
+        guard.checks.conditions =
+            Box::pin(conditions(&session, (table, columns.as_ref()), &constraints, dialect)).await?;
         let unique = enforced(table, &constraints);
         if kind.overwrites() || kind.fills() {
             for (name, columns) in unique {
@@ -119,6 +120,23 @@ impl Writer {
         }
         let enforces = !guard.checks.conditions.is_empty() || !guard.seen.is_empty() || guard.keys.is_some();
         Ok((enforces || needs_rows).then_some(guard))
+    }
+
+    /// The guard of an update of some columns. They are in no unique constraint, and no generated column depends on them.
+    pub(super) async fn guard_of_columns(
+        &self,
+        table: &Table,
+        columns: &Schema,
+        dialect: SqlDialect,
+    ) -> Result<Option<Guard>> {
+        let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
+        if constraints.iter().all(|(_, constraint)| constraint.check.is_none()) {
+            return Ok(None);
+        }
+        let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
+        let conditions = Box::pin(conditions(&session, (table, columns), &constraints, dialect)).await?;
+        let (table, checks) = (table.name.shown(), RowChecks { conditions, ..RowChecks::default() });
+        Ok(Some(Guard { table, generator: None, checks, seen: Vec::new(), keys: None, entries: None }))
     }
 
     /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.
@@ -183,13 +201,13 @@ async fn find_violation(
 }
 
 impl Guard {
-    /// Whether the tasks of a plan can do its work.
-    pub(super) fn can_delegate(&self, table: &Table, version: ClusterVersion) -> bool {
+    /// Whether the tasks of a plan can do its work on rows of these columns.
+    pub(super) fn can_delegate(&self, columns: &Schema, version: ClusterVersion) -> bool {
         // Older executors cannot read a staged overwrite.
         (self.seen.is_empty() || version >= ClusterVersion::V3)
             && self.generator.as_ref().is_none_or(|(generator, _)| !generator.has_identities())
             && self.entries.is_none()
-            && self.checks.can_be_sent(&table.schema.0)
+            && self.checks.can_be_sent(columns)
     }
 
     /// Takes the keys that tasks have listed, in place of their rows.

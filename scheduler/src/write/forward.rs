@@ -104,7 +104,7 @@ pub(super) fn pays_off(
         && state.cluster_version() >= ClusterVersion::V3
         && executors(state).len() >= MIN_EXECUTORS
         && (splits_batches || guard.is_some() || fitting.parses_strings(given))
-        && guard.is_none_or(|guard| guard.can_delegate(table, state.cluster_version()))
+        && guard.is_none_or(|guard| guard.can_delegate(&table.schema.0, state.cluster_version()))
 }
 
 /// A chunk, and the call to its executor if it has one.

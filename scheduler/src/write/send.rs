@@ -33,7 +33,7 @@ use super::{
     reroute::Needs,
     scheduler_name,
     staged::Staged,
-    target::{check_writable, fitted, staging},
+    target::{check_writable, fitted, narrowed, staging},
     unique::WrittenKeys,
 };
 
@@ -104,29 +104,35 @@ impl Writer {
                 draws.rewind(mark);
             }
             let target = self.with_key_rule(new_target()?, caller);
-            let mut guard = Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?;
+            let (narrow, dialect) = (narrowed(&target, &input)?, caller.context().settings.dialect());
+            let mut guard = match &narrow {
+                Some(narrow) => Box::pin(self.guard_of_columns(table, &narrow.schema, dialect)).await?,
+                None => Box::pin(self.guard(table, kind, dialect)).await?,
+            };
+            let sending = narrow.as_ref().unwrap_or(&target);
             let staged = Staged::new(self, &target);
             let version = self.node.state().cluster_version();
             let is_guarded = target.form != WriteForm::Deletes
-                && guard.as_ref().is_some_and(|guard| !guard.can_delegate(table, version));
+                && guard.as_ref().is_some_and(|guard| !guard.can_delegate(&sending.schema, version));
             // Rows that are returned are in this scheduler already.
             let passes_here = from_here || is_guarded || caller.returned().is_some();
             let rows = match literal::rows(attempt.session(), &input, &target) {
                 Some(rows) => Some(stream_of(rows)),
                 None if passes_here => {
-                    Some(caller.unless_gone(Box::pin(attempt.stream(fitted(input.clone(), &target)?))).await?)
+                    Some(caller.unless_gone(Box::pin(attempt.stream(fitted(input.clone(), sending)?))).await?)
                 }
                 None => None,
             };
             let outcome: PlanResult<Routed> = if let Some(rows) = rows {
-                let fitting = Fitting::new(&target.table, &target.schema, &input_schema(table)?)?;
-                let router = self.router(table, &target, delivery)?;
-                let routing = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller);
+                let wanted = if narrow.is_some() { Arc::clone(&sending.schema) } else { input_schema(table)? };
+                let fitting = Fitting::new(&target.table, &sending.schema, &wanted)?;
+                let router = self.router(table, sending, delivery)?;
+                let routing = self.route(rows, (&fitting, sending), router, guard.as_mut(), delivery, caller);
                 self.rerouting(Needs::Table(table), Box::pin(routing)).await.map_err(Into::into)
             } else {
                 let guard = guard.as_mut().filter(|_| target.form != WriteForm::Deletes);
                 let checks = guard.as_ref().map(|guard| guard.checks.clone()).unwrap_or_default();
-                let plan = staging(input.clone(), &target, Arc::new(checks))?;
+                let plan = staging(input.clone(), sending, Arc::new(checks))?;
                 self.rerouting(Needs::Table(table), Box::pin(self.send(attempt, plan, table, guard, caller))).await
             };
             let failure = match outcome {

@@ -7,7 +7,14 @@ use ancho_common::{
     error::{Error, Result},
     functions::{dates::rounded_to, json, uuids::cast_to_uuid},
     ids::{TableId, WriteId},
-    plan::{changes::WriteForm, router::Route, row_checks::RowChecks, write::WriteTarget},
+    partition::PartitionSpec,
+    plan::{
+        changes::{CARRY_COLUMN, WriteForm},
+        router::Route,
+        row_checks::RowChecks,
+        row_ids::PARTITION_COLUMN,
+        write::WriteTarget,
+    },
     spec::Writes,
     text_types::TextType,
     tree::{PlanTree, Tree},
@@ -17,7 +24,7 @@ use ancho_control::{
     state::{ClusterState, Partition, Table, read_only},
 };
 use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::{
     common::{
         DFSchema,
@@ -167,7 +174,26 @@ pub(crate) fn planned(
     input: LogicalPlan,
     kind: WriteKind<'_>,
 ) -> Result<LogicalPlan> {
-    staging(input, &target(state, table, kind)?, Arc::default())
+    let target = target(state, table, kind)?;
+    let sent = narrowed(&target, &input)?.unwrap_or(target);
+    staging(input, &sent, Arc::default())
+}
+
+/// The target as the senders of an update of some columns have it; `None` for another write. Its rows stay in their partitions.
+pub(super) fn narrowed(target: &WriteTarget, input: &LogicalPlan) -> Result<Option<Arc<WriteTarget>>> {
+    let given = input.schema().fields();
+    if target.form != WriteForm::Changes || given.find(CARRY_COLUMN).is_none() {
+        return Ok(None);
+    }
+    let mut fields = Vec::new();
+    for field in given.iter().take_while(|field| field.name() != PARTITION_COLUMN) {
+        fields.push(match field.name().as_str() {
+            CARRY_COLUMN => Field::new(CARRY_COLUMN, DataType::Boolean, false),
+            name => target.schema.field_with_name(name)?.clone(),
+        });
+    }
+    let schema = Arc::new(Schema::new(fields));
+    Ok(Some(Arc::new(WriteTarget { schema, partition_spec: PartitionSpec::default(), ..target.clone() })))
 }
 
 pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>, checks: Arc<RowChecks>) -> Result<LogicalPlan> {

@@ -3,6 +3,7 @@
 //! They are named [`Entry`]s in the metastore. The names hold the stored name and the type of a column, so an entry is
 //! never taken for that of a changed column. A new encoding or hash function needs new names.
 
+pub(crate) mod derived;
 pub(crate) mod sample;
 pub(crate) mod values;
 

@@ -15,6 +15,12 @@ use arrow::{
 /// Whether the row's own columns are a row to add: `Boolean`.
 pub const NEW_COLUMN: &str = "__ancho_new";
 
+/// Marks an update of some columns, which needs cluster version 4: `Boolean`. Its target's schema has the assigned columns,
+/// this one, and those that only a `CHECK` reads. It says whether an owner may replace files with their other rows, which
+/// conflicts with deletes of these.
+#[doc(hidden)]
+pub const CARRY_COLUMN: &str = "__ancho_carry";
+
 /// Which columns a write's input has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteForm {

@@ -4,6 +4,7 @@
 #[doc(hidden)]
 pub mod chunks;
 pub(super) mod encoding;
+mod updates;
 
 use std::{
     cmp::Reverse,
@@ -37,7 +38,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 use self::encoding::{LARGEST_ROW, encode, is_on_other_host, own_texts};
 use super::{
-    changes::{WriteForm, added_by_origin},
+    changes::{CARRY_COLUMN, WriteForm, added_by_origin},
     channels::Channels,
     packed_row_ids::packed,
     round_robin::RoundRobin,
@@ -113,6 +114,8 @@ enum Content {
     Rows,
     /// Names of rows to delete.
     Deletes,
+    /// Names of rows with some new values. Each counts as a row and as a delete.
+    Updates,
 }
 
 #[derive(Debug, Default)]
@@ -145,6 +148,8 @@ pub struct RowRouter {
     partitioner: Arc<Partitioner>,
     /// Takes the partitioner's place for numbered partitions.
     round_robin: Option<RoundRobin>,
+    /// In an update of some columns, how many of the target's are sent.
+    updated_columns: Option<usize>,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
     /// What errors call this node: an executor's URL, which also tells its host, or a scheduler's name.
@@ -189,6 +194,7 @@ impl RowRouter {
         Self {
             partitioner,
             round_robin: RoundRobin::of(&target.partition_spec),
+            updated_columns: target.schema.fields().find(CARRY_COLUMN).map(|(marker, _)| marker + 1),
             assigner,
             channels,
             caller: "this node".to_owned(),
@@ -262,6 +268,9 @@ impl RowRouter {
     /// row stays in its numbered partition, or restoring one partition from a snapshot would duplicate or lose it.
     #[doc(hidden)]
     pub async fn push_added(&mut self, added: &RecordBatch, input: &RecordBatch) -> Result<()> {
+        if let Some(columns) = self.updated_columns {
+            return self.push_updates(added, input, columns).await;
+        }
         if self.round_robin.is_none() || self.target.form != WriteForm::Changes {
             return self.push_normalized(added).await;
         }
@@ -328,6 +337,10 @@ impl RowRouter {
     /// # Errors
     /// A row is of a partition that the write does not know, or an owner refuses names.
     pub async fn delete(&mut self, names: &RecordBatch, replaced: bool) -> Result<()> {
+        if replaced && self.updated_columns.is_some() {
+            // They went with their values.
+            return Ok(());
+        }
         for (partition, names) in by_partition(names)? {
             let route = self.source(partition).await?;
             let sent = self.sent.entry(partition).or_insert_with(|| SentRows::none(route.clone()));
@@ -454,10 +467,9 @@ impl RowRouter {
         let Some(sent) = self.sent.get_mut(&partition) else {
             return Err(Error::internal(format!("partition {partition} has rows but no route")));
         };
-        match content {
-            Content::Rows => sent.rows += held.rows as u64,
-            Content::Deletes => sent.deletes += held.rows as u64,
-        }
+        let (adds, deletes) = (u64::from(content != Content::Deletes), u64::from(content != Content::Rows));
+        sent.rows += adds * held.rows as u64;
+        sent.deletes += deletes * held.rows as u64;
         let route = sent.route.clone();
         for (rows, ipc) in encode(&held.batches, is_on_other_host(&self.caller, &route.url))? {
             if rows == 1 && ipc.len() > LARGEST_ROW {
@@ -474,7 +486,7 @@ impl RowRouter {
                 ipc: ipc.into(),
                 deletes: content == Content::Deletes,
             };
-            self.send(&route, batch, rows as u64).await?;
+            self.send(&route, batch, (adds + deletes) * rows as u64).await?;
         }
         Ok(())
     }

@@ -68,7 +68,8 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
             let value = c.values.get(index).and_then(Option::as_ref);
             value.map_or_else(|| c.kept(&old), |value| typed(value, field.data_type()))
         };
-        let value = case(clauses.iter().map(|c| (c.condition(&target), value(c))), &old);
+        let is_kept = clauses.iter().all(|c| value(c) == old);
+        let value = case(clauses.iter().filter(|_| !is_kept).map(|c| (c.condition(&target), value(c))), &old);
         columns.push(format!("{value} AS {}", quoted(field.name())));
     }
     let names = row_ids::fields().iter().map(|field| target.named(field.name()).to_string());
@@ -104,7 +105,7 @@ fn set_first_table(query: &mut Query, table: &TableFactor) -> Result<()> {
     Ok(())
 }
 
-fn does_nothing(action: &MergeAction) -> bool {
+pub(super) fn does_nothing(action: &MergeAction) -> bool {
     match action {
         MergeAction::Update(update) => matches!(&update.assignments[..], [only] if only.target.to_string() == NOTHING),
         MergeAction::Insert(insert) => matches!(&insert.columns[..], [only] if only.to_string() == NOTHING),

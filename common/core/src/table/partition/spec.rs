@@ -110,6 +110,9 @@ impl Partitioner {
             let expressions = vec![PartitionExpr::automatic(&schema, &layout, &spec.expressions[0])?];
             return Ok(Self { schema, spec: spec.clone(), expressions });
         }
+        if spec.expressions.is_empty() {
+            return Ok(Self { schema, spec: spec.clone(), expressions: Vec::new() });
+        }
         let context = SessionContext::new();
         for function in crate::values::limits::bounded::with_checks(functions::all().into_iter().collect()) {
             context.register_udf(function.as_ref().clone());

@@ -1,0 +1,298 @@
+//! Derived files: the rows of a stored file at the same positions, with some columns encoded anew and the others copied.
+
+use std::fs::File;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use arrow::record_batch::RecordBatch;
+use bytes::Bytes;
+use futures::future::{BoxFuture, try_join};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use tokio::sync::mpsc;
+use uuid::Uuid;
+use vortex::array::ArrayRef;
+use vortex::buffer::ByteBuffer;
+use vortex::error::vortex_err;
+use vortex::file::{DeserializeStep, Footer};
+
+use super::FileSet;
+use crate::error::{Error, Result};
+use crate::failpoint::Step;
+use crate::file::context::FileContext;
+use crate::file::data_file::DataFile;
+use crate::file::encoder_memory;
+use crate::file::index_collector::Collector;
+use crate::file::late_timestamps::IntegerColumns;
+use crate::file::record::{FileRecord, Storage};
+use crate::file::statistics::Entry;
+use crate::file::statistics::derived::DerivedStatistics;
+use crate::file::writer::{begin_column, file_dtype, to_vortex, verify_on_disk, vortex_error};
+use crate::format::layout;
+use crate::format::null_values::zeros_under_nulls;
+use crate::format::session::{bounded_write_session, plain_strategy, read_session, write_strategy};
+use crate::format::sink::{DiskFile, HashingSink};
+use crate::format::splice::{Splice, StoredColumns};
+use crate::lookup_index::definition::Definition;
+use crate::options::maintenance::DeltaEncoding;
+use crate::schema::TableSchema;
+use crate::stats::{DataSummary, SummaryBuilder};
+
+/// Read from the end of a file for its footer.
+const END_BYTES: u64 = 64 << 10;
+/// Copied at a time.
+const COPIED_BYTES: u64 = 2 << 20;
+
+/// Gives checked bytes of the former file.
+pub(crate) type ReadBytes = Box<dyn Fn(Range<u64>) -> BoxFuture<'static, Result<Bytes>> + Send + Sync>;
+
+/// What a derived file is made of. Columns are those of the write.
+pub(crate) struct Derivation {
+    pub(crate) former: Arc<DataFile>,
+    pub(crate) read: ReadBytes,
+    /// The columns that are not copied, in order.
+    pub(crate) encoded: Vec<usize>,
+    /// Those that hold timestamps as integers, by their place among them.
+    pub(crate) integers: IntegerColumns,
+    pub(crate) indexes: Vec<Definition>,
+    /// Of the former file, as [`copied_names`](crate::file::statistics::derived::copied_names) lists them; none if it lacks one.
+    pub(crate) statistics: Vec<Entry>,
+}
+
+/// A derived file that is written, and neither synced nor checked. Its record lacks the length and the hash.
+pub(super) struct Unsynced {
+    sink: HashingSink,
+    record: FileRecord,
+}
+
+/// Whether it is known beforehand which timestamps of a file's encoded columns are late.
+pub(crate) fn knows_timestamps(encoded: &TableSchema, summary: &DataSummary) -> bool {
+    encoded.stored.fields().iter().zip(&summary.columns).all(|(field, column)| {
+        !has_timestamps(field.data_type())
+            || column.null_count == summary.rows
+            || (column.min.is_some() && column.max.is_some())
+    })
+}
+
+fn has_timestamps(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Timestamp(..) => true,
+        DataType::Struct(fields) => fields.iter().any(|field| has_timestamps(field.data_type())),
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
+            has_timestamps(item.data_type())
+        }
+        _ => false,
+    }
+}
+
+impl Derivation {
+    /// The columns that are decoded: the encoded ones, and then the others of the indexes.
+    pub(crate) fn decoded(&self) -> Vec<usize> {
+        let mut columns = self.encoded.clone();
+        for column in self.indexes.iter().flat_map(|index| &index.columns) {
+            if !columns.contains(column) {
+                columns.push(*column);
+            }
+        }
+        columns
+    }
+
+    async fn footer(&self, context: &FileContext) -> Result<Footer> {
+        let failed = |source| vortex_error(context, "read", &self.former.name, source);
+        let size = self.former.summary.bytes;
+        let end = (self.read)(size.saturating_sub(END_BYTES)..size).await?;
+        let mut parser = Footer::deserializer(ByteBuffer::from(end), read_session().clone()).with_size(size);
+        loop {
+            let range = match parser.deserialize().map_err(failed)? {
+                DeserializeStep::NeedMoreData { offset, len } => offset..offset + len as u64,
+                DeserializeStep::Done(footer) if footer.row_count() == self.former.summary.rows => return Ok(footer),
+                _ => return Err(failed(vortex_err!("its footer does not count {} rows", self.former.summary.rows))),
+            };
+            parser.prefix_data(ByteBuffer::from((self.read)(range).await?));
+        }
+    }
+}
+
+/// Sees the decoded rows on their way to the encoder.
+struct Intake {
+    context: Arc<FileContext>,
+    name: String,
+    /// Of the encoded columns.
+    schema: TableSchema,
+    integers: IntegerColumns,
+    summary: SummaryBuilder,
+    statistics: Option<DerivedStatistics>,
+    index: Collector,
+    /// For each index, where its columns are in the rows.
+    indexed: Vec<Vec<usize>>,
+}
+
+impl Intake {
+    async fn run(
+        &mut self,
+        mut rows: BoxStream<'static, Result<RecordBatch>>,
+        encoder: mpsc::Sender<ArrayRef>,
+    ) -> Result<()> {
+        while let Some(batch) = rows.try_next().await? {
+            // Files end before their positions need more bits.
+            let first = self.summary.rows() as u32;
+            for (number, places) in self.indexed.iter().enumerate() {
+                let columns: Vec<_> = places.iter().map(|at| Arc::clone(batch.column(*at))).collect();
+                self.index.push_columns(number, &columns, first..first + batch.num_rows() as u32).await;
+            }
+            let array = self.take_in(&batch)?;
+            // If the encoder is gone, it says why.
+            if encoder.send(array).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn take_in(&mut self, batch: &RecordBatch) -> Result<ArrayRef> {
+        let batch = batch.project(&Vec::from_iter(0..self.schema.columns())).and_then(zeros_under_nulls);
+        let batch = batch.map_err(|source| Error::Arrow { action: "cannot take in updated columns", source })?;
+        self.summary.update(&batch);
+        // Statistics are optional.
+        self.statistics.take_if(|statistics| statistics.push(&batch).is_err());
+        to_vortex(&self.context, &self.name, (&self.schema, &self.integers), batch)
+    }
+}
+
+impl FileSet {
+    /// Writes a derived file from all its rows in the [decoded](Derivation::decoded) columns. It comes after the other files
+    /// of the set. `None`, and nothing is written, if the former file's columns cannot be copied one by one.
+    pub(crate) async fn derive(
+        &mut self,
+        from: Derivation,
+        rows: BoxStream<'static, Result<RecordBatch>>,
+    ) -> Result<Option<Uuid>> {
+        self.sync_derived().await?;
+        let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
+        let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();
+        let copied: Vec<&str> = (0..names.len()).filter(|at| !from.encoded.contains(at)).map(|at| names[at]).collect();
+        let stored = StoredColumns::of(&from.footer(&context).await?, &copied);
+        let Some(stored) = stored.map_err(|source| vortex_error(&context, "read", &from.former.name, source))? else {
+            return Ok(None);
+        };
+        let id = layout::new_file_id_sampled_as(from.former.id);
+        let name = layout::file_name(id);
+        let failed = |source| vortex_error(&context, "write", &name, source);
+        let mut intake = self.intake(&from, id)?;
+        let _memory = match &self.pool {
+            Some(pool) => Some(encoder_memory::reserve(pool, &context.place, &intake.schema.logical)?),
+            None => None,
+        };
+        let dtype = file_dtype(&context, &name, (&intake.schema, &from.integers))?;
+        let strategy = match self.encoding {
+            DeltaEncoding::Plain => plain_strategy(),
+            encoding => {
+                let light = encoding == DeltaEncoding::Light;
+                write_strategy(&dtype, self.options.compression, light, begin_column(&context))
+            }
+        };
+        let sink = self.create_file(&name)?;
+        let (sender, mut receiver) = mpsc::channel::<ArrayRef>(1);
+        let arrays = stream::poll_fn(move |task| receiver.poll_recv(task)).boxed();
+        let encoding = Splice::encode(sink, &stored, (strategy, bounded_write_session()), (dtype, arrays));
+        let encoding = async { encoding.await.map_err(failed) };
+        let (mut file, ()) = try_join(Box::pin(encoding), Box::pin(intake.run(rows, sender))).await?;
+        let rows = from.former.summary.rows;
+        if file.rows() != rows {
+            return Err(failed(vortex_err!("it has {} rows instead of {}", file.rows(), rows)));
+        }
+        for run in stored.runs() {
+            let bytes = file.begin_run(run).await.map_err(failed)?;
+            for start in bytes.clone().step_by(COPIED_BYTES as usize) {
+                let piece = (from.read)(start..bytes.end.min(start + COPIED_BYTES)).await?;
+                file.append(piece).await.map_err(failed)?;
+            }
+        }
+        let mut summary = from.former.schema.summary_in(&schema, &from.former.summary);
+        for (column, encoded) in from.encoded.iter().zip(intake.summary.finish(0).columns) {
+            summary.columns[*column] = encoded;
+        }
+        let columns: Vec<_> = names.iter().zip(&summary.columns).map(|(name, of)| (*name, of.null_count)).collect();
+        let sink = file.finish(&stored, &columns).await.map_err(failed)?;
+        let runs = intake.index.finish(rows).await;
+        let record = FileRecord {
+            schema_id: schema.id,
+            path: name.clone(),
+            sha256: [0; 32],
+            sums: None,
+            fills_budget: from.former.fills_budget,
+            storage: Storage::File,
+            summary,
+            added: None,
+            removed: None,
+            sequence: None,
+            deleted_rows: 0,
+            write_id: self.write_id,
+            runs,
+            statistics: intake.statistics.and_then(|statistics| statistics.finish().ok()).unwrap_or_default(),
+        };
+        self.unsynced = Some(Unsynced { sink, record });
+        Ok(Some(id))
+    }
+
+    fn intake(&mut self, from: &Derivation, file: Uuid) -> Result<Intake> {
+        let (schema, decoded) = (self.schema.project(&from.encoded)?, from.decoded());
+        let places = |index: &Definition| -> Vec<usize> {
+            index.columns.iter().filter_map(|column| decoded.iter().position(|other| other == column)).collect()
+        };
+        let index = Collector::over(&self.context, &self.schema, file, from.indexes.clone(), self.pool.as_ref())?;
+        self.created.names.extend_from_slice(index.names());
+        Ok(Intake {
+            context: Arc::clone(&self.context),
+            name: layout::file_name(file),
+            integers: from.integers.clone(),
+            summary: SummaryBuilder::new(&schema.logical),
+            statistics: DerivedStatistics::new(from.statistics.clone(), &schema),
+            schema,
+            index,
+            indexed: from.indexes.iter().map(places).collect(),
+        })
+    }
+
+    /// Makes an empty file on disk.
+    pub(super) fn create_file(&mut self, name: &str) -> Result<HashingSink> {
+        self.context.check_space()?;
+        self.context.step(Step::CreateFile)?;
+        let path = self.context.dir.join(name);
+        let file = File::create_new(&path).map_err(|source| Error::io("create", &path, source))?;
+        self.created.add(name.to_owned());
+        self.context.step(Step::FileCreated)?;
+        let hook = Arc::clone(&self.context);
+        let before_write = move || hook.step(Step::WriteBytes).map_err(std::io::Error::other);
+        Ok(HashingSink::new(Box::new(DiskFile::new(file)), Arc::default(), before_write))
+    }
+
+    /// Syncs the last derived file and checks it. That is mostly waiting for the disk.
+    pub(crate) async fn sync_derived(&mut self) -> Result<()> {
+        self.check_whole()?;
+        let Some(Unsynced { sink, record }) = self.unsynced.take() else { return Ok(()) };
+        self.broken = true;
+        self.derived.push(synced(&self.context, sink, record).await?);
+        self.broken = false;
+        Ok(())
+    }
+}
+
+/// Makes a written file durable, reads it back, and completes its record.
+pub(super) async fn synced(
+    context: &Arc<FileContext>,
+    sink: HashingSink,
+    mut record: FileRecord,
+) -> Result<FileRecord> {
+    let (hook, path) = (Arc::clone(context), context.dir.join(&record.path));
+    let syncing = tokio::task::spawn_blocking(move || {
+        hook.step(Step::SyncFile)?;
+        sink.sync().map_err(|source| Error::io("sync", path, source))
+    });
+    let (digest, crc) = syncing.await.map_err(|error| context.died("syncing a data file", error))??;
+    (record.sha256, record.summary.bytes) = (digest.sha256, digest.bytes);
+    context.step(Step::VerifyFile)?;
+    record.sums = Some(verify_on_disk(context, &record, crc).await?);
+    Ok(record)
+}

@@ -1,0 +1,238 @@
+//! Writes a Vortex file of which some columns are encoded, and the others are copied from another file as they are stored.
+//!
+//! ```text
+//! magic │ segments of the encoded columns │ copied segments, in their former order │ footer
+//! ```
+//!
+//! A stored array names its encoding by a position in its file's list. So the new file's list begins with the old one.
+
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
+use std::sync::Arc;
+
+use ancho_macros::async_trait;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use tokio::sync::Mutex;
+use vortex::array::stats::StatsSet;
+use vortex::array::{ArrayContext, ArrayRef};
+use vortex::buffer::{Alignment, ByteBuffer};
+use vortex::dtype::{DType, FieldNames, Nullability, StructFields};
+use vortex::editions::{ComponentKind, EditionSessionExt};
+use vortex::error::{VortexResult, vortex_err};
+use vortex::expr::stats::{Precision, Stat};
+use vortex::file::{FileStatistics, Footer, MAGIC_BYTES, SegmentSpec};
+use vortex::io::{IoBuf, VortexWrite};
+use vortex::layout::layouts::flat::Flat;
+use vortex::layout::layouts::struct_::{Struct, StructLayout};
+use vortex::layout::segments::{SegmentId, SegmentSink, SegmentSinkRef};
+use vortex::layout::sequence::{SequenceId, SequentialStreamAdapter, SequentialStreamExt};
+use vortex::layout::session::LayoutSessionExt;
+use vortex::layout::{LayoutBuildContext, LayoutRef, LayoutStrategy, LayoutWriterContext, layout_children};
+use vortex::scalar::ScalarValue;
+use vortex::session::VortexSession;
+use vortex::session::registry::{Id, ReadContext};
+
+use super::session::read_session;
+use super::sink::HashingSink;
+
+/// Columns of a stored file, and where their segments are.
+pub(crate) struct StoredColumns {
+    layouts: HashMap<String, LayoutRef>,
+    encodings: Vec<Id>,
+    runs: Vec<Run>,
+}
+
+/// Segments that follow each other in their file, with their numbers.
+pub(crate) struct Run {
+    bytes: Range<u64>,
+    segments: Vec<(u32, SegmentSpec)>,
+}
+
+impl StoredColumns {
+    /// The columns with these stored names. `None` if the file has all columns in one segment.
+    pub(crate) fn of(footer: &Footer, names: &[&str]) -> VortexResult<Option<Self>> {
+        let Some(root) = footer.layout().as_opt::<Struct>() else { return Ok(None) };
+        let (mut layouts, mut numbers, mut encodings) = (HashMap::new(), BTreeSet::<u32>::new(), Vec::<Id>::new());
+        for name in names {
+            let missing = || vortex_err!("it has no column '{}'", name);
+            // The first slot is that of the validity.
+            let column = root.slot(root.struct_fields().find(name).ok_or_else(missing)? + 1)?.ok_or_else(missing)?;
+            for part in column.depth_first_traversal() {
+                let part = part?;
+                numbers.extend(part.segment_ids().into_iter().map(|id| *id));
+                if let Some(flat) = part.as_opt::<Flat>().filter(|_| encodings.is_empty()) {
+                    encodings = flat.array_ctx().ids().to_vec();
+                }
+            }
+            layouts.insert((*name).to_owned(), column);
+        }
+        let mut runs: Vec<Run> = Vec::new();
+        for number in numbers {
+            let segment = footer.segment_map().get(number as usize).copied();
+            let segment = segment.ok_or_else(|| vortex_err!("a layout names a missing segment"))?;
+            match runs.last_mut() {
+                Some(run) if run.segments.last().is_some_and(|(last, _)| last + 1 == number) => {
+                    run.bytes.end = run.bytes.end.max(segment.byte_range().end);
+                    run.segments.push((number, segment));
+                }
+                _ => runs.push(Run { bytes: segment.byte_range(), segments: vec![(number, segment)] }),
+            }
+        }
+        Ok(Some(Self { layouts, encodings, runs }))
+    }
+
+    pub(crate) fn runs(&self) -> &[Run] {
+        &self.runs
+    }
+}
+
+/// The file so far.
+struct Output {
+    sink: HashingSink,
+    length: u64,
+    segments: Vec<SegmentSpec>,
+}
+
+impl Output {
+    async fn append<B: IoBuf>(&mut self, bytes: B) -> VortexResult<()> {
+        self.length += bytes.as_slice().len() as u64;
+        self.sink.write_all(bytes).await?;
+        Ok(())
+    }
+
+    /// Pads the file until its length has the same remainder as `offset`.
+    async fn align(&mut self, alignment: Alignment, offset: u64) -> VortexResult<()> {
+        let unit = alignment.as_usize() as u64;
+        let padding = (offset % unit + unit - self.length % unit) % unit;
+        self.append(vec![0_u8; padding as usize]).await
+    }
+
+    fn add(&mut self, segment: SegmentSpec) -> VortexResult<SegmentId> {
+        self.segments.push(segment);
+        SegmentId::try_from(self.segments.len() - 1)
+    }
+}
+
+/// Has the file while columns are encoded.
+struct EncodedSegments(Mutex<Option<Output>>);
+
+#[async_trait]
+impl SegmentSink for EncodedSegments {
+    async fn write(&self, place: SequenceId, buffers: Vec<ByteBuffer>) -> VortexResult<SegmentId> {
+        self.append(place, buffers).await
+    }
+}
+
+impl EncodedSegments {
+    async fn append(&self, mut place: SequenceId, buffers: Vec<ByteBuffer>) -> VortexResult<SegmentId> {
+        place.collapse().await;
+        let mut locked = self.0.lock().await;
+        let output = locked.as_mut().ok_or_else(|| vortex_err!("a segment came after the last one"))?;
+        // The first buffer carries the alignment of the whole segment.
+        let alignment = buffers.first().map_or_else(Alignment::none, |buffer| buffer.alignment());
+        output.align(alignment, 0).await?;
+        let offset = output.length;
+        for buffer in buffers {
+            output.append(buffer).await?;
+        }
+        let length = u32::try_from(output.length - offset)?;
+        output.add(SegmentSpec { offset, length, alignment })
+    }
+}
+
+/// A file whose encoded columns are written.
+pub(crate) struct Splice {
+    output: Output,
+    encodings: ReadContext,
+    encoded: LayoutRef,
+    /// The new numbers of the copied segments, by their former ones.
+    numbers: HashMap<u32, SegmentId>,
+}
+
+impl Splice {
+    /// Begins a file with the columns of `rows`.
+    pub(crate) async fn encode(
+        sink: HashingSink,
+        stored: &StoredColumns,
+        (strategy, session): (Arc<dyn LayoutStrategy>, &VortexSession),
+        (dtype, rows): (DType, BoxStream<'static, ArrayRef>),
+    ) -> VortexResult<Self> {
+        let mut output = Output { sink, length: 0, segments: Vec::new() };
+        output.append(MAGIC_BYTES).await?;
+        let segments = Arc::new(EncodedSegments(Mutex::new(Some(output))));
+        let encodings = ArrayContext::new(stored.encodings.clone())
+            .with_allowed_ids(session.enabled_component_ids(ComponentKind::Array).into_iter().collect());
+        let context = LayoutWriterContext::new(encodings.clone())
+            .with_allowed_aggregates(session.enabled_component_ids(ComponentKind::Aggregate).into_iter().collect());
+        let (mut place, end) = SequenceId::root().split();
+        let chunks = rows.map(move |array| VortexResult::Ok((place.advance(), array)));
+        let chunks = SequentialStreamAdapter::new(dtype, chunks).sendable();
+        let shared: SegmentSinkRef = segments.clone();
+        let encoded = strategy.write_stream(context, shared, chunks, end, session).await?;
+        let output = segments.0.lock().await.take().ok_or_else(|| vortex_err!("the file has been taken"))?;
+        Ok(Self { output, encodings: ReadContext::new(encodings.to_ids()), encoded, numbers: HashMap::new() })
+    }
+
+    /// Of the encoded columns.
+    pub(crate) fn rows(&self) -> u64 {
+        self.encoded.row_count()
+    }
+
+    /// Gives the segments of a run their places. Returns the bytes of the stored file that are to be appended next.
+    pub(crate) async fn begin_run(&mut self, run: &Run) -> VortexResult<Range<u64>> {
+        let alignment = run.segments.iter().map(|(_, segment)| segment.alignment).max().unwrap_or_else(Alignment::none);
+        self.output.align(alignment, run.bytes.start).await?;
+        for (number, segment) in &run.segments {
+            let offset = self.output.length + (segment.offset - run.bytes.start);
+            self.numbers.insert(*number, self.output.add(SegmentSpec { offset, ..*segment })?);
+        }
+        Ok(run.bytes.clone())
+    }
+
+    pub(crate) async fn append(&mut self, bytes: bytes::Bytes) -> VortexResult<()> {
+        self.output.append(bytes).await
+    }
+
+    /// Ends the file, which has columns of these stored names with so many NULLs. Each is copied or was encoded, in this order.
+    pub(crate) async fn finish(mut self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<HashingSink> {
+        for buffer in self.footer(stored, columns)? {
+            self.output.append(buffer).await?;
+        }
+        Ok(self.output.sink)
+    }
+
+    fn footer(&self, stored: &StoredColumns, columns: &[(&str, u64)]) -> VortexResult<Vec<ByteBuffer>> {
+        let (mut encoded, mut layouts) = (self.encoded.children()?.into_iter(), Vec::new());
+        for (name, _) in columns {
+            layouts.push(match stored.layouts.get(*name) {
+                Some(layout) => self.renumbered(layout)?,
+                None => encoded.next().ok_or_else(|| vortex_err!("column '{}' was not written", name))?,
+            });
+        }
+        let names: FieldNames = columns.iter().map(|(name, _)| *name).collect();
+        let fields = StructFields::new(names, layouts.iter().map(|layout| layout.dtype().clone()).collect());
+        let dtype = DType::Struct(fields, Nullability::NonNullable);
+        let count = |nulls: u64| StatsSet::of(Stat::NullCount, Precision::Exact(ScalarValue::from(nulls)));
+        let counts = columns.iter().map(|(_, nulls)| count(*nulls)).collect();
+        let statistics = FileStatistics::new_with_dtype(counts, &dtype);
+        let root = StructLayout::new(self.rows(), dtype, layouts).into_layout();
+        let footer = Footer::new(root, self.output.segments.clone().into(), Some(statistics), self.encodings.clone());
+        footer.into_serializer().with_offset(self.output.length).serialize()
+    }
+
+    /// The same layout over the copies of its segments.
+    fn renumbered(&self, layout: &LayoutRef) -> VortexResult<LayoutRef> {
+        let copy =
+            |id: &SegmentId| self.numbers.get(&**id).copied().ok_or_else(|| vortex_err!("{} was not copied", id));
+        let segments = layout.segment_ids().iter().map(copy).collect::<VortexResult<Vec<_>>>()?;
+        let children =
+            layout.children()?.iter().map(|child| self.renumbered(child)).collect::<VortexResult<Vec<_>>>()?;
+        let (session, id) = (read_session(), layout.encoding_id());
+        let encoding = session.layouts().registry().get(&id);
+        let encoding = encoding.ok_or_else(|| vortex_err!("the layout {} is not supported", id))?;
+        let context = LayoutBuildContext { session, array_read_ctx: &self.encodings };
+        let children = layout_children(children);
+        encoding.build(layout.dtype(), layout.row_count(), &layout.metadata(), segments, children.as_ref(), &context)
+    }
+}
