@@ -46,4 +46,5 @@ mod tail;
 mod transactions;
 mod transfer;
 mod types;
+mod updates;
 mod versions;

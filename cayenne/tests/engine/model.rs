@@ -27,6 +27,7 @@ use uuid::Uuid;
 use crate::gate;
 use crate::harness::{comparison, data_files, identity, rewrite, row_ids, run, stage_update};
 use crate::scrub::{corrupt, path_of, repair_with, scrub};
+use crate::updates::with_values;
 
 const RUNS: u64 = 100;
 const QUICK_RUNS: u64 = 15;
@@ -242,6 +243,18 @@ impl World {
         self.publish(write_id, after).await
     }
 
+    /// An update that brings only the new values.
+    async fn assign(&mut self, new: &Rows) -> cayenne::Result<()> {
+        let (partition, write_id) = (self.partition(), self.id());
+        let mut writer = partition.begin_write(write_id, WriteMode::Append).await?;
+        for named in row_ids(&partition.pin(None)?, |id| new.contains_key(&id)).await {
+            let values: Int64Array = ids_of(&named).iter().map(|id| (new[id] % 9 != 0).then_some(new[id])).collect();
+            writer.update_rows(&with_values(&named, "value", Arc::new(values)), true)?;
+        }
+        writer.finish().await?;
+        self.publish(write_id, self.after(WriteMode::Append, &[], new)).await
+    }
+
     /// The model follows a version that has come.
     fn take_over(&mut self) {
         if let Some((_, version, rows)) = self.coming.take() {
@@ -264,6 +277,9 @@ impl World {
                 let deleted = self.some_rows();
                 let salt = self.below(1000) as i64;
                 let added = deleted.iter().map(|id| (*id, self.rows[id] + salt)).collect();
+                if salt % 2 == 0 {
+                    return self.assign(&added).await;
+                }
                 self.write(WriteMode::Append, &deleted, &added).await
             }
             Op::Overwrite => {

@@ -31,7 +31,7 @@ async fn align(from: &Partition, to: &Partition) -> cayenne::Result<()> {
 }
 
 /// Has a replica stage what another one has staged. Answers whether it had to take over files first.
-async fn replicate(from: &Partition, to: &Partition, write: Uuid) -> cayenne::Result<bool> {
+pub async fn replicate(from: &Partition, to: &Partition, write: Uuid) -> cayenne::Result<bool> {
     let (manifest, files) = from.export_staged(write).await?;
     let manifest = StagedManifest::decode(&manifest.encode()?)?;
     let lacks = to.lacks_files_of(&manifest);

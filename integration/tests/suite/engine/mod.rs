@@ -9,6 +9,7 @@ mod indexes;
 mod integrity;
 mod resources;
 mod settings;
+mod updates;
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{Answer, Client};
