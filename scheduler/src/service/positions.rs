@@ -1,14 +1,14 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_common::{
     error::{Condition, Culprit, Error, ErrorKind, Result},
-    sql_text::{Text, Verb, position_of, significant},
+    sql_text::{Text, Verb, position_of, significant, skip_comments},
 };
 use ancho_frontend::positions::{at_offset, moved};
 use ancho_sql::passes::Sought;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 
-use crate::{context::StatementContext, statements::views::written_query};
+use crate::{context::StatementContext, statements::views::query_text};
 
 impl StatementContext {
     /// Adds a position to an error that arose after binding, by binding the statement again.
@@ -18,13 +18,16 @@ impl StatementContext {
             other => return other,
         };
         // The query of a view is bound as stored SQL, in which no error has a position.
-        let view = error.culprit().is_none().then(|| written_query(sql)).flatten();
+        let is_view =
+            sql.verb().keywords().starts_with("CREATE") && significant(sql).take(5).any(|token| token.is("view"));
+        let view = if is_view && error.culprit().is_none() { query_text(sql).ok() } else { None };
         let sought = match Sought::of(&error, values) {
             Some(sought) => sought,
             None if view.is_some() => Sought { error: error.clone(), parameters: None, targets: Vec::new() },
             None => return Err(error),
         };
-        let (planned, start) = view.map_or_else(|| (sql.clone(), 0), |(query, at)| (Text::new(&query), at));
+        let start = view.map_or(0, |(_, at)| at);
+        let planned = sql.get(start..).filter(|_| start > 0).map_or_else(|| sql.clone(), Text::new);
         let again = Box::new(self.seeking(sought));
         let found = self.request.before_deadline(again.plan_statement(&planned, None).boxed()).await.err();
         Err(match found.filter(|found| found.clone().at_position(None) == error) {
@@ -52,16 +55,10 @@ pub(super) fn with_position(error: Error, sql: &str) -> Error {
 
 /// The place of an error in `CREATE` or `ALTER`, whose expressions are bound as stored SQL.
 fn in_definition(error: &Error, sql: &str) -> Option<usize> {
-    let mut tokens = significant(sql);
-    let first = tokens.next().filter(|token| token.is("create") || token.is("alter"))?;
+    let first = significant(sql).next().filter(|token| token.is("create") || token.is("alter"))?;
     if first.is("create") && error.condition == Some(Condition::DuplicateColumn) {
         // The query that gives the columns.
-        let mut depth = 0;
-        tokens.find(|token| {
-            depth += i32::from(token.is("(")) - i32::from(token.is(")"));
-            depth == 0 && token.is("as")
-        })?;
-        return tokens.next().map(|token| token.start);
+        return query_text(sql).ok().map(|(query, at)| at + query.len() - skip_comments(&query).len());
     }
     position_of(sql, Culprit::Name(error.unresolved_name_in_context()?))
 }

@@ -75,7 +75,7 @@ impl CreateView {
         }
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary)?;
-        let written = with_recursion(create, text, query_text(text)?)?;
+        let written = with_recursion(create, text, query_text(text)?.0)?;
         let new_form = versions::required_as_written(&create.query, &written);
         let sql = SqlDialect::parsing().view(written);
         Ok(Self {
@@ -243,33 +243,24 @@ pub(super) fn parse_create(sql: &str) -> Result<ast::CreateView> {
     Err(Error::invalid("a view has one query; send other statements one by one"))
 }
 
-/// What follows the first `AS`, without the semicolons and comments at its end.
-fn query_text(sql: &str) -> Result<String> {
-    let mut tokens = as_of::written(sql)?;
+/// The query of a `CREATE`, without the semicolons and comments at its end, and its byte offset.
+pub(crate) fn query_text(sql: &str) -> Result<(String, usize)> {
+    let (mut tokens, mut depth) = (as_of::written(sql)?, 0);
     while tokens.pop_if(|(token, _)| matches!(token, Token::Whitespace(_) | Token::SemiColon)).is_some() {}
-    let at = tokens.iter().position(|(token, _)| matches!(token, Token::Word(word) if word.keyword == Keyword::AS));
+    let at = tokens.iter().position(|(token, _)| {
+        depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+        depth == 0 && matches!(token, Token::Word(word) if word.keyword == Keyword::AS)
+    });
     let at = at.ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
-    Ok(tokens.drain(at + 1..).map(|(_, text)| text).collect::<String>().trim().to_owned())
-}
-
-/// The query of a `CREATE VIEW`, and its byte offset. `None` for any other statement.
-pub(crate) fn written_query(sql: &str) -> Option<(String, usize)> {
-    let mut head = significant(sql).take_while(|token| !token.is("as"));
-    if !head.next()?.is("create") || !head.take(4).any(|token| token.is("view")) {
-        return None;
-    }
-    let (query, start) = (query_text(sql).ok()?, significant(sql).find(|token| token.is("as"))?.start + "as".len());
-    let at = start + sql.get(start..)?.find(&query)?;
-    Some((query, at))
+    let query: String = tokens.drain(at + 1..).map(|(_, text)| text).collect();
+    let head: usize = tokens.iter().map(|(_, text)| text.len()).sum();
+    Ok((query.trim().to_owned(), head + query.len() - query.trim_start().len()))
 }
 
 /// The query of `CREATE RECURSIVE VIEW` as the `WITH RECURSIVE` that it is short for.
 fn with_recursion(create: &ast::CreateView, sql: &str, query: String) -> Result<String> {
-    let first = as_of::written(sql)?.into_iter().find_map(|(token, _)| match token {
-        Token::Word(word) if matches!(word.keyword, Keyword::RECURSIVE | Keyword::VIEW) => Some(word.keyword),
-        _ => None,
-    });
-    let (Some(Keyword::RECURSIVE), Some(name)) = (first, create.name.0.last()) else { return Ok(query) };
+    let is_recursive = significant(sql).take_while(|token| !token.is("view")).any(|token| token.is("recursive"));
+    let Some(name) = create.name.0.last().filter(|_| is_recursive) else { return Ok(query) };
     if create.columns.is_empty() {
         return Err(Error::invalid("a recursive view needs a list of its columns").with(Condition::Syntax));
     }
@@ -289,7 +280,8 @@ mod tests {
             ("/* as */ create view \"as\" (ä)\nas(select 'é'''';') ; -- done", "(select 'é'''';')"),
             ("CREATE VIEW v AS\n  -- why\n  SELECT 1 -- one\n;", "-- why\n  SELECT 1"),
         ] {
-            assert_eq!(query_text(sql).unwrap(), query);
+            let (found, at) = query_text(sql).unwrap();
+            assert_eq!((found.as_str(), sql.get(at..at + 4)), (query, query.get(..4)));
         }
     }
 }
