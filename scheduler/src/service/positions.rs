@@ -1,7 +1,7 @@
 //! Positions of the errors that do not come from the binder alone.
 use ancho_common::{
     error::{Condition, Culprit, Error, ErrorKind, Result},
-    sql_text::{Text, Verb, position_of, significant, skip_comments},
+    sql_text::{Kind, Text, Verb, position_of, significant, skip_comments},
 };
 use ancho_frontend::positions::{at_offset, moved};
 use ancho_sql::passes::Sought;
@@ -17,6 +17,9 @@ impl StatementContext {
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Unsupported) => error,
             other => return other,
         };
+        if values.is_none() && is_about_stored_string(&error, sql) {
+            return Err(error);
+        }
         // The query of a view is bound as stored SQL, in which no error has a position.
         let is_view =
             sql.verb().keywords().starts_with("CREATE") && significant(sql).take(5).any(|token| token.is("view"));
@@ -35,6 +38,12 @@ impl StatementContext {
             None => error,
         })
     }
+}
+
+/// Whether the error is about a string, although the statement has none.
+fn is_about_stored_string(error: &Error, sql: &str) -> bool {
+    let is_unreadable = matches!(error.condition, Some(Condition::BadCast | Condition::BadDateTime));
+    is_unreadable && !significant(sql).any(|token| token.kind == Kind::Quoted && !token.text.starts_with('"'))
 }
 
 /// Adds a position to a missing table, or to an error in a definition. A table is found in the text, so one that
@@ -84,6 +93,16 @@ fn name_after(sql: &str, name: &str, before: &[&str]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_string_that_the_statement_lacks_is_not_sought() {
+        let error = Error::invalid("'x' cannot be read as Int32").with(Condition::BadCast);
+        assert!(is_about_stored_string(&error, "SELECT \"s\"::int FROM t -- 'x'"));
+        assert!(!is_about_stored_string(&Error::invalid("no"), "SELECT s::int FROM t"));
+        for sql in ["SELECT 'x'::int", "SELECT E'x'::int", "SELECT $$x$$::int"] {
+            assert!(!is_about_stored_string(&error, sql), "{sql}");
+        }
+    }
 
     #[test]
     fn tables_are_found_in_the_text() {
