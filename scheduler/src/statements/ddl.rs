@@ -77,9 +77,7 @@ pub async fn create_request(
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };
     let input = bind(rules::rewrite(create.input.as_ref().clone(), session)?, parameters)?;
-    let text_types = ancho_sql::logical::text_types::of_columns(&input);
-    let traced = ancho_sql::logical::text_types::declared::of_columns(&input);
-    let precisions = ancho_sql::logical::text_types::precisions::of_columns(&input);
+    let marks = ancho_sql::logical::text_types::marks_of_columns(&input, SqlDialect::of(session.config()));
     let input = result_types::resolve(input, session)?;
     let action = sql_type_action(&params)?;
     let keeps_intervals = action == UnsupportedTypeAction::Error;
@@ -95,7 +93,7 @@ pub async fn create_request(
     let schema = stored_schema(&declared, has_query);
     let schema = if keeps_intervals { schema } else { with_storable_types(&schema, action)? };
     let schema = declarations.with_not_null(&schema);
-    let schema = text_columns::all_declared(session, &schema, &written, (&text_types, &traced), &precisions)?;
+    let schema = text_columns::all_declared(session, &schema, &written, &marks)?;
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;

@@ -7,7 +7,7 @@ use ancho_common::{
     error::{Error, Result},
     sql_text::quoted_identifier,
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
-    text_types::TextColumn,
+    text_types::MarkedType,
 };
 use ancho_control::state::{
     CONSTRAINTS, ClusterState, Comments, Table, TableName, View,
@@ -183,7 +183,7 @@ fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
 
 pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
-    let sql = TextColumn::of(field).map(|own| own.to_string()).or_else(|| sql_type(data_type));
+    let sql = MarkedType::of(field).map(|own| own.to_string()).or_else(|| sql_type(data_type));
     let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }

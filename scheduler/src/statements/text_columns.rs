@@ -8,7 +8,7 @@ use ancho_common::{
     functions::json,
     postgres::Base,
     release::ClusterVersion,
-    text_types::{TextColumn, TextType},
+    text_types::{MarkedType, TextType},
 };
 use ancho_planner::distribute::topology::Topology;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -33,23 +33,23 @@ pub(super) fn replace_type(column: &mut ColumnDef) {
 /// # Errors
 /// `Unsupported` while the cluster may have nodes that would not check its values.
 pub(super) fn declared(session: &SessionState, field: Field, written: &SqlType) -> Result<Field> {
-    let field = with_type(session, field, TextType::from_sql(written).map(TextColumn::Text))?;
+    let field = with_type(session, field, TextType::from_sql(written).map(MarkedType::Text))?;
     let own = match (json::element_type(written), SqlDialect::of(session.config()).is_postgresql()) {
-        (Some(Base::Jsonb), true) => Some(TextColumn::JsonbList),
-        (Some(_), _) => Some(TextColumn::JsonList),
-        (None, true) => Declared::from_sql(written)?.map(TextColumn::Declared),
+        (Some(Base::Jsonb), true) => Some(MarkedType::JsonbList),
+        (Some(_), _) => Some(MarkedType::JsonList),
+        (None, true) => Declared::from_sql(written)?.map(MarkedType::Declared),
         (None, false) => None,
     };
-    with_type(session, field, own.or(Precision::from_sql(written).map(TextColumn::Rounded)))
+    with_type(session, field, own.or(Precision::from_sql(written).map(MarkedType::Rounded)))
 }
 
-fn with_type(session: &SessionState, field: Field, own: Option<TextColumn>) -> Result<Field> {
+fn with_type(session: &SessionState, field: Field, own: Option<MarkedType>) -> Result<Field> {
     let Some(own) = own else { return Ok(field) };
     let (version, place) = match own {
-        TextColumn::JsonList | TextColumn::JsonbList | TextColumn::Rounded(_) => (ClusterVersion::V4, ""),
+        MarkedType::JsonList | MarkedType::JsonbList | MarkedType::Rounded(_) => (ClusterVersion::V4, ""),
         _ if *field.data_type() != DataType::Utf8View => return Ok(field),
-        TextColumn::Text(_) => (ClusterVersion::V2, ""),
-        TextColumn::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
+        MarkedType::Text(_) => (ClusterVersion::V2, ""),
+        MarkedType::Declared(_) => (ClusterVersion::V3, " in the dialect postgresql"),
     };
     if let Some(topology) = session.config().get_extension::<Topology>() {
         topology.state.require(version, &format!("a column of type {own}{place}"))?;
@@ -62,20 +62,14 @@ pub(super) fn all_declared(
     session: &SessionState,
     schema: &Schema,
     written: &[SqlType],
-    (text_types, traced): (&[Option<TextType>], &[Option<Declared>]),
-    precisions: &[Option<Precision>],
+    of_query: &[Vec<MarkedType>],
 ) -> Result<SchemaRef> {
-    let is_postgresql = SqlDialect::of(session.config()).is_postgresql();
     let mut fields = schema.fields().to_vec();
     for (at, field) in fields.iter_mut().enumerate() {
-        let of_query = traced.get(at).copied().flatten().filter(|_| is_postgresql);
+        let (plain, mut marks) = (Field::clone(field), of_query.get(at).into_iter().flatten());
         *field = Arc::new(match written.get(at) {
-            Some(written) => declared(session, Field::clone(field), written)?,
-            None => {
-                let own = text_types.get(at).copied().flatten().map(TextColumn::Text);
-                let own = own.or(precisions.get(at).copied().flatten().map(TextColumn::Rounded));
-                with_type(session, with_type(session, Field::clone(field), own)?, of_query.map(TextColumn::Declared))?
-            }
+            Some(written) => declared(session, plain, written)?,
+            None => marks.try_fold(plain, |field, own| with_type(session, field, Some(*own)))?,
         });
     }
     Ok(Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone())))

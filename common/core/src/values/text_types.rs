@@ -141,7 +141,7 @@ fn check_json(text: &str) -> Result<()> {
 /// `Invalid`, naming the column and the value.
 pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, RecordBatch>> {
     let checked =
-        |field: &Field| TextColumn::of(field).filter(|own| *own != TextColumn::Declared(Declared::VarChar(None)));
+        |field: &Field| MarkedType::of(field).filter(|own| *own != MarkedType::Declared(Declared::VarChar(None)));
     if table.fields().iter().all(|field| checked(field).is_none()) {
         return Ok(Cow::Borrowed(rows));
     }
@@ -157,7 +157,7 @@ pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, R
 /// The SQL type of a column of strings, lists of them or times, where its Arrow type does not tell it. It displays as SQL.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TextColumn {
+pub enum MarkedType {
     Text(TextType),
     Declared(Declared),
     JsonList,
@@ -165,7 +165,7 @@ pub enum TextColumn {
     Rounded(Precision),
 }
 
-impl TextColumn {
+impl MarkedType {
     /// The type of a column.
     #[must_use]
     pub fn of(field: &Field) -> Option<Self> {
@@ -206,7 +206,7 @@ impl TextColumn {
     }
 }
 
-impl fmt::Display for TextColumn {
+impl fmt::Display for MarkedType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text_type) => f.write_str(text_type.name()),
@@ -218,7 +218,7 @@ impl fmt::Display for TextColumn {
     }
 }
 
-fn normalized_lists(column: &ArrayRef, element: TextColumn) -> Result<ArrayRef> {
+fn normalized_lists(column: &ArrayRef, element: MarkedType) -> Result<ArrayRef> {
     let Some(lists) = column.as_list_opt::<i32>() else {
         return Err(Error::internal(format!("lists arrived as {}", column.data_type())));
     };
@@ -248,14 +248,14 @@ mod tests {
     fn a_marked_column_has_its_type() {
         let texts = DataType::new_list(DataType::Utf8View, true);
         for (own, data_type, sql) in [
-            (TextColumn::Text(TextType::Uuid), &DataType::Utf8View, "UUID"),
-            (TextColumn::Declared(Declared::Char(3)), &DataType::Utf8View, "CHAR(3)"),
-            (TextColumn::JsonList, &texts, "JSON[]"),
-            (TextColumn::JsonbList, &texts, "JSONB[]"),
+            (MarkedType::Text(TextType::Uuid), &DataType::Utf8View, "UUID"),
+            (MarkedType::Declared(Declared::Char(Some(3))), &DataType::Utf8View, "CHAR(3)"),
+            (MarkedType::JsonList, &texts, "JSON[]"),
+            (MarkedType::JsonbList, &texts, "JSONB[]"),
         ] {
             let field = Field::new("c", data_type.clone(), true);
-            assert_eq!(TextColumn::of(&field), None);
-            assert_eq!(TextColumn::of(&own.mark(field)), Some(own));
+            assert_eq!(MarkedType::of(&field), None);
+            assert_eq!(MarkedType::of(&own.mark(field)), Some(own));
             assert_eq!(own.to_string(), sql);
         }
     }

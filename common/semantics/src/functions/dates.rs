@@ -40,8 +40,12 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         .into()
 }
 
+/// The function that [`rounded_to`] calls.
+#[doc(hidden)]
+pub const ROUNDING: &str = "ancho_round_digits";
+
 fn rounding() -> Scalar {
-    Scalar::new("ancho_round_digits", &[Takes::Any, Takes::Integer], DataType::Null, |a, _| {
+    Scalar::new(ROUNDING, &[Takes::Any, Takes::Integer], DataType::Null, |a, _| {
         let digits = a[1].as_primitive::<Int64Type>().values().first().map_or(0, |digits| *digits as u8);
         Ok(precision::rounded(&a[0], digits)?)
     })

@@ -191,7 +191,7 @@ mod full {
 fn stored_column_metadata_keeps_its_type() {
     let stored: HashMap<String, HashMap<String, String>> =
         serde_json::from_str(include_str!("../../../fixtures/dialect/column_metadata.json")).unwrap();
-    for declared in [Declared::Char(3), Declared::Jsonb, Declared::VarChar(None), Declared::VarChar(Some(5))] {
+    for declared in [Declared::Char(Some(3)), Declared::Jsonb, Declared::VarChar(None), Declared::VarChar(Some(5))] {
         let plain = Field::new("c", DataType::Utf8View, true);
         let column = plain.clone().with_metadata(stored[&declared.to_string()].clone());
         assert_eq!(Declared::of(&column), Some(declared));

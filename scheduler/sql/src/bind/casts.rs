@@ -91,7 +91,7 @@ impl Binder<'_> {
         }
         let text = self.template("rtrim(CAST(_1 AS TEXT))", vec![value], scope)?;
         self.has_text_types = true;
-        Ok(named_cast().call(vec![text, lit(cast_label(Declared::Char(0)))]))
+        Ok(named_cast().call(vec![text, lit(cast_label(Declared::Char(None)))]))
     }
 
     /// The type of a timestamp depends on how its literal is spelled.

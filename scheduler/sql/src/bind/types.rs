@@ -6,7 +6,7 @@ use ancho_core::{
     error::Error,
     expressions::compares,
     postgres::Base,
-    text_types::{TextColumn, TextType},
+    text_types::{MarkedType, TextType},
     tree::Tree,
 };
 use ancho_semantics::{
@@ -53,7 +53,7 @@ pub(super) enum SqlType {
         of: Element,
         is_declared: bool,
     },
-    Char(u32),
+    Char(Option<u32>),
     VarChar(Option<u32>),
 }
 
@@ -77,9 +77,9 @@ impl SqlType {
     }
 
     pub(super) fn of_field(field: &Field) -> Self {
-        match TextColumn::of(field) {
-            Some(TextColumn::JsonList) => Self::declared_list(Element::Json),
-            Some(TextColumn::JsonbList) => Self::declared_list(Element::Jsonb),
+        match MarkedType::of(field) {
+            Some(MarkedType::JsonList) => Self::declared_list(Element::Json),
+            Some(MarkedType::JsonbList) => Self::declared_list(Element::Jsonb),
             _ => Self::of(Declared::of(field), TextType::of(field)),
         }
     }

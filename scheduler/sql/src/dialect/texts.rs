@@ -17,7 +17,7 @@ use super::{
 const PATTERN: &str = "ancho_pg_pattern";
 
 pub(super) fn pad(value: &mut Expr, schema: &DFSchema) -> Result<()> {
-    if let Some(Declared::Char(length @ 1..)) = declared(value, schema) {
+    if let Some(Declared::Char(Some(length))) = declared(value, schema) {
         *value = call("rpad", vec![take(value), lit(i64::from(length))])?;
     }
     Ok(())

@@ -2,10 +2,13 @@
 #[doc(hidden)]
 pub mod declared;
 mod json_lists;
-#[doc(hidden)]
-pub mod precisions;
+mod precisions;
 
-use ancho_core::text_types::{TextColumn, TextType};
+use ancho_core::{
+    calendar::precision::Precision,
+    dialect::SqlDialect,
+    text_types::{MarkedType, TextType},
+};
 use ancho_semantics::functions::{attempt, json, ordered::is_ordered, uuids};
 use arrow::datatypes::{Field, Schema};
 use datafusion::{
@@ -36,7 +39,19 @@ pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
     traced_columns(plan)
 }
 
-/// Types that DataFusion takes for plain strings.
+/// For each column of a plan, the types that a table marks it with. A `JSONB` is a `JSON` too.
+#[doc(hidden)]
+#[must_use]
+pub fn marks_of_columns(plan: &LogicalPlan, dialect: SqlDialect) -> Vec<Vec<MarkedType>> {
+    let types = of_columns(plan).into_iter().zip(traced_columns::<Precision>(plan)).zip(declared::of_columns(plan));
+    let marks = types.map(|((text, precision), declared)| {
+        let declared = declared.filter(|_| dialect.is_postgresql()).map(MarkedType::Declared);
+        [text.map(MarkedType::Text), precision.map(MarkedType::Rounded), declared]
+    });
+    marks.map(|own| own.into_iter().flatten().collect()).collect()
+}
+
+/// Types that Arrow's do not tell apart.
 trait Traced: Copy + PartialEq {
     /// Whether a branch of a union that gives NULL leaves the type to the others.
     const SKIPS_NULL: bool = false;
@@ -45,17 +60,14 @@ trait Traced: Copy + PartialEq {
 
     fn of_call(call: &ScalarFunction, scope: &Scope<Self>) -> Option<Self>;
 
-    /// Whether the function is a cast to a list of this type.
-    fn is_listed_by(self, function: &str) -> bool;
-
-    /// Whether the column is declared as a list of this type.
-    fn is_listed_in(self, column: &Field) -> bool;
-
     /// Whether a choice between a value of this type and the literal has this type.
-    fn admits(self, literal: &str) -> bool;
+    fn admits(self, _literal: &str) -> bool {
+        false
+    }
 
+    /// Whether a function that chooses among values of this type returns it.
     fn is_kept_by(self, _function: &str) -> bool {
-        true
+        false
     }
 }
 
@@ -68,16 +80,12 @@ impl Traced for TextType {
         of_function(call.name())
     }
 
-    fn is_listed_by(self, function: &str) -> bool {
-        self == Self::Json && [json::ARRAY_CAST, json::JSONB_ARRAY_CAST].contains(&function)
-    }
-
-    fn is_listed_in(self, column: &Field) -> bool {
-        self == Self::Json && matches!(TextColumn::of(column), Some(TextColumn::JsonList | TextColumn::JsonbList))
-    }
-
     fn admits(self, literal: &str) -> bool {
         self.parse(literal).is_ok_and(|stored| stored == literal)
+    }
+
+    fn is_kept_by(self, _: &str) -> bool {
+        true
     }
 }
 

@@ -5,7 +5,7 @@ use ancho_common::{
     convert::match_names,
     dialect::SqlDialect,
     error::{Error, Result},
-    text_types::{TextColumn, normalized},
+    text_types::{MarkedType, normalized},
 };
 use ancho_control::state::Table;
 use arrow::{
@@ -80,7 +80,7 @@ pub(super) async fn constant(session: &SessionState, column: &FieldRef, sql: &st
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
     let is_volatile = value.expr.iter().any(Expr::is_volatile);
     let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
-    if TextColumn::of(column).is_some() {
+    if MarkedType::of(column).is_some() {
         let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;
         values = normalized(row.schema_ref(), &row)?.columns().to_vec();
     }

@@ -42,12 +42,18 @@ impl Precision {
     /// The type of a column.
     #[must_use]
     pub fn of(field: &Field) -> Option<Self> {
-        let (has_date, has_zone) = match field.data_type() {
+        Self::new(field.metadata().get(METADATA_KEY)?.parse().ok()?, field.data_type())
+    }
+
+    /// That of values of an [`unrounded`](Self::unrounded) type that are rounded to so many digits.
+    #[must_use]
+    pub fn new(digits: u8, values: &DataType) -> Option<Self> {
+        let (has_date, has_zone) = match values {
             DataType::Timestamp(TimeUnit::Microsecond, zone) => (true, zone.is_some()),
             DataType::Time64(TimeUnit::Nanosecond) => (false, false),
             _ => return None,
         };
-        Some(Self { digits: field.metadata().get(METADATA_KEY)?.parse().ok()?, has_date, has_zone })
+        Some(Self { digits, has_date, has_zone })
     }
 
     /// The type that holds its values.

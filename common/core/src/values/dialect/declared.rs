@@ -38,8 +38,8 @@ const LENGTH_KEY: &str = "ancho.max_length";
 pub enum Declared {
     /// With the most characters that a value may have.
     VarChar(Option<u32>),
-    /// Stored without its padding, which comparisons and functions ignore anyway. 0 stands for any length.
-    Char(u32),
+    /// Stored without its padding, which comparisons and functions ignore anyway. `None` is any length.
+    Char(Option<u32>),
     /// Stored in the form of [`jsonb`].
     Jsonb,
 }
@@ -62,7 +62,7 @@ impl Declared {
             SqlType::Varchar(length) | SqlType::CharacterVarying(length) | SqlType::CharVarying(length) => {
                 Some(Self::VarChar(checked(length)?))
             }
-            SqlType::Char(length) | SqlType::Character(length) => Some(Self::Char(checked(length)?.unwrap_or(1))),
+            SqlType::Char(length) | SqlType::Character(length) => Some(Self::Char(checked(length)?.or(Some(1)))),
             SqlType::JSONB => Some(Self::Jsonb),
             _ => None,
         })
@@ -77,7 +77,7 @@ impl Declared {
         let length = field.metadata().get(LENGTH_KEY).and_then(|length| length.parse().ok());
         match PgType::of(field).base {
             Base::VarChar => Some(Self::VarChar(length)),
-            Base::BpChar => length.map(Self::Char),
+            Base::BpChar if length.is_some() => Some(Self::Char(length)),
             Base::Jsonb => Some(Self::Jsonb),
             _ => None,
         }
@@ -87,8 +87,7 @@ impl Declared {
     #[must_use]
     pub fn length(self) -> Option<u32> {
         match self {
-            Self::VarChar(length) => length,
-            Self::Char(length) => (length > 0).then_some(length),
+            Self::VarChar(length) | Self::Char(length) => length,
             Self::Jsonb => None,
         }
     }
@@ -128,7 +127,8 @@ impl fmt::Display for Declared {
         match self {
             Self::VarChar(None) => f.write_str("VARCHAR"),
             Self::VarChar(Some(length)) => write!(f, "VARCHAR({length})"),
-            Self::Char(length) => write!(f, "CHAR({length})"),
+            Self::Char(None) => f.write_str("BPCHAR"),
+            Self::Char(Some(length)) => write!(f, "CHAR({length})"),
             Self::Jsonb => f.write_str("JSONB"),
         }
     }

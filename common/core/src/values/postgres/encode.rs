@@ -115,7 +115,7 @@ impl Encoder {
 
     /// For the values of a result's column.
     pub fn of_field(array: &ArrayRef, field: &Field, format: Format, zone: Option<&str>) -> Result<Self> {
-        let width = if let Some(Declared::Char(width)) = Declared::of(field) { width as usize } else { 0 };
+        let width = if let Some(Declared::Char(Some(width))) = Declared::of(field) { width as usize } else { 0 };
         Ok(Self { width, ..Self::new(array, PgType::of(field), format, zone)? })
     }
 

@@ -1,9 +1,5 @@
 //! Traces `JSONB`, `CHAR(n)` and `VARCHAR(n)` through a plan in PostgreSQL's dialect.
-use ancho_core::{
-    dialect::Declared,
-    postgres::Base,
-    text_types::{TextColumn, TextType},
-};
+use ancho_core::{dialect::Declared, postgres::Base, text_types::TextType};
 use ancho_semantics::{exact::named_cast, functions::json};
 use arrow::datatypes::Field;
 use datafusion::logical_expr::{LogicalPlan, expr::ScalarFunction};
@@ -24,14 +20,6 @@ impl Traced for Declared {
             named_cast::NAME => of_cast(call).or_else(|| scope.type_of(call.args.first()?)),
             _ => None,
         }
-    }
-
-    fn is_listed_by(self, function: &str) -> bool {
-        self == Self::Jsonb && function == json::JSONB_ARRAY_CAST
-    }
-
-    fn is_listed_in(self, column: &Field) -> bool {
-        self == Self::Jsonb && TextColumn::of(column) == Some(TextColumn::JsonbList)
     }
 
     fn admits(self, literal: &str) -> bool {
@@ -71,5 +59,5 @@ pub(crate) fn of_cast(call: &ScalarFunction) -> Option<Declared> {
     let label = call.args.last().filter(|_| call.name() == named_cast::NAME)?.as_literal()?.try_as_str()??;
     let (name, length) = label.split_once(':')?;
     let length = length.parse::<u32>().ok().filter(|length| (1..=Declared::MAX_LENGTH).contains(length));
-    Some(if name == "char" { Declared::Char(length.unwrap_or(0)) } else { Declared::VarChar(length) })
+    Some(if name == "char" { Declared::Char(length) } else { Declared::VarChar(length) })
 }

@@ -1,10 +1,33 @@
 //! Traces lists whose elements are `JSON`, such as `array_agg` of a `JSON` column.
+use ancho_core::{
+    dialect::Declared,
+    text_types::{MarkedType, TextType},
+};
+use ancho_semantics::functions::json;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use super::{Scope, Traced};
 
+/// A type that the elements of a list can have.
+pub(super) trait Element: Traced {
+    /// Whether those of a list that is declared as `list` have it.
+    fn is_in(self, list: MarkedType) -> bool;
+}
+
+impl Element for TextType {
+    fn is_in(self, list: MarkedType) -> bool {
+        self == Self::Json && matches!(list, MarkedType::JsonList | MarkedType::JsonbList)
+    }
+}
+
+impl Element for Declared {
+    fn is_in(self, list: MarkedType) -> bool {
+        self == Self::Jsonb && list == MarkedType::JsonbList
+    }
+}
+
 /// Whether an expression of `node` is such a list. One that is collected from single values counts only `if_collected`.
-fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T, if_collected: bool) -> bool {
+fn is_list<T: Element>(expr: &Expr, node: &LogicalPlan, of: T, if_collected: bool) -> bool {
     let are_json = |values: &[Expr]| if_collected && Scope::<T>::of(node).common(values.iter().collect()) == Some(of);
     match expr {
         Expr::Alias(alias) => is_list(&alias.expr, node, of, if_collected),
@@ -12,7 +35,8 @@ fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T, if_collected: bool
         Expr::AggregateFunction(call) => call.func.name() == "array_agg" && are_json(&call.params.args),
         Expr::WindowFunction(call) => call.fun.name().ends_with("array_agg") && are_json(&call.params.args),
         Expr::ScalarFunction(call) if call.name() == "make_array" => are_json(&call.args),
-        Expr::ScalarFunction(call) if of.is_listed_by(call.name()) => true,
+        Expr::ScalarFunction(call) if call.name() == json::ARRAY_CAST && of.is_in(MarkedType::JsonList) => true,
+        Expr::ScalarFunction(call) if call.name() == json::JSONB_ARRAY_CAST && of.is_in(MarkedType::JsonbList) => true,
         // Such as `coalesce` and `array_slice`.
         Expr::ScalarFunction(call)
             if !["json", "string", "text"].into_iter().any(|other| call.name().contains(other)) =>
@@ -26,9 +50,11 @@ fn is_list<T: Traced>(expr: &Expr, node: &LogicalPlan, of: T, if_collected: bool
     }
 }
 
-pub(super) fn is_column<T: Traced>(plan: &LogicalPlan, at: usize, of: T, if_collected: bool) -> bool {
+pub(super) fn is_column<T: Element>(plan: &LogicalPlan, at: usize, of: T, if_collected: bool) -> bool {
     let computed: &[Expr] = match plan {
-        LogicalPlan::TableScan(scan) => return of.is_listed_in(scan.projected_schema.field(at)),
+        LogicalPlan::TableScan(scan) => {
+            return MarkedType::of(scan.projected_schema.field(at)).is_some_and(|list| of.is_in(list));
+        }
         LogicalPlan::SubqueryAlias(alias) => return is_column(&alias.input, at, of, if_collected),
         LogicalPlan::Subquery(subquery) => return is_column(&subquery.subquery, at, of, if_collected),
         LogicalPlan::Union(union) => return union.inputs.iter().all(|input| is_column(input, at, of, if_collected)),
