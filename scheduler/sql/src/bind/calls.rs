@@ -11,7 +11,6 @@ use ancho_semantics::{
     dialect::time::{untyped, zones},
     functions::{json, uuids},
 };
-use arrow::datatypes::DataType;
 use datafusion::{
     common::TableReference,
     functions::{core::overlay, datetime::date_part, unicode},
@@ -28,6 +27,7 @@ use super::{
     Binder, SqlFunction,
     error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_window},
+    lists,
     literals::Numbers,
     nesting::NESTED_ALIASES,
     scope::{Scope, table_name},
@@ -51,19 +51,11 @@ const EQUIVALENTS: [(&str, &str); 10] = [
     ("lcase", "lower"), ("locate", "strpos"), ("rand", "random"), ("strlen", "length"), ("sysdate", "now"),
     ("ucase", "upper"),
 ];
-/// DuckDB's names, under which a NULL element is not looked for.
-const IGNORE_NULLS: [&str; 3] = ["list_has_all", "list_has_any", "list_intersect"];
 /// Most SQL functions inside each other.
 const MAX_CALL_DEPTH: usize = 32;
 
 pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
     if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
-}
-
-/// Whether a list is written out, with literals other than NULL.
-fn is_list_of_values(list: &Expr) -> bool {
-    matches!(list, Expr::ScalarFunction(call) if call.name() == "make_array"
-        && call.args.iter().all(|element| element.as_literal().is_some_and(|own| !own.is_null())))
 }
 
 impl Binder<'_> {
@@ -127,12 +119,7 @@ impl Binder<'_> {
                 }
             }
         }
-        let is_list = |value: &Expr| {
-            matches!(
-                value.get_type(scope.schema),
-                Ok(DataType::List(_) | DataType::LargeList(_) | DataType::FixedSizeList(..))
-            )
-        };
+        let is_list = |value: &Expr| lists::is_list(value, scope.schema);
         if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
             return self.map_of_pairs(values);
         }
@@ -140,23 +127,7 @@ impl Binder<'_> {
         self.nesting.aliases += usize::from(is_alias);
         let is_named = !is_alias || self.nesting.aliases < NESTED_ALIASES;
         let alias = is_named.then(|| self.called_as(name, function.name(), &values));
-        if IGNORE_NULLS.contains(&name)
-            && !self.is_postgresql()
-            && let [_, sought] = values.as_mut_slice()
-            && is_list(sought)
-            && !is_list_of_values(sought)
-        {
-            *sought = self.function("array_compact")?.call(vec![sought.clone()]);
-        }
-        let is_null = |value: &Expr| value.as_literal().is_some_and(|own| own.data_type().is_null());
-        // Under DuckDB's name, a NULL list has nothing in common with another.
-        if let ("list_intersect", [_, other]) = (name, values.as_mut_slice())
-            && !self.is_postgresql()
-            && (is_list(other) || is_null(other))
-            && !is_list_of_values(other)
-        {
-            *other = self.template("coalesce(_1, [])", vec![other.clone()], scope)?;
-        }
+        self.ignore_null_elements(name, &mut values, scope)?;
         let call = function.call(values);
         Ok(match alias {
             Some(alias) => alias(call),

@@ -1,4 +1,11 @@
-//! What the functions of lists take and return, for the element types that Arrow's do not tell apart.
+//! What the functions of lists take and return, for NULLs and for the element types that Arrow's do not tell apart.
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::DFSchema,
+    logical_expr::{Expr, ExprSchemable},
+};
+
+use super::{Binder, error::Result, scope::Scope};
 
 /// The function that a subscript becomes.
 pub(super) const ELEMENT: &str = "array_element";
@@ -35,4 +42,28 @@ pub(super) fn operand(function: &str, at: usize) -> Option<Operand> {
         _ => return None,
     };
     Some(first.get(at).copied().unwrap_or(Other))
+}
+
+pub(super) fn is_list(value: &Expr, schema: &DFSchema) -> bool {
+    matches!(value.get_type(schema), Ok(DataType::List(_) | DataType::LargeList(_) | DataType::FixedSizeList(..)))
+}
+
+impl Binder<'_> {
+    /// Under DuckDB's names, a NULL element is not looked for, and a NULL list has nothing in common with another.
+    pub(super) fn ignore_null_elements(&mut self, name: &str, values: &mut [Expr], scope: &Scope<'_>) -> Result<()> {
+        let ("list_has_all" | "list_has_any" | "list_intersect", [_, sought]) = (name, values) else { return Ok(()) };
+        let has_no_nulls = matches!(&*sought, Expr::ScalarFunction(call) if call.name() == "make_array"
+            && call.args.iter().all(|element| element.as_literal().is_some_and(|own| !own.is_null())));
+        if self.is_postgresql() || has_no_nulls {
+            return Ok(());
+        }
+        let is_typed = is_list(sought, scope.schema);
+        if is_typed {
+            *sought = self.function("array_compact")?.call(vec![sought.clone()]);
+        }
+        if name == "list_intersect" && (is_typed || sought.as_literal().is_some_and(|own| own.data_type().is_null())) {
+            *sought = self.template("coalesce(_1, [])", vec![sought.clone()], scope)?;
+        }
+        Ok(())
+    }
 }

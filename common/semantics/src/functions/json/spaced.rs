@@ -1,7 +1,7 @@
 //! JSON of SQL values with PostgreSQL's text forms, and the spaces that each of its functions writes.
 use std::{slice, sync::Arc};
 
-use ancho_core::{dialect::jsonb, limits::memory};
+use ancho_core::{dialect::jsonb, limits::memory, text_types::json_characters};
 use arrow::{
     array::{Array, ArrayRef, AsArray, StringViewArray, StructArray},
     compute::cast,
@@ -115,16 +115,13 @@ fn of_rows(rows: &StructArray) -> Result<ArrayRef> {
     })
 }
 
-/// `array_to_json` and `row_to_json` with the flag that gives each outermost part a line.
+/// `array_to_json` and `row_to_json` with the flag that gives each outermost part a line. A row arrives as its JSON.
 fn pretty(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
     map_to_texts(&[written(&arguments[0], Form::Plain, ",")?, Arc::clone(&arguments[1])], rows, |row| {
-        let (mut json, mut depth, mut is_quoted, mut is_escaped) = (String::new(), 0_i64, false, false);
-        for letter in row.text(0).chars() {
+        let (mut json, mut depth) = (String::new(), 0_i64);
+        for (letter, is_quoted) in json_characters(row.text(0)) {
             json.push(letter);
             match letter {
-                _ if is_escaped => is_escaped = false,
-                '\\' => is_escaped = true,
-                '"' => is_quoted = !is_quoted,
                 _ if is_quoted => {}
                 '[' | '{' => depth += 1,
                 ']' | '}' => depth -= 1,
