@@ -1,11 +1,15 @@
 //! The cluster version that stored SQL needs: a scheduler of an older one must not find what it cannot plan.
 use std::ops::ControlFlow;
 
-use ancho_core::{calendar::precision::Precision, dialect::folded, release::ClusterVersion, walk::Walk};
+use ancho_core::{calendar::precision::Precision, dialect::folded, release::ClusterVersion, tree::Tree, walk::Walk};
 use ancho_semantics::{dialect::binary_names, functions::json};
-use datafusion::logical_expr::sqlparser::ast::{
-    AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause,
-    FunctionArguments, Query, Select, Subscript, TableFactor, TypedString, Visitor,
+use arrow::compute::kernels::cast_utils::parse_interval_month_day_nano;
+use datafusion::logical_expr::{
+    Expr as Bound,
+    sqlparser::ast::{
+        AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgumentClause,
+        FunctionArguments, Interval, Query, Select, Subscript, TableFactor, TypedString, Visitor,
+    },
 };
 
 use super::{
@@ -56,6 +60,36 @@ pub(crate) fn is_bound_since_v4(function: &str) -> bool {
     ["ancho_bytea_", "ancho_pg_has_offset", "ancho_pg_regexp_", "ancho_pg_json_of_texts", "ancho_pg_json_pretty"]
         .iter()
         .any(|prefix| function.starts_with(prefix))
+}
+
+/// The form of version 4 among the bound arguments of a call.
+pub(crate) fn v4_form_of_arguments(function: &str, values: &[Bound]) -> Option<&'static str> {
+    match (function, values) {
+        ("date_bin" | "date_trunc" | "datetrunc", _) if values.iter().step_by(2).any(varies) => {
+            Some("a column as the unit, stride or origin")
+        }
+        ("lag" | "lead", [_, offset, ..]) if varies(offset) => Some("a column as the offset"),
+        ("ntile", [Bound::Literal(count, _)]) if count.is_null() => Some("NULL as the argument"),
+        _ => None,
+    }
+}
+
+/// Whether a value is no literal by the time that it is planned. An uncorrelated scalar subquery is run before that.
+fn varies(value: &Bound) -> bool {
+    use Bound::{AggregateFunction, Column, Exists, InSubquery, OuterReferenceColumn, ScalarSubquery, SetComparison};
+    let found = value.exists(|part| {
+        Ok(match part {
+            ScalarSubquery(rows) => !rows.outer_ref_columns.is_empty(),
+            AggregateFunction(_)
+            | Column(_)
+            | Exists(_)
+            | InSubquery(_)
+            | OuterReferenceColumn(..)
+            | SetComparison(_) => true,
+            _ => false,
+        })
+    });
+    found.unwrap_or(true)
 }
 
 /// The newest version that any form needs, with the first such form.
@@ -122,6 +156,28 @@ fn is_v4_type(data_type: &DataType) -> bool {
         || matches!(data_type, DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)) if is_v4_type(item))
 }
 
+/// Whether the string of an interval has a sign that stands alone, or the alternative format of ISO 8601.
+fn is_v4_spelling(text: &str) -> bool {
+    let has_no_unit = |part: &str| !part.is_empty() && !part.contains(char::is_alphabetic);
+    text.contains("- ")
+        || (text.trim().contains(" + ") && !text.contains('.'))
+        || text.trim().strip_prefix('P').is_some_and(|fields| fields.split('T').any(has_no_unit))
+}
+
+fn is_v4_interval(interval: &Interval) -> bool {
+    let is_new = |text: &str| match (&interval.leading_field, &interval.last_field) {
+        // Minutes and seconds.
+        (None, _) => text.split(' ').any(|word| word.matches(':').count() == 1 && word.contains('.')),
+        // Earlier releases append the field to the string.
+        (Some(field), None) => {
+            text.trim().parse::<f64>().is_err() && parse_interval_month_day_nano(&format!("{text} {field}")).is_err()
+        }
+        _ => false,
+    };
+    time_forms::needs_fields(interval)
+        || shorthands::literal(&interval.value).is_some_and(|text| is_v4_spelling(text) || is_new(text))
+}
+
 fn is_open_slice(step: &AccessExpr) -> bool {
     matches!(
         step,
@@ -166,7 +222,12 @@ impl Visitor for SinceV4 {
             {
                 Some(data_type.to_string())
             }
-            Expr::Interval(interval) if time_forms::needs_fields(interval) => Some(expr.to_string()),
+            Expr::Interval(interval) if is_v4_interval(interval) => Some(expr.to_string()),
+            Expr::Cast { expr: value, data_type: DataType::Interval { .. }, .. }
+                if shorthands::literal(value).is_some_and(is_v4_spelling) =>
+            {
+                Some(expr.to_string())
+            }
             Expr::Cast {
                 expr: value, data_type: DataType::Array(ArrayElemTypeDef::SquareBracket(item, _)), ..
             } if !matches!(**item, DataType::Array(_))
@@ -255,6 +316,21 @@ mod tests {
                 || is_since_v4(name))
         });
         assert!(names.is_empty(), "add these to the functions of the newest cluster version: {names:?}");
+    }
+
+    /// The release ca846580 refuses the first ones, and reads the others.
+    #[test]
+    fn new_spellings_of_intervals_need_version_4() {
+        let version = |sql: &str| required(&parse_query(&format!("SELECT {sql}")).unwrap()).map(|(version, _)| version);
+        for new in ["'- 2 hours'", "'1 day + 2 hours'", "'1 day 1:02.5'", "'1 2' HOUR", "'1:30' MINUTE", "'PT01:02:03'"]
+        {
+            assert_eq!(version(&format!("INTERVAL {new}")), Some(ClusterVersion::V4), "{new}");
+        }
+        for old in ["'+ 2 hours'", "'1 day + 1.5 hours'", "'1:02:03.5'", "'1 day 2' HOUR", "'1.5' DAY", "'P1DT'"] {
+            assert_eq!(version(&format!("INTERVAL {old}")), None, "{old}");
+        }
+        assert_eq!(version("'P1-2'::interval"), Some(ClusterVersion::V4));
+        assert_eq!(version("'1:02.5'::interval, INTERVAL '1:02' HOUR TO MINUTE"), None);
     }
 
     #[test]

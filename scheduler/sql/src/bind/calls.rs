@@ -33,7 +33,7 @@ use super::{
     scope::{Scope, table_name},
 };
 use crate::{
-    ast::{shorthands, time_forms},
+    ast::{shorthands, time_forms, versions},
     dialect::calls::extract,
     syntax::{self, contains, plain},
 };
@@ -104,12 +104,6 @@ impl Binder<'_> {
             _ if json::is_constructor(name) => self.members(name, call, scope)?,
             _ => self.arguments(name, function.signature(), call, scope)?,
         };
-        let varies =
-            |part: &Expr| matches!(part, Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_));
-        if matches!(function.name(), "date_bin" | "date_trunc") && values.iter().step_by(2).any(|own| has(own, varies))
-        {
-            self.since_v4(&format!("a column as the unit, stride or origin of {name}"))?;
-        }
         let written = || arguments_of(call).iter().map(plain);
         if time_forms::OF_ONE_TYPE.contains(&name) && written().flatten().any(|own| !matches!(own, ast::Expr::Value(_)))
         {
@@ -164,11 +158,17 @@ impl Binder<'_> {
             names.push(own.map(|own| ArgumentName { value: own.value.clone(), is_quoted: own.quote_style.is_some() }));
             values.push(self.with_doubles(numbers, |binder| binder.expr(value, scope))?);
         }
-        match &signature.parameter_names {
-            _ if names.iter().all(Option::is_none) => Ok(values),
-            Some(parameters) => Ok(resolve_function_arguments(parameters, values, names)?),
-            None => invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments")),
+        let values = match &signature.parameter_names {
+            _ if names.iter().all(Option::is_none) => values,
+            Some(parameters) => resolve_function_arguments(parameters, values, names)?,
+            None => {
+                return invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments"));
+            }
+        };
+        if let Some(form) = versions::v4_form_of_arguments(name, &values) {
+            self.since_v4(&format!("{form} of {name}"))?;
         }
+        Ok(values)
     }
 
     pub(super) fn map_of_pairs(&self, pairs: Vec<Expr>) -> Result<Expr> {

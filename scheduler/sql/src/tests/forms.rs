@@ -229,6 +229,21 @@ async fn a_stored_truncation_by_a_column_needs_version_4() {
 }
 
 #[tokio::test]
+async fn only_arguments_that_version_3_cannot_plan_are_held_back() {
+    let mut database = database(SqlDialect::PostgreSql).await;
+    database.session.config_mut().set_extension(Arc::new(Storing(ClusterVersion::V3)));
+    for call in
+        ["lag(id, 1 + 1) OVER ()", "lag(id, (SELECT 1)) OVER ()", "ntile(2) OVER ()", "date_trunc((SELECT 'day'), d)"]
+    {
+        database.bound(database.parse(&format!("SELECT {call} FROM x")).unwrap().0).await.unwrap();
+    }
+    for call in ["lag(id, boss)", "lead(id, (SELECT boss))", "lag(id, (EXISTS (SELECT 1))::int)", "ntile(NULL)"] {
+        let error = Error::from(database.plan(&format!("SELECT {call} OVER () FROM x")).await.unwrap_err());
+        assert!(error.message.contains("needs cluster version"), "{call}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn a_stored_join_without_a_condition_stays_a_cross_join() {
     let database = database(SqlDialect::Ancho).await;
     let mut view = Sql::Query(parse_query("SELECT count(*) FROM x JOIN sales").unwrap());
