@@ -196,3 +196,29 @@ impl Binder<'_> {
         failure.map_or(Ok(()), Err)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{
+        execution::SessionStateBuilder, logical_expr::sqlparser::tokenizer::Location, prelude::SessionConfig,
+    };
+
+    use super::*;
+
+    #[test]
+    fn the_search_stops_at_its_limit() {
+        let error = Error::invalid("no");
+        let config = SessionConfig::new().with_extension(Arc::new(Sought::of(&error, None).unwrap()));
+        let session = SessionStateBuilder::new().with_config(config).build();
+        let (mut binder, span) = (Binder::new(&session), Span::new(Location::new(1, 1), Location::new(1, 2)));
+        // A part without a position is no trial.
+        binder.seek(Span::empty, |_| Err(error.clone())).unwrap();
+        for _ in 1..MAX_TRIALS {
+            binder.seek(|| span, |_| Ok(())).unwrap();
+        }
+        let last = binder.seek(|| span, |_| Err(error.clone())).unwrap_err();
+        assert_eq!((&last.error, last.span), (&error, span));
+        let beyond = binder.seek(|| span, |_| Err(error.clone())).unwrap_err();
+        assert_eq!(beyond.error.message, "the error is not among the first 1000 expressions");
+    }
+}

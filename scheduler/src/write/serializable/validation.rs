@@ -284,3 +284,36 @@ fn encode(changed: &Changed<'_>) -> ValidatePartition {
         version_write_id: commit.map(|commit| commit.write_id.to_string()).unwrap_or_default(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ancho_control::state::{
+        Command,
+        testing::{Cluster, id, new_table},
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_new_partition_is_validated_on_a_primary_that_has_yet_to_report_it() {
+        let mut cluster = Cluster::with_executors(&["a"]);
+        let table = cluster.create(new_table("t", 1, &["a"]));
+        let owner = |cluster: &Cluster, read_version: u64| {
+            let changed = Changed { partition: cluster.partition(table, 0), read_version };
+            let found = owner_of(&cluster.0, &cluster.0.tables[&table], &changed);
+            found.map(|executor| executor.id.clone()).map_err(|error| error.kind)
+        };
+        assert_eq!(owner(&cluster, 0), Ok(id("a")));
+        assert_eq!(owner(&cluster, 1), Err(ErrorKind::Unavailable));
+        let hindered = BTreeMap::from([(cluster.partition(table, 0).id, "no room".into())]);
+        cluster.ok(Command::ReportLoaded {
+            executor: id("a"),
+            incarnation: "1".into(),
+            loaded: BTreeMap::new(),
+            hindered,
+        });
+        assert_eq!(owner(&cluster, 0), Err(ErrorKind::Unavailable));
+        cluster.load_all();
+        assert_eq!(owner(&cluster, 1), Ok(id("a")));
+    }
+}
