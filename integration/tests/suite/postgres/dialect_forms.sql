@@ -188,6 +188,16 @@ SELECT to_json(q) FROM (SELECT ARRAY[ROW(a, b)] AS z FROM links WHERE a = 1) q
 SELECT j -> 0 = '1' AS a, count(*) AS n, count(DISTINCT j) AS d FROM (VALUES ('[1]'::jsonb), ('[1.0]'::jsonb), ('[2]'::jsonb)) v(j) GROUP BY j ORDER BY 2
 SELECT j, count(*) FROM docs GROUP BY j ORDER BY j
 SELECT count(*) FROM (SELECT DISTINCT j, n FROM (VALUES ('[1]'::jsonb, 1), ('[1.0]'::jsonb, 1), ('[1]'::jsonb, 2)) v(j, n)) q
+CREATE TABLE spelled (j JSONB, n INT)
+INSERT INTO spelled VALUES ('[1]', 1), ('[1.0]', 1), ('[1.00]', 1), ('[1]', 2), ('[2]', 1), (NULL, 1), (NULL, 1)
+SELECT j::text, n, count(*) OVER (PARTITION BY j), count(*) OVER (PARTITION BY n, j -> 0) AS parts FROM spelled ORDER BY 1, 2
+SELECT (j ->> 0)::float8, n FROM (SELECT * FROM spelled UNION VALUES ('[1.000]'::jsonb, 1::bigint), ('[1.0000]'::jsonb, 1), (NULL, 1)) q ORDER BY 1, 2
+SELECT (j ->> 0)::float8, n FROM (SELECT * FROM spelled INTERSECT VALUES ('[1.000]'::jsonb, 1::bigint), ('[1.0000]'::jsonb, 1), (NULL, 1)) q ORDER BY 1, 2
+SELECT (j ->> 0)::float8, n FROM (SELECT * FROM spelled EXCEPT VALUES ('[1.000]'::jsonb, 1::bigint), ('[1.0000]'::jsonb, 1), (NULL, 1)) q ORDER BY 1, 2
+SELECT (j ->> 0)::float8, n FROM (SELECT * FROM spelled INTERSECT ALL VALUES ('[1.000]'::jsonb, 1::bigint), ('[1.0000]'::jsonb, 1), (NULL, 1)) q ORDER BY 1, 2
+SELECT (j ->> 0)::float8, n FROM (SELECT * FROM spelled EXCEPT ALL VALUES ('[1.000]'::jsonb, 1::bigint), ('[1.0000]'::jsonb, 1), (NULL, 1)) q ORDER BY 1, 2
+SELECT count(*) FROM (SELECT j FROM spelled UNION SELECT '[2.0]' UNION SELECT '[2.00]' UNION ALL SELECT '[2.000]'::jsonb) q
+SELECT '1.0'::jsonb AS j INTERSECT SELECT '1'
 SELECT DISTINCT j, c FROM docs ORDER BY j
 SELECT k FROM docs WHERE j -> 'n' IN (SELECT '9'::jsonb) AND '{"n":9}' IN (SELECT j FROM docs)
 SELECT c FROM docs UNION SELECT v::char(3) FROM docs ORDER BY 1

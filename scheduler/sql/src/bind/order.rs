@@ -237,15 +237,20 @@ impl Binder<'_> {
         Ok(Relation { plan, columns })
     }
 
+    /// Whether these rows have a `JSONB` that is compared by value when whole rows are.
+    pub(super) fn has_jsonb_key(&self, rows: &LogicalPlan, columns: &[ScopeColumn]) -> bool {
+        let has_jsonb = columns.iter().any(|column| column.sql_type == SqlType::Jsonb);
+        self.is_postgresql() && has_jsonb && rows.all_out_ref_exprs().is_empty()
+    }
+
     /// Equal `JSONB` values may have several texts, of which any one is kept.
-    fn distinct_rows(&self, rows: LogicalPlan, columns: &[ScopeColumn]) -> Result<Distinct> {
-        let is_jsonb = |column: &ScopeColumn| column.sql_type == SqlType::Jsonb;
-        if !(self.is_postgresql() && columns.iter().any(is_jsonb) && rows.all_out_ref_exprs().is_empty()) {
+    pub(super) fn distinct_rows(&self, rows: LogicalPlan, columns: &[ScopeColumn]) -> Result<Distinct> {
+        if !self.has_jsonb_key(&rows, columns) {
             return Ok(Distinct::All(Arc::new(rows)));
         }
         let values = columns_of(&rows);
         let mut keys = values.clone();
-        for (key, _) in keys.iter_mut().zip(columns).filter(|pair| is_jsonb(pair.1)) {
+        for (key, _) in keys.iter_mut().zip(columns).filter(|(_, own)| own.sql_type == SqlType::Jsonb) {
             self.by_value(SqlType::Jsonb, key)?;
         }
         Ok(Distinct::On(DistinctOn::try_new(keys, values, None, Arc::new(rows))?))

@@ -3,9 +3,12 @@ use std::collections::HashSet;
 
 use ancho_core::error::Condition;
 use ancho_semantics::exact::unify_numbers;
-use datafusion::logical_expr::{
-    Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
-    sqlparser::ast::{SetExpr, SetOperator, SetQuantifier},
+use datafusion::{
+    common::NullEquality,
+    logical_expr::{
+        Distinct, Expr, LogicalPlan, LogicalPlanBuilder, lit,
+        sqlparser::ast::{SetExpr, SetOperator, SetQuantifier},
+    },
 };
 
 use super::{
@@ -29,6 +32,9 @@ impl Binder<'_> {
     ) -> Result<Relation> {
         use SetQuantifier::{All, AllByName, ByName, DistinctByName};
         let is_all = matches!(quantifier, All | AllByName);
+        if is_all {
+            (left, right) = (self.distinct_by_value(left)?, self.distinct_by_value(right)?);
+        }
         if matches!(quantifier, AllByName | ByName | DistinctByName) {
             return if op == SetOperator::Union {
                 by_name(left, right, is_all)
@@ -62,14 +68,39 @@ impl Binder<'_> {
             .iter_mut()
             .zip(&right.columns)
             .for_each(|(own, other)| own.sql_type = own.sql_type.common(other.sql_type));
-        let plan = match op {
+        let mut plan = match op {
             SetOperator::Union if is_all => LogicalPlanBuilder::from(left.plan).union(right.plan)?.build()?,
             SetOperator::Union => LogicalPlanBuilder::from(left.plan).union_distinct(right.plan)?.build()?,
             SetOperator::Intersect => LogicalPlanBuilder::intersect(unique(left.plan)?, unique(right.plan)?, is_all)?,
             SetOperator::Except => LogicalPlanBuilder::except(unique(left.plan)?, unique(right.plan)?, is_all)?,
             SetOperator::Minus => return unsupported("MINUS"),
         };
+        if op != SetOperator::Union
+            && self.has_jsonb_key(&plan, &columns)
+            && let LogicalPlan::Join(join) = &mut plan
+        {
+            for ((first, second), _) in
+                join.on.iter_mut().zip(&columns).filter(|(_, own)| own.sql_type == SqlType::Jsonb)
+            {
+                self.by_value(SqlType::Jsonb, first)?;
+                self.by_value(SqlType::Jsonb, second)?;
+            }
+        }
         Ok(Relation::in_plan(columns, plan).settled())
+    }
+
+    /// Set operations without `ALL` remove the rows of equal texts. This follows a chain of them, for equal `JSONB` values.
+    fn distinct_by_value(&self, rows: Relation) -> Result<Relation> {
+        let first = match &rows.plan {
+            LogicalPlan::Join(join) if join.null_equality == NullEquality::NullEqualsNull => join.left.as_ref(),
+            other => other,
+        };
+        if !matches!(first, LogicalPlan::Distinct(Distinct::All(_))) || !self.has_jsonb_key(&rows.plan, &rows.columns) {
+            return Ok(rows);
+        }
+        let typed = unify_numbers(type_set_operations(rows.plan)?.data)?;
+        let plan = LogicalPlan::Distinct(self.distinct_rows(typed, &rows.columns)?);
+        Ok(Relation::in_plan(rows.columns, plan))
     }
 
     /// Gives the literals that a branch selects the types of the other branch.
@@ -100,6 +131,7 @@ impl Binder<'_> {
     /// In PostgreSQL's dialect, the typed rules above a set operation or `VALUES` need its final types.
     pub(super) fn with_common_types(&self, mut rows: Relation, body: &SetExpr) -> Result<Relation> {
         if self.is_postgresql() {
+            rows = self.distinct_by_value(rows)?;
             rows.plan = type_set_operations(rows.plan)?.data;
             if !matches!(body, SetExpr::Values(_)) {
                 rows.plan = unify_numbers(rows.plan)?;

@@ -317,7 +317,10 @@ impl Binder<'_> {
             Expr::AggregateFunction(call) if call.func.name() == "count" => {
                 wrap(json::ORDER, call.params.args.iter_mut().filter(|value| is_jsonb(value)).collect())
             }
-            Expr::WindowFunction(call) => by_value(&mut call.params.order_by),
+            Expr::WindowFunction(call) => {
+                call.params.partition_by.iter_mut().try_for_each(|key| self.by_value(self.type_of(key, scope), key))?;
+                by_value(&mut call.params.order_by)
+            }
             _ => Ok(()),
         }
     }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use ancho_core::tree::PlanTree;
 use ancho_semantics::workarounds::functions::row_number;
 use datafusion::{
-    arrow::datatypes::DataType,
     common::{
         Column, JoinType, NullEquality,
         tree_node::{Transformed, TransformedResult},
@@ -44,42 +43,35 @@ fn counts_copies(join: &Join) -> bool {
 }
 
 fn numbered(join: &Join) -> Result<LogicalPlan> {
-    let (left, right) = (columns(&join.left), columns(&join.right));
     // Values that are equal once they are compared are copies, whatever types they come in.
-    // The keys, unlike the columns, are already cast where a float meets a decimal.
-    let common = |(a, b): &(Expr, Expr)| {
-        Ok(comparison_coercion(&a.get_type(join.left.schema())?, &b.get_type(join.right.schema())?))
-    };
-    let types: Vec<Option<DataType>> = join.on.iter().map(common).collect::<Result<_>>()?;
-    let with_numbers =
-        [with_numbers(&join.left, &left, &types, NUMBERS[0])?, with_numbers(&join.right, &right, &types, NUMBERS[1])?];
-    let keys = |columns: &[(Column, DataType)], number: &str| -> Vec<Column> {
-        columns.iter().map(|(column, _)| column.clone()).chain([Column::from_name(number)]).collect()
-    };
-    let keys = (keys(&left, NUMBERS[0]), keys(&right, NUMBERS[1]));
-    let [numbered, others] = with_numbers;
-    LogicalPlanBuilder::from(numbered)
-        .join_detailed(others, join.join_type, keys, None, join.null_equality)?
-        .project(left.into_iter().map(|(column, _)| Expr::Column(column)))?
-        .build()
+    // The keys, unlike the columns, are already cast where a float meets a decimal, and have the value of a `JSONB`.
+    let mut compared = [Vec::new(), Vec::new()];
+    for (a, b) in &join.on {
+        let types = [a.get_type(join.left.schema())?, b.get_type(join.right.schema())?];
+        let common = comparison_coercion(&types[0], &types[1]);
+        for ((keys, key), own) in compared.iter_mut().zip([a, b]).zip(types) {
+            keys.push(match &common {
+                Some(common) if *common != own => cast(key.clone(), common.clone()),
+                _ => key.clone(),
+            });
+        }
+    }
+    let [left, right] = compared;
+    let (left, right) = (with_numbers(&join.left, left, NUMBERS[0])?, with_numbers(&join.right, right, NUMBERS[1])?);
+    let [number, other] = NUMBERS.map(|name| Expr::Column(Column::from_name(name)));
+    let on = join.on.iter().cloned().chain([(number, other)]).collect();
+    let Join { join_type, join_constraint, null_equality, .. } = *join;
+    let joined = Join::try_new(left, right, on, None, join_type, join_constraint, null_equality, false)?;
+    LogicalPlanBuilder::from(LogicalPlan::Join(joined)).project(columns(&join.left))?.build()
 }
 
-fn columns(plan: &LogicalPlan) -> Vec<(Column, DataType)> {
-    plan.schema().iter().map(|(table, field)| (Column::from((table, field)), field.data_type().clone())).collect()
+fn columns(plan: &LogicalPlan) -> impl Iterator<Item = Expr> {
+    plan.schema().columns().into_iter().map(Expr::Column)
 }
 
-fn with_numbers(
-    plan: &Arc<LogicalPlan>,
-    columns: &[(Column, DataType)],
-    types: &[Option<DataType>],
-    name: &str,
-) -> Result<LogicalPlan> {
-    let compared = columns.iter().zip(types).map(|((column, own), common)| match common {
-        Some(common) if common != own => cast(Expr::Column(column.clone()), common.clone()),
-        _ => Expr::Column(column.clone()),
-    });
-    let number = row_number().partition_by(compared.collect()).build()?;
+fn with_numbers(plan: &Arc<LogicalPlan>, keys: Vec<Expr>, name: &str) -> Result<Arc<LogicalPlan>> {
+    let number = row_number().partition_by(keys).build()?;
     let named = Expr::Column(Column::from_name(number.schema_name().to_string())).alias(name);
-    let all = columns.iter().map(|(column, _)| Expr::Column(column.clone())).chain([named]);
-    LogicalPlanBuilder::from(Arc::clone(plan)).window([number])?.project(all)?.build()
+    let all = columns(plan).chain([named]);
+    LogicalPlanBuilder::from(Arc::clone(plan)).window([number])?.project(all)?.build().map(Arc::new)
 }
