@@ -24,7 +24,8 @@ use crate::scan::{ScanRequest, scan_files};
 use crate::state::VisibleFile;
 
 /// A sketch still counts deleted values, so it is not used once more than one row in this many is deleted.
-const DELETED_ONE_IN: u64 = 5;
+/// Compaction leaves files with fewer, which would be read for each estimate.
+const DELETED_ONE_IN: u64 = 3;
 
 /// Which statistics are wanted. Columns are positions in the schema, of primitive, Boolean or text types.
 #[derive(Debug, Clone, Default)]

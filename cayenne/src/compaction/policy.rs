@@ -1,20 +1,23 @@
 //! Which files are worth rewriting together: a pure function of what is known about them.
 //!
-//! Rewriting is paid for in bytes, so files are merged with files of about their own size: a pick never
-//! takes in a file that is much larger than all smaller ones in it. So each row is rewritten about as often as
-//! its file can grow by that factor until it is no longer small, and never again unless its rows are deleted.
+//! A pass costs the bytes that it reads. It gains the rows that it drops or, if it merges, all but its largest file, which
+//! it only copies. By default it runs if a third of its cost is gain. Of several merges, that of the most files of like
+//! size runs. So each row is rewritten about as often as its file can multiply until it is no longer small.
+
+#[cfg(test)]
+mod histories;
 
 use std::collections::HashSet;
 
 use crate::options::compaction::CompactionOptions;
 
-/// A pick takes in a file of at most this many times the bytes that it has so far.
-const MAX_GROWTH: u64 = 4;
+/// A merge gains at least one in so many of the bytes that it reads.
+const LEAST_GAIN_ONE_IN: u64 = 3;
 /// A pick reads about this many target sizes at most, so that a pass ends in reasonable time.
 const MAX_TARGETS: u64 = 4;
-/// A pick that empties the tail is extended up to this share of the target size, instead of a sixteenth. A few
-/// single-row commits would otherwise rewrite megabytes, and evict them from the caches.
-const TAIL_EXTENSION_ONE_IN: u64 = 512;
+/// A pick of up to this share of the target size is cheap: it runs for any gain. With more, a few single-row commits
+/// would rewrite megabytes, and evict them from the caches.
+const CHEAP_ONE_IN: u64 = 512;
 /// On a full disk, a file is rewritten once one in so many of its rows is deleted.
 const RECLAIM_ONE_IN: u64 = 20;
 
@@ -140,9 +143,13 @@ impl Policy<'_> {
         !file.full && file.bytes < (self.table.target_bytes / 4).max(1)
     }
 
-    /// A file that no compaction has seen and that is better for one.
+    fn cheap_bytes(&self) -> u64 {
+        self.table.target_bytes / CHEAP_ONE_IN
+    }
+
+    /// A file that no compaction has seen and that may be better for one.
     fn unsettled(&self, file: &FileFacts) -> bool {
-        !file.settled && (self.small(file) || self.table.ordered || file.hides_rows())
+        !file.settled && (self.small(file) || self.table.ordered)
     }
 
     fn by_tombstones(&self) -> Option<Pick> {
@@ -166,16 +173,10 @@ impl Policy<'_> {
     }
 
     fn by_small_files(&self) -> Option<Pick> {
-        let mut small = self.free(|file| self.small(file));
-        if small.len() < self.options.trigger_files {
+        if self.free(|file| self.small(file)).len() < self.options.trigger_files {
             return None;
         }
-        self.sort_by_size(&mut small);
-        let tier = match self.tier(&small) {
-            tier if tier.len() < 2 => small[..2].to_vec(),
-            tier => tier,
-        };
-        Some(self.done(tier, CompactionTrigger::SmallFiles))
+        Some(self.done(self.best_merge(|_| true)?, CompactionTrigger::SmallFiles))
     }
 
     fn by_commits(&self) -> Option<Pick> {
@@ -184,58 +185,56 @@ impl Policy<'_> {
         if commits.len() < self.options.trigger_commits {
             return None;
         }
-        self.merge(unsettled, CompactionTrigger::Commits)
+        self.settle(|file| self.unsettled(file), CompactionTrigger::Commits)
     }
 
     fn by_age(&self) -> Option<Pick> {
         let age_ms = u64::try_from(self.options.trigger_age?.as_millis()).unwrap_or(u64::MAX);
-        let unsettled = self.free(|file| self.unsettled(file));
-        let oldest = unsettled.iter().map(|index| self.files[*index].since_ms).min()?;
-        if self.table.now_ms < oldest.saturating_add(age_ms) {
-            return None;
-        }
-        self.merge(unsettled, CompactionTrigger::Age)
+        let is_old = |file: &FileFacts| self.table.now_ms >= file.since_ms.saturating_add(age_ms);
+        self.settle(|file| self.unsettled(file) && is_old(file), CompactionTrigger::Age)
     }
 
-    /// Merges files that were never rewritten with each other and with small ones; alone if that helps, too.
-    fn merge(&self, unsettled: Vec<usize>, trigger: CompactionTrigger) -> Option<Pick> {
-        let alone = |index: &usize| self.table.ordered || self.files[*index].hides_rows();
-        let mut candidates = self.free(|file| self.unsettled(file) || self.small(file));
-        self.sort_by_size(&mut candidates);
-        let tier = self.tier(&candidates);
-        let helps = tier.len() > 1 && tier.iter().any(|index| unsettled.contains(index));
-        if helps {
-            return Some(self.done(tier, trigger));
+    /// Merges a file that is due with small ones. Else it is rewritten to order its rows, or to drop any if that is cheap.
+    fn settle(&self, is_due: impl Fn(&FileFacts) -> bool, trigger: CompactionTrigger) -> Option<Pick> {
+        if let Some(files) = self.best_merge(&is_due) {
+            return Some(self.done(files, trigger));
         }
-        let mut single: Vec<usize> = unsettled.into_iter().filter(alone).collect();
-        self.sort_by_size(&mut single);
-        (!single.is_empty()).then(|| self.done(self.within_bounds(single), trigger))
+        let gains_alone = |file: &FileFacts| {
+            self.unsettled(file) && (self.table.ordered || (file.hides_rows() && file.bytes <= self.cheap_bytes()))
+        };
+        let mut files = self.free(gains_alone);
+        if !files.iter().any(|index| is_due(&self.files[*index])) {
+            return None;
+        }
+        self.sort_by_size(&mut files);
+        Some(self.done(self.within_bounds(files), trigger))
     }
 
     fn sort_by_size(&self, files: &mut [usize]) {
         files.sort_by_key(|index| (self.files[*index].bytes, *index));
     }
 
-    /// The longest run of files, ascending by size, of which none is much larger than those before it.
-    fn tier(&self, ascending: &[usize]) -> Vec<usize> {
-        let mut best = 0..0;
-        for start in 0..ascending.len() {
-            let mut end = start;
-            let mut sum = 0u64;
-            while end < ascending.len() && end - start < self.options.max_files_per_pick {
-                let bytes = self.bytes(ascending[end]);
-                let fits = sum == 0 || sum < self.table.target_bytes && bytes <= sum.saturating_mul(MAX_GROWTH);
-                if !fits {
-                    break;
-                }
-                sum = sum.saturating_add(bytes);
-                end += 1;
+    /// Of the merges of the smallest files that pay and have a file that is due, the one whose largest file grows most.
+    fn best_merge(&self, is_due: impl Fn(&FileFacts) -> bool) -> Option<Vec<usize>> {
+        let mut small = self.free(|file| self.small(file));
+        self.sort_by_size(&mut small);
+        let (mut cost, mut has_due, mut best) = (0u64, false, None::<(usize, f64)>);
+        for (before, index) in small.iter().enumerate().take(self.options.max_files_per_pick) {
+            let gain = cost;
+            cost = cost.saturating_add(self.bytes(*index));
+            has_due |= is_due(&self.files[*index]);
+            let pays = gain.saturating_mul(LEAST_GAIN_ONE_IN) >= cost || cost <= self.cheap_bytes();
+            // The root prefers files of like size: adding a few tiny ones does not make a large merge due earlier.
+            let worth = gain as f64 / self.bytes(*index) as f64 / ((before + 1) as f64).sqrt();
+            if before > 0 && has_due && pays && best.is_none_or(|(_, most)| worth >= most) {
+                best = Some((before + 1, worth));
             }
-            if end - start > best.len() {
-                best = start..end;
+            if cost >= self.table.target_bytes {
+                break;
             }
         }
-        ascending[best].to_vec()
+        small.truncate(best?.0);
+        Some(small)
     }
 
     /// The first files that a pass can take, at least one.
@@ -265,7 +264,7 @@ impl Policy<'_> {
     /// Files this small cost so little that their number counts more than their sizes.
     fn extend(&self, files: &mut Vec<usize>) {
         let empties_tail = files.iter().any(|index| self.files[*index].in_tail);
-        let limit = self.table.target_bytes / if empties_tail { TAIL_EXTENSION_ONE_IN } else { 16 };
+        let limit = if empties_tail { self.cheap_bytes() } else { self.table.target_bytes / 16 };
         let mut sum: u64 = files.iter().map(|index| self.bytes(*index)).sum();
         let mut others = self.free(|file| self.small(file));
         others.retain(|index| !files.contains(index));
@@ -351,9 +350,9 @@ mod tests {
     #[test]
     fn a_file_with_many_deleted_rows_is_rewritten_alone() {
         let mut files = vec![file(TARGET), file(TARGET)];
-        files[1].deleted_rows = 199;
+        files[1].deleted_rows = 333;
         assert_eq!(pick(&files, table(true), &quiet()), None);
-        files[1].deleted_rows = 200;
+        files[1].deleted_rows = 334;
         let found = pick(&files, table(true), &quiet()).unwrap();
         assert_eq!(found, Pick { files: vec![1], trigger: CompactionTrigger::DeletedRows });
         files[1].busy = true;
@@ -388,6 +387,30 @@ mod tests {
         assert_eq!(pick(&files, table(true), &age), None);
         let ordered = TableFacts { ordered: true, ..table(true) };
         assert_eq!(pick(&files, ordered, &age).unwrap().files, vec![0]);
+    }
+
+    #[test]
+    fn a_trigger_starts_only_a_pass_that_pays() {
+        let eager = CompactionOptions {
+            trigger_files: 2,
+            trigger_commits: 2,
+            trigger_age: Some(Duration::from_millis(1)),
+            ..quiet()
+        };
+        let picked = |files: &[FileFacts]| pick(files, table(false), &eager).map(|pick| pick.files);
+        assert_eq!(picked(&[file(8 << 20), file((4 << 20) - 1)]), None);
+        assert_eq!(picked(&[file(8 << 20), file(4 << 20)]), Some(vec![0, 1]));
+        assert_eq!(picked(&[file(8 << 20), file(2 << 20), file(2 << 20)]), Some(vec![1, 2]), "the better of two");
+        assert_eq!(picked(&[file(500 << 10), file(1 << 10)]), Some(vec![0, 1]), "cheap");
+        assert_eq!(picked(&[FileFacts { deleted_rows: 1, ..file(512 << 10) }]), Some(vec![0]), "cheap");
+        assert_eq!(picked(&[FileFacts { deleted_rows: 333, ..file(513 << 10) }]), None);
+    }
+
+    #[test]
+    fn an_old_file_that_stays_does_not_hurry_the_others() {
+        let new = FileFacts { since_ms: 900, ..file(1 << 20) };
+        let age = CompactionOptions { trigger_age: Some(Duration::from_millis(500)), ..quiet() };
+        assert_eq!(pick(&[file(32 << 20), new.clone(), new], table(false), &age), None);
     }
 
     fn any_file() -> impl Strategy<Value = FileFacts> {
@@ -457,7 +480,7 @@ mod tests {
                 rewrite(&mut files, &pick);
             }
             prop_assert!(files.iter().filter(|file| file.bytes < TARGET / 4).count() < options.trigger_files);
-            prop_assert!(files.iter().all(|file| (file.deleted_rows as f64) < 0.2 * file.rows as f64 || file.deleted_rows == 0));
+            prop_assert!(files.iter().all(|file| 3 * file.deleted_rows < file.rows || file.deleted_rows == 0));
         }
     }
 

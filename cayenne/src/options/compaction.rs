@@ -38,7 +38,7 @@ impl Default for CompactionOptions {
             trigger_commits: 8,
             trigger_age: Some(Duration::from_secs(300)),
             trigger_tombstones: 50_000,
-            trigger_deleted_share: 0.2,
+            trigger_deleted_share: 1.0 / 3.0,
             interval: Some(Duration::from_secs(30)),
             max_levels: 3,
             max_files_per_pick: 32,

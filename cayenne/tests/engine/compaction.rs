@@ -112,14 +112,14 @@ async fn deleted_rows_are_no_longer_stored() {
     let dir = TempDir::new().unwrap();
     let partition = numbered(&dir, eager(), 3, 1_000).await;
     let files = partition.pin(None).unwrap().data_files();
-    delete(&partition, files[1].id, 0..199).await;
-    assert_eq!(partition.compact(&resources()).await.unwrap().passes, 0, "a fifth is the limit");
+    delete(&partition, files[1].id, 0..333).await;
+    assert_eq!(partition.compact(&resources()).await.unwrap().passes, 0, "a third is the limit");
     delete(&partition, files[1].id, [500]).await;
-    let expected: Vec<i64> = (0..1_000).chain(1_199..1_500).chain(1_501..3_000).collect();
+    let expected: Vec<i64> = (0..1_000).chain(1_333..1_500).chain(1_501..3_000).collect();
     assert_eq!(ids(&partition, None).await, expected);
     let report = partition.compact(&resources()).await.unwrap();
     assert_eq!(report.trigger, Some(CompactionTrigger::DeletedRows));
-    assert_eq!(report.rows_dropped, 200);
+    assert_eq!(report.rows_dropped, 334);
     assert_eq!(ids(&partition, None).await, expected);
     let deleted: u64 = partition.pin(None).unwrap().data_files().iter().map(|file| file.deleted_rows).sum();
     assert_eq!(deleted, 0);
