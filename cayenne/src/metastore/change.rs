@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::runs::insert_runs;
 use super::statistics::insert_statistics;
-use super::{Committed, Metastore, refused, signed};
+use super::{Committed, Metastore, differences, refused, signed};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
 use crate::format::deletion_vector::EncodedVector;
@@ -128,6 +128,7 @@ impl Metastore {
         now_ms: u64,
     ) -> Result<Committed> {
         let vectors = self.encode_vectors(change)?;
+        let superseded = self.differences(change)?;
         self.commit("publish a version", |tx| {
             let id = write_id.to_string();
             let version = signed(change.view.version);
@@ -136,6 +137,7 @@ impl Metastore {
                 params![id, version, counts.map(|counts| key_counts_text(&counts))],
             )?;
             run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
+            differences::store(tx, change.view.generation, &superseded)?;
             apply(tx, change, &vectors)?;
             run(tx,
                 "UPDATE versions SET superseded_ms = ?2 WHERE version = ?1",
@@ -162,8 +164,10 @@ impl Metastore {
     pub(crate) fn replace(&mut self, files: &[FileRecord], change: &Change) -> Result<()> {
         let file_stats = self.file_stats(files)?;
         let vectors = self.encode_vectors(change)?;
+        let superseded = self.differences(change)?;
         self.commit_durably("replace files", |tx| {
             insert_files(tx, files, &file_stats)?;
+            differences::store(tx, change.view.generation, &superseded)?;
             apply(tx, change, &vectors)?;
             run(
                 tx,
@@ -206,6 +210,7 @@ impl Metastore {
 
     /// Strikes what nothing needs any more.
     pub(crate) fn expire(&mut self, expired: &Expired<'_>) -> Result<()> {
+        self.complete_before(&expired.vectors)?;
         self.commit_durably("expire versions", |tx| {
             for version in expired.versions {
                 run(tx, "DELETE FROM versions WHERE version = ?1", params![signed(*version)])?;
@@ -293,7 +298,7 @@ impl Metastore {
         vectors.map(|(file, vector)| self.encoded(&file.name, vector.encode(&file.name))).collect()
     }
 
-    fn encoded(&self, file: &str, encoded: std::io::Result<EncodedVector>) -> Result<EncodedVector> {
+    pub(super) fn encoded(&self, file: &str, encoded: std::io::Result<EncodedVector>) -> Result<EncodedVector> {
         encoded.map_err(|source| Error::io("encode the deletion vector of", self.dir.join(file), source))
     }
 }

@@ -10,9 +10,9 @@ use crate::error::Result;
 use crate::file::cold::ColdObject;
 
 /// The format of a metastore that has had a cold file.
-pub(super) const COLD_FORMAT: i64 = 4;
+const COLD_FORMAT: i64 = 4;
 
-const TABLE: &str = "
+pub(super) const TABLE: &str = "
 CREATE TABLE IF NOT EXISTS cold_files (
     path TEXT PRIMARY KEY REFERENCES files (path) ON DELETE CASCADE,
     object TEXT NOT NULL
@@ -23,7 +23,7 @@ impl Metastore {
     /// The objects of all cold files, by the names of the files.
     pub(super) fn cold_files(&self) -> Result<HashMap<String, ColdObject>> {
         let connection = self.connection()?;
-        if setting::<i64>(connection, "format").map_err(self.failed("read the format"))? != COLD_FORMAT {
+        if setting::<i64>(connection, "format").map_err(self.failed("read the format"))? < COLD_FORMAT {
             return Ok(HashMap::new());
         }
         let rows: Vec<(String, String)> = connection
@@ -48,6 +48,6 @@ impl Metastore {
 pub(super) fn insert_cold(tx: &Transaction<'_>, path: &str, object: &ColdObject) -> rusqlite::Result<()> {
     let json = serde_json::to_string(object).map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))?;
     tx.execute_batch(TABLE)?;
-    tx.execute("UPDATE settings SET value = ?1 WHERE key = 'format'", [COLD_FORMAT])?;
+    tx.execute("UPDATE settings SET value = ?1 WHERE key = 'format' AND value < ?1", [COLD_FORMAT])?;
     tx.execute("INSERT OR REPLACE INTO cold_files (path, object) VALUES (?1, ?2)", params![path, json]).map(drop)
 }

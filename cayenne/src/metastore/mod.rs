@@ -10,6 +10,7 @@
 mod change;
 mod cold;
 mod connection;
+mod differences;
 mod format;
 mod pool;
 mod read;
@@ -151,7 +152,7 @@ impl Metastore {
             convert()?;
             format::convert(connection, format).map_err(self.failed("convert an older format"))?;
             tracing::info!(path = %dir.display(), from = format, to = FORMAT, "converted the metastore");
-        } else if format != FORMAT && format != cold::COLD_FORMAT {
+        } else if !(FORMAT..=differences::DIFFERENCE_FORMAT).contains(&format) {
             return Err(Error::Format { path: dir.clone(), found: format, supported: FORMAT });
         }
         let text = |key: &str| setting::<String>(connection, key).map_err(self.failed("read the identity"));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rusqlite::OptionalExtension;
 use uuid::Uuid;
 
+use super::differences::StoredVector;
 use super::{Metastore, unsigned};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
@@ -86,13 +87,20 @@ impl Metastore {
     /// Every deletion vector, checked.
     fn vectors(&self, files: &[FileRecord]) -> Result<Vec<VectorRecord>> {
         let rows_of: HashMap<&str, u64> = files.iter().map(|file| (file.path.as_str(), file.summary.rows)).collect();
-        let mut vectors = Vec::new();
+        let mut stored = Vec::new();
         self.each_vector(|file, raw| {
             let rows = rows_of.get(file).copied().ok_or_else(|| self.bad_vector(file, "the file is not known"))?;
             let vector = raw.decode(file, rows).map_err(|detail| self.bad_vector(file, &detail))?;
-            vectors.push(VectorRecord { file: file.to_owned(), vector, added: raw.added, removed: raw.removed });
+            stored.push((file.to_owned(), vector, raw.added, raw.removed));
             Ok(())
         })?;
+        let mut vectors: Vec<VectorRecord> = Vec::with_capacity(stored.len());
+        for (file, vector, added, removed) in stored.into_iter().rev() {
+            let next = vectors.last().filter(|next| next.file == file).map(|next| &next.vector);
+            let vector = vector.whole(next).map_err(|detail| self.bad_vector(&file, &detail))?;
+            vectors.push(VectorRecord { file, vector, added, removed });
+        }
+        vectors.reverse();
         Ok(vectors)
     }
 
@@ -319,11 +327,7 @@ struct RawVector {
 }
 
 impl RawVector {
-    fn decode(&self, file: &str, file_rows: u64) -> std::result::Result<DeletionVector, String> {
-        let vector = DeletionVector::decode(file, file_rows, &self.positions, &self.sha256)?;
-        if vector.rows() != self.rows {
-            return Err(format!("it names {} positions instead of {}", vector.rows(), self.rows));
-        }
-        Ok(vector)
+    fn decode(&self, file: &str, file_rows: u64) -> std::result::Result<StoredVector, String> {
+        StoredVector::decode(file, file_rows, self.rows, &self.positions, &self.sha256)
     }
 }

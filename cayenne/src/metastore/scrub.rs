@@ -2,6 +2,7 @@
 
 use rusqlite::{OptionalExtension, params};
 
+use super::differences::StoredVector;
 use super::{Metastore, signed, unsigned};
 use crate::error::{Error, Result};
 use crate::format::deletion_vector::DeletionVector;
@@ -21,11 +22,8 @@ impl Metastore {
             .optional()
             .map_err(self.failed("read a deletion vector"))?;
         let (rows, positions, sha256) = found.ok_or_else(|| self.bad_vector(file, "it is missing"))?;
-        let vector = DeletionVector::decode(file, file_rows, &positions, &sha256)
+        StoredVector::decode(file, file_rows, unsigned(rows), &positions, &sha256)
             .map_err(|detail| self.bad_vector(file, &detail))?;
-        if vector.rows() != unsigned(rows) {
-            return Err(self.bad_vector(file, &format!("it names {} positions instead of {rows}", vector.rows())));
-        }
         Ok(positions.len() as u64)
     }
 

@@ -63,7 +63,8 @@ impl Metastore {
             Some(id) => self.export_write(&id)?,
             None => None,
         };
-        let files = self.export_files(EXPORT_FILES, &signed(generation))?;
+        let mut files = self.export_files(EXPORT_FILES, &signed(generation))?;
+        self.complete_vectors(&mut files, generation)?;
         let deleted = |file: &ManifestFile| file.deleted.as_ref().map_or(0, |vector| vector.rows);
         let exported = PartitionManifest {
             format: partition::format_of(&files),

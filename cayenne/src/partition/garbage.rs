@@ -9,8 +9,14 @@ use crate::error::Result;
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
 use crate::metastore::Expired;
+use crate::options::metastore::MetastoreTuning;
 use crate::options::{Retention, to_ms};
 use crate::partition::{Inner, Partition};
+
+/// After so long without a commit, the log of the metastore is cut. Sooner, commits would pay for growing it again.
+const PAUSE_MS: u64 = 60_000;
+/// A log of up to this size stays even then.
+const SHORT_LOG_BYTES: u64 = 256 << 10;
 
 /// What a garbage collection removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -53,10 +59,19 @@ impl Partition {
             if is_quiet && let Err(error) = inner.metastore.lock().erase_expired(vacuum, &tuning) {
                 tracing::warn!(partition = %inner.place, %error, "the metastore keeps the bytes of expired files for now");
             }
-            inner.metastore.lock().drain_log(&tuning)?;
+            let longest = if pauses(inner, now_ms) { SHORT_LOG_BYTES } else { u64::MAX };
+            let truncate_bytes = tuning.truncate_bytes.min(longest);
+            inner.metastore.lock().drain_log(&MetastoreTuning { truncate_bytes, ..tuning })?;
             Ok(report)
         })
         .await
+    }
+
+    /// From now on, a superseded deletion vector is stored as its difference from the next. Release 0.2.0 cannot open the
+    /// partition after that.
+    #[doc(hidden)]
+    pub fn store_vector_differences(&self) {
+        self.inner.state.lock().stores_differences = true;
     }
 
     /// Ends the grace period of the superseded versions that have a file, and of those before them. Answers whether the file
@@ -82,6 +97,11 @@ impl Partition {
         cache.footers().evict(&ids);
         cache.segments().evict(&ids);
     }
+}
+
+fn pauses(inner: &Inner, now_ms: u64) -> bool {
+    let state = inner.state.lock();
+    state.version_at(now_ms.saturating_sub(PAUSE_MS)) == Ok(state.current().version)
 }
 
 /// Whether a version stays, by its age and the time at which it was superseded. The current version has age 0, the one it

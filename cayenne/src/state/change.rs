@@ -32,6 +32,8 @@ pub(crate) struct Change {
     pub(crate) sequence: u64,
     /// Files that stay with more rows deleted.
     pub(crate) vectors: Vec<(Arc<DataFile>, Arc<DeletionVector>)>,
+    /// The vectors that those supersede, by file, if they may be stored as differences.
+    pub(crate) former: HashMap<Uuid, Arc<DeletionVector>>,
     /// What a reader sees then.
     pub(crate) view: VersionView,
 }
@@ -239,7 +241,10 @@ impl State {
             summarize(&files, schema.columns())
         };
         let view = VersionView { version, generation, schema, files, summary: Arc::new(summary), private: false };
-        Change { removed, added, sequence, vectors, view }
+        let former =
+            self.current.files.iter().filter(|entry| self.stores_differences && newer.contains_key(&entry.file.id));
+        let former = former.filter_map(|entry| Some((entry.file.id, entry.deleted.clone()?))).collect();
+        Change { removed, added, sequence, vectors, former, view }
     }
 
     /// Follows the commit of a publication.

@@ -202,6 +202,8 @@ pub(crate) struct State {
     /// Writes that have a writer in this process.
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
+    /// Whether the metastore may store superseded deletion vectors as differences.
+    pub(crate) stores_differences: bool,
     current: VersionView,
     /// Making a view again visits every retained file.
     recent: VecDeque<VersionView>,
@@ -286,6 +288,7 @@ impl State {
             staged,
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
+            stores_differences: false,
             current,
             recent: VecDeque::new(),
         })

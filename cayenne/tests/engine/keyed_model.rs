@@ -189,7 +189,9 @@ impl World {
     }
 
     fn partition(&self) -> Partition {
-        self.partition.clone().unwrap()
+        let partition = self.partition.clone().unwrap();
+        partition.store_vector_differences();
+        partition
     }
 
     fn path(&self) -> std::path::PathBuf {

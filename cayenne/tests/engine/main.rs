@@ -46,4 +46,5 @@ mod tail;
 mod transactions;
 mod transfer;
 mod types;
+mod vector_differences;
 mod versions;

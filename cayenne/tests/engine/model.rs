@@ -175,7 +175,9 @@ impl World {
     }
 
     fn partition(&self) -> Partition {
-        self.partition.clone().unwrap()
+        let partition = self.partition.clone().unwrap();
+        partition.store_vector_differences();
+        partition
     }
 
     /// New rows; now and then more than fit into a block or a file.

@@ -2,6 +2,7 @@
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
+    release::ClusterVersion,
 };
 use cayenne::{CompactionReport, CompactionStats, Partition, RowOrder};
 use futures::future::join_all;
@@ -46,6 +47,10 @@ impl PartitionHost {
 
     /// Something was published in a partition.
     pub(super) fn note_written(&self, partition: &Partition) {
+        // Here and not with the assignment, which need not change when the cluster is finalized.
+        if self.cluster.version() >= ClusterVersion::V4 {
+            partition.store_vector_differences();
+        }
         self.aggregates.written(partition);
         self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {

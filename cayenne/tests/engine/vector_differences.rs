@@ -1,0 +1,144 @@
+//! Retained versions cost what their commits deleted, and stay as they were.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use cayenne::{FaultPart, FaultState, InstallOptions, Partition, PartitionOptions, WriteMode};
+use tempfile::TempDir;
+
+use crate::harness::*;
+use crate::scrub::scrub;
+
+const ROWS: i64 = 6_000;
+const NEWEST: u64 = 12;
+
+/// Version 2 deletes a third of the rows, and each later one a single row.
+fn is_deleted(id: i64, version: u64) -> bool {
+    version >= 2 && (id % 3 == 0 || (id % 3 == 1 && id / 3 + 3 <= version as i64))
+}
+
+fn expected(version: u64) -> Vec<i64> {
+    (0..ROWS).filter(|id| !is_deleted(*id, version)).collect()
+}
+
+async fn filled(dir: &Path, as_differences: bool) -> Partition {
+    let partition = create(dir, numbers_schema());
+    if as_differences {
+        partition.store_vector_differences();
+    }
+    put(&partition, WriteMode::Append, &[numbers(0, ROWS)]).await;
+    for version in 2..=NEWEST {
+        delete(&partition, |id| is_deleted(id, version)).await;
+    }
+    partition
+}
+
+fn reopen(partition: Partition) -> Partition {
+    partition.close();
+    Partition::open(partition.dir(), PartitionOptions::default()).unwrap()
+}
+
+fn metastore(dir: &Path) -> rusqlite::Connection {
+    rusqlite::Connection::open(dir.join("partition.db")).unwrap()
+}
+
+/// The format, and how many times the bytes of the largest vector all of them take.
+fn stored(dir: &Path) -> (i64, i64) {
+    let sql = "SELECT (SELECT value FROM settings WHERE key = 'format'),
+                      sum(length(positions)) / max(length(positions)) FROM deletion_vectors";
+    metastore(dir).query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
+}
+
+async fn check_versions(partition: &Partition) {
+    for version in 1..=NEWEST {
+        assert_eq!(ids(partition, Some(version)).await, expected(version), "version {version}");
+    }
+    assert!(partition.verify().await.unwrap().damaged.is_empty());
+    assert!(scrub(partition).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn superseded_vectors_take_little_room_once_that_is_allowed() {
+    for (as_differences, format, copies) in [(false, 3, 10), (true, 5, 1)] {
+        let home = TempDir::new().unwrap();
+        let partition = reopen(filled(&home.path().join("p"), as_differences).await);
+        assert_eq!(stored(partition.dir()), (format, copies));
+        check_versions(&partition).await;
+
+        let pin = partition.pin(Some(5)).unwrap();
+        let (manifest, target) = (pin.export().await.unwrap(), home.path().join("copy"));
+        let (options, install) = (PartitionOptions::default(), InstallOptions::default());
+        let copy = Partition::install(&target, &manifest, Arc::new(pin), options, &install).await.unwrap();
+        assert_eq!(ids(&copy, None).await, expected(5));
+        assert_eq!(stored(&target), (3, 1));
+    }
+}
+
+#[tokio::test]
+async fn a_pinned_version_outlives_the_vectors_after_its_own() {
+    let dir = TempDir::new().unwrap();
+    let partition = filled(dir.path(), true).await;
+    let pins = [4, 5, 8].map(|version| partition.pin(Some(version)).unwrap());
+    let removed = partition.collect_garbage(SystemTime::now() + Duration::from_secs(3600)).await.unwrap();
+    assert_eq!(removed.vectors, 7);
+    drop(pins);
+    let partition = reopen(partition);
+    for version in [4, 5, 8, NEWEST] {
+        assert_eq!(ids(&partition, Some(version)).await, expected(version), "version {version}");
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_difference_is_repaired_or_refused() {
+    let beginning = Beginning::new(async |dir: &Path| filled(dir, true).await).await;
+    for damage in [
+        "DELETE FROM deletion_vectors WHERE added_generation = 6",
+        "DELETE FROM deletion_vectors WHERE removed_generation IS NULL",
+        "UPDATE deletion_vectors SET rows = rows + 1 WHERE added_generation = 6",
+        "UPDATE deletion_vectors SET positions = zeroblob(length(positions)) WHERE added_generation = 6",
+    ] {
+        let home = TempDir::new().unwrap();
+        let (closed, open) = (home.path().join("closed"), home.path().join("open"));
+        beginning.copy(&closed);
+        assert_eq!(metastore(&closed).execute(damage, []).unwrap(), 1, "{damage}");
+        let error = Partition::open(&closed, PartitionOptions::default()).unwrap_err();
+        assert!(error.is_damage(), "{damage}: {error}");
+
+        beginning.copy(&open);
+        let partition = Partition::open(&open, PartitionOptions::default()).unwrap();
+        metastore(&open).execute(damage, []).unwrap();
+        let repaired = (partition.files_to_scrub()[0], FaultPart::DeletionVector, FaultState::Repaired);
+        assert_eq!(scrub(&partition).await.unwrap(), [repaired], "{damage}");
+        check_versions(&reopen(partition)).await;
+    }
+}
+
+#[tokio::test]
+async fn the_log_is_cut_when_commits_pause_and_the_versions_stay() {
+    let dir = TempDir::new().unwrap();
+    let partition = filled(dir.path(), true).await;
+    let log_bytes = || fs::metadata(dir.path().join("partition.db-wal")).unwrap().len();
+    partition.collect_garbage(SystemTime::now()).await.unwrap();
+    assert!(log_bytes() > 256 << 10, "{}", log_bytes());
+    partition.collect_garbage(SystemTime::now() + Duration::from_secs(61)).await.unwrap();
+    assert_eq!(log_bytes(), 0);
+    check_versions(&reopen(partition)).await;
+}
+
+/// Metastore format 5, as it was first written.
+#[tokio::test]
+async fn the_stored_fixture_opens() {
+    let home = TempDir::new().unwrap();
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/vector_differences");
+    if !fixture.exists() && std::env::var("ANCHO_UPDATE_GOLDEN").is_ok_and(|value| value == "1") {
+        let first = home.path().join("first");
+        filled(&first, true).await.close();
+        copy_directory(&first, &fixture);
+    }
+    let dir = home.path().join("p");
+    copy_directory(&fixture, &dir);
+    assert_eq!(stored(&dir), (5, 1));
+    check_versions(&Partition::open(&dir, PartitionOptions::default()).unwrap()).await;
+}
