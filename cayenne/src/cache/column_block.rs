@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ancho_kernels::filter::Filter;
 use ancho_kernels::integers::Selection;
-use ancho_kernels::masks::{bits_at, full_words};
+use ancho_kernels::masks::{bits_at, count_bits, full_words, positions};
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use arrow::compute::{concat, interleave};
@@ -26,6 +26,8 @@ pub(crate) use self::dictionary::Dictionary;
 pub(crate) const ZONE_ROWS: usize = 8192;
 /// Rows of a block, so that a `u16` numbers them.
 pub(crate) const BLOCK_ROWS: usize = 1 << 16;
+/// From so many quarters of a range on, all its rows are decoded and the others dropped. They also make a batch of their own.
+const MASKED_QUARTERS: usize = 3;
 
 /// Rows of a block, by their numbers in it.
 #[derive(Debug, Clone)]
@@ -34,13 +36,29 @@ pub(crate) enum Rows {
     Range(Range<usize>),
     /// In any order.
     Listed(ScalarBuffer<u16>),
+    /// Most rows of a range within one zone: the `count` whose bit is set.
+    Masked { range: Range<usize>, words: ScalarBuffer<u64>, count: usize },
 }
 
 impl Rows {
+    /// The rows of a range within one zone whose bit is set.
+    pub(crate) fn of_words(words: Vec<u64>, range: Range<usize>) -> Self {
+        match count_bits(&words) {
+            count if count == range.len() => Self::Range(range),
+            count if count * 4 >= range.len() * MASKED_QUARTERS => Self::Masked { range, words: words.into(), count },
+            _ => Self::listed(&words, &range),
+        }
+    }
+
+    fn listed(words: &[u64], range: &Range<usize>) -> Self {
+        Self::Listed(positions(words, range.start as u16).into())
+    }
+
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Range(range) => range.len(),
             Self::Listed(rows) => rows.len(),
+            Self::Masked { count, .. } => *count,
         }
     }
 
@@ -48,6 +66,7 @@ impl Rows {
         match self {
             Self::Range(range) => list.extend(range.clone().map(|row| row as u16)),
             Self::Listed(rows) => list.extend_from_slice(rows),
+            Self::Masked { range, words, .. } => list.extend(positions(words, range.start as u16)),
         }
     }
 
@@ -55,6 +74,9 @@ impl Rows {
         match self {
             Self::Range(range) => Self::Range(range.start + offset..range.start + offset + len),
             Self::Listed(rows) => Self::Listed(rows.slice(offset, len)),
+            Self::Masked { .. } if len == 0 => Self::Range(0..0),
+            Self::Masked { count, .. } if len == *count => self.clone(),
+            Self::Masked { range, words, .. } => Self::listed(words, range).slice(offset, len),
         }
     }
 }
@@ -97,6 +119,9 @@ impl Part {
         match rows {
             Rows::Range(range) => Selection::Range(self.in_chunk(range)),
             Rows::Listed(rows) => Selection::Listed(rows, self.shift),
+            Rows::Masked { range, words, count } => {
+                Selection::Masked { range: self.in_chunk(range), words, count: *count }
+            }
         }
     }
 }
@@ -190,6 +215,12 @@ impl ColumnBlock {
             (_, [only]) => return (vec![(only, rows.clone())], None),
             (Rows::Range(range), _) => {
                 return (self.overlapping(range.clone()).map(|(part, rows)| (part, Rows::Range(rows))).collect(), None);
+            }
+            (Rows::Masked { range, words, .. }, _) => {
+                return match self.overlapping(range.clone()).next() {
+                    Some((part, shared)) if shared == *range => (vec![(part, rows.clone())], None),
+                    _ => self.split(&Rows::listed(words, range)),
+                };
             }
             (Rows::Listed(listed), _) => listed,
         };

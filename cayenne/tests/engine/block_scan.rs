@@ -19,7 +19,7 @@ use datafusion::execution::memory_pool::GreedyMemoryPool;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr, lit};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::prelude::SessionContext;
+use datafusion::prelude::{SessionConfig, SessionContext};
 use futures::TryStreamExt;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
@@ -149,6 +149,35 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
     {
         let predicate = predicate(&rows, sql);
         let found = by_id(plan(&partition, vec![Arc::clone(&predicate)], 1 + number % 2)).await;
+        assert!(found.num_rows() > 0 && found.columns() == filtered(&rows, &predicate).columns(), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn scattered_deletes_keep_cached_chunks_and_whole_zones_and_are_counted_without_a_read() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    run(plan(&partition, Vec::new(), 1)).await;
+    delete(&partition, |id| id % 10 == 0).await;
+    let rows = filter_record_batch(&rows, &(0..ROWS).map(|id| Some(id % 10 != 0)).collect::<BooleanArray>()).unwrap();
+    let read = async |projection: Option<Vec<usize>>| {
+        let request = ScanRequest { projection, ..ScanRequest::default() };
+        let plan = scan_cached(&[partition.pin(None).unwrap()], &request).unwrap();
+        let context = TaskContext::default().with_session_config(SessionConfig::new().with_batch_size(1 << 20));
+        let batches = datafusion::physical_plan::collect(Arc::clone(&plan), Arc::new(context)).await.unwrap();
+        assert_eq!(["bytes_read", "rows_scanned"].map(|name| metric(&plan, name)), [0, ROWS as usize]);
+        batches
+    };
+    // Lists of rows would be joined across zones.
+    let zones = read(None).await;
+    assert_eq!(zones.len(), 10);
+    assert!(concat_batches(&zones[0].schema(), &zones).unwrap().columns() == rows.columns());
+    let counted: Vec<usize> = read(Some(Vec::new())).await.iter().map(RecordBatch::num_rows).collect();
+    assert_eq!(counted, [rows.num_rows()]);
+    // The last two fail on each deleted row.
+    for sql in ["name LIKE '%e 07%'", "name NOT LIKE '%777%'", "90 / (id % 10) > 10", "90 / (id % 10) > 40"] {
+        let predicate = predicate(&rows, sql);
+        let found = by_id(plan(&partition, vec![Arc::clone(&predicate)], 1)).await;
         assert!(found.num_rows() > 0 && found.columns() == filtered(&rows, &predicate).columns(), "{sql}");
     }
 }

@@ -50,6 +50,9 @@ async fn check_all_ways(partition: &Partition, expected: &[i64], what: &str) {
         let mut found = first_column(&run(scan(&[partition.pin(None).unwrap()], &request).unwrap()).await);
         found.sort_unstable();
         assert_eq!(found, expected, "{what}, {streams} streams");
+        let request = ScanRequest { projection: Some(Vec::new()), ..request };
+        let counted = run(scan(&[partition.pin(None).unwrap()], &request).unwrap()).await;
+        assert_eq!(counted.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>(), expected.len(), "{what}");
         let (ours, memory) = sessions(vec![partition.clone()], rows.clone(), streams);
         for sql in [
             "SELECT count(*), min(id), max(id), min(name), max(name), count(name) FROM t",

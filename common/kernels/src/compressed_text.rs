@@ -5,6 +5,7 @@ use std::ops::Range;
 use crate::encode::strings::INLINE;
 use crate::integers::{At, Integers, Selection, TILE};
 use crate::lanes::Bytes;
+use crate::masks::run_edges;
 
 /// The longest token. Each is copied with this length, and the next one overwrites the excess.
 const TOKEN: usize = 16;
@@ -118,6 +119,10 @@ impl CompressedText {
         let (starts, ends) = match *rows {
             Selection::Range(ref range) => (Selection::Listed(&[0], range.start), Selection::Listed(&[0], range.end)),
             Selection::Listed(listed, shift) => (rows.clone(), Selection::Listed(listed, shift.wrapping_add(1))),
+            Selection::Masked { ref range, words, .. } => {
+                let edges = self.offsets.values(&Selection::Listed(&run_edges(words), range.start));
+                return edges.as_chunks::<2>().0.iter().map(|[start, end]| *start as usize..*end as usize).collect();
+            }
         };
         let pairs = self.offsets.values(&starts).into_iter().zip(self.offsets.values(&ends));
         pairs.map(|(start, end)| start as usize..end as usize).collect()

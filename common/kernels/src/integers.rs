@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::code_index::bounds;
+use crate::compact::compact;
 use crate::dispatch::vectorized;
 use crate::filter::{Comparison, Filter};
 use crate::lanes::{Bytes, Lanes, Output, Stored, append_wide, by_width, ones};
@@ -23,6 +24,12 @@ pub enum Selection<'a> {
     Range(Range<usize>),
     /// In any order, each after a wrapping addition of the second field.
     Listed(&'a [u16], usize),
+    /// The `count` rows of a range whose bit is set. The range is shorter than 65,536 rows, and the mask begins with it.
+    Masked {
+        range: Range<usize>,
+        words: &'a [u64],
+        count: usize,
+    },
 }
 
 impl Selection<'_> {
@@ -30,13 +37,14 @@ impl Selection<'_> {
         match self {
             Self::Range(range) => range.len(),
             Self::Listed(rows, _) => rows.len(),
+            Self::Masked { count, .. } => *count,
         }
     }
 
-    /// Visits the rows of each tile, with their number.
+    /// Visits the rows of each tile, with their number. A mask is left to the caller.
     fn each_tile(&self, visit: &mut dyn FnMut(At<'_>, usize)) {
         match *self {
-            Self::Range(ref range) => {
+            Self::Range(ref range) | Self::Masked { ref range, .. } => {
                 range.clone().step_by(TILE).for_each(|start| visit(At::From(start), TILE.min(range.end - start)));
             }
             Self::Listed(rows, shift) => {
@@ -125,6 +133,9 @@ pub struct Integers(Arc<Node>);
 macro_rules! append_as {
     ($($name:ident: $type:ty),*) => {$(
         pub fn $name(&self, rows: &Selection<'_>, out: &mut Vec<$type>) {
+            if matches!(rows, Selection::Masked { .. }) {
+                return self.tiles::<$type>(rows, &mut |tile| out.extend_from_slice(tile));
+            }
             rows.each_tile(&mut |at, len| {
                 let before = out.len();
                 out.resize(before + len, 0);
@@ -334,10 +345,15 @@ impl Integers {
 
     /// Decodes the rows in their order, a tile at a time.
     pub(crate) fn tiles<T: Output>(&self, rows: &Selection<'_>, visit: &mut dyn FnMut(&[T])) {
-        let mut tile = vec![T::default(); rows.count().min(TILE)];
+        let (words, room): (&[u64], usize) = match *rows {
+            Selection::Masked { words, .. } => (words, TILE),
+            _ => (&[][..], rows.count().min(TILE)),
+        };
+        let (mut tile, mut masks) = (vec![T::default(); room], words.chunks(TILE / 64));
         rows.each_tile(&mut |at, len| {
             self.read(at, &mut tile[..len]);
-            visit(&tile[..len]);
+            let kept = masks.next().map_or(len, |words| compact(tile.as_mut_slice(), len, words));
+            visit(&tile[..kept]);
         });
     }
 

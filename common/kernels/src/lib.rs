@@ -4,6 +4,7 @@
 pub mod arithmetic;
 #[doc(hidden)]
 pub mod code_index;
+mod compact;
 #[doc(hidden)]
 pub mod compressed_text;
 mod dispatch;

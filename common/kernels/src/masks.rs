@@ -3,7 +3,7 @@
 use crate::dispatch::vectorized;
 
 /// The positions of the set bits of each byte.
-static POSITIONS: [[u16; 8]; 256] = {
+pub(crate) static POSITIONS: [[u16; 8]; 256] = {
     let mut table = [[0; 8]; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -64,6 +64,17 @@ fn write_positions(words: &[u64], first: u16, rows: &mut [u16]) {
     }
 }
 
+/// The first position of each run of set bits, and the one after its last, in turns.
+pub(crate) fn run_edges(words: &[u64]) -> Vec<u16> {
+    let (mut edges, mut carry) = (Vec::with_capacity(words.len() + 1), 0_u64);
+    for &word in words {
+        edges.push(word ^ ((word << 1) | carry));
+        carry = word >> 63;
+    }
+    edges.push(carry);
+    positions(&edges, 0)
+}
+
 /// The 64 bits from a position on.
 #[inline(always)]
 pub fn bits_at(words: &[u64], position: usize) -> u64 {
@@ -86,7 +97,7 @@ pub fn pick_bits(words: &[u64], rows: &[u16], shift: usize) -> Vec<u64> {
 }
 
 /// Keeps the n-th set bit of `words` if the n-th bit of `passing` is set.
-pub(crate) fn keep_nth(words: &mut [u64], passing: &[u64]) {
+pub fn keep_nth(words: &mut [u64], passing: &[u64]) {
     vectorized!({
         let mut done = 0;
         for word in words.iter_mut() {

@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use ancho_kernels::compressed_text::CompressedText;
 use ancho_kernels::filter::Filter;
 use ancho_kernels::integers::{Integers, Selection};
-use ancho_kernels::masks::{bits_at, full_words, pick_bits};
+use ancho_kernels::masks::{bits_at, full_words, pick_bits, positions};
 use ancho_types::string_views;
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, UInt32Array, make_array};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, StringViewArray, UInt32Array, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
-use arrow::compute::{cast, take};
+use arrow::compute::{cast, filter, take};
 use arrow::datatypes::{ArrowNativeType, DataType, Decimal128Type};
 use datafusion::common::{exec_datafusion_err, internal_err};
 use datafusion::error::Result;
@@ -193,6 +193,7 @@ impl Chunk {
         let words: Vec<u64> = match rows {
             Selection::Range(range) => range.clone().step_by(64).map(|row| bits_at(valid, row)).collect(),
             Selection::Listed(rows, shift) => pick_bits(valid, rows, *shift),
+            Selection::Masked { range, words, .. } => pick_bits(valid, &positions(words, 0), range.start),
         };
         let nulls = NullBuffer::new(BooleanBuffer::new(Buffer::from_vec(words), 0, rows.count()));
         (nulls.null_count() > 0).then_some(nulls)
@@ -219,6 +220,10 @@ impl Chunk {
                 Selection::Listed(rows, shift) => {
                     let rows = rows.iter().map(|row| usize::from(*row).wrapping_add(*shift) as u32);
                     compacted(take(values, &UInt32Array::from(rows.collect::<Vec<_>>()), None)?)
+                }
+                Selection::Masked { range, words, .. } => {
+                    let mask = BooleanBuffer::new(Buffer::from_vec(words.to_vec()), 0, range.len());
+                    compacted(filter(&values.slice(range.start, range.len()), &BooleanArray::new(mask, None))?)
                 }
             }),
             Form::Zones(_) => internal_err!("a block refers to a chunk instead of its zones"),

@@ -53,12 +53,26 @@ fn columns() -> Vec<ArrayRef> {
     ]
 }
 
+/// About nine tenths of the rows, with the last one.
+fn most_of(range: Range<usize>) -> Rows {
+    let mut words = full_words(range.len());
+    for row in (0..range.len() - 1).filter(|row| noise(*row as i64) % 10 == 0) {
+        words[row / 64] ^= 1 << (row % 64);
+    }
+    let rows = Rows::of_words(words, range);
+    assert!(matches!(rows, Rows::Masked { .. }));
+    rows
+}
+
 fn check(chunk: Chunk, values: &ArrayRef) {
     let (chunk, values) = (Arc::new(chunk), values.slice(3, ROWS - 3));
     let block = ColumnBlock::new(vec![(Arc::clone(&chunk), 3..1500), (chunk, 1500..ROWS)]);
     let listed = |rows: Vec<u16>| Rows::Listed(rows.into());
     let scattered = listed((0..40).map(|n| (noise(n) % 8997) as u16).collect());
-    for rows in [Rows::Range(0..1497), Rows::Range(8100..8997), listed((1000..3000).step_by(3).collect()), scattered] {
+    let thirds = listed((1000..3000).step_by(3).collect());
+    // Within a part, ending with a whole word, and across two parts.
+    let (within, whole, across) = (most_of(1600..4100), most_of(0..1024), most_of(1000..2000));
+    for rows in [Rows::Range(0..1497), Rows::Range(8100..8997), thirds, scattered, within, whole, across] {
         let mut list = Vec::new();
         rows.append_to(&mut list);
         let found = block.gather(&rows).unwrap().to_data();

@@ -55,6 +55,8 @@ pub(super) struct Bound {
     pub(super) lengths: Option<Lengths>,
     /// The value that passes, if it is just a column or its negation.
     pub(super) flag: Option<bool>,
+    /// It may also be evaluated on rows that are deleted, or that another predicate guards it against.
+    pub(super) is_infallible: bool,
 }
 
 /// The lengths in bytes that a string must have to pass.
@@ -80,6 +82,7 @@ impl Lengths {
 impl Bound {
     fn new(expr: &Expr, table: &Schema) -> Result<Self> {
         let columns = columns_of(expr);
+        let is_infallible = is_exact(expr, table) || like_of(expr).is_some();
         let renumber = |node: Expr| {
             let Some(column) = node.downcast_ref::<Column>() else { return Ok(Transformed::no(node)) };
             let index = columns.partition_point(|index| *index < column.index());
@@ -94,6 +97,7 @@ impl Bound {
             like: like_of(&expr),
             lengths: Lengths::of(&expr),
             flag,
+            is_infallible,
             expr,
         })
     }

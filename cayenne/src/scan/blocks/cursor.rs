@@ -9,15 +9,15 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt64Array};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result;
-use roaring::RoaringTreemap;
 
 use super::Mode;
 use super::balance::Next;
-use super::condition::{Bound, Condition, Ranking, Summary, Verdict};
+use super::condition::{Condition, Ranking, Summary, Verdict};
 use super::exec::BlockScan;
 use super::file::{BlockFile, Zone};
 use super::hints::Hints;
-use super::select::{Block, count_bits, full_words, rows_of_words, rows_that_pass};
+use super::select::{Block, count_bits};
+use super::visible::Visible;
 use crate::cache::column_block::{BLOCK_ROWS, Rows, ZONE_ROWS};
 use crate::format::row_id::file_text;
 
@@ -35,6 +35,7 @@ pub(super) struct Cursor {
     pub(super) selected: Option<Rows>,
     scan: Arc<BlockScan>,
     file: BlockFile,
+    visible: Visible,
     zones: VecDeque<u64>,
     is_ranked: bool,
     /// Another stream counts the zones that are pruned now.
@@ -54,6 +55,7 @@ impl Cursor {
         let mut cursor = Self {
             selected: None,
             file: BlockFile::new(Arc::clone(&scan), pinned).await?,
+            visible: Visible::default(),
             zones: piece.zones.collect(),
             is_ranked: false,
             is_counted,
@@ -239,6 +241,11 @@ impl Cursor {
         let positions: Vec<u64> = match rows {
             Rows::Range(range) => (first + range.start as u64..first + range.end as u64).collect(),
             Rows::Listed(rows) => rows.iter().map(|row| first + u64::from(*row)).collect(),
+            Rows::Masked { .. } => {
+                let mut list = Vec::with_capacity(rows.len());
+                rows.append_to(&mut list);
+                list.into_iter().map(|row| first + u64::from(row)).collect()
+            }
         };
         Ok([file.to_array_of_size(rows.len())?, Arc::new(UInt64Array::from(positions))])
     }
@@ -261,12 +268,13 @@ impl Cursor {
             let Some(predicate) = condition.predicate.as_ref().filter(|_| rows.len() > 0) else { continue };
             let (step, _) = self.prepare(&predicate.columns, rows.len()).await?;
             if step == rows.len() {
-                rows = self.passing(predicate, &rows)?;
+                rows = self.block.passing(predicate, &rows)?;
                 continue;
             }
             let mut list = Vec::new();
             for start in (0..rows.len()).step_by(step) {
-                self.passing(predicate, &rows.slice(start, step.min(rows.len() - start)))?.append_to(&mut list);
+                let part = rows.slice(start, step.min(rows.len() - start));
+                self.block.passing(predicate, &part)?.append_to(&mut list);
                 super::yielding::yield_now().await;
             }
             rows = Rows::Listed(list.into());
@@ -274,18 +282,14 @@ impl Cursor {
         Ok(rows)
     }
 
-    fn passing(&self, predicate: &Bound, rows: &Rows) -> Result<Rows> {
-        Ok(rows_that_pass(rows, &predicate.evaluate(self.block.gather(&predicate.columns, rows)?, rows.len())?))
-    }
-
-    /// The rows that pass in the next zones of one block, until there are `enough`.
+    /// The rows that pass in the next zones of one block, until there are `enough`, or most of one zone.
     pub(super) async fn select_zones(&mut self, hints: &Hints, enough: usize) -> Result<Rows> {
         let mut list = Vec::new();
         while let Some(zone) = self.zones.pop_front() {
             let rows = self.select(zone, hints).await?;
             self.matched += usize::from(rows.len() > 0);
             let is_last = self.zones.front().is_none_or(|next| *next < zone || !self.is_in_block(*next));
-            if list.is_empty() && (is_last || rows.len() >= enough) {
+            if list.is_empty() && (is_last || rows.len() >= enough || matches!(rows, Rows::Masked { .. })) {
                 return Ok(rows);
             }
             rows.append_to(&mut list);
@@ -309,10 +313,10 @@ impl Cursor {
         self.filtered += 1;
         scan.counts.rows_scanned.add(count);
         let start = (positions.start - self.block_rows.start) as usize;
-        let (range, mut words) = (start..start + count, self.visible(&positions));
+        let (range, mut words) = (start..start + count, self.visible.words(&self.file.pinned, &positions));
         if !self.uses_tests() {
             let conditions: Vec<&Condition> = scan.conditions.iter().collect();
-            return self.evaluate(&conditions, rows_of_words(&words, range)).await;
+            return self.evaluate(&conditions, Rows::of_words(words, range)).await;
         }
         let mut undecided = Vec::new();
         for condition in hints.conditions.iter().chain(&scan.conditions) {
@@ -339,34 +343,11 @@ impl Cursor {
                 filter.record(tested, count_bits(&words));
             }
         }
-        self.evaluate(&undecided, rows_of_words(&words, range)).await
-    }
-
-    /// A bit for each of these rows that an index has found, or else that is not deleted.
-    fn visible(&self, positions: &Range<u64>) -> Vec<u64> {
-        let (pinned, mut words) = (&self.file.pinned, full_words(positions.clone().count()));
-        match (pinned.selection(), &pinned.entry.deleted) {
-            (Some(found), _) if !found.contains_range(positions.clone()) => {
-                words.fill(0);
-                flip(found, positions, &mut words);
-            }
-            (None, Some(deleted)) => flip(deleted.positions(), positions, &mut words),
-            _ => {}
-        }
-        words
+        self.evaluate(&undecided, Rows::of_words(words, range)).await
     }
 }
 
 /// The positions of a zone's rows.
 fn zone_rows(file: &BlockFile, zone: u64) -> Range<u64> {
     zone * ZONE_ROWS as u64..((zone + 1) * ZONE_ROWS as u64).min(file.rows())
-}
-
-/// Inverts the bit of each row of a zone that is in the set.
-fn flip(set: &RoaringTreemap, zone: &Range<u64>, words: &mut [u64]) {
-    for (_, low) in set.bitmaps().filter(|(high, _)| u64::from(*high) == zone.start >> 32) {
-        low.range(zone.start as u32..=(zone.end - 1) as u32).for_each(|row| {
-            words[row as usize % ZONE_ROWS / 64] ^= 1 << (row % 64);
-        });
-    }
 }

@@ -29,6 +29,7 @@ use datafusion::physical_plan::{
 use super::Mode;
 use super::balance::Balance;
 use super::condition::Condition;
+use super::count::counted;
 use super::cut::pieces;
 use super::stream::BlockStream;
 use super::zone_map::ZonePruner;
@@ -105,6 +106,8 @@ pub(super) struct BlockScan {
     /// The pieces that each stream starts with.
     streams: Vec<Vec<Piece>>,
     balance: Option<Arc<Balance>>,
+    /// It returns all rows, and no column.
+    only_counts: bool,
 }
 
 impl BlockScan {
@@ -159,11 +162,14 @@ impl BlockScanExec {
         // With a limit or an index, the number of zones says nothing about the work.
         let reads_all = request.limit.is_none() && files.iter().all(|file| file.selection().is_none());
         let may_balance = matches!(mode, Mode::Balanced { .. }) && reads_all && !request.in_order && !request.row_ids;
+        let only_counts =
+            mode != Mode::Plain && reads_all && output.fields().is_empty() && request.predicates.is_empty();
         let scan = BlockScan {
             mode,
             table: table.clone(),
             buffer_bytes: buffer_bytes(request.memory_pool.as_ref(), request.streams.min(mode.max_used())),
             balance: if may_balance { Balance::new(&streams) } else { None },
+            only_counts,
             streams,
             counts: Counts::new(&metrics),
             exact: predicates.exact,
@@ -225,8 +231,11 @@ impl ExecutionPlan for BlockScanExec {
             // A reader would register with the memory pool.
             return Ok(Box::pin(EmptyRecordBatchStream::new(Arc::clone(&scan.output))));
         }
-        let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let batch_rows = context.session_config().batch_size();
+        if scan.only_counts {
+            return Ok(counted(scan, pieces.clone(), batch_rows));
+        }
+        let filters = scan.dynamic_filters.iter().chain(&self.pushed).cloned().collect();
         let (pieces, member) = match &scan.balance {
             Some(balance) => balance.start(stream),
             None => (pieces.clone(), None),

@@ -6,7 +6,8 @@
 //! * [`exec`]: the plan node, whose files [`cut`] divides among its streams;
 //! * [`balance`]: lets a stream that has ended take over zones of a busy one;
 //! * [`stream`]: goes through the files and cuts batches, following the dynamic filters in [`hints`];
-//! * [`cursor`]: orders, prunes and filters the zones of one file;
+//! * [`count`]: takes its place if only the number of rows is wanted;
+//! * [`cursor`]: orders, prunes and filters the zones of one file, starting from their [`visible`] rows;
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
 //! * [`file`]: gets a file's chunks from the cache or reads them;
 //! * [`layout`] and [`zone_map`]: where they are, and their bounds;
@@ -16,6 +17,7 @@
 mod balance;
 mod bytes;
 mod condition;
+mod count;
 mod cursor;
 mod cut;
 mod decode;
@@ -26,6 +28,7 @@ mod layout;
 mod like;
 mod select;
 mod stream;
+mod visible;
 mod zone_map;
 
 use std::collections::BTreeSet;

@@ -1,14 +1,13 @@
-//! Finds the rows of a zone that pass tests, on the encoded columns: first as a bit mask, then as a list.
+//! Finds the rows of a zone that pass tests, on the encoded columns: first as a bit mask, then as [`Rows`].
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use ancho_kernels::filter::Filter;
-use ancho_kernels::masks::positions;
 pub(super) use ancho_kernels::masks::{count_bits, full_words};
+use ancho_kernels::masks::{keep_nth, positions};
 use ancho_types::key_filter::KeySet;
 use arrow::array::{ArrayRef, new_null_array};
-use arrow::buffer::BooleanBuffer;
 use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
 
@@ -80,6 +79,30 @@ impl Block {
             None => Err(internal_datafusion_err!("column {column} of a block was not fetched")),
         };
         columns.iter().map(gather).collect()
+    }
+
+    /// Those of `rows` for which a predicate is true. Its columns must be fetched.
+    pub(super) fn passing(&self, predicate: &Bound, rows: &Rows) -> Result<Rows> {
+        let evaluate = |rows: &Rows| -> Result<Vec<u64>> {
+            Ok(words_of(&predicate.evaluate(self.gather(&predicate.columns, rows)?, rows.len())?))
+        };
+        Ok(match rows {
+            Rows::Range(range) => Rows::of_words(evaluate(rows)?, range.clone()),
+            Rows::Listed(listed) => {
+                Rows::Listed(positions(&evaluate(rows)?, 0).into_iter().map(|at| listed[usize::from(at)]).collect())
+            }
+            Rows::Masked { range, words, .. } => {
+                let mut words = words.to_vec();
+                if predicate.is_infallible {
+                    // Testing the other rows too costs less than copying these.
+                    let passing = evaluate(&Rows::Range(range.clone()))?;
+                    words.iter_mut().zip(passing).for_each(|(word, passing)| *word &= passing);
+                } else {
+                    keep_nth(&mut words, &evaluate(rows)?);
+                }
+                Rows::of_words(words, range.clone())
+            }
+        })
     }
 
     /// Clears the bits of rows that fail. True if the others are known to pass the test's predicate.
@@ -159,23 +182,6 @@ impl Block {
     /// The stored integers of some rows, if the column has such.
     pub(super) fn integers(&self, column: usize, rows: &Rows) -> Option<Vec<i64>> {
         self.columns[column].as_ref()?.integers(rows)
-    }
-}
-
-/// The rows of `range` whose bit is set.
-pub(super) fn rows_of_words(words: &[u64], range: Range<usize>) -> Rows {
-    if count_bits(words) == range.len() {
-        return Rows::Range(range);
-    }
-    Rows::Listed(positions(words, range.start as u16).into())
-}
-
-/// Those of `rows` whose bit is set.
-pub(super) fn rows_that_pass(rows: &Rows, passing: &BooleanBuffer) -> Rows {
-    let words = words_of(passing);
-    match rows {
-        Rows::Range(range) => rows_of_words(&words, range.clone()),
-        Rows::Listed(rows) => Rows::Listed(positions(&words, 0).into_iter().map(|at| rows[usize::from(at)]).collect()),
     }
 }
 

@@ -62,7 +62,9 @@ fn check(column: &Integers, value: &dyn Fn(usize) -> i64) {
             let mut wide = Vec::new();
             column.append_i128(&Selection::Listed(&reversed, rows.start), &mut wide);
             assert!(wide.into_iter().eq(reversed.iter().map(|row| i128::from(of(row)))));
-            for rows in [range, Selection::Listed(&reversed, rows.start), Selection::Listed(&most, 5)] {
+            let masked = Selection::Masked { range: rows.clone(), words: &mask, count: live.len() };
+            assert!(column.values(&masked).into_iter().eq(live.iter().map(of)));
+            for rows in [range, masked, Selection::Listed(&reversed, rows.start), Selection::Listed(&most, 5)] {
                 let (all, mut bytes, mut shorts, mut ints) = (column.values(&rows), Vec::new(), Vec::new(), Vec::new());
                 column.append_i8(&rows, &mut bytes);
                 column.append_i16(&rows, &mut shorts);
