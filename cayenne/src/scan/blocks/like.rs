@@ -45,13 +45,15 @@ impl Like {
         let rare = longest.filter(|part| part.needle().len() >= MIN_RARE_BYTES);
         let mut places = rare.and_then(|part| Places::of(part, strings, &buffers));
         let (views, shortest, mut is_known) = (strings.views(), longest.map_or(0, |part| part.needle().len()), true);
+        let mut inlined =
+            Inlined { part: rare.filter(|_| !self.ignores_case), views: views.inner().as_slice(), next: None };
         let passing = BooleanBuffer::collect_bool(strings.len(), |row| {
             let (view, length) = (ByteView::from(views[row]), views[row] as u32 as usize);
             let matches = if length > INLINE {
                 places.as_mut().is_none_or(|places| places.may_contain(view))
                     && strings.is_valid(row)
                     && self.matches(&buffers[view.buffer_index as usize][view.offset as usize..][..length])
-            } else if length >= shortest {
+            } else if length >= shortest && inlined.may_contain(row) {
                 let mut text = (views[row] >> 32).to_le_bytes();
                 if self.ignores_case {
                     is_known &= folds_as_ascii(&text);
@@ -123,6 +125,26 @@ impl Places {
     }
 }
 
+/// The same for the short strings, which lie in the views themselves.
+struct Inlined<'a> {
+    part: Option<&'a Finder<'static>>,
+    views: &'a [u8],
+    /// The row in whose view the last search ended.
+    next: Option<usize>,
+}
+
+impl Inlined<'_> {
+    /// Rows must ascend.
+    fn may_contain(&mut self, row: usize) -> bool {
+        const VIEW: usize = size_of::<u128>();
+        let Some(part) = self.part else { return true };
+        if self.next.is_none_or(|next| next < row) {
+            self.next = Some(part.find(&self.views[row * VIEW..]).map_or(usize::MAX, |found| row + found / VIEW));
+        }
+        self.next == Some(row)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use arrow::array::{AsArray, UInt32Array};
@@ -144,6 +166,20 @@ mod tests {
             assert!(Like::parse("%sk%", false, true).unwrap().evaluate(&StringViewArray::from(vec![text])).is_none());
         }
         assert!(Like::parse("%é%", false, true).is_none());
+    }
+
+    #[test]
+    fn short_strings_are_found_whatever_lies_between_them() {
+        // The text also spans two views, or is the length in one.
+        let texts = ["777", "x777", "123456789a77", "7777777777777", "77", "", "123456789777", "abc", "a\u{3}\0\0"];
+        let strings: StringViewArray = (0..200).map(|n| (n % 11 != 0).then(|| texts[n * n / 7 % 9])).collect();
+        for pattern in ["%777%", "%77\r%", "%\u{3}\0\0%", "x%777%"] {
+            for strings in [strings.clone(), strings.slice(37, 100)] {
+                let expected = like(&strings, &StringViewArray::new_scalar(pattern)).unwrap();
+                let expected: BooleanBuffer = expected.iter().map(|passes| passes == Some(true)).collect();
+                assert_eq!(Like::parse(pattern, false, false).unwrap().evaluate(&strings), Some(expected), "{pattern}");
+            }
+        }
     }
 
     #[test]
