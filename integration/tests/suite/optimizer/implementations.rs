@@ -11,7 +11,7 @@ const SORT: &str = "SELECT k FROM t ORDER BY v";
 const WINDOW: &str = "SELECT count(*) OVER (PARTITION BY v) FROM t";
 
 /// The disabled rule, the query, its node, the implementation, and whether that can spill.
-const CASES: [(&str, &str, &str, &str, bool); 18] = [
+const CASES: [(&str, &str, &str, &str, bool); 20] = [
     ("", JOIN, "HashJoinExec", "ancho_hash_join", true),
     ("ancho_spilling_join", JOIN, "HashJoinExec", "ancho_hash_join", false),
     ("ancho_hash_join", JOIN, "HashJoinExec", "datafusion", false),
@@ -22,6 +22,8 @@ const CASES: [(&str, &str, &str, &str, bool); 18] = [
     ("", GROUPS, "AggregateExec: mode=Partial", "ancho_hash_aggregate", false),
     ("ancho_hash_aggregate", GROUPS, "AggregateExec: mode=Final", "datafusion", true),
     ("", "SELECT sum(v) FROM t", "AggregateExec: mode=Partial", "ancho_shared_sums", false),
+    ("", "SELECT count(*) FROM t", "AggregateExec: mode=Partial", "ancho_shared_sums", false),
+    ("ancho_shared_sums", "SELECT count(*) FROM t", "AggregateExec: mode=Partial", "datafusion", false),
     ("", SORT, "SortExec", "ancho_sort", true),
     ("", "VERBOSE SELECT k FROM t ORDER BY v", "SortExec", "ancho_sort", true),
     ("", "SELECT * FROM (VALUES (2), (1)) v(n) ORDER BY n", "SortExec", "ancho_sort", true),

@@ -5,6 +5,7 @@
 //! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, for the tables of
 //!   `ancho_kernels::groups`.
 //! * `program` compiles exact sums, averages and counts, and `sums` computes them together, also for `ungrouped`.
+//! * `row_count` is a `count(*)` alone.
 //! * `table` holds the groups with those sums and the other calls' accumulators.
 //! * `partitioned` replaces a large table by many that fit the cache. Their rows wait in `blocks`.
 //! * `sets` derives grouping sets from the groups of the finest one.
@@ -17,6 +18,7 @@ mod partitioned;
 mod partitioned_tests;
 mod program;
 mod reduction;
+mod row_count;
 mod sets;
 #[cfg(test)]
 mod states_tests;
@@ -46,7 +48,7 @@ use datafusion::{
 };
 use datafusion_distributed::DistributedTaskContext;
 
-use self::{program::Program, ungrouped::Ungrouped};
+use self::{program::Program, row_count::RowCount, ungrouped::Ungrouped};
 use super::{Operator, Switches};
 
 const RULE: &str = "ancho_hash_aggregate";
@@ -58,6 +60,9 @@ pub(super) const RULES: &[&str] = &[RULE, SHARED_SUMS, RADIX];
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     let aggregate = node.downcast_ref::<AggregateExec>().filter(|_| switches.is_on(RULE))?;
     let shares_sums = switches.is_on(SHARED_SUMS);
+    if shares_sums && let Some(count) = RowCount::of(aggregate) {
+        return Some(Arc::new(count));
+    }
     if shares_sums && let Some(ungrouped) = Ungrouped::of(aggregate) {
         return Some(Arc::new(ungrouped));
     }
