@@ -45,6 +45,8 @@ pub(super) enum Step {
     Wait(watch::Receiver<()>, Instant),
     /// Add what is missing to these statistics. Others wait until the sender is dropped.
     Collect(watch::Sender<()>, TableStatistics),
+    /// Plan with what is cached, and collect these columns again for later statements.
+    Refresh(watch::Sender<()>, Needs),
 }
 
 impl Default for Cache {
@@ -83,15 +85,27 @@ impl Cache {
         if backs_off || needs.missing_from(&base).is_empty() {
             return Step::Proceed;
         }
+        // Statistics that are only old serve until new ones are here.
+        let aged = entry
+            .statistics
+            .clone()
+            .filter(|known| known.fits(table) && known.has_size_of(table) && needs.missing_from(known).is_empty());
         if let Some((running, until)) = &entry.collection
             && running.has_changed().is_ok()
         {
-            return Step::Wait(running.clone(), deadline.min(*until));
+            return if aged.is_some() { Step::Proceed } else { Step::Wait(running.clone(), deadline.min(*until)) };
         }
         let (sender, receiver) = watch::channel(());
         entry.collection = Some((receiver, deadline));
         drop(entry);
-        Step::Collect(sender, Arc::unwrap_or_clone(base))
+        match aged {
+            // With the columns of other statements, which would each wait for theirs.
+            Some(old) => {
+                let (keys, filtered) = (old.distinct.keys().copied().collect(), old.sampled_columns().collect());
+                Step::Refresh(sender, Needs { keys, filtered }.collectable(table))
+            }
+            None => Step::Collect(sender, Arc::unwrap_or_clone(base)),
+        }
     }
 
     /// Records the outcome of a collection; `None` is a failure.

@@ -94,7 +94,7 @@ fn readable(topology: &Topology, planned: &Table) -> Option<Arc<Table>> {
     (is_current && !is_private && is_served && is_cheap && row_count(table) > 0.0).then(|| Arc::clone(table))
 }
 
-/// Returns when the cache has what is needed, cannot get it, or the deadline has passed.
+/// Returns when the cache has what is needed, if only in an old form, cannot get it, or the deadline has passed.
 pub(super) async fn ensure(
     attempt: &dyn QueryRunner,
     cache: &Arc<Cache>,
@@ -102,10 +102,11 @@ pub(super) async fn ensure(
     needs: &Needs,
     deadline: Instant,
 ) {
-    let (claim, base) = loop {
+    let (claim, base, needs, waits) = loop {
         match cache.next_step(&table, needs, Instant::now(), deadline) {
             Step::Proceed => return,
-            Step::Collect(claim, base) => break (claim, base),
+            Step::Collect(claim, base) => break (claim, base, needs.clone(), true),
+            Step::Refresh(claim, all) => break (claim, TableStatistics::empty(&table, Instant::now()), all, false),
             Step::Wait(mut running, until) => {
                 if Instant::now() >= until || timeout_at(until.into(), running.changed()).await.is_err() {
                     return;
@@ -114,7 +115,7 @@ pub(super) async fn ensure(
         }
     };
     let Ok(runner) = attempt.detached() else { return };
-    let (cache, needs) = (Arc::clone(cache), needs.clone());
+    let cache = Arc::clone(cache);
     let task = tokio::spawn(async move {
         let work = async {
             let _permit = cache.permits.acquire().await;
@@ -127,6 +128,9 @@ pub(super) async fn ensure(
         cache.finish(table.id, outcome.ok(), Instant::now());
         drop(claim);
     });
+    if !waits {
+        return;
+    }
     let mut cancellation = AbortOnDrop(Some(task.abort_handle()));
     let _ = timeout_at(deadline.into(), task).await;
     cancellation.0.take();

@@ -54,8 +54,12 @@ impl TableStatistics {
     pub(super) fn is_stale(&self, table: &Table, now: Instant) -> bool {
         let (commits, age) =
             (table.version.saturating_sub(self.version), now.saturating_duration_since(self.collected));
-        (row_count(table) - self.rows).abs() > ROW_CHANGE * self.rows
-            || COMMITS.iter().any(|limit| commits >= limit.0 && age >= limit.1)
+        !self.has_size_of(table) || COMMITS.iter().any(|limit| commits >= limit.0 && age >= limit.1)
+    }
+
+    /// Whether `table` has about as many rows as these statistics describe.
+    pub(super) fn has_size_of(&self, table: &Table) -> bool {
+        (row_count(table) - self.rows).abs() <= ROW_CHANGE * self.rows
     }
 
     /// The distinct values of a column, now that the table has `rows` rows.

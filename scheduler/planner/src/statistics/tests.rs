@@ -281,9 +281,25 @@ fn statistics_are_collected_again_after_a_material_change() {
     ] {
         let changed = Table { version, schema_version, ..table(1, "t", rows, &[("k", 10)]).0 };
         let next = step(&cache, &changed, now + Duration::from_secs(seconds));
-        assert_eq!(matches!(next, Step::Collect(..)), collects, "{rows} rows at version {version}");
+        assert_eq!(matches!(next, Step::Collect(..) | Step::Refresh(..)), collects, "{rows} rows at version {version}");
+        assert_eq!(matches!(next, Step::Refresh(..)), seconds == 60, "{rows} rows at version {version}");
         assert_eq!(cache.get(&changed).is_some(), schema_version == 0);
     }
+}
+
+#[test]
+fn old_statistics_serve_while_all_their_columns_are_collected_again() {
+    let (cache, (first, _), now) =
+        (Cache::default(), table(1, "t", 100, &[("k", 10), ("v", 5), ("w", 2)]), Instant::now());
+    let mut old = counted(&first, now);
+    old.distinct.insert(1, 5.0);
+    cache.finish(first.id, Some(old), now);
+    let (changed, later) = (Table { version: first.version + 100, ..first }, now + Duration::from_secs(60));
+    let claim = step(&cache, &changed, later);
+    assert!(matches!(&claim, Step::Refresh(_, all) if all.keys == BTreeSet::from([0, 1])));
+    assert!(matches!(step(&cache, &changed, later), Step::Proceed));
+    let unknown = Needs { keys: [2].into(), filtered: BTreeSet::new() };
+    assert!(matches!(cache.next_step(&changed, &unknown, later, later), Step::Wait(..)));
 }
 
 #[test]
