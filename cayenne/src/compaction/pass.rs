@@ -5,16 +5,19 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use arrow::array::AsArray;
+use arrow::datatypes::UInt32Type;
 use datafusion::error::DataFusionError;
-use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::execute_stream;
 use futures::StreamExt;
 use uuid::Uuid;
 
 use super::cold::without_cold;
+use super::order::PassOrder;
 use super::policy;
 use super::policy::{CompactionTrigger, FileFacts, Pick, TableFacts};
 use super::resources::CompactionResources;
+use super::sort::sorted;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::encoder_memory;
@@ -23,7 +26,9 @@ use crate::options::WriteOptions;
 use crate::partition::Partition;
 use crate::partition::pin::PinnedVersion;
 use crate::scan::{ScanRequest, scan};
+use crate::state::VisibleFile;
 use crate::stats::DataSummary;
+use crate::write::replace::Moves;
 
 /// How often a pass is begun again when somebody changes its files meanwhile.
 const ATTEMPTS: usize = 3;
@@ -91,6 +96,10 @@ impl Partition {
                 break;
             }
         }
+        // Never as the last pass that is allowed, which tells the runner that files pile up.
+        if report.passes + 1 < options.max_levels.max(2) as u64 {
+            report.add(&Box::pin(self.reorder(resources)).await?);
+        }
         Ok(report)
     }
 
@@ -100,7 +109,7 @@ impl Partition {
         *self.inner.large_files_kept.write() = Some(Instant::now() + time);
     }
 
-    fn with_kept_busy(&self, files: &[FileFacts]) -> Vec<FileFacts> {
+    pub(super) fn with_kept_busy(&self, files: &[FileFacts]) -> Vec<FileFacts> {
         let keeps = self.inner.large_files_kept.read().is_some_and(|until| Instant::now() < until);
         files
             .iter()
@@ -127,6 +136,9 @@ impl Partition {
         }
         let pin = self.pin(None)?;
         let mut files = self.file_facts(&pin);
+        if !self.unexamined(&pin, &files).is_empty() {
+            return Ok(true);
+        }
         for file in &mut files {
             file.busy = false;
         }
@@ -136,7 +148,7 @@ impl Partition {
         Ok(may_reclaim || policy::pick(&files, table, &tuning.compaction.clone().checked()?).is_some())
     }
 
-    fn is_short_of_space(&self) -> bool {
+    pub(super) fn is_short_of_space(&self) -> bool {
         self.inner.check_space().is_err_and(|error| error.is_disk_full())
     }
 
@@ -172,7 +184,7 @@ impl Partition {
         Ok(false)
     }
 
-    /// Sorting needs room for a few batches at least, so long rows are sorted in smaller ones.
+    /// Rewrites the picked files in the order that suits them.
     pub(super) async fn rewrite(
         &self,
         pin: &PinnedVersion,
@@ -180,9 +192,30 @@ impl Partition {
         target_file_bytes: Option<u64>,
         resources: &CompactionResources,
     ) -> Result<CompactionReport> {
+        let picked = picked(pin, pick);
+        let order = Box::pin(self.pass_order(pin, &picked, false)).await;
+        match Box::pin(self.rewrite_in(&order, pin, pick, target_file_bytes, resources)).await {
+            Err(Error::DataFusion(error)) if order.is_automatic => {
+                tracing::debug!(partition = %self.inner.place, %error, "compaction begins again without sorting");
+                let unsorted = PassOrder::UNSORTED;
+                Box::pin(self.rewrite_in(&unsorted, pin, pick, target_file_bytes, resources)).await
+            }
+            other => other,
+        }
+    }
+
+    /// Sorting needs room for a few batches at least, so long rows are sorted in smaller ones.
+    pub(super) async fn rewrite_in(
+        &self,
+        order: &PassOrder,
+        pin: &PinnedVersion,
+        pick: &Pick,
+        target_file_bytes: Option<u64>,
+        resources: &CompactionResources,
+    ) -> Result<CompactionReport> {
         let mut rows = BATCH_ROWS;
         loop {
-            match self.rewrite_in_batches(pin, pick, target_file_bytes, resources, rows).await {
+            match self.rewrite_in_batches(order, pin, pick, target_file_bytes, resources, rows).await {
                 Err(Error::DataFusion(error)) if is_short_of_memory(&error) && rows > FEWEST_BATCH_ROWS => {
                     tracing::debug!(partition = %self.inner.place, %error, "compaction begins again with smaller batches");
                     rows /= 8;
@@ -194,13 +227,14 @@ impl Partition {
 
     async fn rewrite_in_batches(
         &self,
+        order: &PassOrder,
         pin: &PinnedVersion,
         pick: &Pick,
         target_file_bytes: Option<u64>,
         resources: &CompactionResources,
         batch_rows: usize,
     ) -> Result<CompactionReport> {
-        let picked: Vec<_> = pick.files.iter().filter_map(|index| pin.files().get(*index)).collect();
+        let picked = picked(pin, pick);
         let ids: Vec<Uuid> = picked.iter().map(|entry| entry.file.id).collect();
         let schema = &pin.view().schema;
         let mut stored = DataSummary::empty(schema.columns());
@@ -224,30 +258,45 @@ impl Partition {
         replacement.for_compaction(frees_space && kept <= self.inner.options.disk.room_for_rewrite(&self.inner.dir));
 
         let ids: HashSet<Uuid> = ids.into_iter().collect();
-        let read = |files: HashSet<Uuid>, in_order| {
+        let read = |file: Uuid| {
             scan(
                 std::slice::from_ref(pin),
                 &ScanRequest {
-                    files: Some(Arc::new(files)),
-                    in_order,
+                    files: Some(Arc::new(HashSet::from([file]))),
+                    in_order: true,
                     splits: NonZeroUsize::new(1),
                     ..ScanRequest::default()
                 },
             )
         };
-        let plans = if let Some(ordering) = options.row_order.ordering(&schema.logical, &stored)? {
-            vec![Arc::new(SortExec::new(ordering, read(ids, false)?)) as Arc<dyn ExecutionPlan>]
-        } else {
-            // One after the other, so that it is known where each row goes.
-            replacement.keeps_order = true;
-            let files = pin.files().iter().map(|entry| entry.file.id).filter(|id| ids.contains(id));
-            files.map(|id| read(HashSet::from([id]), true)).collect::<Result<_>>()?
-        };
+        // One after the other, so that it is known where each row goes.
+        let files = pin.files().iter().map(|entry| entry.file.id).filter(|id| ids.contains(id));
+        let scans = files.map(read).collect::<Result<Vec<_>>>()?;
         let context = resources.batches_of(batch_rows);
-        for plan in plans {
-            let mut rows = execute_stream(plan, Arc::clone(&context))?;
+        if let Some(ordering) = order.order.ordering(&schema.logical, &stored)? {
+            let count: u64 = picked.iter().map(|entry| entry.rows()).sum();
+            let mut map = resources.row_map(count);
+            if map.is_none() && order.is_automatic {
+                return Err(DataFusionError::ResourcesExhausted(format!("no room to follow {count} rows")).into());
+            }
+            let mut rows = execute_stream(sorted(&schema.logical, scans, ordering, order.is_automatic)?, context)?;
             while let Some(batch) = rows.next().await {
-                replacement.write(batch?).await?;
+                let mut batch = batch?;
+                let numbers = batch.remove_column(schema.columns());
+                if let Some(map) = &mut map {
+                    map.push(numbers.as_primitive::<UInt32Type>().values());
+                }
+                replacement.write(batch).await?;
+            }
+            drop(rows);
+            replacement.moves = map.map_or(Moves::Unknown, |map| Moves::Sorted(Arc::new(map.finish())));
+        } else {
+            replacement.moves = Moves::InOrder;
+            for plan in scans {
+                let mut rows = execute_stream(plan, Arc::clone(&context))?;
+                while let Some(batch) = rows.next().await {
+                    replacement.write(batch?).await?;
+                }
             }
         }
         let replaced = replacement.commit().await?;
@@ -299,6 +348,10 @@ impl Partition {
             now_ms: self.inner.options.clock.now_ms(),
         }
     }
+}
+
+fn picked<'a>(pin: &'a PinnedVersion, pick: &Pick) -> Vec<&'a VisibleFile> {
+    pick.files.iter().filter_map(|index| pin.files().get(*index)).collect()
 }
 
 fn is_short_of_memory(error: &DataFusionError) -> bool {

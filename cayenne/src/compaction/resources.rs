@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use datafusion::execution::TaskContext;
-use datafusion::execution::memory_pool::{FairSpillPool, MemoryPool};
+use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryConsumer, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::prelude::{SessionConfig, SessionContext};
 
 use crate::error::Result;
+use crate::state::row_map::RowMapBuilder;
 
 /// The share of a process's memory that compaction gets unless it is told otherwise (`cayenne_compaction_memory_fraction`).
 pub const DEFAULT_MEMORY_FRACTION: f64 = 0.2;
@@ -17,12 +18,16 @@ pub const DEFAULT_MEMORY_FRACTION: f64 = 0.2;
 const FRACTIONS: std::ops::RangeInclusive<f64> = 0.05..=0.5;
 /// Sorting keeps this much back for merging what it has spilled.
 const MERGE_BYTES: usize = 8 << 20;
+/// Row maps outlast their passes, so together they get only this part of the pool.
+const ROW_MAP_ONE_IN: usize = 4;
 
 /// A bounded pool of memory, and a directory for what does not fit. Shared by all who are given a clone.
 #[derive(Clone)]
 pub struct CompactionResources {
     runtime: Arc<RuntimeEnv>,
     bytes: usize,
+    /// Bounds what row maps take of the pool.
+    row_maps: Arc<dyn MemoryPool>,
 }
 
 impl CompactionResources {
@@ -39,7 +44,8 @@ impl CompactionResources {
         if let Some(directory) = directory {
             builder = builder.with_temp_file_path(directory);
         }
-        Ok(Self { runtime: builder.build_arc()?, bytes })
+        let row_maps = Arc::new(GreedyMemoryPool::new(bytes / ROW_MAP_ONE_IN));
+        Ok(Self { runtime: builder.build_arc()?, bytes, row_maps })
     }
 
     /// How many bytes of `total` a share of `fraction` is. It is at least a twentieth and at most half.
@@ -56,6 +62,22 @@ impl CompactionResources {
     /// The bound in bytes.
     pub fn limit_bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) fn has_room_for_row_map(&self, rows: u64) -> bool {
+        let room = (self.bytes / ROW_MAP_ONE_IN).saturating_sub(self.row_maps.reserved());
+        RowMapBuilder::bytes(rows).is_some_and(|bytes| bytes <= room)
+    }
+
+    /// `None` without room for it.
+    pub(super) fn row_map(&self, rows: u64) -> Option<RowMapBuilder> {
+        let bytes = RowMapBuilder::bytes(rows)?;
+        let [bounded, counted] =
+            [&self.row_maps, self.memory_pool()].map(|pool| MemoryConsumer::new("cayenne row map").register(pool));
+        bounded.try_grow(bytes).ok()?;
+        // Other sorts may have filled the pool, but they can spill.
+        counted.grow(bytes);
+        Some(RowMapBuilder::new(rows, vec![bounded, counted]))
     }
 
     pub(crate) fn task_context(&self) -> Arc<TaskContext> {

@@ -1,7 +1,7 @@
 //! Deletes of rows that are being rewritten.
 //!
 //! A rewrite reads files as one generation shows them. Rows that are deleted while it writes are in the new files, in
-//! other positions; their keys say which. So a rewrite goes on beside writers of its files.
+//! other positions. Where it is not known which, their keys say it. So a rewrite goes on beside writers of its files.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -59,10 +59,7 @@ pub(crate) async fn carry(
         let Some(after) = now.files().iter().find(|entry| entry.file.id == before.file.id) else {
             return Ok(None);
         };
-        let mut deleted = after.deleted.as_ref().map(|vector| vector.positions().clone()).unwrap_or_default();
-        if let Some(before) = &before.deleted {
-            deleted -= before.positions();
-        }
+        let deleted = after.deleted_since(before);
         if deleted.is_empty() {
             continue;
         }

@@ -41,6 +41,7 @@ use crate::lookup_index::definition;
 use crate::lookup_index::record::{RunRecord, StoredRun};
 use crate::metastore::{Committed, Metastore, SyncGroup};
 use crate::options::{PartitionIdentity, PartitionOptions, WriteOptions, from_ms, to_ms};
+use crate::row_order::automatic::AutomaticOrder;
 use crate::schema::TableSchema;
 use crate::schema::check::check_schema;
 use crate::state::{NoSuchVersion, State};
@@ -68,6 +69,8 @@ pub(crate) struct Inner {
     pub(crate) metastore: Arc<Mutex<Metastore>>,
     pub(crate) log: Arc<SyncGroup>,
     pub(crate) state: Mutex<State>,
+    /// No other lock is taken while it is held.
+    pub(crate) order: Mutex<AutomaticOrder>,
     /// Runs of indexes.
     pub(crate) lookup: Catalog,
     /// The local files that a reader or a verification has found corrupt. Not locked together with `state`.
@@ -253,6 +256,7 @@ impl Partition {
                 log,
                 metastore: shared,
                 state: Mutex::new(state),
+                order: Mutex::default(),
                 read_only,
                 damage: Mutex::default(),
                 corrupt_cold: Mutex::default(),

@@ -1,6 +1,8 @@
 //! In which order compaction lays rows down. It never changes what a query returns, only how much it can skip.
 
+pub(crate) mod automatic;
 pub(crate) mod hilbert;
+pub(crate) mod overlap;
 pub(crate) mod scale;
 
 use std::fmt;
@@ -26,7 +28,7 @@ use crate::stats::DataSummary;
 /// The order of rows inside rewritten files.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub enum RowOrder {
-    /// As they arrived.
+    /// None is declared. Compaction keeps the order in which most rows arrived.
     #[default]
     Arrival,
     /// Ascending by these columns, NULLs last (`cayenne_sort_columns`).

@@ -1,8 +1,9 @@
 //! The in-memory picture of the metastore: what a reader or a publisher needs without touching SQLite.
 
 mod change;
-mod moved;
+pub(crate) mod moved;
 pub(crate) mod records;
+pub(crate) mod row_map;
 mod transaction;
 mod vectors;
 
@@ -11,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use datafusion::common::Statistics;
+use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use self::records::{Loaded, WriteRecord};
@@ -119,6 +121,15 @@ impl VisibleFile {
 
     pub(crate) fn deleted_rows(&self) -> u64 {
         self.deleted.as_ref().map_or(0, |vector| vector.rows())
+    }
+
+    /// The rows that an older view of the same file still has.
+    pub(crate) fn deleted_since(&self, older: &Self) -> RoaringTreemap {
+        let mut deleted = self.deleted.as_ref().map(|vector| vector.positions().clone()).unwrap_or_default();
+        if let Some(before) = &older.deleted {
+            deleted -= before.positions();
+        }
+        deleted
     }
 
     pub(crate) fn rows(&self) -> u64 {

@@ -1,4 +1,4 @@
-//! Where rows went that a rewriting has moved without changing their order. A write that read the former files, and deletes
+//! Where rows went that a rewriting has moved. A write that read the former files, and deletes
 //! rows by their positions there, follows them instead of conflicting with a rewriting that changed nothing.
 //!
 //! Kept in memory only: no write that is not sealed outlives the process, and the files of a sealed one are not rewritten.
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
+use super::row_map::RowMap;
 use super::{Deletes, VisibleFile};
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
@@ -25,8 +26,10 @@ struct Moved {
     /// Rows of the file, and those that were deleted and left behind.
     rows: u64,
     left: Option<Arc<DeletionVector>>,
-    /// How many rows of other files were written before its own.
+    /// How many rows of other files were read before its own.
     offset: u64,
+    /// Unless rows were written as they were read.
+    sorted: Option<Arc<RowMap>>,
     /// The new files in order, with their rows.
     into: Arc<[(Uuid, u64)]>,
 }
@@ -42,6 +45,9 @@ impl Moved {
             return None;
         }
         let mut rest = self.offset + self.written_before(position);
+        if let Some(sorted) = &self.sorted {
+            rest = sorted.place(rest)?;
+        }
         for (file, rows) in self.into.iter() {
             if rest < *rows {
                 return Some((*file, rest));
@@ -51,9 +57,18 @@ impl Moved {
         None
     }
 
-    /// The position of the row that was written as number `written` of all, if it is of this file.
-    fn back(&self, written: u64) -> Option<u64> {
-        let own = written.checked_sub(self.offset).filter(|own| *own < self.written_before(self.rows))?;
+    /// The positions in this file of the rows that are at these ascending places among all that were written.
+    fn positions_of(&self, places: Vec<u64>) -> RoaringTreemap {
+        let numbers = match &self.sorted {
+            Some(sorted) => sorted.numbers_at(&places, self.offset..self.offset + self.written_before(self.rows)),
+            None => places,
+        };
+        numbers.into_iter().filter_map(|number| self.back(number)).collect()
+    }
+
+    /// The position of the row that was read as this number of all, if it is of this file.
+    fn back(&self, number: u64) -> Option<u64> {
+        let own = number.checked_sub(self.offset).filter(|own| *own < self.written_before(self.rows))?;
         let (mut low, mut high) = (own, self.rows - 1);
         while low < high {
             let middle = low.midpoint(high);
@@ -64,16 +79,39 @@ impl Moved {
 }
 
 impl MovedRows {
-    /// The visible rows of `from`, in their order, are now those of `into`.
-    pub(crate) fn note<'a>(&mut self, from: impl Iterator<Item = &'a VisibleFile>, into: &[Arc<DataFile>]) {
+    /// The visible rows of `from` are those of `into`: in their order, or as they were `sorted`.
+    pub(crate) fn new<'a>(
+        from: impl Iterator<Item = &'a VisibleFile>,
+        into: &[Arc<DataFile>],
+        sorted: Option<&Arc<RowMap>>,
+    ) -> Self {
         let into: Arc<[(Uuid, u64)]> = into.iter().map(|file| (file.id, file.summary.rows)).collect();
-        let mut offset = 0;
+        let (mut all, mut offset) = (HashMap::new(), 0);
         for entry in from {
-            let moved =
-                Moved { rows: entry.file.summary.rows, left: entry.deleted.clone(), offset, into: Arc::clone(&into) };
-            self.0.insert(entry.file.id, moved);
+            let (rows, left) = (entry.file.summary.rows, entry.deleted.clone());
+            all.insert(entry.file.id, Moved { rows, left, offset, sorted: sorted.cloned(), into: Arc::clone(&into) });
             offset += entry.rows();
         }
+        Self(all)
+    }
+
+    /// Takes in the moves of a later rewriting.
+    pub(crate) fn add(&mut self, later: Self) {
+        self.0.extend(later.0);
+    }
+
+    /// The rows of the new files that were deleted in the former ones between two views. `None` if that cannot be said.
+    pub(crate) fn deleted_between(&self, read: &[VisibleFile], now: &[VisibleFile]) -> Option<Deletes> {
+        let mut deletes = Deletes::new();
+        for before in read.iter().filter(|entry| self.0.contains_key(&entry.file.id)) {
+            let after = now.iter().find(|entry| entry.file.id == before.file.id)?;
+            let rows = after.deleted_since(before);
+            if !rows.is_empty() {
+                deletes.insert(before.file.id, DeletionVector::new(rows));
+            }
+        }
+        self.follow(&mut deletes);
+        deletes.keys().all(|file| !self.0.contains_key(file)).then_some(deletes)
     }
 
     /// Gives rows their present names. Nothing is changed if one of them was deleted before it could move: that is a conflict.
@@ -113,16 +151,14 @@ impl MovedRows {
         if let Some(rows) = known.get(&file).or(deletes.get(&file).map(DeletionVector::positions)) {
             return rows.clone();
         }
-        let (mut rows, mut before) = (RoaringTreemap::new(), 0);
-        if let Some(moved) = self.0.get(&file).filter(|_| steps > 0) {
-            for (next, count) in moved.into.iter() {
-                rows.extend(
-                    self.named_in(*next, deletes, known, steps - 1).iter().filter_map(|row| moved.back(before + row)),
-                );
-                before += count;
-            }
-            known.insert(file, rows.clone());
+        let Some(moved) = self.0.get(&file).filter(|_| steps > 0) else { return RoaringTreemap::new() };
+        let (mut places, mut before) = (Vec::new(), 0_u64);
+        for (next, count) in moved.into.iter() {
+            places.extend(self.named_in(*next, deletes, known, steps - 1).iter().map(|row| before + row));
+            before += count;
         }
+        let rows = moved.positions_of(places);
+        known.insert(file, rows.clone());
         rows
     }
 

@@ -17,6 +17,8 @@ use crate::keyed::carry::carry;
 use crate::options::WriteOptions;
 use crate::partition::pin::PinnedVersion;
 use crate::partition::{Inner, Partition};
+use crate::state::moved::MovedRows;
+use crate::state::row_map::RowMap;
 use crate::state::{Deletes, VisibleFile};
 use crate::stats::DataSummary;
 
@@ -26,8 +28,22 @@ pub struct Replacement {
     read: PinnedVersion,
     out: HashSet<Uuid>,
     files: FileSet,
-    /// Rows come file after file as the pinned version lists them, each file's in their order.
-    pub(crate) keeps_order: bool,
+    pub(crate) moves: Moves,
+}
+
+/// Where the rows go, counted file after file as the pinned version lists them.
+pub(crate) enum Moves {
+    Unknown,
+    InOrder,
+    Sorted(Arc<RowMap>),
+}
+
+/// What becomes of rows that were deleted in the old files meanwhile.
+enum Carry {
+    /// The swap is refused.
+    Nothing,
+    ByKey(Deletes),
+    ByPosition,
 }
 
 /// What a replacement did.
@@ -68,7 +84,7 @@ impl Partition {
         if self.inner.cold_tier().is_some() {
             files.backdate(out.iter().copied().max());
         }
-        Ok(Replacement { partition: self.clone(), read: read.clone(), out, keeps_order: false, files })
+        Ok(Replacement { partition: self.clone(), read: read.clone(), out, moves: Moves::Unknown, files })
     }
 
     /// Data files that must stay for now, because staged writes delete rows of them.
@@ -111,7 +127,7 @@ impl Replacement {
     /// when a staged write deletes rows of them; [`Error::ReplacementRows`] when the number of rows is not that of the old
     /// files; of the disk and the encoder. Then nothing has changed.
     pub async fn commit(self) -> Result<Replaced> {
-        let Self { partition, read, out, files, keeps_order } = self;
+        let Self { partition, read, out, files, moves } = self;
         let files = files.finish().await?;
         // Before the commit lock, which writers wait for.
         let has_files = !files.records.is_empty();
@@ -120,23 +136,28 @@ impl Replacement {
             if has_files { inner.sync_files() } else { Ok(()) }
         };
         partition.blocking("syncing new files", sync).await?;
+        let carries = partition.carries_deletes();
+        let mut carried = match moves {
+            Moves::InOrder | Moves::Sorted(_) if carries => Carry::ByPosition,
+            // A sort takes too long to begin again with each delete.
+            Moves::Sorted(_) if partition.inner.unique_key().is_none() => Carry::ByPosition,
+            _ => Carry::Nothing,
+        };
         let Some(keyed) = partition.inner.keyed.clone() else {
             return partition
-                .blocking("replacing files", move |inner| replace(inner, &read, &out, files, keeps_order, None))
+                .blocking("replacing files", move |inner| replace(inner, &read, &out, files, &moves, carried))
                 .await;
         };
         let guard = keyed.begin_commit().await;
-        let carried = if partition.carries_deletes() {
+        if carries && matches!(moves, Moves::Unknown) {
             let now = partition.pin(None)?;
             let new = files.data_files(&partition.inner.dir);
             let new: Vec<VisibleFile> = new.iter().map(|file| VisibleFile::new(file, 0, &now.view().schema)).collect();
-            carry(&keyed, &read, &now, &out, &new).await?
-        } else {
-            None
-        };
+            carried = carry(&keyed, &read, &now, &out, &new).await?.map_or(Carry::Nothing, Carry::ByKey);
+        }
         let (replaced, guard) = partition
             .blocking("replacing files", move |inner| {
-                replace(inner, &read, &out, files, keeps_order, carried.as_ref()).map(|replaced| (replaced, guard))
+                replace(inner, &read, &out, files, &moves, carried).map(|replaced| (replaced, guard))
             })
             .await?;
         if partition.inner.unique_key().is_none() {
@@ -152,8 +173,8 @@ fn replace(
     read: &PinnedVersion,
     out: &HashSet<Uuid>,
     mut files: FinishedFiles,
-    keeps_order: bool,
-    carried: Option<&Deletes>,
+    moves: &Moves,
+    carried: Carry,
 ) -> Result<Replaced> {
     let place = || Arc::clone(&inner.place);
     let expected: u64 =
@@ -162,9 +183,24 @@ fn replace(
         return Err(Error::ReplacementRows { place: place(), expected, found: files.summary.rows });
     }
     let new = files.data_files(&inner.dir);
+    let old = read.files().iter().filter(|entry| out.contains(&entry.file.id));
+    let moved = match moves {
+        Moves::Unknown => MovedRows::default(),
+        Moves::InOrder => MovedRows::new(old, &new, None),
+        Moves::Sorted(map) => MovedRows::new(old, &new, Some(map)),
+    };
     let mut metastore = inner.metastore.lock();
     inner.step(Step::Replace)?;
-    let planned = inner.state.lock().plan_replace(read.view(), out, new, carried);
+    let carried = match carried {
+        Carry::Nothing => None,
+        Carry::ByKey(deletes) => Some(deletes),
+        Carry::ByPosition => {
+            // They stay as they are while the metastore is locked.
+            let now = Arc::clone(&inner.state.lock().current().files);
+            moved.deleted_between(read.files(), &now)
+        }
+    };
+    let planned = inner.state.lock().plan_replace(read.view(), out, new, carried.as_ref());
     let change = planned.map_err(|detail| Error::FilesChanged { place: place(), detail })?;
     if let Err(error) = metastore.replace(&files.records, &change) {
         // If the outcome of the commit is unknown the files must stay; start-up removes them if nothing names them.
@@ -182,9 +218,7 @@ fn replace(
         new: files.summary.clone(),
     };
     let mut state = inner.state.lock();
-    if keeps_order {
-        state.moved.note(read.files().iter().filter(|entry| out.contains(&entry.file.id)), &change.added);
-    }
+    state.moved.add(moved);
     state.replace(change);
     drop(state);
     inner.take_over_runs(&files.records);

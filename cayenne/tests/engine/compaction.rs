@@ -244,6 +244,19 @@ async fn a_delete_or_an_overwrite_during_compaction_wins() {
     assert_eq!(ids(&partition, None).await, [7, 8]);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn a_delete_during_a_sort_is_carried_over_without_a_key() {
+    let dir = TempDir::new().unwrap();
+    let options = PartitionOptions { row_order: RowOrder::Sorted(vec!["name".to_owned()]), ..eager() };
+    let (partition, report) = during_compaction(options, &dir, async |partition: Partition| {
+        let files = partition.pin(None).unwrap().data_files();
+        delete(&partition, files[2].id, 0..10).await;
+    })
+    .await;
+    assert_eq!(report.unwrap().rows, 4_000, "it does not begin again");
+    assert_eq!(ids(&partition, None).await, Vec::from_iter((0..2_000).chain(2_010..4_000)));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_that_a_staged_write_deletes_from_are_left_alone() {
     let dir = TempDir::new().unwrap();
@@ -276,7 +289,10 @@ async fn sorting_spills_when_memory_is_short_and_fails_cleanly_without_any() {
 
     let spilling = CompactionResources::new(6 << 20, Some(dir.path().to_path_buf())).unwrap();
     partition.compact_all(&spilling).await.unwrap();
-    assert_eq!(spilling.memory_pool().reserved(), 0);
+    let kept = spilling.memory_pool().reserved();
+    assert!((1..4 * 80_000).contains(&kept), "{kept} bytes say where the rows went");
+    partition.collect_garbage(SystemTime::now() + Duration::from_secs(1)).await.unwrap();
+    assert_eq!(spilling.memory_pool().reserved(), 0, "they go with the former files");
     let request = ScanRequest { in_order: true, ..ScanRequest::default() };
     let batches = run(scan(&[partition.pin(None).unwrap()], &request).unwrap()).await;
     let rows: Vec<(bool, String, i64)> = batches
@@ -536,6 +552,7 @@ async fn a_little_more_than_the_pool_holds_is_sorted_all_the_same() {
         let resources = CompactionResources::new(POOL, Some(spill)).unwrap();
         let report = partition.compact_all(&resources).await.unwrap_or_else(|e| panic!("{what}: {e}"));
         assert_eq!((report.passes, report.rows), (1, shape.rows as u64), "{what}");
+        partition.collect_garbage(SystemTime::now() + Duration::from_secs(1)).await.unwrap();
         assert_eq!(resources.memory_pool().reserved(), 0, "{what}");
     }
 }

@@ -42,6 +42,7 @@ mod same_rows;
 mod scrub;
 mod small_writes;
 mod statistics;
+mod table_order;
 mod tail;
 mod transactions;
 mod transfer;

@@ -17,7 +17,7 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use arrow::{array::AsArray, compute::concat_batches};
 use cayenne::{
     CompactionOptions, CompactionResources, Error, Failpoints, InstallOptions, Outcome, Partition, PartitionManifest,
-    PartitionOptions, PinnedVersion, Retention, ScanRequest, Step, WriteMode, WriteOptions, scan,
+    PartitionOptions, PinnedVersion, Retention, RowOrder, ScanRequest, Step, WriteMode, WriteOptions, scan,
 };
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -148,6 +148,10 @@ impl World {
             target_file_bytes: 16 << 10,
             retention: Retention { versions: 0, grace: Duration::from_secs(60) },
             compaction: CompactionOptions { trigger_files: 3, ..CompactionOptions::default() },
+            row_order: match self.random >> 63 {
+                0 => RowOrder::Arrival,
+                _ => RowOrder::Sorted(vec!["value".to_owned()]),
+            },
             indexes: vec![vec!["value".to_owned()]],
             failpoints: Some(Arc::clone(&self.trap) as Arc<dyn Failpoints>),
             ..PartitionOptions::default()

@@ -44,9 +44,11 @@ async fn statement(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletes_follow_their_rows_through_rewritings() {
-    for keyed in [false, true] {
+    let by_name = || RowOrder::Sorted(vec!["name".to_owned()]);
+    for (keyed, order) in [(false, RowOrder::Arrival), (true, RowOrder::Arrival), (false, by_name()), (true, by_name())]
+    {
         let dir = tempfile::tempdir().unwrap();
-        let partition = table(dir.path(), keyed, RowOrder::Arrival).await;
+        let partition = table(dir.path(), keyed, order).await;
         let snapshot = partition.pin(None).unwrap();
         for rest in [1, 2] {
             delete(&partition, |id| id % 7 == rest).await;
@@ -70,11 +72,11 @@ async fn deletes_follow_their_rows_through_rewritings() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_row_that_was_sorted_elsewhere_is_a_conflict_and_no_duplicate_of_itself() {
+async fn a_row_that_went_to_an_unknown_place_is_a_conflict_and_no_duplicate_of_itself() {
     let dir = tempfile::tempdir().unwrap();
-    let partition = table(dir.path(), true, RowOrder::Sorted(vec![numbers_schema().field(0).name().clone()])).await;
+    let partition = table(dir.path(), true, RowOrder::Arrival).await;
     let snapshot = partition.pin(None).unwrap();
-    compact(&partition).await;
+    rewrite_all(&partition).await.unwrap();
     let refused = statement(&snapshot, None, |_| false, 5).await;
     assert!(matches!(refused, Err(Error::WriteConflict { .. })), "{refused:?}");
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::RecordBatch;
 use cayenne::{
-    CompactionResources, Error, KeyRule, Partition, PartitionOptions, ScanRequest, TableSettings, TransactionPart,
-    TransactionSummary, WriteMode, WriteOptions, scan,
+    CompactionResources, Error, KeyRule, Partition, PartitionOptions, RowOrder, ScanRequest, TableSettings,
+    TransactionPart, TransactionSummary, Tuning, WriteMode, WriteOptions, scan,
 };
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -331,6 +331,9 @@ async fn history(seed: u64) -> (usize, usize) {
                 }
             }
             5 => {
+                let orders = [RowOrder::Arrival, RowOrder::Sorted(vec!["value".to_owned()])];
+                let row_order = orders[partition.version() as usize % 2].clone();
+                partition.tune(Tuning { row_order, ..partition.tuning().as_ref().clone() }).unwrap();
                 partition.compact_all(&resources).await.unwrap();
             }
             6 => {

@@ -117,7 +117,7 @@ impl BlockScan {
 
 #[derive(Debug, Clone)]
 pub(super) struct BlockScanExec {
-    scan: Arc<BlockScan>,
+    pub(super) scan: Arc<BlockScan>,
     /// Dynamic filters that DataFusion's optimizer has added, over the table's columns.
     pushed: Vec<Arc<dyn PhysicalExpr>>,
     properties: Arc<PlanProperties>,

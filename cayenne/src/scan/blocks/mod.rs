@@ -9,7 +9,7 @@
 //! * [`cursor`]: orders, prunes and filters the zones of one file;
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
 //! * [`file`]: gets a file's chunks from the cache or reads them;
-//! * [`layout`] and [`zone_map`]: where they are, and their bounds;
+//! * [`layout`] and [`zone_map`]: where they are, and their bounds, which `zone_bounds` gives to compaction;
 //! * [`decode`]: the columns that Vortex decodes;
 //! * [`bytes`]: reads from memory, disk or the cold tier.
 
@@ -26,6 +26,7 @@ mod layout;
 mod like;
 mod select;
 mod stream;
+mod zone_bounds;
 mod zone_map;
 
 use std::collections::BTreeSet;
@@ -47,6 +48,8 @@ use super::{Predicates, ScanRequest};
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;
+
+pub(crate) use self::zone_bounds::zone_bounds;
 
 /// In which form a scan works on columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -88,7 +88,7 @@ impl ZoneMap {
         map
     }
 
-    fn values_of(&self, zone: usize) -> Option<(ScalarValue, ScalarValue)> {
+    pub(super) fn values_of(&self, zone: usize) -> Option<(ScalarValue, ScalarValue)> {
         let value = |values: Option<&ArrayRef>| ScalarValue::try_from_array(values?, zone).ok();
         value(self.min.as_ref()).zip(value(self.max.as_ref()))
     }
