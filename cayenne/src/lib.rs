@@ -81,6 +81,8 @@ pub use analyze::{StatisticsRequest, VersionStatistics};
 pub use ancho_types::is_key_type;
 pub use cache::{ReadCache, segments::SegmentStats};
 pub use row_order::RowOrder;
+#[doc(hidden)]
+pub use row_order::automatic::LearnedOrder;
 
 pub use compaction::build_indexes::IndexReport;
 pub use compaction::{

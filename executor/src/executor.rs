@@ -252,6 +252,7 @@ fn routes(
     Arc::clone(running.host.cluster()).serve_leader(&calls);
     running.host.serve_holds(&calls);
     running.host.serve_row_changes(&calls, compute.clone());
+    running.host.serve_reorders(&calls, compute.clone());
     running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());

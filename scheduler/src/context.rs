@@ -479,6 +479,7 @@ impl StatementContext {
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
         session.config_mut().set_extension(Arc::new(self.registry.activity_for(&self.request.principal)));
         session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
+        session.config_mut().set_extension(Arc::new(crate::reorders::reports(&self.node, &self.channels)));
         session.config_mut().set_extension(Arc::new(crate::scrub::reports(&self.node, &self.channels)));
         session.config_mut().set_extension(self.version_pins.follow(&running));
         session.config_mut().set_extension(Arc::new(crate::disks::reports(&self.node, &self.channels)));

@@ -13,7 +13,7 @@ use crate::{
     cold_tier,
     context::{Engine, StatementContext},
     datasets::{catalogs, mirroring, refresher, reloading, retention, streams},
-    disks, failover, health, relayout,
+    disks, failover, health, relayout, reorders,
     snapshot::{self, automatic, backups, history, journals},
     spreading, temporary,
     write::abandoned,
@@ -53,6 +53,7 @@ pub(crate) fn start(duties: &Supervisor, parts: &Parts) {
     duties.leading(relayout::DUTY, parts, |p| relayout::run(p.cluster, p.compute));
     duties.leading("former_layouts", node, relayout::release_former);
     duties.leading(spreading::DUTY, parts, |p| spreading::run(p.cluster, p.compute));
+    duties.always("scan_counts", parts, |p| reorders::report_scans(p.node, p.channels, p.engine.filter_counts.local()));
     duties.leading("executor_names", parts, |p| names::record(p.node, p.channels));
     duties.leading("disk_space", parts, |p| disks::record(p.node, p.channels));
 

@@ -28,7 +28,7 @@
 //! * `scrub` – sources of repairs for the executors, and their findings
 //! * `failover` – suspicions to the leader, and its address to the executors
 //! * `health` – what probes and Prometheus see of the cluster
-//! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
+//! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering; `reorders` – executors sort by them
 //! * `working_columns` – the new columns that statements are filling
 //! * `peers` – calls to the other schedulers
 //! * `background` – work that outlives its statement
@@ -58,6 +58,7 @@ mod plan_cache;
 mod planning;
 mod queries;
 mod relayout;
+mod reorders;
 mod rerun;
 mod results_cache;
 mod retry;

@@ -4,6 +4,7 @@
 //! * [`resources`] holds memory and disk space for sorting;
 //! * [`pass`] rewrites what was picked, in the table's [`RowOrder`](crate::RowOrder);
 //! * `order` chooses one where none is declared, from what `zones` show; `sort` applies it;
+//! * `learn` takes on the order that scans would gain from;
 //! * `reorder` rewrites files only for their order;
 //! * [`build_indexes`] makes secondary indexes for files that have none;
 //! * `cold` rewrites files before and after they go to the cold tier;
@@ -11,6 +12,7 @@
 
 pub(crate) mod build_indexes;
 mod cold;
+mod learn;
 mod order;
 pub(crate) mod pass;
 pub(crate) mod policy;

@@ -1,4 +1,4 @@
-//! The order in which a pass writes its rows: the declared one, or else the one that the partition has.
+//! The order in which a pass writes its rows: the declared one, the learned one, or else the one that the partition has.
 
 use super::zones::{Zones, judged_columns, typical_files};
 use crate::cache::column_block::ZONE_ROWS;
@@ -17,8 +17,6 @@ const MIXED: f64 = 1.0 / 32.0;
 const MIXED_APPENDS: f64 = 1.0 / 4.0;
 /// The same for a file that is rewritten only to sort it.
 const MIXED_ALONE: f64 = 1.0 / 2.0;
-/// Columns whose overlaps differ by more are not ordered along with each other.
-const ALIKE: f64 = 1.0 / 8.0;
 
 /// The order of one pass.
 pub(super) struct PassOrder {
@@ -34,7 +32,7 @@ impl PassOrder {
 impl Partition {
     /// `is_alone` says that the files are rewritten only if they are to be sorted.
     pub(super) async fn pass_order(&self, pin: &PinnedVersion, files: &[&VisibleFile], is_alone: bool) -> PassOrder {
-        if !self.orders_itself() {
+        if !self.orders_itself(pin) {
             return PassOrder { order: self.inner.tuning().row_order.clone(), is_automatic: false };
         }
         let rows: u64 = files.iter().map(|entry| entry.rows()).sum();
@@ -55,8 +53,9 @@ impl Partition {
     }
 
     /// Whether compaction chooses the order.
-    pub(super) fn orders_itself(&self) -> bool {
-        !self.inner.in_memory() && !self.inner.tuning().row_order.is_sorting()
+    pub(super) fn orders_itself(&self, pin: &PinnedVersion) -> bool {
+        let is_declared = self.inner.tuning().row_order.is_sorting();
+        self.may_reorder() && (!is_declared || self.learned_in(&pin.view().schema).is_some())
     }
 
     /// `None` if sorting these files gains too little, or would spoil another order.
@@ -72,23 +71,32 @@ impl Partition {
             (false, true) => MIXED,
             (false, false) => MIXED_APPENDS,
         };
+        if let Some(learned) = self.learned_in(&pin.view().schema) {
+            let columns = positions(pin, &learned.columns);
+            let first = &columns[..1];
+            let own = Zones::read(pin, files.to_vec(), first).await?.overlap(first[0]);
+            return Ok(own.is_some_and(|own| own.mixed >= enough.min(MIXED_APPENDS)).then_some(columns));
+        }
         let evidence = [typical_files(pin), files.to_vec()].concat();
         let columns = match Zones::read(pin, evidence, &judged).await?.order() {
             Some(column) => vec![column],
             // Not for appends: their order may show only once there are more of them.
-            None if has_deletes && !is_alone => self.key_columns(pin),
+            None if has_deletes && !is_alone => positions(pin, &self.inner.settings.primary_key),
             None => return Ok(None),
         };
         let zones = Zones::read(pin, files.to_vec(), &judged).await?;
         let Some(own) = columns.first().and_then(|column| zones.overlap(*column)) else { return Ok(None) };
-        let would_lose = |other: Overlap| other.prunes() && (other.mean - own.mean).abs() > ALIKE;
-        // Changed rows often stand apart in what was changed, which is no order worth keeping.
-        let spoils = !has_deletes && judged.iter().filter_map(|column| zones.overlap(*column)).any(would_lose);
+        // A column that is ordered along with the first is about as mixed.
+        let would_lose = |other: Overlap| other.prunes() && other.mixed < own.mixed / 2.0;
+        // Changed rows often stand apart in what was changed, which is worth keeping only if scans use it.
+        let used = Vec::from_iter(self.inner.order.lock().usage.columns());
+        let kept = if has_deletes { positions(pin, &used) } else { judged };
+        let spoils = kept.into_iter().filter_map(|column| zones.overlap(column)).any(would_lose);
         Ok((own.mixed >= enough && !spoils).then_some(columns))
     }
+}
 
-    fn key_columns(&self, pin: &PinnedVersion) -> Vec<usize> {
-        let stored = &pin.view().schema.stored;
-        self.inner.settings.primary_key.iter().filter_map(|name| stored.index_of(name).ok()).collect()
-    }
+/// Of those of these stored names that the version has.
+fn positions(pin: &PinnedVersion, names: &[String]) -> Vec<usize> {
+    names.iter().filter_map(|name| pin.view().schema.stored.index_of(name).ok()).collect()
 }

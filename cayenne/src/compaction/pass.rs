@@ -136,7 +136,7 @@ impl Partition {
         }
         let pin = self.pin(None)?;
         let mut files = self.file_facts(&pin);
-        if !self.unexamined(&pin, &files).is_empty() {
+        if self.has_scans_to_weigh() || !self.unexamined(&pin, &files).is_empty() {
             return Ok(true);
         }
         for file in &mut files {

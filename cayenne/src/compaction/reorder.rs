@@ -1,4 +1,4 @@
-//! Rewrites a file only because its rows are out of order: one of a large, scattered write, which no merge would pick.
+//! Rewrites a file only because its rows are out of order: one of a large, scattered write, or one that is older than a learned order.
 
 use std::collections::{HashMap, HashSet};
 
@@ -16,11 +16,15 @@ use crate::partition::pin::PinnedVersion;
 impl Partition {
     /// At most one pass, so that sorting a whole partition does not hold up its merges.
     pub(super) async fn reorder(&self, resources: &CompactionResources) -> Result<CompactionReport> {
-        if self.inner.tuning().follows || !self.orders_itself() {
+        if self.inner.tuning().follows || !self.may_reorder() {
             return Ok(CompactionReport::default());
         }
         let pin = self.pin(None)?;
         let facts = self.with_kept_busy(&without_cold(self.file_facts(&pin), &pin));
+        // Files that are yet to be sorted would be taken for a reason to sort them.
+        if self.has_scans_to_weigh() && self.unexamined(&pin, &facts).is_empty() {
+            self.learn(&pin).await?;
+        }
         for at in self.unexamined(&pin, &facts) {
             let entry = &pin.files()[at];
             if facts[at].busy || !resources.has_room_for_row_map(entry.rows()) || self.is_short_of_space() {
@@ -45,9 +49,10 @@ impl Partition {
 
     /// The positions of the local files that may be out of order.
     pub(super) fn unexamined(&self, pin: &PinnedVersion, facts: &[FileFacts]) -> Vec<usize> {
-        if !self.orders_itself() {
+        if !self.orders_itself(pin) {
             return Vec::new();
         }
+        let learned_at = self.learned_in(&pin.view().schema).map(|learned| learned.generation);
         let mut rows_of_commits: HashMap<u64, u64> = HashMap::new();
         for (facts, entry) in facts.iter().zip(pin.files()) {
             *rows_of_commits.entry(facts.generation).or_default() += entry.rows();
@@ -59,7 +64,7 @@ impl Partition {
             let (facts, entry) = (&facts[*at], &pin.files()[*at]);
             // A write of most of the rows sets the order rather than follows it.
             let is_addition = !facts.settled && rows_of_commits[&facts.generation] <= pin.summary().rows / 2;
-            is_addition
+            (is_addition || learned_at.is_some_and(|generation| facts.generation <= generation))
                 && entry.rows() >= MIN_ROWS
                 && entry.file.cold().is_none()
                 && !state.examined.contains(&entry.file.id)

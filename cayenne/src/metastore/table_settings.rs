@@ -7,6 +7,7 @@ use rusqlite::OptionalExtension;
 use super::{Metastore, setting};
 use crate::error::{Error, Result};
 use crate::keys::spec::{ConflictDetection, DeletionMode, TableSettings};
+use crate::row_order::automatic::LearnedOrder;
 
 pub(super) const KEY_ENCODING: &str = "key_encoding";
 const PRIMARY_KEY: &str = "primary_key";
@@ -15,6 +16,8 @@ const CONFLICT_DETECTION: &str = "conflict_detection";
 /// Apart from the setting at creation: writes of before, which are staged or in a journal, still replace rows by key.
 const KEYS_REPEAT: &str = "keys_repeat";
 const DELETION_MODE: &str = "deletion_mode";
+/// As JSON. Copies carry it like any setting, and older releases ignore it.
+const LEARNED_ORDER: &str = "learned_order";
 
 /// Keys and values; the columns of the primary key as a JSON array.
 pub(super) fn to_rows(settings: &TableSettings) -> Vec<(&'static str, String)> {
@@ -61,6 +64,20 @@ impl Metastore {
     pub(crate) fn let_keys_repeat(&mut self) -> Result<()> {
         self.commit_durably("end conflict detection", |tx| {
             tx.execute("INSERT OR REPLACE INTO settings (key, value) VALUES (?1, 'yes')", [KEYS_REPEAT]).map(drop)
+        })
+    }
+
+    /// One that cannot be read counts as none: no row depends on it.
+    pub(crate) fn learned_order(&self) -> Result<Option<LearnedOrder>> {
+        Ok(self.optional_setting::<String>(LEARNED_ORDER)?.and_then(|text| serde_json::from_str(&text).ok()))
+    }
+
+    pub(crate) fn set_learned_order(&mut self, order: &LearnedOrder) -> Result<()> {
+        // It has no part that JSON cannot hold.
+        let text = serde_json::to_string(order).unwrap_or_default();
+        self.commit_durably("record an order", |tx| {
+            let sql = "INSERT OR REPLACE INTO settings (key, value) VALUES (?1, ?2)";
+            tx.execute(sql, [LEARNED_ORDER, text.as_str()]).map(drop)
         })
     }
 

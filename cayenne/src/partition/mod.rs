@@ -245,6 +245,7 @@ impl Partition {
             None => None,
         };
         let (keys_repeat, log) = (metastore.keys_repeat()?, Arc::clone(metastore.log()));
+        let order = AutomaticOrder::new(metastore.learned_order()?, options.clock.now_ms());
         drop(metastore);
         let partition = Self {
             inner: Arc::new(Inner {
@@ -256,7 +257,7 @@ impl Partition {
                 log,
                 metastore: shared,
                 state: Mutex::new(state),
-                order: Mutex::default(),
+                order: Mutex::new(order),
                 read_only,
                 damage: Mutex::default(),
                 corrupt_cold: Mutex::default(),

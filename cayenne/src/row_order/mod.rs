@@ -4,6 +4,7 @@ pub(crate) mod automatic;
 pub(crate) mod hilbert;
 pub(crate) mod overlap;
 pub(crate) mod scale;
+pub(crate) mod usage;
 
 use std::fmt;
 use std::hash::Hash;

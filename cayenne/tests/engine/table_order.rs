@@ -1,11 +1,14 @@
-//! Without a declared order, compaction keeps the one that a table has.
+//! Without a declared order, compaction keeps the one that a table has, or takes on one for its scans.
 
 use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use cayenne::{CompactionResources, Partition, PartitionOptions, ScanRequest, TableSettings, WriteMode, scan};
+use cayenne::{
+    CompactionResources, InstallOptions, Partition, PartitionOptions, RowOrder, ScanRequest, SchemaChange,
+    TableSettings, Tuning, WriteMode, scan,
+};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -106,4 +109,72 @@ async fn a_large_write_is_sorted_alone_unless_it_has_an_order() {
         assert_eq!(zones_read(&partition, VALUE).await, zones);
         assert_eq!(partition.compact(&resources()).await.unwrap().passes, 0);
     }
+}
+
+/// Counts scans that filter on a column, and gives the rows that compaction then rewrites.
+async fn scanned(partition: &Partition, column: &str, scans: u64) -> u64 {
+    partition.note_scans(&[column.to_owned()], &[], scans);
+    partition.compact(&resources()).await.unwrap().rows
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_order_is_learned_once_it_pays_and_outlasts_restarts_and_moves() {
+    let dir = TempDir::new().unwrap();
+    let partition = loaded(&dir, TableSettings::default(), true).await;
+    assert_eq!(scanned(&partition, "id", 300).await, 0);
+    assert_eq!(scanned(&partition, "id", 100).await, ROWS as u64);
+    assert_eq!(zones_read(&partition, ID).await, 1);
+    let learned = partition.learned_order().unwrap();
+    assert_eq!((learned.columns.join(","), learned.former.as_deref()), ("id".to_owned(), Some("value")));
+    assert_eq!((learned.scans, learned.skippable_rows, learned.changes), (400, 300 * ROWS as u64, 1));
+
+    drop(partition);
+    let pin = reopen(&dir.path().join("p"), PartitionOptions::default()).await.pin(None).unwrap();
+    let (manifest, to) = (pin.export().await.unwrap(), dir.path().join("moved"));
+    let (options, install) = (PartitionOptions::default(), InstallOptions::default());
+    let moved = Partition::install(&to, &manifest, Arc::new(pin), options, &install).await.unwrap();
+    assert_eq!(moved.learned_order(), Some(learned));
+    assert_eq!(scanned(&moved, "value", 20_000).await, 0, "the scans that led to it protect it");
+
+    put(&moved, WriteMode::Append, &[rows(&Vec::from_iter((0..20_000).map(|n| arrived(n, true))))]).await;
+    assert_eq!(moved.compact(&resources()).await.unwrap().rows, 20_000, "new rows follow it");
+    assert_eq!(zones_read(&moved, ID).await, 2);
+
+    let change = Uuid::new_v4();
+    moved.alter(change, SchemaChange::Rename { path: vec!["id".to_owned()], to: "key".to_owned() }).await.unwrap();
+    publish_next(&moved, change).await;
+    assert_eq!(moved.learned_order().unwrap().columns, ["key"]);
+    let change = Uuid::new_v4();
+    moved.alter(change, SchemaChange::Drop { path: vec!["key".to_owned()] }).await.unwrap();
+    publish_next(&moved, change).await;
+    assert_eq!(moved.learned_order(), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scans_override_only_an_order_that_is_neither_used_nor_declared() {
+    let dir = TempDir::new().unwrap();
+    let partition = loaded(&dir, TableSettings::default(), true).await;
+    partition.set_reordering(false, false);
+    assert_eq!(scanned(&partition, "id", 1_000).await, 0, "it is off");
+    partition.set_reordering(true, false);
+    let row_order = RowOrder::Sorted(vec!["value".to_owned()]);
+    partition.tune(Tuning { row_order, ..partition.tuning().as_ref().clone() }).unwrap();
+    assert_eq!(scanned(&partition, "id", 1_000).await, 0, "an order is declared");
+    partition.set_reordering(true, true);
+    partition.note_scans(&[], &["value".to_owned()], 10);
+    assert_eq!(scanned(&partition, "id", 1_000).await, 0, "one scan in a hundred uses the present order");
+    assert_eq!(scanned(&partition, "id", 1_000).await, ROWS as u64);
+    partition.compact_all(&resources()).await.unwrap();
+    assert_eq!(zones_read(&partition, ID).await, 1, "the inferred order does not come back");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changed_rows_stay_apart_if_scans_ask_for_them() {
+    let dir = TempDir::new().unwrap();
+    let partition = loaded(&dir, by_id(), true).await;
+    let changed: Vec<Row> = scattered(0..16_000, true).into_iter().map(|row| Row { region: "US", ..row }).collect();
+    upsert(&partition, &[rows(&changed)]).await;
+    partition.note_scans(&["region".to_owned()], &[], 1);
+    assert_eq!(partition.compact_all(&resources()).await.unwrap().rows, ROWS as u64);
+    assert!(zones_read(&partition, VALUE).await >= 3, "they were not sorted back");
 }

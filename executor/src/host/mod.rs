@@ -23,6 +23,7 @@
 //! * `table_params` – what the parameters of a table mean here
 //! * `table_settings` – the options of each table, and the log of what they come to
 //! * `upkeep` – they are put in force; compaction
+//! * `reorders` – how partitions are scanned, and the orders that they take on for that
 //! * `upload` – snapshots and journal entries go to the object store
 //! * `verify` – what is stored is read again
 //! * `scrub` – the same in the background, with repairs
@@ -46,6 +47,7 @@ mod publish;
 mod reclaim;
 mod reconcile;
 mod rejoin;
+mod reorders;
 mod report;
 mod restore;
 mod row_changes;

@@ -74,6 +74,7 @@ impl KnownSettings {
         let options = self.options(table);
         partition.set_delta_encoding(delta_encoding(&options));
         partition.set_vacuum(vacuum(&options));
+        partition.set_reordering(options.reorders, options.sort_is_inferred && options.cluster_by.is_empty());
     }
 
     /// Logs what is in force, once for each table and again when its parameters change.

@@ -17,6 +17,7 @@ use ancho_common::{
         change::change_head, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
     },
     spec::settings::is_of_snapshots,
+    table_options::{REORDER, SPREAD},
     trace::{self, Span},
 };
 use ancho_control::{
@@ -488,9 +489,8 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
     let params = table.params.iter().filter(|(name, _)| !is_of_snapshots(name));
     // Another cluster that loads the snapshot has its own storage.
     let params = params.filter(|(name, _)| !ancho_common::table_options::cold::is_of_cold_tier(name));
-    let params = params.filter(|(name, _)| {
-        ![ancho_control::state::CONSTRAINTS, ancho_common::table_options::SPREAD].contains(&name.as_str())
-    });
+    let params =
+        params.filter(|(name, _)| ![ancho_control::state::CONSTRAINTS, REORDER, SPREAD].contains(&name.as_str()));
     SnapshotSet {
         format: FORMAT,
         id,

@@ -55,6 +55,8 @@ pub mod group_top_n;
 pub mod host;
 pub mod join_filters;
 mod keep_alive;
+#[doc(hidden)]
+pub mod layout_calls;
 mod local_plan;
 pub mod memory_settings;
 #[doc(hidden)]

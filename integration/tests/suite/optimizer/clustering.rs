@@ -1,4 +1,4 @@
-//! `system.clustering_advice`, and `ALTER TABLE … CLUSTER BY`, which follows it.
+//! `system.clustering_advice`, `ALTER TABLE … CLUSTER BY`, which follows it, and the order that a table takes on by itself.
 use std::time::Duration;
 
 use ancho_common::error::ErrorKind;
@@ -123,6 +123,59 @@ fn no_statement_is_advised_or_accepted_where_clustering_cannot_help() {
             ensure!(is_refused, "{sql}: {result:?}, not {kind:?} with {reason:?}");
         }
         client.update("ALTER TABLE IF EXISTS nothing CLUSTER BY (code)").await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_table_takes_on_the_order_of_its_filters_beside_a_transaction() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).start().await?;
+        let client = cluster.client()?;
+        for sql in [
+            "CREATE TABLE t (id BIGINT, sensor BIGINT, v BIGINT) WITH (replicas = 2, spread = 'off', indexes = 'v', \
+             maintained_aggregates = 'count(*), sum(id) GROUP BY sensor')",
+            "INSERT INTO t SELECT value, value % 100, value % 997 FROM range(0, 50000) ORDER BY 1",
+            "OPTIMIZE TABLE t",
+        ] {
+            client.update(sql).await?;
+        }
+        let hot = "SELECT count(*) FROM t WHERE sensor = 7";
+        ensure!(pruned_zones(&client, hot).await? == 0);
+        // Its snapshot keeps the unsorted file.
+        let transaction = client.begin().await?;
+        transaction.query(hot).await?;
+        client.update("INSERT INTO t VALUES (50000, 99, 0)").await?;
+        let totals = "SELECT sensor, count(*), sum(id) FROM t GROUP BY sensor";
+        let mut expected = sorted_rows(&client.query(totals).await?)?;
+        expected.retain(|row| row[0] != "3");
+
+        let reorders = "SELECT table_name, sorted_by, former_order, changes, reason FROM system.reorders";
+        let found = wait_until("the new order", Duration::from_secs(120), || async {
+            for _ in 0..25 {
+                client.query(hot).await?;
+            }
+            Ok(sorted_rows(&client.query(reorders).await?)?.pop())
+        })
+        .await?;
+        ensure!(found[..4] == ["t", "sensor", "id", "1"] && found[4].contains("scans filtered on sensor"), "{found:?}");
+        wait_until("zones to be skipped", Duration::from_secs(60), || async {
+            Ok((pruned_zones(&client, hot).await? >= 5).then_some(()))
+        })
+        .await?;
+
+        ensure!(transaction.update("DELETE FROM t WHERE sensor = 3").await? == 500);
+        ensure!(single_integer(&transaction.query("SELECT count(*) FROM t WHERE sensor IN (3, 4)").await?)? == 500);
+        transaction.commit().await?;
+        ensure!(sorted_rows(&client.query(totals).await?)? == expected);
+        ensure!(single_integer(&client.query("SELECT count(*) FROM t WHERE v = 5").await?)? == 50);
+
+        client.update("ALTER TABLE t SET (reorder = 'off')").await?;
+        wait_until("the order to end", Duration::from_secs(60), || async {
+            Ok((client.query(reorders).await?.rows() == 0).then_some(()))
+        })
+        .await?;
         cluster.stop().await
     });
 }

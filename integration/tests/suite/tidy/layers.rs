@@ -54,6 +54,7 @@ const SCHEDULER: &[&str] = &[
     "cold_tier",
     "scrub",
     "filter_counts",
+    "reorders",
     "disks",
     "usage",
     "survey",

@@ -33,7 +33,7 @@ use ancho_core::{
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
     storable::INTERVAL,
-    table_options::{SPREAD, has_new_tuning, undo::UNDO_RETENTION},
+    table_options::{REORDER, SPREAD, has_new_tuning, undo::UNDO_RETENTION},
 };
 
 use super::{
@@ -72,6 +72,8 @@ impl Command {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Self::Named { command, .. } => command.since(),
+            Self::CreateTable(table) if table.params.contains_key(REORDER) => ClusterVersion::V4,
+            Self::SetParams { params, .. } if params.contains_key(REORDER) => ClusterVersion::V4,
             Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {
                 ClusterVersion::V3
             }

@@ -23,7 +23,7 @@ use datafusion::{
 use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, loads::RunningLoads, rows_schema, system};
 
 /// System tables that are computed from the part of the state that the user may see.
-const OF_STATE: [&str; 15] = [
+const OF_STATE: [&str; 16] = [
     "clustering_advice",
     "comments",
     "dropped_tables",
@@ -34,6 +34,7 @@ const OF_STATE: [&str; 15] = [
     "partitions",
     "refreshes",
     "relayouts",
+    "reorders",
     "snapshots",
     "tables",
     "versions",

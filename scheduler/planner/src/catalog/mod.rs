@@ -31,6 +31,8 @@ pub mod published;
 pub mod queries;
 mod refreshes;
 mod relayouts;
+#[doc(hidden)]
+pub mod reorders;
 pub mod scope;
 pub mod scrub;
 pub mod session_functions;

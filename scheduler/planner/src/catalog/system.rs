@@ -22,7 +22,7 @@ use super::{
     clustering, disks,
     guard::shown_cause,
     loads::{LoadStatus, RunningLoads},
-    queries, scrub, workload_classes,
+    queries, reorders, scrub, workload_classes,
 };
 pub use crate::compat::system::table;
 
@@ -35,7 +35,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
         NAMES
             .into_iter()
             .chain([super::change_streams::NAME, "catalogs", disks::NAME, "dropped_tables", "relayouts"])
-            .chain([activity::SESSIONS, activity::SHAPES, workload_classes::NAME])
+            .chain([activity::SESSIONS, activity::SHAPES, reorders::NAME, workload_classes::NAME])
             .collect()
     });
     ALL.iter().copied()
@@ -78,6 +78,7 @@ pub(crate) fn table_for(
         activity::SHAPES => Activity::Shapes.table(),
         disks::NAME => disks::table()?,
         clustering::NAME => clustering::table(state),
+        reorders::NAME => reorders::table(state)?,
         scrub::FINDINGS | scrub::SCRUBS => scrub::table(name)?,
         _ => {
             let Some(columns) = columns(name, state, running, access)? else { return Ok(None) };

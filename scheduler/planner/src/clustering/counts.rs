@@ -1,7 +1,10 @@
 //! How often the scans of each table filtered selectively on each column.
 use std::collections::{BTreeMap, HashMap};
 
-use ancho_common::ids::TableId;
+use ancho_common::{
+    ids::TableId,
+    plan::{layout_calls::ScanCount, scan::ScanSource},
+};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +14,8 @@ const MAX_TABLES: usize = 1024;
 const MAX_COLUMNS: usize = 64;
 /// A table's counts are halved when it reaches this many scans, so that recent statements weigh most.
 const MAX_SCANS: u64 = 10_000;
+/// Further kinds of scans are not counted until the executors have been told of these.
+const MAX_UNREPORTED: usize = 4096;
 
 /// The counts of one table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,13 +65,47 @@ struct Tables {
     /// Each with the number of its last scan.
     counts: HashMap<TableId, (u64, TableCounts)>,
     scans: u64,
+    /// By table, filtered columns and others.
+    unreported: HashMap<(TableId, Vec<String>, Vec<String>), ScanCount>,
 }
 
 impl FilterCounts {
+    /// Counts a scan for the executors, which weigh it against the order of their partitions.
+    pub(super) fn add_unreported(&self, source: &ScanSource, filtered: &[&str], others: &[&str]) {
+        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
+        let kind = (source.table_id, owned(filtered), owned(others));
+        let mut tables = self.0.lock();
+        if tables.unreported.len() >= MAX_UNREPORTED && !tables.unreported.contains_key(&kind) {
+            return;
+        }
+        let count = tables.unreported.entry(kind).or_insert_with(|| ScanCount {
+            table: source.table_id,
+            filtered: owned(filtered),
+            others: owned(others),
+            everywhere: 0,
+            partitions: BTreeMap::new(),
+        });
+        if source.partitions.len() == source.total_partitions {
+            count.everywhere += 1;
+        } else {
+            for placed in &source.partitions {
+                *count.partitions.entry(placed.scan.partition).or_default() += 1;
+            }
+        }
+    }
+
+    /// The scans since the last call.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_unreported(&self) -> Vec<ScanCount> {
+        let unreported = std::mem::take(&mut self.0.lock().unreported);
+        unreported.into_values().collect()
+    }
+
     /// Counts a scan that filters selectively on these columns.
     pub(super) fn add(&self, table: TableId, filtered: &[&str]) {
         let mut tables = self.0.lock();
-        let Tables { counts, scans } = &mut *tables;
+        let Tables { counts, scans, .. } = &mut *tables;
         if counts.len() >= MAX_TABLES
             && !counts.contains_key(&table)
             && let Some(oldest) = counts.iter().min_by_key(|(_, (last, _))| *last).map(|(id, _)| *id)

@@ -40,12 +40,19 @@ struct Kept<'a> {
     has_prefix: bool,
 }
 
-/// The names of these columns. None if the primary key or an index finds the scan's rows, wherever they are.
-pub(super) fn selective_columns<'a>(scan: &'a CayenneScanExec, table: &Table) -> Vec<&'a str> {
+/// The columns that a scan compares with constants.
+#[derive(Default)]
+pub(super) struct Restricted<'a> {
+    pub(super) selective: Vec<&'a str>,
+    pub(super) wide: Vec<&'a str>,
+}
+
+/// `None` if the primary key or an index finds the scan's rows, wherever they are.
+pub(super) fn restricted_columns<'a>(scan: &'a CayenneScanExec, table: &Table) -> Option<Restricted<'a>> {
     let source = scan.source();
     let kept = kept(scan.predicates(), &source.schema);
     if kept.is_empty() {
-        return Vec::new();
+        return Some(Restricted::default());
     }
     let is_fixed = |name: &String| {
         source.schema.index_of(name).is_ok_and(|column| kept.get(&column).is_some_and(|kept| kept.values.is_some()))
@@ -54,18 +61,19 @@ pub(super) fn selective_columns<'a>(scan: &'a CayenneScanExec, table: &Table) ->
     if is_lookup(&table.primary_key)
         || (table.params.contains_key(INDEXES) && TableOptions::parse(&table.params).indexes.iter().any(is_lookup))
     {
-        return Vec::new();
+        return None;
     }
-    let mut names = Vec::new();
+    let mut found = Restricted::default();
     for (column, kept) in &kept {
         if let (Some(field), Some(statistics)) =
             (source.schema.fields().get(*column), source.statistics.column_statistics.get(*column))
-            && kept.is_selective(field.data_type(), statistics)
         {
+            let is_selective = kept.is_selective(field.data_type(), statistics);
+            let names = if is_selective { &mut found.selective } else { &mut found.wide };
             names.push(field.name().as_str());
         }
     }
-    names
+    Some(found)
 }
 
 fn kept<'a>(predicates: &'a [Expr], schema: &Schema) -> BTreeMap<usize, Kept<'a>> {

@@ -8,7 +8,7 @@ use ancho_common::{
     error::{Error, Result},
     partition::Partitioner,
     table_options::{
-        CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, SPREAD, cold::is_of_cold_tier, is_of_snapshots,
+        CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, REORDER, SPREAD, cold::is_of_cold_tier, is_of_snapshots,
         undo::UNDO_RETENTION,
     },
 };
@@ -166,7 +166,8 @@ fn definition(state: &ClusterState, past: &Past, name: TableName, is_admin: bool
                 }
             }
             let kept =
-                [[REPLICAS, DURABILITY, UNDO_RETENTION, SPREAD].as_slice(), CONFLICT_DETECTION.as_slice()].concat();
+                [[REPLICAS, DURABILITY, UNDO_RETENTION, REORDER, SPREAD].as_slice(), CONFLICT_DETECTION.as_slice()]
+                    .concat();
             params.retain(|name, _| kept.contains(&name.as_str()) || is_of_snapshots(name) || is_of_cold_tier(name));
             (key, params)
         }

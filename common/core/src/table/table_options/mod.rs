@@ -52,6 +52,9 @@ pub const CLUSTER_BY: &str = "cayenne_cluster_by";
 /// The option that keeps a table from getting an automatic layout.
 #[doc(hidden)]
 pub const SPREAD: &str = "spread";
+/// The option that keeps compaction from choosing the order of a table's rows.
+#[doc(hidden)]
+pub const REORDER: &str = "reorder";
 /// The option that sets the size of data files.
 pub const TARGET_FILE_SIZE: &str = "cayenne_target_file_size_mb";
 /// The option that says how deletes and compaction interact.
@@ -175,12 +178,16 @@ table_options! {
     spreads: bool = true, "`auto`";
     SPREAD, Storage, Allowed, Words(&[("auto", true), ("off", false)]);
 
+    /// whether compaction [chooses the order of rows](tables/row-order.md) if none is declared
+    reorders: bool = true, "`auto`";
+    REORDER, Storage, Allowed, Words(&[("auto", true), ("off", false)]);
+
     /// compaction sorts rows by these columns
     sort_columns: Vec<String> = Vec::new(), "none";
     SORT_COLUMNS | "cayenne_sort_columns", Storage, Allowed, Columns;
 
     /// with `inferred`, `sort_columns` is only a guess: a full refresh does not sort by it, and
-    /// [clustering advice](tables.md#clustering-advice) may replace it
+    /// an [order for the queries](tables/row-order.md) may replace it
     sort_is_inferred: bool = false, "`user`";
     SORT_COLUMNS_ORIGIN, Storage, Allowed, Words(&[("user", false), ("inferred", true)]);
 

@@ -88,6 +88,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("SELECT * FROM system.catalogs", Read, Succeeds),
     ("SELECT * FROM system.dropped_tables", User, Succeeds),
     ("SELECT * FROM system.relayouts", User, Succeeds),
+    ("SELECT * FROM system.reorders", User, Succeeds),
     ("UNDROP TABLE undone", Write, Succeeds),
     ("PURGE HISTORY OF undone", Write, Succeeds),
     ("DROP TABLE undone PURGE", Write, Succeeds),
