@@ -162,14 +162,18 @@ impl Partitioner {
                 Some(Test::In(BTreeSet::from([self.image(expr, column, &null)?])))
             }
             Expr::InList(list) if !list.negated && is_column(&list.expr) => {
-                let mut images = BTreeSet::new();
+                let mut values = Vec::with_capacity(list.list.len());
                 for item in &list.list {
                     let Expr::Literal(value, _) = item else { return None };
                     if !value.is_null() {
-                        images.insert(self.image(expr, column, value)?);
+                        values.push(self.of_column(column, value)?);
                     }
                 }
-                Some(Test::In(images))
+                if values.is_empty() {
+                    return Some(Test::In(BTreeSet::new()));
+                }
+                let values = ScalarValue::iter_to_array(values).ok()?;
+                Some(Test::In(self.images(expr, column, &values)?.into_iter().collect()))
             }
             Expr::Between(b) if !b.negated && is_column(&b.expr) => {
                 if !matches!(expr.kind, Kind::Function { monotone: true }) {
@@ -189,6 +193,12 @@ impl Partitioner {
 
     /// The partition expression's value for a constant of its column: outer `None` if it cannot be told.
     fn image(&self, expr: &PartitionExpr, column: usize, constant: &ScalarValue) -> Option<Option<String>> {
+        let value = self.of_column(column, constant)?.to_array().ok()?;
+        Some(self.images(expr, column, &value)?.pop().flatten())
+    }
+
+    /// A constant in the type of a column, if that holds it exactly.
+    fn of_column(&self, column: usize, constant: &ScalarValue) -> Option<ScalarValue> {
         let field = self.schema().field(column);
         // Another type could compare under other rules than the column's own values do.
         if constant.data_type() != *field.data_type() {
@@ -196,19 +206,23 @@ impl Partitioner {
             if cast.is_null() || cast.cast_to(&constant.data_type()).ok()? != *constant {
                 return None;
             }
-            return self.image(expr, column, &cast);
+            return Some(cast);
         }
-        let arrays: Vec<ArrayRef> = self
-            .schema()
-            .fields()
-            .iter()
-            .enumerate()
-            .map(|(i, f)| if i == column { constant.to_array().ok() } else { Some(new_null_array(f.data_type(), 1)) })
-            .collect::<Option<_>>()?;
-        let fields: Vec<_> = self.schema().fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
-        let row = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).ok()?;
-        let value = self.evaluate_one(expr, &row).ok()?;
-        Some(key::canonical(&value).ok()?.pop().flatten())
+        Some(constant.clone())
+    }
+
+    /// The partition expression's value for each value of its column.
+    fn images(&self, expr: &PartitionExpr, column: usize, values: &ArrayRef) -> Option<Vec<Option<String>>> {
+        let (mut fields, mut arrays) = (Vec::new(), Vec::new());
+        for (index, field) in self.schema().fields().iter().enumerate() {
+            // The expression reads no other column, and NULLs without a type take no memory.
+            let array =
+                if index == column { Arc::clone(values) } else { new_null_array(&DataType::Null, values.len()) };
+            fields.push(field.as_ref().clone().with_data_type(array.data_type().clone()).with_nullable(true));
+            arrays.push(array);
+        }
+        let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).ok()?;
+        key::canonical(&self.evaluate_one(expr, &rows).ok()?).ok()
     }
 }
 
