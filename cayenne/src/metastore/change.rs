@@ -1,5 +1,6 @@
 //! The transactions that change a partition.
 
+use arrow::datatypes::Schema;
 use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
@@ -55,7 +56,10 @@ impl Metastore {
 
     /// The same, forgetting some files of the write that it replaces.
     pub(crate) fn seal_without(&mut self, write: &NewWrite<'_>, dropped: &[String]) -> Result<Committed> {
-        let stats = encode_columns(&write.summary.data.columns, &write.schema.logical)?;
+        // A write that only deletes has no bounds. Their NULLs would spill its row of `writes` into overflow pages.
+        let unbounded = Schema::empty();
+        let bounded = if write.summary.data.files == 0 { &unbounded } else { write.schema.logical.as_ref() };
+        let stats = encode_columns(&write.summary.data.columns, bounded)?;
         let file_stats = match write.files {
             [only] if only.schema_id == write.schema.id && only.summary.columns == write.summary.data.columns => {
                 vec![stats.clone()]
