@@ -9,8 +9,12 @@ use std::sync::{
 use ancho_common::{
     compute::{self, Compute},
     error::{Error, Result},
-    lookup::{MAX_LOOKUPS, MAX_REPLY_BYTES, MAX_ROWS, Target, Wanted, encode_rows},
-    plan::host::{ScanHost, ScanPartition},
+    ids::PartitionId,
+    lookup::{MAX_LOOKUPS, MAX_REPLY_BYTES, MAX_ROW_IDS, MAX_ROWS, Target, Wanted, encode_rows},
+    plan::{
+        host::{ScanHost, ScanPartition},
+        row_ids::PARTITION_COLUMN,
+    },
 };
 use ancho_macros::async_trait;
 use ancho_proto::v1::{
@@ -18,6 +22,7 @@ use ancho_proto::v1::{
     lookup_server::{Lookup, LookupServer},
     lookup_stream_server::{LookupStream, LookupStreamServer},
 };
+use arrow::array::{ArrayRef, RecordBatch, UInt64Array};
 use bytes::Bytes;
 use cayenne::{GetOutcome, PinnedVersion};
 use futures::{StreamExt, future::join_all, stream::BoxStream};
@@ -104,26 +109,54 @@ impl LookupService {
         let Target { partition, epoch, version, write_id } = Target::of(lookup)?;
         let pin = self.host.pin(&ScanPartition { partition, epoch, version, write_id, staged: None }).await?;
         let Some(wanted) = Wanted::decode(lookup, &pin.schema())? else { return Ok(None) };
-        let cached = pin.get_cached(request_of(&wanted)).await.map_err(|error| unreadable(&pin, error))?;
+        let cached = get(&pin, partition, &wanted, false).await?;
         match cached {
             GetOutcome::Rows(rows) => Ok(encode_rows(&rows)?.map(|rows| (rows, &self.from_memory))),
             GetOutcome::Declined => Ok(None),
             GetOutcome::NeedsRead => {
                 let _turn = self.reads.acquire().await;
-                Ok(self.compute.run(read(pin, wanted)).await?.map(|rows| (rows, &self.after_read)))
+                Ok(self.compute.run(read(pin, partition, wanted)).await?.map(|rows| (rows, &self.after_read)))
             }
         }
     }
 }
 
-async fn read(pin: PinnedVersion, wanted: Wanted) -> Result<Option<Bytes>> {
-    let found = pin.get(request_of(&wanted)).await.map_err(|error| unreadable(&pin, error))?;
-    found.map_or(Ok(None), |rows| encode_rows(&rows))
+async fn read(pin: PinnedVersion, partition: PartitionId, wanted: Wanted) -> Result<Option<Bytes>> {
+    match get(&pin, partition, &wanted, true).await? {
+        GetOutcome::Rows(rows) => encode_rows(&rows),
+        GetOutcome::NeedsRead | GetOutcome::Declined => Ok(None),
+    }
 }
 
-fn request_of(wanted: &Wanted) -> cayenne::GetRequest<'_> {
+async fn get(pin: &PinnedVersion, partition: PartitionId, wanted: &Wanted, may_read: bool) -> Result<GetOutcome> {
     let Wanted { key_columns, keys, columns } = wanted;
-    cayenne::GetRequest { key_columns, keys, columns, max_rows: MAX_ROWS }
+    let request = cayenne::GetRequest { key_columns, keys, columns, max_rows: MAX_ROWS };
+    let own = wanted.before_row_ids(pin.schema().fields().len());
+    let found = match own {
+        Some(columns) => {
+            let request = cayenne::GetRequest { columns, max_rows: MAX_ROW_IDS, ..request };
+            Box::pin(pin.get_with_row_ids(request, may_read)).await
+        }
+        None if may_read => {
+            Box::pin(pin.get(request)).await.map(|rows| rows.map_or(GetOutcome::Declined, GetOutcome::Rows))
+        }
+        None => pin.get_cached(request).await,
+    };
+    match (found.map_err(|error| unreadable(pin, error))?, own) {
+        (GetOutcome::Rows(batches), Some(own)) => {
+            let batches = batches.iter().map(|rows| with_partition(rows, own.len(), partition));
+            batches.collect::<Result<_>>().map(GetOutcome::Rows)
+        }
+        (other, _) => Ok(other),
+    }
+}
+
+/// Completes the row IDs, which begin at column `at`: the storage engine does not know its partition's ID.
+fn with_partition(rows: &RecordBatch, at: usize, partition: PartitionId) -> Result<RecordBatch> {
+    let names = rows.schema_ref().fields().iter().map(|field| field.name().as_str());
+    let mut columns: Vec<(&str, ArrayRef)> = names.zip(rows.columns().iter().cloned()).collect();
+    columns.insert(at, (PARTITION_COLUMN, Arc::new(UInt64Array::from_value(partition.0, rows.num_rows()))));
+    RecordBatch::try_from_iter(columns).map_err(|error| Error::internal(format!("the row IDs of a look-up: {error}")))
 }
 
 fn unreadable(pin: &PinnedVersion, error: cayenne::Error) -> Error {

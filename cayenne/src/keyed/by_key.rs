@@ -17,13 +17,14 @@ const MAX_ROWS_TO_INDEX: u64 = 1 << 18;
 /// How long a get waits for a commit that is updating the index.
 const COMMIT_WAIT: Duration = Duration::from_millis(100);
 
-/// The visible rows of keys, given in the order of the key's columns. Files are numbered as in the version.
+/// The visible rows of keys, each with the number of its key. The keys are given in the order of the key's columns. Files
+/// are numbered as in the version.
 pub(super) async fn positions(
     pin: &PinnedVersion,
     keyed: &Keyed,
     columns: &[ArrayRef],
     effort: Effort,
-) -> Result<Vec<Position>, Stop> {
+) -> Result<Vec<(Position, usize)>, Stop> {
     let keys = keyed.encoder.encode(columns)?;
     let nulls = columns
         .iter()
@@ -41,7 +42,7 @@ fn locate_all(
     indexed: &Indexed,
     keys: &Keys,
     nulls: Option<&NullBuffer>,
-) -> Result<Vec<Position>, Stop> {
+) -> Result<Vec<(Position, usize)>, Stop> {
     let index = &indexed.index;
     if !index.is_exact() {
         return Err(Stop::Declined);
@@ -51,7 +52,7 @@ fn locate_all(
     for number in (0..keys.len()).filter(|number| nulls.is_none_or(|nulls| nulls.is_valid(*number))) {
         // A key has one visible row, so one that is found is right. That there is none takes an index that knows all rows.
         match locate(pin, index, keys.get(number)) {
-            Some(at) => found.push(at),
+            Some(at) => found.push((at, number)),
             None if index.knows(pin.generation()) => absent.push(keys.get(number)),
             None => return Err(Stop::NeedsRead),
         }

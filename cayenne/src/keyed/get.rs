@@ -19,7 +19,7 @@ use crate::partition::Partition;
 use crate::partition::pin::PinnedVersion;
 
 /// More rows than these are too much work for [`PinnedVersion::get_cached`].
-const MAX_CACHED_ROWS: usize = 256;
+pub(super) const MAX_CACHED_ROWS: usize = 256;
 
 /// Which rows and columns to get.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +85,7 @@ impl Partition {
     }
 }
 
-fn outcome(found: Result<Vec<RecordBatch>, Stop>) -> Result<GetOutcome> {
+pub(super) fn outcome(found: Result<Vec<RecordBatch>, Stop>) -> Result<GetOutcome> {
     match found {
         Ok(rows) => Ok(GetOutcome::Rows(rows)),
         Err(Stop::NeedsRead) => Ok(GetOutcome::NeedsRead),
@@ -105,6 +105,7 @@ async fn get(pin: &PinnedVersion, request: GetRequest<'_>, effort: Effort) -> Re
         && let Some(keys) = in_order_of(&keyed.spec(table)?.columns, &request)
     {
         let found = by_key::positions(pin, keyed, &keys, effort).await?;
+        let found: Vec<Position> = found.into_iter().map(|(at, _)| at).collect();
         let (mut blocks, mut rows) = (Blocks::new(pin), Vec::with_capacity(found.len()));
         for at in to_read(found, request.max_rows, effort)? {
             rows.push(one_row(&schema, values(&mut blocks, at, request.columns, effort).await?)?);
@@ -150,7 +151,7 @@ async fn get_by_index(
 }
 
 /// Whether the table has these columns, and the keys their types.
-fn fits(request: &GetRequest<'_>, table: &SchemaRef) -> bool {
+pub(super) fn fits(request: &GetRequest<'_>, table: &SchemaRef) -> bool {
     let (fields, keys) = (table.fields(), request.keys);
     let is_key = |(column, values): (&usize, &ArrayRef)| {
         let is_typed = fields.get(*column).is_some_and(|field| field.data_type() == values.data_type());
@@ -162,7 +163,7 @@ fn fits(request: &GetRequest<'_>, table: &SchemaRef) -> bool {
 }
 
 /// The keys by the columns of an index; `None` unless they have exactly those.
-fn in_order_of(index: &[usize], request: &GetRequest<'_>) -> Option<Vec<ArrayRef>> {
+pub(super) fn in_order_of(index: &[usize], request: &GetRequest<'_>) -> Option<Vec<ArrayRef>> {
     if index.len() != request.key_columns.len() {
         return None;
     }
@@ -200,6 +201,6 @@ fn one_row(schema: &SchemaRef, values: Vec<ArrayRef>) -> Result<RecordBatch> {
     RecordBatch::try_new_with_options(Arc::clone(schema), values, &options).map_err(failed)
 }
 
-fn failed(source: ArrowError) -> Error {
+pub(super) fn failed(source: ArrowError) -> Error {
     Error::Arrow { action: "cannot return a row", source }
 }

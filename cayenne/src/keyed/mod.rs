@@ -16,7 +16,8 @@
 //! * [`resolve`]: a write against the stored rows;
 //! * [`carry`]: deletes of rows that are being rewritten;
 //! * [`lookup`]: rows by key, as a plan;
-//! * [`get`]: rows without a plan. `by_key` and `by_index` find their positions and `blocks` reads them, within an `effort`.
+//! * [`get`]: rows without a plan. `by_key` and `by_index` find their positions and `blocks` reads them, within an `effort`;
+//! * `row_ids`: the same for a statement that changes the rows.
 
 mod blocks;
 mod by_index;
@@ -28,4 +29,5 @@ pub(crate) mod get;
 pub(crate) mod lookup;
 pub(crate) mod reader;
 pub(crate) mod resolve;
+mod row_ids;
 pub(crate) mod rows;

@@ -123,6 +123,36 @@ async fn only_wanted_columns_are_read_and_commits_keep_them_in_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn row_ids_come_from_the_key_index_and_name_the_rows() {
+    let dir = TempDir::new().unwrap();
+    let partition = create_keyed(dir.path(), by_id(), options());
+    upsert(&partition, &[tenfold(3000)]).await;
+    upsert(&partition, &[rows(&[row(8, 1), row(-1, 2)])]).await;
+    delete_keys(&partition, &[(9, "EU")]).await;
+    let (pin, keys) = (partition.pin(None).unwrap(), integers(&[2999, 8, 9, 7, 8, 5000]));
+    let get = async |columns: &[usize], may_read: bool| {
+        pin.get_with_row_ids(request(&[0], &keys, columns), may_read).await.unwrap()
+    };
+    assert_eq!(get(&[2], false).await, GetOutcome::NeedsRead);
+    let by_value = pin.get_with_row_ids(request(&[2], &keys, &[0]), true).await;
+    assert_eq!(by_value.unwrap(), GetOutcome::Declined);
+
+    let mut writer = partition.begin_write(Uuid::new_v4(), WriteMode::Append).await.unwrap();
+    // The second answer names no other rows than the first, which reads no file.
+    for (column, expected, new) in [(0, [7, 8, 2999], 3), (2, [1, 70, 29_990], 0)] {
+        let GetOutcome::Rows(found) = get(&[column], column != 0).await else { panic!("no rows") };
+        let mut values = first_column(&found);
+        values.sort_unstable();
+        assert_eq!(values, expected);
+        assert_eq!(found.iter().map(|ids| writer.delete_batch(ids).unwrap()).sum::<u64>(), new);
+    }
+    let id = writer.write_id();
+    writer.finish().await.unwrap();
+    publish_next(&partition, id).await;
+    assert_eq!(get_by(&partition.pin(None).unwrap(), 0, &[6, 7, 8, 2999]).await, Some(vec![row(6, 60)]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_version_is_read_in_its_own_columns() {
     let dir = TempDir::new().unwrap();
     let partition = create_keyed(dir.path(), by_id(), options());

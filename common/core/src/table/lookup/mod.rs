@@ -1,6 +1,7 @@
 //! The messages of the `Lookup` service, for the scheduler that asks ([`Shape`]) and the owner that answers ([`Wanted`]).
 //!
 //! Both know the table's columns, so no schema travels: only positions, and a digest that shows that they agree.
+//! The positions after the table's columns are those of the [row ID](row_ids).
 mod rows;
 
 use std::{fmt::Write, sync::Arc};
@@ -16,9 +17,12 @@ use bytes::Bytes;
 use uuid::Uuid;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::runtime::{
-    error::{Error, ErrorKind, Result},
-    ids::{PartitionId, WriteId},
+use crate::{
+    runtime::{
+        error::{Error, ErrorKind, Result},
+        ids::{PartitionId, WriteId},
+    },
+    values::row_ids,
 };
 
 /// Most look-ups of one request. Those beyond are declined.
@@ -27,6 +31,9 @@ pub const MAX_LOOKUPS: usize = 256;
 pub const MAX_KEYS: usize = 1024;
 /// A look-up that finds more rows is declined.
 pub const MAX_ROWS: usize = 4096;
+/// In place of both, for a look-up of row IDs.
+#[doc(hidden)]
+pub const MAX_ROW_IDS: usize = 16_384;
 /// A look-up whose rows take more bytes is declined.
 pub const MAX_BYTES: usize = 1 << 20;
 /// Most bytes of rows in one reply, which stays below gRPC's default limit.
@@ -65,6 +72,7 @@ pub struct Shape {
     digest: u64,
     keys: SchemaRef,
     rows: SchemaRef,
+    max_rows: usize,
 }
 
 impl Shape {
@@ -83,6 +91,7 @@ impl Shape {
             digest: digest(table, key_columns, columns)?,
             keys: Arc::new(keys),
             rows: Arc::new(table.project(columns).ok()?),
+            max_rows: if has_row_ids(columns, row_ids::own_columns(table)) { MAX_ROW_IDS } else { MAX_ROWS },
         })
     }
 
@@ -121,7 +130,7 @@ impl Shape {
     pub fn rows(&self, result: &GetResult) -> Result<Option<RecordBatch>> {
         match (&result.rows, &result.error) {
             (_, Some(error)) => Err(Error::from_text(error, ErrorKind::Internal)),
-            (Some(bytes), None) => rows::decode_batch(bytes, &self.rows, MAX_ROWS).map_err(unreadable),
+            (Some(bytes), None) => rows::decode_batch(bytes, &self.rows, self.max_rows).map_err(unreadable),
             (None, None) => Ok(None),
         }
     }
@@ -146,13 +155,26 @@ impl Wanted {
     pub fn decode(lookup: &GetLookup, table: &Schema) -> Result<Option<Self>> {
         let widen = |all: &[u32]| all.iter().map(|at| *at as usize).collect::<Vec<usize>>();
         let (key_columns, columns) = (widen(&lookup.key_columns), widen(&lookup.columns));
+        let extended = has_row_ids(&columns, table.fields().len()).then(|| row_ids::with_row_ids(table));
+        let (table, max_keys) = extended.as_deref().map_or((table, MAX_KEYS), |extended| (extended, MAX_ROW_IDS));
         if digest(table, &key_columns, &columns) != Some(lookup.digest) {
             return Ok(None);
         }
         let types = key_columns.iter().map(|at| table.field(*at).data_type());
-        let keys = rows::decode(&lookup.keys, types, MAX_KEYS).map_err(unreadable)?;
+        let keys = rows::decode(&lookup.keys, types, max_keys).map_err(unreadable)?;
         Ok(keys.map(|(_, keys)| Self { key_columns, keys, columns }))
     }
+
+    /// The columns before the row ID, if that is wanted of a table with `width` columns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn before_row_ids(&self, width: usize) -> Option<&[usize]> {
+        has_row_ids(&self.columns, width).then(|| &self.columns[..self.columns.len() - row_ids::COLUMNS])
+    }
+}
+
+fn has_row_ids(columns: &[usize], width: usize) -> bool {
+    columns.ends_with(&std::array::from_fn::<usize, { row_ids::COLUMNS }, _>(|index| width + index))
 }
 
 /// The rows of an answer, from batches of one schema; `None` if they take more than [`MAX_BYTES`].
@@ -210,6 +232,16 @@ mod tests {
         assert!(Wanted::decode(&shape.request(at, &keys(MAX_KEYS + 1)).unwrap(), &own).unwrap().is_none());
         assert!(shape.request(at, &[Arc::new(Int32Array::from(vec![7]))]).is_err());
         assert!(Shape::new(&own, &[1], &[0]).is_none() && Shape::new(&own, &[0], &[2]).is_none());
+    }
+
+    #[test]
+    fn row_ids_follow_the_columns_and_allow_more_keys() {
+        let at = Target { partition: PartitionId(3), epoch: 2, version: 9, write_id: None };
+        let own = table("v", DataType::Int64);
+        let shape = Shape::new(&row_ids::with_row_ids(&own), &[0], &[1, 2, 3, 4]).unwrap();
+        let decoded = |count, table: &Schema| Wanted::decode(&shape.request(at, &keys(count)).unwrap(), table).unwrap();
+        assert_eq!(decoded(MAX_ROW_IDS, &own).unwrap().before_row_ids(2), Some([1].as_slice()));
+        assert!(decoded(MAX_ROW_IDS + 1, &own).is_none() && decoded(1, &own.project(&[0]).unwrap()).is_none());
     }
 
     #[test]
