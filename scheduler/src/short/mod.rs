@@ -1,10 +1,12 @@
-//! Short paths: look-ups and small inserts, run on the network threads from a template of their shape.
+//! Short paths: look-ups, small inserts and changes by key, run on the network threads from a template of their shape.
 //!
 //! A short path gives exactly what the ordinary one would, or declines. It words no error about a statement: the
 //! ordinary path then runs it, and does.
 //!
 //! * `lookup` – rows by key, maintained aggregates, and constants
 //! * `insert`, `group` – rows of `VALUES`, and their shared commits
+//! * `change` – `UPDATE` and `DELETE` by primary key
+mod change;
 mod group;
 mod insert;
 mod lookup;
@@ -47,7 +49,7 @@ type Examined<T> = (Basis, Option<T>);
 /// Describes the metric, and makes it appear before it first counts.
 pub(crate) fn describe_metrics() {
     describe_counter!(STATEMENTS, "Statements that took a short path, by kind");
-    for kind in ["aggregate", "constant", "insert", "lookup"] {
+    for kind in ["aggregate", "constant", "delete", "insert", "lookup", "update"] {
         counter!(STATEMENTS, "kind" => kind).increment(0);
     }
 }
@@ -165,6 +167,7 @@ impl ShortPaths {
         let shape = self.shape(context, sql)?;
         match shape.verb {
             Verb::Select => self.lookups.prepare(&self.runner, context, shape, parameters).await.transpose(),
+            Verb::Update | Verb::Delete => change::prepare(&self.runner, context, shape).await.transpose(),
             _ => self.inserts.prepare(&self.runner, context, shape).await,
         }
     }
@@ -200,9 +203,15 @@ impl ShortPaths {
         draws: &mut Option<Arc<Draws>>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
-        let shape = self.shape(caller.context(), sql).filter(|shape| shape.verb == Verb::Insert)?;
-        let outcome = self.inserts.update(&self.runner, shape, parameters, draws, caller).await?;
-        count("insert");
+        let shape = self.shape(caller.context(), sql)?;
+        let change = || Box::pin(change::run(&self.runner, &self.lookups, sql, parameters, caller));
+        let (kind, outcome) = match shape.verb {
+            Verb::Insert => ("insert", self.inserts.update(&self.runner, shape, parameters, draws, caller).await?),
+            Verb::Update => ("update", change().await?),
+            Verb::Delete => ("delete", change().await?),
+            _ => return None,
+        };
+        count(kind);
         Some(outcome)
     }
 }

@@ -87,7 +87,7 @@ use self::{
 pub(crate) use ancho_common::plan::fitting;
 
 pub(super) use self::target::planned;
-pub(crate) use self::target::{check_takes_writes, in_columns, routes};
+pub(crate) use self::target::{check_takes_writes, fitted_to, in_columns, routes};
 pub(crate) use self::{commit::unknown_outcome, small::GroupError};
 
 /// What kind of write it is.
@@ -149,7 +149,7 @@ struct Commit<'a> {
     /// The table, and its version, that the rows were made from and that they put an end to.
     based_on: Option<(TableId, u64)>,
     request: WriteRequest,
-    /// All requests of a group of small inserts, which is answered before it is published. Empty for any other write.
+    /// All requests of a write of a short path, which is answered before it is published. Empty for any other write.
     group: Vec<WriteRequest>,
     /// What it adds to the outbox of a dataset with write-back.
     entries: Option<OwnWrite>,

@@ -163,7 +163,7 @@ impl Writer {
         Err(failure)
     }
 
-    /// Stages rows that come to this scheduler, whose columns are matched by name.
+    /// Stages rows that come to this scheduler, whose columns are matched by name. Changes have the columns of their form.
     pub(super) async fn stage_stream(
         &self,
         (table, kind): (&Table, WriteKind<'_>),
@@ -173,8 +173,12 @@ impl Writer {
         caller: &Caller,
     ) -> Result<Sent> {
         let target = self.with_key_rule(target, caller);
-        let fitting = Fitting::new(&target.table, &rows.schema(), &input_schema(table)?)?;
-        let mut guard = Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?;
+        let given = if target.form == WriteForm::Rows { rows.schema() } else { Arc::clone(&target.schema) };
+        let fitting = Fitting::new(&target.table, &given, &input_schema(table)?)?;
+        let mut guard = match target.form {
+            WriteForm::Deletes => None,
+            _ => Box::pin(self.guard(table, kind, caller.context().settings.dialect())).await?,
+        };
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
         let routing = async {

@@ -1,7 +1,8 @@
-//! Small inserts of several requests as one write, without a plan: one call per owner, one entry of the log, and the answer
-//! before the owners are told.
+//! The writes of short paths, without a plan: one call per owner, one entry of the log, and the answer before the owners
+//! are told. Small inserts of several requests are one write.
 use ancho_common::{
     error::{Error, ErrorKind, Result},
+    plan::changes::WriteForm,
     release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, Table, WriteRequest, lookup::still_loading};
@@ -9,9 +10,10 @@ use ancho_frontend::caller::Caller;
 use arrow::array::RecordBatch;
 
 use super::{
-    Commit, WriteKind, Writer,
+    Commit, WriteKind, Writer, asked_by,
     send::{Delivery, stream_of},
     target::target,
+    unknown_outcome,
 };
 
 /// Why a group was not acknowledged.
@@ -42,6 +44,28 @@ impl Writer {
             Ok(()) => Ok(()),
             Err(error) if error.kind == ErrorKind::Unknown => Err(GroupError::Unknown(error)),
             Err(error) => Err(GroupError::NotCommitted(error)),
+        }
+    }
+
+    /// Writes changes that have the columns of `form`, as a group of one request. Says how many rows they concerned.
+    ///
+    /// # Errors
+    /// Nothing was changed, except for kind `Unknown`. `Conflict` also if the request was applied before.
+    pub(crate) async fn write_changes(
+        &self,
+        (state, table): (&ClusterState, &Table),
+        form: WriteForm,
+        rows: RecordBatch,
+        caller: &Caller,
+    ) -> Result<u64> {
+        let kind = WriteKind::Change(form);
+        let target = target(state, table, kind)?;
+        let sent = self.stage_stream((table, kind), target, stream_of(rows), Delivery::default(), caller).await?;
+        let request = asked_by(caller, sent.affected_rows());
+        let commit = Commit { group: vec![request.clone()], ..Commit::new(kind, request.clone()) };
+        match self.end(table, sent, commit, caller).await {
+            Err(error) if error.kind == ErrorKind::Unknown => Err(unknown_outcome(&request, &error)),
+            ended => ended,
         }
     }
 

@@ -180,6 +180,11 @@ pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<Logical
     cast_columns(input, &target.table, &target.form.input(&target.schema), false)
 }
 
+/// The same for any write of this form.
+pub(crate) fn fitted_to(input: LogicalPlan, table: &Table, form: WriteForm) -> Result<LogicalPlan> {
+    fitted(input, &target_with(table, WriteKind::Change(form), Vec::new()))
+}
+
 /// The input with exactly the types of `wanted`, for a write to `table`.
 pub(crate) fn in_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef]) -> Result<LogicalPlan> {
     cast_columns(input, table, wanted, true)

@@ -20,6 +20,18 @@ pub(super) enum Step {
     Singles(i64),
     Update(i64),
     Delete(i64),
+    /// As the two before, of the last keys below the second number, which the statement lists.
+    UpdateListed(i64, i64),
+    DeleteListed(i64, i64),
+}
+
+/// Those of the 36 keys below `end` that leave this remainder.
+fn listed(divisor: i64, rest: i64, end: i64) -> impl Iterator<Item = i64> {
+    ((end - 36).max(0)..end).filter(move |k| k % divisor == rest)
+}
+
+fn in_list(keys: impl Iterator<Item = i64>, first: i64) -> String {
+    format!("k IN ({})", keys.map(|k| (first + k).to_string()).collect::<Vec<_>>().join(", "))
 }
 
 /// How an insert gives its rows.
@@ -44,8 +56,10 @@ impl Step {
             2 => Self::Insert(Form::Query, n * ROWS),
             4 => Self::Insert(Form::Values, n * ROWS),
             6 => Self::Singles(n * ROWS),
-            1 | 5 => Self::Update(n % 3),
-            _ => Self::Delete(n % 17),
+            1 => Self::Update(n % 3),
+            3 => Self::Delete(n % 17),
+            5 => Self::UpdateListed(n % 3, n * ROWS),
+            _ => Self::DeleteListed(n % 17, n * ROWS),
         }
     }
 
@@ -82,6 +96,12 @@ impl Step {
                 change(format!("UPDATE {table} SET v = v + 1 WHERE {own} AND (k - {first}) % 3 = {rest}"))
             }
             Self::Delete(rest) => change(format!("DELETE FROM {table} WHERE {own} AND (k - {first}) % 17 = {rest}")),
+            Self::UpdateListed(rest, end) => {
+                change(format!("UPDATE {table} SET v = v + 1 WHERE {}", in_list(listed(3, *rest, *end), first)))
+            }
+            Self::DeleteListed(rest, end) => {
+                change(format!("DELETE FROM {table} WHERE {}", in_list(listed(17, *rest, *end), first)))
+            }
         })
     }
 
@@ -91,6 +111,16 @@ impl Step {
             Self::Singles(from) => rows.extend((from..from + SINGLES).map(|k| (k, 1))),
             Self::Update(rest) => rows.iter_mut().filter(|(k, _)| *k % 3 == rest).for_each(|(_, v)| *v += 1),
             Self::Delete(rest) => rows.retain(|k, _| k % 17 != rest),
+            Self::UpdateListed(rest, end) => {
+                for k in listed(3, rest, end) {
+                    rows.entry(k).and_modify(|v| *v += 1);
+                }
+            }
+            Self::DeleteListed(rest, end) => {
+                for k in listed(17, rest, end) {
+                    rows.remove(&k);
+                }
+            }
         }
     }
 }

@@ -3,15 +3,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    ids::{PartitionId, TableId},
+    ids::TableId,
     lookup::{MAX_KEYS, Shape},
-    partition::{PartitionKey, Partitioner, key::canonical},
+    partition::{PartitionKey, Partitioner},
     spec::settings::{indexes, keeps_repeats},
 };
 use ancho_control::state::{Partition, Table};
 use arrow::{
-    array::{ArrayRef, NullArray, RecordBatch, UInt32Array},
-    compute::take_arrays,
+    array::{ArrayRef, NullArray, RecordBatch},
     datatypes::{DataType, Field, Schema, SchemaRef},
     error::ArrowError,
 };
@@ -27,9 +26,10 @@ use super::parameters::{as_uuid, operand, position};
 
 /// Most partitions that are all asked, for an index that lacks the partition columns.
 const MAX_PARTITIONS: usize = 256;
+const PRIMARY_KEY: &str = "primary key";
 
 #[derive(Debug, Clone)]
-enum Value {
+pub(super) enum Value {
     Parameter(usize),
     /// A parameter that is cast to `UUID`.
     Uuid(usize),
@@ -48,8 +48,13 @@ pub struct KeyedScan {
     pub shape: Shape,
     /// The primary key or the index, for people.
     pub description: String,
-    /// For each column of the key, its value in each key.
-    keys: Vec<Vec<Value>>,
+    is_by_primary_key: bool,
+    /// The positions of the key's columns in the table.
+    pub(super) key_columns: Vec<usize>,
+    /// For each of them, its value in each key.
+    pub(super) keys: Vec<Vec<Value>>,
+    /// The positions of the columns that it returns.
+    pub(super) returned: Vec<usize>,
     /// `None` if any partition may hold a key.
     routing: Option<Routing>,
 }
@@ -72,7 +77,7 @@ pub fn has_keys(table: &Table) -> bool {
 /// The columns of each key with what it is called, the most selective first.
 fn keys_of(table: &Table) -> Vec<(&'static str, Vec<String>)> {
     let is_enforced = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
-    let primary = is_enforced.then(|| ("primary key", table.primary_key.clone()));
+    let primary = is_enforced.then(|| (PRIMARY_KEY, table.primary_key.clone()));
     let mut secondary = indexes(&table.params);
     secondary.sort_by_key(|columns| std::cmp::Reverse(columns.len()));
     primary.into_iter().chain(secondary.into_iter().map(|columns| ("index", columns))).collect()
@@ -95,15 +100,21 @@ impl KeyedScan {
             let covered = cover(&columns, &fixed)?;
             Some((kind, names, columns, covered))
         })?;
-        let returned = scan.projection.clone().unwrap_or_else(|| (0..schema.fields().len()).collect());
+        // The scan of a change also has the columns of the row ID.
+        let scanned = scan.source.schema();
+        let scanned = if scanned.fields().len() > schema.fields().len() { scanned.as_ref() } else { schema };
+        let returned = scan.projection.clone().unwrap_or_else(|| (0..scanned.fields().len()).collect());
         let is_routed = !partitioner.spec().is_numbered()
             && partitioner.source_columns().iter().all(|column| names.contains(column));
         let keyed = Self {
             table: table.id,
-            shape: Shape::new(schema, &columns, &returned)?,
+            shape: Shape::new(scanned, &columns, &returned)?,
             description: format!("{} by {kind} ({})", table.name, names.join(", ")),
             keys: columns.iter().map(|column| keys.iter().map(|key| key[column].clone()).collect()).collect(),
             routing: is_routed.then(|| Routing::new(partitioner, schema, &columns)),
+            is_by_primary_key: kind == PRIMARY_KEY,
+            key_columns: columns,
+            returned,
         };
         let residual = conjuncts.into_iter().enumerate().filter(|(at, _)| !used.contains(at));
         Some((keyed, residual.map(|(_, conjunct)| conjunct.clone()).collect()))
@@ -121,36 +132,50 @@ impl KeyedScan {
     /// # Errors
     /// A partition expression fails for a key.
     pub fn split<'a>(&self, table: &'a Table, values: &[ScalarValue]) -> Result<Vec<(&'a Partition, Vec<ArrayRef>)>> {
-        let scalar = |value: &Value| match value {
-            Value::Parameter(position) => values[*position].clone(),
-            Value::Uuid(position) => as_uuid(&values[*position]).unwrap_or(ScalarValue::Utf8View(None)),
-            Value::Constant(constant) => constant.clone(),
-        };
         let keys = self.keys.iter().map(|column| match column.as_slice() {
-            [only] => scalar(only).to_array(),
-            several => ScalarValue::iter_to_array(several.iter().map(scalar)),
+            [only] => only.of(values).to_array(),
+            several => ScalarValue::iter_to_array(several.iter().map(|value| value.of(values))),
         });
-        let keys = keys.collect::<datafusion::error::Result<Vec<ArrayRef>>>()?;
+        let mut parts = self.route(table, &keys.collect::<datafusion::error::Result<Vec<ArrayRef>>>()?)?;
+        parts.retain(|(partition, _)| partition.version > 0);
+        Ok(parts)
+    }
+
+    /// The partitions that may hold one of the keys or get it, by ID, each with its keys.
+    pub(super) fn route<'a>(&self, table: &'a Table, keys: &[ArrayRef]) -> Result<Vec<(&'a Partition, Vec<ArrayRef>)>> {
         let Some(routing) = &self.routing else {
-            let with_rows = table.partitions.values().filter(|partition| partition.version > 0);
-            return Ok(with_rows.map(|partition| (partition, keys.clone())).collect());
+            return Ok(table.partitions.values().map(|partition| (partition, keys.to_vec())).collect());
         };
-        let count = self.keys.first().map_or(0, Vec::len);
-        let mut found: BTreeMap<PartitionId, (&Partition, Vec<u32>)> = BTreeMap::new();
-        for (row, key) in (0..).zip(routing.partition_keys(&keys, count)?) {
-            if let Some(partition) = table.partition(&key).filter(|partition| partition.version > 0) {
-                found.entry(partition.id).or_insert_with(|| (partition, Vec::new())).1.push(row);
+        let mut parts = Vec::new();
+        for (key, rows) in routing.split(keys)? {
+            if let Some(partition) = table.partition(&key) {
+                parts.push((partition, self.key_columns.iter().map(|at| Arc::clone(rows.column(*at))).collect()));
             }
         }
-        let mut parts = Vec::with_capacity(found.len());
-        for (partition, rows) in found.into_values() {
-            let own = match rows.len() == count {
-                true => keys.clone(),
-                false => take_arrays(&keys, &UInt32Array::from(rows), None).map_err(failed)?,
-            };
-            parts.push((partition, own));
-        }
+        parts.sort_unstable_by_key(|(partition, _)| partition.id);
         Ok(parts)
+    }
+
+    /// Whether each key has at most one row, in a partition that follows from the key.
+    pub(super) fn is_unique(&self) -> bool {
+        self.is_by_primary_key && self.routing.is_some()
+    }
+}
+
+impl Value {
+    pub(super) fn of(&self, values: &[ScalarValue]) -> ScalarValue {
+        match self {
+            Self::Parameter(position) => values[*position].clone(),
+            Self::Uuid(position) => as_uuid(&values[*position]).unwrap_or(ScalarValue::Utf8View(None)),
+            Self::Constant(constant) => constant.clone(),
+        }
+    }
+
+    pub(super) fn parameter(&self) -> Option<usize> {
+        match self {
+            Self::Parameter(position) | Self::Uuid(position) => Some(*position),
+            Self::Constant(_) => None,
+        }
     }
 }
 
@@ -165,15 +190,11 @@ impl Routing {
         Self { partitioner, schema, sources }
     }
 
-    fn partition_keys(&self, keys: &[ArrayRef], count: usize) -> Result<Vec<PartitionKey>> {
-        let unread: ArrayRef = Arc::new(NullArray::new(count));
+    /// The keys of each partition, in the columns of `schema`.
+    fn split(&self, keys: &[ArrayRef]) -> Result<Vec<(PartitionKey, RecordBatch)>> {
+        let unread: ArrayRef = Arc::new(NullArray::new(keys.first().map_or(0, |values| values.len())));
         let columns = self.sources.iter().map(|source| Arc::clone(source.map_or(&unread, |at| &keys[at]))).collect();
-        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(failed)?;
-        let mut partition_keys = vec![PartitionKey::default(); count];
-        for values in self.partitioner.evaluate(&rows)? {
-            partition_keys.iter_mut().zip(canonical(&values)?).for_each(|(key, text)| key.0.push(text));
-        }
-        Ok(partition_keys)
+        self.partitioner.split(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(failed)?)
     }
 }
 

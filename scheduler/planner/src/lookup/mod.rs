@@ -7,7 +7,9 @@
 //! * `keys` – the keys that a filter fixes, and their partitions
 //! * `aggregate` – the states of a maintained aggregate, and how they are merged
 //! * `steps` – what is done to the rows that were found
+//! * `change` – the same plan for the rows of an `UPDATE` or `DELETE`
 mod aggregate;
+mod change;
 mod keys;
 pub(crate) mod parameters;
 mod steps;
@@ -23,6 +25,8 @@ use datafusion::{
     logical_expr::{LogicalPlan, TableScan, utils::conjunction},
 };
 
+#[doc(hidden)]
+pub use self::change::{ChangePlan, ChangedKeys};
 pub use self::{
     aggregate::{MaintainedScan, has_aggregates},
     keys::{KeyedScan, has_keys},
@@ -59,6 +63,16 @@ impl LookupPlan {
         if !is_reusable(&plan, parameters) {
             return None;
         }
+        Self::compile(session, plan, parameters, table)
+    }
+
+    /// The same for a plan that is known to serve every run.
+    fn compile(
+        session: &SessionState,
+        plan: LogicalPlan,
+        parameters: &Schema,
+        table: Option<&Arc<Table>>,
+    ) -> Option<Self> {
         let uuids = parameters::cast_to_uuid(&plan, parameters).ok()?;
         let plan = session.optimize(&parameters::without_lists(plan).ok()?).ok()?;
         let (mut above, leaf) = chain(&plan);

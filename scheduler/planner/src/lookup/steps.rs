@@ -47,6 +47,11 @@ enum Step {
         parameters: Vec<usize>,
         schema: SchemaRef,
     },
+    /// Adds these parameters as further columns, for the projection that follows.
+    Extend {
+        parameters: Vec<usize>,
+        schema: SchemaRef,
+    },
     Project {
         columns: Vec<Arc<dyn PhysicalExpr>>,
         schema: SchemaRef,
@@ -85,6 +90,11 @@ impl Steps {
         Ok((rows.num_rows() > 0).then_some(rows))
     }
 
+    /// Whether any of them reads this parameter.
+    pub(super) fn read(&self, parameter: usize) -> bool {
+        self.steps.iter().any(|step| step.parameters().contains(&parameter))
+    }
+
     /// `None` if the node cannot be a step.
     pub(super) fn add(&mut self, session: &SessionState, node: &LogicalPlan, parameters: &Schema) -> Option<()> {
         let step = match node {
@@ -93,9 +103,14 @@ impl Steps {
                 return self.add_filter(session, filter.predicate.clone(), filter.input.schema(), parameters);
             }
             LogicalPlan::Projection(projection) => {
-                let (input, mut columns, mut fields) = (projection.input.schema(), Vec::new(), Vec::new());
-                for expr in &projection.expr {
-                    let column = self.compile(session, expr.clone(), input)?;
+                let (exprs, used, input) =
+                    over_columns(projection.expr.clone(), projection.input.schema(), parameters)?;
+                if !used.is_empty() {
+                    self.steps.push(Step::Extend { parameters: used, schema: nullable(input.fields()) });
+                }
+                let (mut columns, mut fields) = (Vec::new(), Vec::new());
+                for expr in exprs {
+                    let column = self.compile(session, expr, &input)?;
                     fields.push(column.return_field(input.as_arrow()).ok()?);
                     columns.push(column);
                 }
@@ -128,19 +143,8 @@ impl Steps {
         input: &DFSchema,
         parameters: &Schema,
     ) -> Option<()> {
-        let mut used = Vec::new();
-        let as_column = |expr: Expr| -> Result<Transformed<Expr>> {
-            let Expr::Placeholder(placeholder) = &expr else { return Ok(Transformed::no(expr)) };
-            let Some(at) = position(placeholder, parameters) else { return Ok(Transformed::no(expr)) };
-            if !used.contains(&at) {
-                used.push(at);
-            }
-            Ok(Transformed::yes(Expr::Column(Column::new_unqualified(parameters.field(at).name()))))
-        };
-        let predicate = predicate.transform_up(as_column).data().ok()?;
-        let fields = used.iter().map(|at| Arc::clone(&parameters.fields()[*at])).collect();
-        let columns = input.join(&DFSchema::from_unqualified_fields(fields, HashMap::new()).ok()?).ok()?;
-        let predicate = self.compile(session, predicate, &columns)?;
+        let (mut exprs, used, columns) = over_columns(vec![predicate], input, parameters)?;
+        let predicate = self.compile(session, exprs.pop()?, &columns)?;
         self.steps.push(Step::Filter { predicate, parameters: used, schema: nullable(columns.fields()) });
         Some(())
     }
@@ -163,9 +167,15 @@ impl Steps {
 }
 
 impl Step {
+    fn parameters(&self) -> &[usize] {
+        match self {
+            Self::Filter { parameters, .. } | Self::Extend { parameters, .. } => parameters,
+            Self::Project { .. } | Self::Sort { .. } | Self::Limit { .. } => &[],
+        }
+    }
+
     fn parameter_bytes(&self, values: &[ScalarValue]) -> usize {
-        let Self::Filter { parameters, .. } = self else { return 0 };
-        parameters.iter().map(|at| values[*at].size()).sum()
+        self.parameters().iter().map(|at| values[*at].size()).sum()
     }
 
     fn run(&self, rows: &RecordBatch, values: &[ScalarValue]) -> Result<RecordBatch> {
@@ -174,15 +184,19 @@ impl Step {
             let options = RecordBatchOptions::new().with_row_count(Some(count));
             RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
         };
+        let extended = |schema: &SchemaRef| -> Result<RecordBatch> {
+            let mut columns = rows.columns().to_vec();
+            for at in self.parameters() {
+                columns.push(values[*at].to_array_of_size(count)?);
+            }
+            Ok(batch(schema, columns)?)
+        };
         Ok(match self {
-            Self::Filter { predicate, parameters, schema } => {
-                let mut columns = rows.columns().to_vec();
-                for at in parameters {
-                    columns.push(values[*at].to_array_of_size(count)?);
-                }
-                let passed = predicate.evaluate(&batch(schema, columns)?)?.into_array(count)?;
+            Self::Filter { predicate, schema, .. } => {
+                let passed = predicate.evaluate(&extended(schema)?)?.into_array(count)?;
                 filter_record_batch(rows, as_boolean_array(&passed)?)?
             }
+            Self::Extend { schema, .. } => extended(schema)?,
             Self::Project { columns, schema } => {
                 let columns = columns.iter().map(|column| column.evaluate(rows)?.into_array(count));
                 batch(schema, columns.collect::<Result<_>>()?)?
@@ -200,6 +214,28 @@ impl Step {
             }
         })
     }
+}
+
+/// The expressions with columns in place of their parameters, those parameters, and the input followed by these columns.
+fn over_columns(exprs: Vec<Expr>, input: &DFSchema, parameters: &Schema) -> Option<(Vec<Expr>, Vec<usize>, DFSchema)> {
+    let (mut used, mut replaced) = (Vec::new(), Vec::with_capacity(exprs.len()));
+    for root in exprs {
+        let as_column = |expr: Expr| -> Result<Transformed<Expr>> {
+            let Expr::Placeholder(placeholder) = &expr else { return Ok(Transformed::no(expr)) };
+            let Some(at) = position(placeholder, parameters) else { return Ok(Transformed::no(expr)) };
+            if !used.contains(&at) {
+                used.push(at);
+            }
+            Ok(Transformed::yes(Expr::Column(Column::new_unqualified(parameters.field(at).name()))))
+        };
+        replaced.push(root.transform_up(as_column).data().ok()?);
+    }
+    if used.is_empty() {
+        return Some((replaced, used, input.clone()));
+    }
+    let fields = used.iter().map(|at| Arc::clone(&parameters.fields()[*at])).collect();
+    let columns = input.join(&DFSchema::from_unqualified_fields(fields, HashMap::new()).ok()?).ok()?;
+    Some((replaced, used, columns))
 }
 
 fn nullable(fields: &[FieldRef]) -> SchemaRef {

@@ -82,8 +82,12 @@ pub fn fold(analyzed: LogicalPlan, session: &SessionState) -> Result<LogicalPlan
     folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()
 }
 
-/// Spares most writes a second analysis.
-fn may_change(plan: &LogicalPlan) -> Result<bool> {
+/// Whether the plan's rows may have other types than its schema says. It spares most writes a second analysis.
+///
+/// # Errors
+/// Only what walking a plan can raise.
+#[doc(hidden)]
+pub fn may_change(plan: &LogicalPlan) -> Result<bool> {
     let is_unsettled = |part: &Expr| {
         Ok(matches!(part, Expr::Case(_)) || matches!(part, Expr::ScalarFunction(call) if call.name() == "round"))
     };

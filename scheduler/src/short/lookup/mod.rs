@@ -17,14 +17,17 @@ mod template;
 use std::sync::Arc;
 
 use ancho_common::{error::Result, sql_text::Shape, trace::Span};
+use ancho_control::state::Executor;
 use ancho_frontend::{
     request::RequestContext,
     service::{PreparedStatement, QueryStream, StatementKind},
 };
+use ancho_proto::v1::{GetLookup, GetResult};
 use arrow::array::RecordBatch;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::stream;
 
+pub(super) use self::run::{MAX_LIGHT_BYTES, declined, target};
 use self::{owners::Owners, run::Run, template::Template};
 use super::{Runner, count};
 
@@ -71,6 +74,12 @@ impl Lookups {
         let schema = Arc::clone(&template.schema);
         let stream = RecordBatchStreamAdapter::new(Arc::clone(&schema), stream::iter(batches.into_iter().map(Ok)));
         Ok(Some(QueryStream { schema, stream: Box::pin(stream) }))
+    }
+
+    /// The results of look-ups that another short path has made, each for its owner. They come in any order.
+    pub(super) async fn get(&self, lookups: Vec<(&Executor, GetLookup)>) -> Option<Vec<GetResult>> {
+        let tagged = lookups.into_iter().map(|(owner, lookup)| (owner, 0, lookup)).collect();
+        Some(run::ask(&self.owners, tagged).await?.into_iter().map(|(_, result)| result).collect())
     }
 
     /// For `EXPLAIN`.

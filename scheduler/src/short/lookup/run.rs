@@ -23,7 +23,7 @@ use crate::short::Runner;
 /// Bound rows whose look-ups are sent together.
 const ROWS_AT_ONCE: usize = 64;
 /// Larger replies are worked on by the compute runtime.
-const MAX_LIGHT_BYTES: usize = 64 << 10;
+pub(crate) const MAX_LIGHT_BYTES: usize = 64 << 10;
 /// Results are held until the last bound row has its own, so that the ordinary path can still take over.
 const MAX_HELD_BYTES: usize = 32 << 20;
 
@@ -70,34 +70,21 @@ impl<'a> Run<'a> {
     async fn fetch(&self, values: &[Vec<ScalarValue>]) -> Option<Vec<Vec<GetResult>>> {
         let mut found = vec![Vec::new(); values.len()];
         let Some(scan) = &self.template.plan.scan else { return Some(found) };
-        let (mut rows, mut answers) = (Vec::new(), Vec::new());
-        for call in self.calls(scan, values)? {
-            rows.push(call.rows);
-            answers.push(self.owners.get(call.owner, call.lookups));
-        }
-        for (rows, results) in rows.into_iter().zip(join_all(answers).await) {
-            rows.into_iter().zip(results?).for_each(|(row, result)| found[row].push(result));
+        for (row, result) in ask(self.owners, self.lookups(scan, values)?).await? {
+            found[row].push(result);
         }
         Some(found)
     }
 
-    fn calls(&self, scan: &KeyedScan, values: &[Vec<ScalarValue>]) -> Option<Vec<Call<'a>>> {
-        let table = self.state.tables.get(&scan.table)?;
-        let (mut full, mut open) = (Vec::new(), BTreeMap::<&ExecutorId, Call<'a>>::new());
+    /// Each look-up with its owner and its row of values.
+    fn lookups(&self, scan: &KeyedScan, values: &[Vec<ScalarValue>]) -> Option<Vec<(&'a Executor, usize, GetLookup)>> {
+        let (table, mut lookups) = (self.state.tables.get(&scan.table)?, Vec::new());
         for (row, values) in values.iter().enumerate() {
             for (partition, keys) in scan.split(table, values).ok()? {
-                let owner = self.reader(partition)?;
-                let call =
-                    open.entry(&owner.id).or_insert_with(|| Call { owner, rows: Vec::new(), lookups: Vec::new() });
-                call.rows.push(row);
-                call.lookups.push(scan.shape.request(target(partition), &keys).ok()?);
-                if call.lookups.len() == MAX_LOOKUPS {
-                    full.extend(open.remove(&owner.id));
-                }
+                lookups.push((self.reader(partition)?, row, scan.shape.request(target(partition), &keys).ok()?));
             }
         }
-        full.extend(open.into_values());
-        Some(full)
+        Some(lookups)
     }
 
     /// The first owner that serves, since the primary has a commit first. Of several, one that is not avoided.
@@ -112,7 +99,34 @@ impl<'a> Run<'a> {
     }
 }
 
-pub(super) fn target(partition: &Partition) -> Target {
+/// Sends look-ups to their owners in few calls. Each result comes with the number that its look-up had.
+pub(super) async fn ask(
+    owners: &Owners,
+    lookups: Vec<(&Executor, usize, GetLookup)>,
+) -> Option<Vec<(usize, GetResult)>> {
+    let (mut calls, mut open) = (Vec::<Call<'_>>::new(), BTreeMap::<&ExecutorId, Call<'_>>::new());
+    for (owner, row, lookup) in lookups {
+        let call = open.entry(&owner.id).or_insert_with(|| Call { owner, rows: Vec::new(), lookups: Vec::new() });
+        call.rows.push(row);
+        call.lookups.push(lookup);
+        if call.lookups.len() == MAX_LOOKUPS {
+            calls.extend(open.remove(&owner.id));
+        }
+    }
+    calls.extend(open.into_values());
+    let (mut rows, mut answers) = (Vec::new(), Vec::new());
+    for call in calls {
+        rows.push(call.rows);
+        answers.push(owners.get(call.owner, call.lookups));
+    }
+    let mut found = Vec::new();
+    for (rows, results) in rows.into_iter().zip(join_all(answers).await) {
+        found.extend(rows.into_iter().zip(results?));
+    }
+    Some(found)
+}
+
+pub(crate) fn target(partition: &Partition) -> Target {
     let commit = partition.commits.iter().rev().find(|commit| commit.version == partition.version);
     let write_id = commit.map(|commit| commit.write_id);
     Target { partition: partition.id, epoch: partition.epoch, version: partition.version, write_id }
@@ -136,7 +150,7 @@ fn finish(template: &Template, values: &[Vec<ScalarValue>], found: &[Vec<GetResu
     joined(results)
 }
 
-pub(super) fn declined<T>(outcome: Result<T>) -> Option<T> {
+pub(crate) fn declined<T>(outcome: Result<T>) -> Option<T> {
     outcome.inspect_err(|error| tracing::debug!(%error, "a look-up takes the ordinary path")).ok()
 }
 

@@ -3,6 +3,7 @@
 //! Unlike sqlparser's tokenizer it allocates nothing, so it can run before the size limits are checked, and it accepts
 //! incomplete input. `verb` has the table of statements, and `text` the scan of a request's statement.
 mod filter_shape;
+mod list;
 mod literal;
 mod position;
 mod script;
@@ -14,6 +15,7 @@ mod verb;
 #[doc(hidden)]
 pub use self::{
     filter_shape::{FilterShape, is_search_pattern},
+    list::List,
     literal::Literal,
     position::position_of,
     script::{TransactionWord, statements, transaction_word},

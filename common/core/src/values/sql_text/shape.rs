@@ -4,24 +4,28 @@
 //! planning the [parameterized](Shape::parameterized) text.
 use std::{ops::Range, sync::Arc};
 
-use super::{Kind, Literal, Token, Verb};
+use super::{Kind, List, Literal, Token, Verb, text::MAX_SHORT_BYTES};
 
 /// A longer query without a table has no shape.
 const MAX_CONSTANT_BYTES: usize = 256;
 /// After its first word, a short statement has none of these, apart from a `GROUP` right after its table.
 const REFUSED: [&str; 8] = ["select", "join", "group", "union", "intersect", "except", "over", "of"];
+/// Nor has an `UPDATE` or `DELETE` any of these.
+const REFUSED_IN_CHANGES: [&str; 2] = ["using", "returning"];
 
 #[derive(Debug, Clone)]
 pub struct Shape {
     pub sql: Arc<str>,
     pub verb: Verb,
-    /// In the order of the text: what `WHERE` compares with, or the cells of `VALUES`.
+    /// In the order of the text: what `SET` assigns or adds, what `WHERE` compares with, or the cells of `VALUES`.
     pub literals: Vec<Literal>,
+    /// The first list of an `UPDATE` or `DELETE` that may be one of keys. Its literals are not among the others.
+    pub list: Option<List>,
     /// The highest `$n` of the text.
     pub placeholders: usize,
     /// If it may aggregate all rows of a table: the last part of that table's name.
     pub aggregated: Option<String>,
-    /// Equal for statements that differ only in `literals`, comments and the length of white space.
+    /// Equal for statements that differ only in `literals`, `list`, comments and the length of white space.
     pub key: Arc<str>,
     /// If it has an `OFFSET`: the key without that number.
     pub key_of_all_pages: Option<String>,
@@ -30,16 +34,29 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// `None` where the significant `tokens` of a `SELECT` or `INSERT` show that no short path runs it.
+    /// `None` where the significant `tokens` show that no short path runs it.
     pub(super) fn of(sql: &Arc<str>, verb: Verb, tokens: &[Token<'_>], placeholders: usize) -> Option<Self> {
-        let (mut key, mut literals, mut places) = (String::with_capacity(sql.len()), Vec::new(), Vec::new());
+        let (mut key, mut literals, mut places) =
+            (String::with_capacity(sql.len().min(MAX_SHORT_BYTES)), Vec::new(), Vec::new());
         let (mut position, mut at, mut table, mut offset) = (Position::default(), 0, None, None);
+        let mut list: Option<List> = None;
         while let Some(token) = tokens.get(at) {
             let before = at.checked_sub(1).map(|before| &tokens[before]);
             if before.is_some_and(|before| before.end() < token.start) {
                 key.push(' ');
             }
-            if position.takes_literal(before)
+            if is_change(verb)
+                && position.clause == Clause::Where
+                && list.is_none()
+                && let Some((found, length)) = List::at(sql, tokens, at)
+            {
+                at += length;
+                key.push_str(&found.key());
+                position.has_equality = true;
+                list = Some(found);
+                continue;
+            }
+            if position.takes_literal(&tokens[..at])
                 && let Some((literal, length)) = literal(sql, &tokens[at..])
                 && position.ends_literal(&tokens[at + length - 1], tokens.get(at + length))
             {
@@ -63,10 +80,18 @@ impl Shape {
             key.push_str(token.text);
             at += 1;
         }
+        if sql.len() - list.as_ref().map_or(0, |list| list.place.len()) > MAX_SHORT_BYTES {
+            return None;
+        }
+        if let Some(list) = list.as_mut().filter(|list| !list.is_bound()) {
+            let first = placeholders + literals.len();
+            list.parameters = first..first + list.parameters.len();
+        }
         let may_aggregate = position.clause == Clause::Groups || (position.clause == Clause::From && sql.contains('('));
         let aggregated = table.filter(|_| may_aggregate).map(str::to_owned);
         let may_be_short = match (verb, position.clause) {
             (Verb::Insert, clause) => clause != Clause::Start,
+            (Verb::Update | Verb::Delete, _) => position.has_equality,
             (_, Clause::Start) => sql.len() <= MAX_CONSTANT_BYTES && !sql.contains('('),
             _ => position.has_equality || aggregated.is_some(),
         };
@@ -74,6 +99,7 @@ impl Shape {
             sql: sql.clone(),
             verb,
             literals,
+            list,
             placeholders,
             aggregated,
             key_of_all_pages: offset.map(|(start, end)| format!("{}?{}", &key[..start], &key[end..])),
@@ -82,16 +108,24 @@ impl Shape {
         })
     }
 
-    /// The text with placeholders for its literals, numbered after its own.
+    /// The text with placeholders for its literals, numbered after its own, and then for one item of its list.
     pub fn parameterized(&self) -> String {
-        let (mut text, mut copied) = (String::with_capacity(2 * self.sql.len()), 0);
-        for (index, place) in self.places.iter().enumerate() {
+        let numbered = self.places.iter().zip(self.placeholders + 1..);
+        let mut replaced: Vec<_> = numbered.map(|(place, number)| (place, format!("${number}"))).collect();
+        replaced.extend(self.list.as_ref().map(|list| (&list.place, list.parameterized())));
+        replaced.sort_by_key(|(place, _)| place.start);
+        let (mut text, mut copied) = (String::new(), 0);
+        for (place, parameters) in replaced {
             text.push_str(&self.sql[copied..place.start]);
-            text.push_str(&format!("${}", self.placeholders + 1 + index));
+            text.push_str(&parameters);
             copied = place.end;
         }
         text + &self.sql[copied..]
     }
+}
+
+fn is_change(verb: Verb) -> bool {
+    matches!(verb, Verb::Update | Verb::Delete)
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -99,6 +133,7 @@ enum Clause {
     #[default]
     Start,
     From,
+    Set,
     Where,
     /// `GROUP BY` without a `WHERE`, and what follows it.
     Groups,
@@ -124,7 +159,11 @@ impl Position {
         self.open.last() == Some(&true) && before.is_some_and(|before| matches!(before.text, "(" | ","))
     }
 
-    fn takes_literal(&self, before: Option<&Token<'_>>) -> bool {
+    fn takes_literal(&self, passed: &[Token<'_>]) -> bool {
+        if self.clause == Clause::Set {
+            return self.open.is_empty() && awaits_value(passed);
+        }
+        let before = passed.last();
         let is_compared = self.at_bound || before.is_some_and(|before| matches!(before.text, "=" | "<" | ">"));
         self.in_list(before) || (self.clause == Clause::Where && is_compared)
     }
@@ -134,6 +173,7 @@ impl Position {
         next.is_none_or(|next| {
             matches!(next.text, ")" | "," | ";")
                 || (self.clause == Clause::Where && next.kind == Kind::Word && last.end() < next.start)
+                || (self.clause == Clause::Set && next.is("where") && last.end() < next.start)
         })
     }
 
@@ -155,14 +195,30 @@ impl Position {
             _ if token.kind != Kind::Word || before.is_none() => {}
             (_, Clause::From) if token.is("group") => self.clause = Clause::Groups,
             _ if REFUSED.iter().any(|word| token.is(word)) => return None,
+            _ if is_change(verb) && REFUSED_IN_CHANGES.iter().any(|word| token.is(word)) => return None,
             _ if !self.open.is_empty() => {}
-            (_, Clause::Start) if verb == Verb::Select && token.is("from") => self.clause = Clause::From,
+            (_, Clause::Start) if matches!(verb, Verb::Select | Verb::Delete) && token.is("from") => {
+                self.clause = Clause::From;
+            }
+            (_, Clause::Start) if verb == Verb::Update && token.is("set") => self.clause = Clause::Set,
+            (_, Clause::Set) if token.is("from") => return None,
             (_, Clause::Start) if verb == Verb::Insert && token.is("values") => self.clause = Clause::Values,
-            (_, Clause::From) if token.is("where") => self.clause = Clause::Where,
+            (_, Clause::From | Clause::Set) if token.is("where") => self.clause = Clause::Where,
             (_, Clause::Values) => self.clause = Clause::AfterValues,
             _ => {}
         }
         Some(())
+    }
+}
+
+/// Whether the tokens end in `a =`, `a = a +` or `a = a -`.
+fn awaits_value(passed: &[Token<'_>]) -> bool {
+    match passed {
+        [.., last] if last.text == "=" => true,
+        [.., column, equals, operand, sign] => {
+            equals.text == "=" && matches!(sign.text, "+" | "-") && column.text == operand.text
+        }
+        _ => false,
     }
 }
 
@@ -191,10 +247,7 @@ pub(super) fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::text::{MAX_SHORT_BYTES, Text},
-        *,
-    };
+    use super::{super::text::Text, *};
 
     fn shape(sql: &str) -> Option<Shape> {
         Text::new(sql).shape().cloned()
@@ -224,6 +277,11 @@ mod tests {
             ),
             ("INSERT INTO t (a, b) VALUES (1, 'x'), (f(2), -3)", "INSERT INTO t (a, b) VALUES ($1, $2), (f(2), $3)"),
             ("INSERT INTO t VALUES (1) RETURNING a, (2)", "INSERT INTO t VALUES ($1) RETURNING a, (2)"),
+            ("DELETE FROM t WHERE k IN (1, 2) AND v > 3", "DELETE FROM t WHERE k IN ($1, $2) AND v > $3"),
+            (
+                "UPDATE t SET a = -1, b = b - 2, c = a + 3, d = 4 * d, e = f(5), g = 'x' WHERE k = 6",
+                "UPDATE t SET a = $1, b = b - $2, c = a + 3, d = 4 * d, e = f(5), g = $3 WHERE k = $4",
+            ),
         ] {
             assert_eq!(shape(sql).unwrap().parameterized(), expected);
         }
@@ -267,7 +325,13 @@ mod tests {
     fn other_statements_have_no_shape() {
         for sql in [
             "",
-            "DELETE FROM t WHERE k = 1",
+            "DELETE FROM t",
+            "DELETE FROM t WHERE k > 1",
+            "DELETE FROM t USING u WHERE k = 1",
+            "DELETE FROM t WHERE k = 1 RETURNING v",
+            "UPDATE t SET v = 1",
+            "UPDATE t SET v = 1 FROM u WHERE k = 1",
+            "UPDATE t SET v = (SELECT 1) WHERE k = 1",
             "SELECT * FROM t",
             "(SELECT * FROM t WHERE k = 1)",
             "SELECT * FROM t WHERE k >= 1",

@@ -8,8 +8,11 @@ use std::{
 use super::{Kind, Scanner, Shape, Token, Verb, system_tables};
 use crate::runtime::error::{Error, Result};
 
-/// A longer text has no shape, and is not searched for its tables.
+/// A longer text has no shape, and is not searched for its tables. A [list](super::List) of keys does not count.
 pub(super) const MAX_SHORT_BYTES: usize = 16 << 10;
+/// The limits of a text with such a list.
+const MAX_CHANGE_BYTES: usize = 1 << 20;
+const MAX_TOKENS: usize = 1 << 17;
 const RETURNING: &str = "returning";
 
 /// A scanned statement. Clones share it.
@@ -33,8 +36,9 @@ struct Found {
 impl Text {
     pub fn new(sql: &str) -> Self {
         let (sql, verb) = (Arc::<str>::from(sql), Verb::of(sql));
-        // This runs on a network thread, and a long list of literals has nothing to find.
+        // This runs on a network thread, and a long list of rows has nothing to find.
         let is_scanned = sql.len() <= MAX_SHORT_BYTES
+            || may_have_shape(&sql, verb)
             || sql.contains('?')
             || sql.contains('$')
             || sql.as_bytes().windows(RETURNING.len()).any(|word| word.eq_ignore_ascii_case(RETURNING.as_bytes()));
@@ -111,8 +115,16 @@ impl Deref for Text {
     }
 }
 
+fn may_have_shape(sql: &str, verb: Verb) -> bool {
+    match verb {
+        Verb::Select | Verb::Insert => sql.len() <= MAX_SHORT_BYTES,
+        Verb::Update | Verb::Delete => sql.len() <= MAX_CHANGE_BYTES,
+        _ => false,
+    }
+}
+
 fn scan(sql: &Arc<str>, verb: Verb) -> Found {
-    let mut is_short = sql.len() <= MAX_SHORT_BYTES && matches!(verb, Verb::Select | Verb::Insert);
+    let mut is_short = may_have_shape(sql, verb);
     let (mut found, mut tokens, mut after_dollar) = (Found::default(), Vec::with_capacity(32), false);
     for token in Scanner::DEFAULT.tokens(sql) {
         if after_dollar {
@@ -121,7 +133,7 @@ fn scan(sql: &Arc<str>, verb: Verb) -> Found {
         after_dollar = token.kind == Kind::Parameter;
         found.has_question_marks |= token.text == "?";
         found.may_return |= token.is(RETURNING);
-        is_short = is_short && is_clear(&token, tokens.last());
+        is_short = is_short && tokens.len() < MAX_TOKENS && is_clear(&token, tokens.last());
         if is_short && !token.is_blank() {
             tokens.push(token);
         }

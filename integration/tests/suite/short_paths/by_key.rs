@@ -1,0 +1,183 @@
+//! `UPDATE` and `DELETE` by primary key, against the ordinary path on a second table. The metrics tell which path ran.
+use std::sync::Arc;
+
+use ancho_integration::{
+    Client,
+    cluster::processes::{ProcessBuilder, Processes},
+    run, turns,
+};
+use anyhow::{Context, Result, ensure};
+use arrow::{
+    array::{ArrayRef, Int64Array, ListArray, RecordBatch, StringArray},
+    datatypes::Int64Type,
+};
+use futures::future::{join, join_all};
+
+use super::inserts::{lines, outcome};
+
+const UPDATES: &str = r#"ancho_short_path_statements_total{kind="update"}"#;
+const DELETES: &str = r#"ancho_short_path_statements_total{kind="delete"}"#;
+const SHORT: bool = true;
+const ORDINARY: bool = false;
+
+/// `@` stands for a schema.
+const SETUP: [&str; 7] = [
+    "CREATE SCHEMA @",
+    "CREATE TABLE @.t (k BIGINT PRIMARY KEY, n SMALLINT, price DECIMAL(6, 2), note TEXT) PARTITION BY (bucket(3, k))",
+    "INSERT INTO @.t SELECT value, 1, 2.5, 'new' FROM range(0, 2000)",
+    "CREATE TABLE @.c (a TEXT, b INT, v INT CHECK (v < 100), w INT UNIQUE, PRIMARY KEY (a, b)) PARTITION BY (a)",
+    "INSERT INTO @.c SELECT CASE WHEN value < 20 THEN 'x' ELSE 'y' END, value % 20, 0, value FROM range(0, 40)",
+    "CREATE TABLE @.u (k UUID PRIMARY KEY, other UUID)",
+    "INSERT INTO @.u VALUES ('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', NULL)",
+];
+
+/// A statement, its count or SQLSTATE, and its path.
+const STATEMENTS: [(&str, Result<i64, &str>, bool); 27] = [
+    ("DELETE FROM @.t WHERE k = 1", Ok(1), SHORT),
+    ("DELETE FROM @.t WHERE k = 1", Ok(0), SHORT),
+    ("DELETE FROM @.t r WHERE r.k = 2 OR r.k = 3 OR r.k = 2", Ok(2), SHORT),
+    ("DELETE FROM @.t WHERE k IN (3, 4, 5, 5, 6, 7, 8, 9, -1, 5000)", Ok(6), SHORT),
+    ("DELETE FROM @.t WHERE k = ANY(ARRAY[10, 11]) OR k = 12", Ok(3), SHORT),
+    ("UPDATE @.t SET note = 'it''s', n = -7 WHERE k = 20", Ok(1), SHORT),
+    ("UPDATE @.t SET n = n + 5, price = price - 0.25 WHERE k IN (20, 21, 1)", Ok(2), SHORT),
+    ("UPDATE @.t SET note = upper(note), n = NULL WHERE k IN (22, 21) AND n = 1", Ok(1), SHORT),
+    ("DELETE FROM @.t WHERE k IN (20, 21, 22, 23, 24, 25, 26, 27, 28) AND n = 1 AND k <> 23", Ok(5), SHORT),
+    ("UPDATE @.t SET k = 1 WHERE k = 30", Ok(1), SHORT),
+    ("UPDATE @.t SET k = 1 WHERE k = 31", Err("23505"), ORDINARY),
+    ("UPDATE @.t SET n = n + 32767 WHERE k = 31", Err("22003"), ORDINARY),
+    ("UPDATE @.t SET price = 1.005 WHERE k = 31", Ok(1), ORDINARY),
+    ("UPDATE @.t SET n = CASE WHEN n > 0 THEN 1 ELSE 2.5 END WHERE k = 32", Ok(1), ORDINARY),
+    ("DELETE FROM @.t WHERE k = 33 AND n IN (1, 2, 3, 4, 5, 6, 7, 8, 9)", Ok(1), ORDINARY),
+    ("DELETE FROM @.t WHERE k = 34 AND NOT k IN (31, 32, 33, 34, 35, 36, 37, 38, 39)", Ok(0), ORDINARY),
+    ("DELETE FROM @.t WHERE k = 34 OR n = 6", Ok(2), ORDINARY),
+    ("DELETE FROM @.c WHERE a = 'x' AND b IN (0, 1, 2, 3, 4, 5, 6, 7, 8, 99)", Ok(9), SHORT),
+    (
+        "DELETE FROM @.c WHERE (a, b) IN (('x', 8), ('x', 9), ('y', 0), ('y', 1), ('y', 2), ('y', 3), ('y', 4), \
+         ('z', 10), ('y', 5))",
+        Ok(7),
+        SHORT,
+    ),
+    ("UPDATE @.c SET v = v + 99 WHERE a IN ('x', 'y') AND b = 10", Ok(2), SHORT),
+    ("UPDATE @.c SET v = v + 99 WHERE a IN ('x', 'y') AND b = 10", Err("23514"), ORDINARY),
+    ("UPDATE @.c SET w = 39 WHERE a = 'x' AND b = 11", Err("23505"), ORDINARY),
+    ("UPDATE @.c SET w = 0, a = 'z' WHERE a = 'x' AND b = 11", Ok(1), SHORT),
+    ("DELETE FROM @.c WHERE b = 12", Ok(2), ORDINARY),
+    (
+        "UPDATE @.u SET other = 'ABABABAB-ABAB-ABAB-ABAB-ABABABABABAB' \
+         WHERE k = ANY(ARRAY['A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'])",
+        Ok(1),
+        SHORT,
+    ),
+    ("UPDATE @.u SET other = 'no UUID' WHERE k = 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'", Err("22018"), ORDINARY),
+    ("DELETE FROM @.u WHERE k = 'no UUID'", Err("22018"), ORDINARY),
+];
+
+struct Paths<'a> {
+    cluster: &'a Processes,
+    short: Client,
+    ordinary: Client,
+}
+
+impl Paths<'_> {
+    async fn taken(&self) -> Result<f64> {
+        Ok(self.cluster.scheduler_metrics([UPDATES, DELETES]).await?.iter().sum())
+    }
+
+    async fn check(
+        &self,
+        sql: &str,
+        row: Option<RecordBatch>,
+        expected: Result<i64, &str>,
+        is_short: bool,
+    ) -> Result<()> {
+        let before = self.taken().await?;
+        for (client, schema) in [(&self.short, "a"), (&self.ordinary, "b")] {
+            let sql = sql.replace('@', schema);
+            let found = outcome(match row.clone() {
+                Some(row) => client.update_bound(&sql, row).await,
+                None => client.update(&sql).await,
+            });
+            ensure!(found == expected, "{sql}: {found:?}");
+        }
+        let counted = self.taken().await? - before;
+        ensure!(counted == f64::from(u8::from(is_short)), "{sql}: {counted} short statements");
+        Ok(())
+    }
+}
+
+#[test]
+fn changes_by_key_do_what_the_ordinary_path_does() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().schedulers(1).executors(2).start().await?;
+        let paths = Paths { cluster: &cluster, short: cluster.client(0)?, ordinary: cluster.client(0)? };
+        paths.ordinary.update("SET short_paths = off").await?;
+        for sql in SETUP.iter().flat_map(|sql| ["a", "b"].map(|schema| sql.replace('@', schema))).collect::<Vec<_>>() {
+            paths.ordinary.update(&sql).await.context(sql.clone())?;
+        }
+        for (sql, expected, is_short) in STATEMENTS {
+            paths.check(sql, None, expected, is_short).await?;
+        }
+        lists_and_parameters(&paths).await?;
+        for client in [&paths.short, &paths.ordinary] {
+            client.update("SET dialect = 'postgresql'").await?;
+        }
+        let sql = "UPDATE @.t SET n = n - 3, price = price + 1.5, note = 'x' WHERE k = 60";
+        paths.check(sql, None, Ok(1), SHORT).await?;
+        for table in ["t", "c", "u"] {
+            let (a, b) = (format!("SELECT * FROM a.{table}"), format!("SELECT * FROM b.{table}"));
+            assert_eq!(lines(&paths.short, &a).await?, lines(&paths.short, &b).await?);
+        }
+        let changed = lines(&paths.short, "SELECT * FROM a.t WHERE k IN (1, 20, 22, 60)").await?;
+        assert_eq!(changed, ["1 1 2.50 new", "20 -2 2.25 it's", "22 NULL 2.50 NEW", "60 -2 4.00 x"]);
+        a_request_is_applied_once(&paths).await?;
+        concurrent_changes_lose_nothing(&cluster.client(0)?).await?;
+        cluster.stop().await
+    });
+}
+
+async fn lists_and_parameters(paths: &Paths<'_>) -> Result<()> {
+    let row =
+        |columns: Vec<ArrayRef>| RecordBatch::try_from_iter(["$1", "$2", "$3"].into_iter().zip(columns)).map(Some);
+    let list =
+        |keys: Vec<Option<i64>>| Arc::new(ListArray::from_iter_primitive::<Int64Type, _, _>([Some(keys)])) as ArrayRef;
+    let number = |value: i64| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
+
+    let sql = "DELETE FROM @.t WHERE k = ANY($1)";
+    paths.check(sql, row(vec![list(vec![Some(40), Some(41), Some(-5)])])?, Ok(2), SHORT).await?;
+    paths.check(sql, row(vec![list(vec![Some(42), None])])?, Ok(1), ORDINARY).await?;
+    let values = vec![number(3), Arc::new(StringArray::from(vec![None::<&str>])) as ArrayRef, number(50)];
+    paths.check("UPDATE @.t SET n = n + $1, note = $2 WHERE k = $3", row(values)?, Ok(1), SHORT).await?;
+
+    // More keys than another look-up may have, in a text that is too long for other shapes.
+    let keys: Vec<String> = (500..4500).map(|key| key.to_string()).collect();
+    paths.check(&format!("DELETE FROM @.t WHERE k IN ({})", keys.join(", ")), None, Ok(1500), SHORT).await
+}
+
+async fn a_request_is_applied_once(paths: &Paths<'_>) -> Result<()> {
+    let (client, before) = (paths.short.clone().with_header("x-ancho-request-id", "once")?, paths.taken().await?);
+    for _ in 0..2 {
+        assert_eq!(client.update("UPDATE a.t SET n = n + 1 WHERE k = 70").await?, 1);
+    }
+    assert_eq!(lines(&paths.short, "SELECT n FROM a.t WHERE k = 70").await?, ["2"]);
+    assert_eq!(paths.taken().await? - before, 1.0);
+    Ok(())
+}
+
+async fn concurrent_changes_lose_nothing(client: &Client) -> Result<()> {
+    let adding: Vec<_> = (0..6).map(|_| client.update("UPDATE a.t SET n = n + 1 WHERE k IN (80, 81)")).collect();
+    for changed in join_all(adding).await {
+        assert_eq!(changed?, 2);
+    }
+    assert_eq!(lines(client, "SELECT n FROM a.t WHERE k IN (80, 81)").await?, ["7", "7"]);
+
+    // Each changes the row that the other passes over. In either order, the second then changes both.
+    for key in [90, 92, 94] {
+        client.update(&format!("UPDATE a.t SET n = 2 WHERE k = {key}")).await?;
+        let flip = |from, to| format!("UPDATE a.t SET n = {to} WHERE k IN ({key}, {}) AND n = {from}", key + 1);
+        let (up, down) = (flip(1, 2), flip(2, 1));
+        let (up, down) = join(client.update(&up), client.update(&down)).await;
+        assert_eq!(up? + down?, 3);
+    }
+    Ok(())
+}

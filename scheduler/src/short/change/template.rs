@@ -1,0 +1,118 @@
+//! What the ordinary planner makes of the shape of an `UPDATE` or `DELETE`.
+use std::{ops::Range, sync::Arc};
+
+use ancho_common::{
+    error::Result,
+    plan::changes::WriteForm,
+    release::ClusterVersion,
+    sql_text::{Shape, Text},
+};
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_frontend::request::RequestContext;
+use ancho_planner::{
+    attempt::Attempt, catalog::federation::writable, lookup::ChangePlan, options::PlanOptions, reuse::basis::Basis,
+};
+use ancho_sql::{dialect::assign_columns, logical::result_types::may_change, passes::of_query};
+use arrow::datatypes::SchemaRef;
+
+use crate::{
+    context::StatementContext,
+    permit::Need,
+    short::{Examined, Runner},
+    statements::{
+        dml::{Change, Planned, with_typed_parameters},
+        prepare::parameter_schema,
+        statement::Statement,
+    },
+    write::fitted_to,
+};
+
+#[derive(Debug)]
+pub(super) struct Template {
+    pub(super) table: TableName,
+    pub(super) form: WriteForm,
+    pub(super) plan: ChangePlan,
+    /// Those of the statement, then its literals, then one item of a list of literals.
+    pub(super) parameters: SchemaRef,
+    /// Whether new rows are checked or completed, which plans and runs queries.
+    pub(super) has_constraints: bool,
+    needs: Vec<Need>,
+}
+
+/// The parameters of a parameterized text.
+struct Parameters {
+    count: usize,
+    listed: Range<usize>,
+}
+
+impl Template {
+    /// The template that the user may run, with the newest state, on which it holds.
+    pub(super) async fn of(
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape,
+    ) -> Result<Option<(Arc<Self>, Arc<ClusterState>)>> {
+        // Before that version, an executor may not look up row IDs.
+        if runner.engine.node().state().cluster_version() < ClusterVersion::V4 {
+            return Ok(None);
+        }
+        let listed = shape.list.as_ref().map_or(0..0, |list| list.parameters.clone());
+        let parameters = Parameters { count: listed.end.max(shape.placeholders + shape.literals.len()), listed };
+        let found = runner.template(context, shape, move |engine, text, state| async move {
+            Box::pin(examine(&engine, &text, parameters, &state)).await
+        });
+        Ok(found.await?.filter(|(found, state)| StatementContext::permits(context, &found.needs, state)))
+    }
+}
+
+/// An error or `None` if nothing lasting was found out: the table is missing, or the user may not change it.
+async fn examine(
+    engine: &StatementContext,
+    text: &str,
+    parameters: Parameters,
+    state: &Arc<ClusterState>,
+) -> Result<Option<Examined<Template>>> {
+    let Ok(statement) = engine.parse(&Text::new(text), state) else { return Ok(Some((Basis::default(), None))) };
+    let Statement::Change(change) = &statement else { return Ok(Some((Basis::default(), None))) };
+    let table = writable(state, &change.table()?)?;
+    let Some(basis) = Basis::of(state, engine.scope(), vec![table.name.clone()]) else { return Ok(None) };
+    // The writes of a dataset may be refused, or go to its source.
+    if table.primary_key.is_empty() || table.dataset.is_some() {
+        return Ok(Some((basis, None)));
+    }
+    engine.admit(&statement).await?;
+    let attempt = engine.attempt(state, PlanOptions::default())?;
+    let needs = StatementContext::needs_of(&statement, state)?;
+    let template = Box::pin(plan(engine, &attempt, (change, &table), parameters, needs)).await;
+    Ok(Some((basis, template)))
+}
+
+async fn plan(
+    engine: &StatementContext,
+    attempt: &Attempt,
+    (change, table): (&Change, &Arc<Table>),
+    Parameters { count, listed }: Parameters,
+    needs: Vec<Need>,
+) -> Option<Template> {
+    let Planned::Changes(form, query) = change.plan(table).ok()? else { return None };
+    let statement = of_query(query).ok()?;
+    let query = attempt.logical(statement, None).await.ok()?;
+    let query = with_typed_parameters(query, table).ok()?;
+    let parameters = parameter_schema(&query).ok()?;
+    // Proves that the parser saw each literal where the shape did.
+    let are_numbered =
+        parameters.fields().iter().map(|field| field.name().clone()).eq((1..=count).map(|n| format!("${n}")));
+    // The casts to the table's columns depend on types that only values settle.
+    if !are_numbered || may_change(&query).ok()? {
+        return None;
+    }
+    let adds_rows = form != WriteForm::Deletes;
+    let rows = match adds_rows && engine.dialect().is_postgresql() {
+        true => assign_columns(query.clone(), table.schema.0.fields()).ok()?,
+        false => query.clone(),
+    };
+    let rows = fitted_to(rows, table, form).ok()?;
+    let plan = ChangePlan::of(attempt.session(), (&query, rows), (parameters.as_ref(), listed), table)?;
+    let has_constraints = adds_rows && (table.generates() || !table.constraints().ok()?.named.is_empty());
+    Some(Template { table: table.name.clone(), form, plan, parameters, has_constraints, needs })
+}
