@@ -42,6 +42,7 @@ use crate::lookup_index::definition;
 use crate::lookup_index::record::{RunRecord, StoredRun};
 use crate::metastore::{Committed, Metastore, SyncGroup};
 use crate::options::{PartitionIdentity, PartitionOptions, WriteOptions, from_ms, to_ms};
+use crate::row_order::automatic::AutomaticOrder;
 use crate::schema::TableSchema;
 use crate::schema::check::check_schema;
 use crate::state::{NoSuchVersion, State};
@@ -69,6 +70,8 @@ pub(crate) struct Inner {
     pub(crate) metastore: Arc<Mutex<Metastore>>,
     pub(crate) log: Arc<SyncGroup>,
     pub(crate) state: Mutex<State>,
+    /// No other lock is taken while it is held.
+    pub(crate) order: Mutex<AutomaticOrder>,
     /// Runs of indexes.
     pub(crate) lookup: Catalog,
     /// The local files that a reader or a verification has found corrupt. Not locked together with `state`.
@@ -243,6 +246,7 @@ impl Partition {
             None => None,
         };
         let (keys_repeat, log) = (metastore.keys_repeat()?, Arc::clone(metastore.log()));
+        let order = AutomaticOrder::new(metastore.learned_order()?, options.clock.now_ms());
         drop(metastore);
         let partition = Self {
             inner: Arc::new(Inner {
@@ -254,6 +258,7 @@ impl Partition {
                 log,
                 metastore: shared,
                 state: Mutex::new(state),
+                order: Mutex::new(order),
                 read_only,
                 damage: Mutex::default(),
                 corrupt_cold: Mutex::default(),

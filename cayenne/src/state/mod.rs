@@ -2,8 +2,9 @@
 
 pub(crate) mod carry;
 mod change;
-mod moved;
+pub(crate) mod moved;
 pub(crate) mod records;
+pub(crate) mod row_map;
 mod transaction;
 mod vectors;
 
@@ -12,6 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use datafusion::common::Statistics;
+use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use self::records::{Loaded, WriteRecord};
@@ -122,6 +124,15 @@ impl VisibleFile {
         self.deleted.as_ref().map_or(0, |vector| vector.rows())
     }
 
+    /// The rows that an older view of the same file still has.
+    pub(crate) fn deleted_since(&self, older: &Self) -> RoaringTreemap {
+        let mut deleted = self.deleted.as_ref().map(|vector| vector.positions().clone()).unwrap_or_default();
+        if let Some(before) = &older.deleted {
+            deleted -= before.positions();
+        }
+        deleted
+    }
+
     pub(crate) fn rows(&self) -> u64 {
         self.file.summary.rows.saturating_sub(self.deleted_rows())
     }
@@ -204,6 +215,8 @@ pub(crate) struct State {
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
     carriers: carry::Carriers,
+    /// Whether the metastore may store superseded deletion vectors as differences.
+    pub(crate) stores_differences: bool,
     current: VersionView,
     /// Making a view again visits every retained file.
     recent: VecDeque<VersionView>,
@@ -289,6 +302,7 @@ impl State {
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
             carriers: carry::Carriers::default(),
+            stores_differences: false,
             current,
             recent: VecDeque::new(),
         })

@@ -17,7 +17,7 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
 use arrow::{array::AsArray, compute::concat_batches};
 use cayenne::{
     CompactionOptions, CompactionResources, Error, Failpoints, InstallOptions, Outcome, Partition, PartitionManifest,
-    PartitionOptions, PinnedVersion, Retention, ScanRequest, Step, WriteMode, WriteOptions, scan,
+    PartitionOptions, PinnedVersion, Retention, RowOrder, ScanRequest, Step, WriteMode, WriteOptions, scan,
 };
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -149,6 +149,10 @@ impl World {
             target_file_bytes: 16 << 10,
             retention: Retention { versions: 0, grace: Duration::from_secs(60) },
             compaction: CompactionOptions { trigger_files: 3, ..CompactionOptions::default() },
+            row_order: match self.random >> 63 {
+                0 => RowOrder::Arrival,
+                _ => RowOrder::Sorted(vec!["value".to_owned()]),
+            },
             indexes: vec![vec!["value".to_owned()]],
             failpoints: Some(Arc::clone(&self.trap) as Arc<dyn Failpoints>),
             ..PartitionOptions::default()
@@ -176,7 +180,9 @@ impl World {
     }
 
     fn partition(&self) -> Partition {
-        self.partition.clone().unwrap()
+        let partition = self.partition.clone().unwrap();
+        partition.store_vector_differences();
+        partition
     }
 
     /// New rows; now and then more than fit into a block or a file.

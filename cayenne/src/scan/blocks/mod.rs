@@ -6,16 +6,18 @@
 //! * [`exec`]: the plan node, whose files [`cut`] divides among its streams;
 //! * [`balance`]: lets a stream that has ended take over zones of a busy one;
 //! * [`stream`]: goes through the files and cuts batches, following the dynamic filters in [`hints`];
-//! * [`cursor`]: orders, prunes and filters the zones of one file;
+//! * [`count`]: takes its place if only the number of rows is wanted;
+//! * [`cursor`]: orders, prunes and filters the zones of one file, starting from their [`visible`] rows;
 //! * [`condition`]: turns predicates into tests, which [`select`] applies to a zone; [`like`] is a faster `LIKE`;
 //! * [`file`]: gets a file's chunks from the cache or reads them;
-//! * [`layout`] and [`zone_map`]: where they are, and their bounds;
+//! * [`layout`] and [`zone_map`]: where they are, and their bounds, which `zone_bounds` gives to compaction;
 //! * [`decode`]: the columns that Vortex decodes;
 //! * [`bytes`]: reads from memory, disk or the cold tier.
 
 mod balance;
 mod bytes;
 mod condition;
+mod count;
 mod cursor;
 mod cut;
 mod decode;
@@ -26,6 +28,8 @@ mod layout;
 mod like;
 mod select;
 mod stream;
+mod visible;
+mod zone_bounds;
 mod zone_map;
 
 use std::collections::BTreeSet;
@@ -47,6 +51,8 @@ use super::{Predicates, ScanRequest};
 use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;
+
+pub(crate) use self::zone_bounds::zone_bounds;
 
 /// In which form a scan works on columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,6 @@ use ancho_semantics::{
     dialect::time::{untyped, zones},
     functions::{json, uuids},
 };
-use arrow::datatypes::DataType;
 use datafusion::{
     common::TableReference,
     functions::{core::overlay, datetime::date_part, unicode},
@@ -28,12 +27,13 @@ use super::{
     Binder, SqlFunction,
     error::{Result, invalid, unsupported},
     expr::{has, is_aggregate, is_window},
+    lists,
     literals::Numbers,
     nesting::NESTED_ALIASES,
     scope::{Scope, table_name},
 };
 use crate::{
-    ast::{shorthands, time_forms},
+    ast::{shorthands, time_forms, versions},
     dialect::calls::extract,
     syntax::{self, contains, plain},
 };
@@ -51,19 +51,11 @@ const EQUIVALENTS: [(&str, &str); 10] = [
     ("lcase", "lower"), ("locate", "strpos"), ("rand", "random"), ("strlen", "length"), ("sysdate", "now"),
     ("ucase", "upper"),
 ];
-/// DuckDB's names, under which a NULL element is not looked for.
-const IGNORE_NULLS: [&str; 3] = ["list_has_all", "list_has_any", "list_intersect"];
 /// Most SQL functions inside each other.
 const MAX_CALL_DEPTH: usize = 32;
 
 pub(super) fn arguments_of(call: &ast::Function) -> &[FunctionArg] {
     if let ast::FunctionArguments::List(list) = &call.args { &list.args } else { &[] }
-}
-
-/// Whether a list is written out, with literals other than NULL.
-fn is_list_of_values(list: &Expr) -> bool {
-    matches!(list, Expr::ScalarFunction(call) if call.name() == "make_array"
-        && call.args.iter().all(|element| element.as_literal().is_some_and(|own| !own.is_null())))
 }
 
 impl Binder<'_> {
@@ -112,12 +104,6 @@ impl Binder<'_> {
             _ if json::is_constructor(name) => self.members(name, call, scope)?,
             _ => self.arguments(name, function.signature(), call, scope)?,
         };
-        let varies =
-            |part: &Expr| matches!(part, Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_));
-        if matches!(function.name(), "date_bin" | "date_trunc") && values.iter().step_by(2).any(|own| has(own, varies))
-        {
-            self.since_v4(&format!("a column as the unit, stride or origin of {name}"))?;
-        }
         let written = || arguments_of(call).iter().map(plain);
         if time_forms::OF_ONE_TYPE.contains(&name) && written().flatten().any(|own| !matches!(own, ast::Expr::Value(_)))
         {
@@ -127,12 +113,7 @@ impl Binder<'_> {
                 }
             }
         }
-        let is_list = |value: &Expr| {
-            matches!(
-                value.get_type(scope.schema),
-                Ok(DataType::List(_) | DataType::LargeList(_) | DataType::FixedSizeList(..))
-            )
-        };
+        let is_list = |value: &Expr| lists::is_list(value, scope.schema);
         if name == "map" && !values.is_empty() && !(values.len() == 2 && values.iter().all(is_list)) {
             return self.map_of_pairs(values);
         }
@@ -140,23 +121,7 @@ impl Binder<'_> {
         self.nesting.aliases += usize::from(is_alias);
         let is_named = !is_alias || self.nesting.aliases < NESTED_ALIASES;
         let alias = is_named.then(|| self.called_as(name, function.name(), &values));
-        if IGNORE_NULLS.contains(&name)
-            && !self.is_postgresql()
-            && let [_, sought] = values.as_mut_slice()
-            && is_list(sought)
-            && !is_list_of_values(sought)
-        {
-            *sought = self.function("array_compact")?.call(vec![sought.clone()]);
-        }
-        let is_null = |value: &Expr| value.as_literal().is_some_and(|own| own.data_type().is_null());
-        // Under DuckDB's name, a NULL list has nothing in common with another.
-        if let ("list_intersect", [_, other]) = (name, values.as_mut_slice())
-            && !self.is_postgresql()
-            && (is_list(other) || is_null(other))
-            && !is_list_of_values(other)
-        {
-            *other = self.template("coalesce(_1, [])", vec![other.clone()], scope)?;
-        }
+        self.ignore_null_elements(name, &mut values, scope)?;
         let call = function.call(values);
         Ok(match alias {
             Some(alias) => alias(call),
@@ -193,11 +158,17 @@ impl Binder<'_> {
             names.push(own.map(|own| ArgumentName { value: own.value.clone(), is_quoted: own.quote_style.is_some() }));
             values.push(self.with_doubles(numbers, |binder| binder.expr(value, scope))?);
         }
-        match &signature.parameter_names {
-            _ if names.iter().all(Option::is_none) => Ok(values),
-            Some(parameters) => Ok(resolve_function_arguments(parameters, values, names)?),
-            None => invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments")),
+        let values = match &signature.parameter_names {
+            _ if names.iter().all(Option::is_none) => values,
+            Some(parameters) => resolve_function_arguments(parameters, values, names)?,
+            None => {
+                return invalid(Condition::UnknownFunction, format!("function {name} does not take named arguments"));
+            }
+        };
+        if let Some(form) = versions::v4_form_of_arguments(name, &values) {
+            self.since_v4(&format!("{form} of {name}"))?;
         }
+        Ok(values)
     }
 
     pub(super) fn map_of_pairs(&self, pairs: Vec<Expr>) -> Result<Expr> {
