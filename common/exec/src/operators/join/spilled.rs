@@ -104,7 +104,7 @@ impl Join {
                 Ok(batch.slice(start, size.min(batch.num_rows() - start)))
             }))
         };
-        stream::iter(files).map(|file| file.read()).try_flatten().map_ok(slices).try_flatten().boxed()
+        stream::iter(files).flat_map(|file| file.scan()).map_ok(slices).try_flatten().boxed()
     }
 
     fn build_writer(&self) -> Result<Writer> {

@@ -8,6 +8,7 @@ mod batches;
 mod file;
 mod offload;
 mod partitioner;
+mod reader;
 mod share;
 mod splitter;
 #[cfg(test)]
