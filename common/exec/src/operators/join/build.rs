@@ -4,7 +4,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
-use ancho_core::ipc::string_views::allocated_bytes;
+use ancho_core::ipc::string_views::{buffers, used_bytes};
 use arrow::{
     array::{Array, ArrayRef, NullArray, RecordBatch, new_empty_array},
     buffer::{BooleanBuffer, NullBuffer},
@@ -79,7 +79,11 @@ impl Collected {
 
     /// Keeps the batch, and says whether there is room for more. Without room a join that cannot spill fails.
     pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<bool> {
-        let columns = batch.columns().iter().cloned().map(detached).collect();
+        let mut columns = batch.columns().to_vec();
+        if text_bytes(&columns) > 2 * columns.iter().map(|column| used_bytes(column.as_ref())).sum::<usize>() {
+            columns = columns.into_iter().map(detached).collect();
+        }
+        self.bytes += text_bytes(&columns);
         let batch = batch_of(batch.schema_ref(), columns, batch.num_rows())?;
         for (index, column) in batch.columns().iter().enumerate() {
             self.bytes += match flat_bytes(column) {
@@ -203,10 +207,19 @@ fn worth_indexing<'a>(
     (pays && (!conditions.is_optional || has_room())).then_some(conditions)
 }
 
-/// The bytes of a column's own rows, if it has no children.
+/// The allocations that the views of these columns keep alive. The columns of a message or of a spilled batch share one.
+fn text_bytes(columns: &[ArrayRef]) -> usize {
+    let all = columns.iter().flat_map(|column| buffers(column.as_ref()));
+    let mut allocations: Vec<_> = all.map(|buffer| (buffer.data_ptr(), buffer.capacity().max(buffer.len()))).collect();
+    allocations.sort_unstable();
+    allocations.dedup();
+    allocations.iter().map(|(_, bytes)| *bytes).sum()
+}
+
+/// The bytes of a column's own rows without [`text_bytes`], if it has no children.
 fn flat_bytes(column: &ArrayRef) -> Option<usize> {
     match column.data_type() {
-        DataType::Utf8View | DataType::BinaryView => Some(column.len() * 16 + allocated_bytes(column.as_ref())),
+        DataType::Utf8View | DataType::BinaryView => Some(column.len() * 16),
         _ => Some(column.to_data()).filter(|data| data.child_data().is_empty())?.get_slice_memory_size().ok(),
     }
 }

@@ -1,11 +1,11 @@
 //! Copies chosen rows of a join's inputs into a batch.
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
-use ancho_core::ipc::string_views::{allocated_bytes, compact_if};
+use ancho_core::ipc::string_views::{allocated_bytes, buffers, compact_if};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array},
     buffer::BooleanBuffer,
-    compute::{concat, take},
+    compute::{concat, interleave, take},
     datatypes::{Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -80,12 +80,22 @@ impl Sources<'_> {
             };
             arrays.push(match rows {
                 Rows::All(batch) => Arc::clone(batch.column(column.index)),
-                Rows::At(batch, indices) => finish(take(batch.column(column.index).as_ref(), indices, None)?),
+                Rows::At(batch, indices) => finish(taken(batch.column(column.index).as_ref(), indices)?),
                 Rows::Nulls => new_null_array(field.data_type(), self.rows),
             });
         }
         batch_of(schema, arrays, self.rows)
     }
+}
+
+/// As [`take`], which lists all string buffers of the column again. A build side may have more than a batch has rows.
+pub(super) fn taken(column: &dyn Array, indices: &UInt32Array) -> Result<ArrayRef> {
+    if buffers(column).len() <= indices.len() {
+        return Ok(take(column, indices, None)?);
+    }
+    let null = new_null_array(column.data_type(), 1);
+    let rows: Vec<(usize, usize)> = indices.iter().map(|row| row.map_or((1, 0), |row| (0, row as usize))).collect();
+    Ok(interleave(&[column, null.as_ref()], &rows)?)
 }
 
 /// What the rows of one side from `start` on add to the output apart from pairs, once it is known which are `matched`.
@@ -145,4 +155,21 @@ pub(super) fn detached(array: ArrayRef) -> ArrayRef {
 
 fn shared(array: ArrayRef) -> ArrayRef {
     if allocated_bytes(array.as_ref()) <= SHARED_BYTES { array } else { detached(array) }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringViewArray;
+
+    use super::*;
+
+    #[test]
+    fn a_few_rows_list_only_their_own_buffers() {
+        let piece = |n: usize| -> ArrayRef { Arc::new(StringViewArray::from_iter_values([format!("{n:20}")])) };
+        let column = concatenated(&(0..50).map(piece).collect::<Vec<_>>()).unwrap();
+        let indices = UInt32Array::from(vec![Some(49), None, Some(7), Some(49)]);
+        let rows = taken(column.as_ref(), &indices).unwrap();
+        assert_eq!(&rows, &take(column.as_ref(), &indices, None).unwrap());
+        assert_eq!((buffers(column.as_ref()).len(), buffers(rows.as_ref()).len()), (50, 2));
+    }
 }

@@ -14,6 +14,7 @@ use datafusion::{
 
 use super::{
     codes::{NO_CODE, Packing, exclude_nulls},
+    gather::taken,
     output::Turn,
 };
 
@@ -290,9 +291,9 @@ fn unequal(built: &[ArrayRef], keys: &[ArrayRef], first: &[u32], rows: Vec<u32>)
     let (mut differs, rows) = (BooleanBuffer::new_unset(rows.len()), UInt32Array::from(rows));
     for (built, key) in built.iter().zip(keys) {
         let data_type = key.data_type();
-        let column = if data_type.is_primitive() || *data_type == DataType::Utf8View {
+        let column = if data_type.is_primitive() || matches!(data_type, DataType::Utf8View | DataType::BinaryView) {
             let own = if rows.len() == key.len() { key.clone() } else { take(key, &rows, None)? };
-            distinct(&take(built, &partners, None)?, &own)?.into_parts().0
+            distinct(&taken(built.as_ref(), &partners)?, &own)?.into_parts().0
         } else {
             let compare = make_comparator(built.as_ref(), key.as_ref(), SortOptions::default())?;
             let differ = |at: usize| compare(partners.value(at) as usize, rows.value(at) as usize).is_ne();

@@ -1,8 +1,9 @@
 //! Compares the join with nested loops, in memory and spilled.
 use std::sync::Arc;
 
+use ancho_core::ipc::string_views::{allocated_bytes, buffers};
 use arrow::{
-    array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, StringViewArray},
+    array::{ArrayRef, AsArray, Int32Array, Int64Array, NullArray, RecordBatch, StringViewArray},
     compute::cast,
     datatypes::{DataType, Field, Int64Type, Schema},
 };
@@ -28,7 +29,7 @@ use datafusion::{
 };
 use futures::{TryStreamExt, future::try_join_all};
 
-use super::{HashJoin, Operator, SPILLING_JOIN, Switches};
+use super::{HashJoin, Operator, SPILLING_JOIN, Switches, build::Collected, table::Table};
 
 pub(super) const KINDS: [JoinType; 10] = [
     JoinType::Inner,
@@ -248,6 +249,26 @@ async fn probe_rows_of_the_parts_that_fit_are_not_spilled() {
         expected.sort();
         assert_eq!(found, expected, "{kind}");
         assert!((300..400).contains(&join.metrics().spilled_rows().unwrap()));
+    }
+}
+
+#[test]
+fn columns_that_fill_a_shared_buffer_are_not_copied_and_count_it_once() {
+    let all: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..300).map(|n| format!("{n:200}"))).gc());
+    let spec = ours(&Case::plain(JoinType::Inner).node(&[], leaf(&[], 1)).build().unwrap()).spec;
+    let table = Table::estimate(100, u64::MAX);
+    // Each column has a third of the strings.
+    for (starts, is_shared, text) in
+        [(vec![0, 100, 200], true, allocated_bytes(all.as_ref())), (vec![0], false, 20_000)]
+    {
+        let nulls: ArrayRef = Arc::new(NullArray::new(100));
+        let texts = starts.iter().map(|start| all.slice(*start, 100));
+        let columns = [Arc::clone(&nulls), nulls].into_iter().chain(texts).map(|column| ("c", column, true));
+        let mut collected = Collected::new(&spec, &TaskContext::default());
+        assert!(collected.push(&RecordBatch::try_from_iter_with_nullable(columns).unwrap()).unwrap());
+        let (batches, reservation) = collected.into_batches();
+        assert_eq!(buffers(batches[0].column(2).as_ref())[0].ptr_eq(&buffers(all.as_ref())[0]), is_shared);
+        assert_eq!(reservation.size(), text + starts.len() * 100 * 16 + table);
     }
 }
 
