@@ -170,6 +170,11 @@ impl StringTable {
         self.cache = ViewCache::new(0);
     }
 
+    /// The view of each code, and the buffers that they point into. NULL is the empty string.
+    pub fn into_parts(self) -> (Vec<u128>, Vec<Vec<u8>>) {
+        (self.entries, self.blocks)
+    }
+
     /// Must be called before views that point into other buffers than the earlier ones.
     pub fn forget_views(&mut self) {
         if self.cache.views.len() == LARGE_CACHE_SLOTS {

@@ -1,10 +1,11 @@
 //! Numbers the groups of an aggregate, from 0 without gaps.
 use std::{ops::Range, sync::Arc};
 
+use ancho_core::ipc::string_views::{allocated_bytes, compact_if, used_bytes};
 use ancho_kernels::groups::WordTable;
 use arrow::{
     array::{Array, ArrayRef, AsArray, UInt32Array},
-    compute::{concat, take},
+    compute::{concat, interleave, take},
     datatypes::{DataType, Schema, SchemaRef},
 };
 use datafusion::{
@@ -23,6 +24,9 @@ const MAX_COLUMNS_WITH_STRINGS: usize = 4;
 
 /// Rows that show whether strings repeat.
 const SAMPLE_ROWS: usize = 2048;
+
+/// Strings of this average length go out in the buffers that the table has filled.
+const LONG_BYTES: usize = 64;
 
 pub(super) enum Keys {
     Encoded(Box<EncodedKeys>),
@@ -95,6 +99,9 @@ impl Keys {
     pub(super) fn finish(self) -> Result<KeyList> {
         Ok(match self {
             Self::Encoded(mut keys) => {
+                if let Some(strings) = keys.take_long_strings() {
+                    return Ok(KeyList::Arrays(vec![strings]));
+                }
                 keys.table.close();
                 keys.encoders.iter_mut().filter_map(|encoder| encoder.dictionary.as_mut()).for_each(Dictionary::close);
                 KeyList::Encoded(keys)
@@ -150,6 +157,15 @@ impl EncodedKeys {
     fn size(&self) -> usize {
         let dictionaries = self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref());
         self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>()
+    }
+
+    /// The keys of all groups, if each is one long string. Grouping sets need their codes.
+    fn take_long_strings(&mut self) -> Option<ArrayRef> {
+        let is_wanted = !self.insists && self.schema.fields().iter().all(|key| *key.data_type() == DataType::Utf8View);
+        let [only] = self.encoders.as_mut_slice() else { return None };
+        let strings =
+            only.dictionary.take_if(|strings| is_wanted && strings.text_bytes() > LONG_BYTES * strings.len())?;
+        Some(Arc::new(strings.into_array()))
     }
 
     /// The distinct strings of all columns.
@@ -251,7 +267,8 @@ impl KeyList {
     }
 }
 
-/// Some rows in buffers of their own. An operator that holds a slice would be charged for the whole column.
+/// Some rows in buffers of their own, or in those that their long strings mostly fill. An operator that holds a slice would be
+/// charged for the whole column.
 pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef> {
     if rows.len() == column.len() {
         return Ok(Arc::clone(column));
@@ -259,6 +276,12 @@ pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef>
     if column.data_type().is_primitive() {
         // `concat` would not copy a single array.
         return Ok(concat(&[column.slice(rows.start, rows.len()).as_ref(), column.slice(0, 0).as_ref()])?);
+    }
+    if used_bytes(column.slice(rows.start, rows.len()).as_ref()) > LONG_BYTES * rows.len() {
+        // Unlike `take`, it drops the buffers that the rows do not use.
+        let own = interleave(&[column.as_ref()], &rows.map(|row| (0, row)).collect::<Vec<(usize, usize)>>())?;
+        let allocated = allocated_bytes(own.as_ref());
+        return Ok(compact_if(own, &|used| allocated > used + used / 2));
     }
     gather(column, &UInt32Array::from_iter_values(rows.start as u32..rows.end as u32))
 }

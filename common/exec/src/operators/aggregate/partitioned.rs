@@ -21,7 +21,7 @@ use super::{
     stream::SPILL_FILES,
     strings::Dictionary,
     sums::SLICE_ROWS,
-    table::{Output, Table},
+    table::{Output, Table, has_row_states},
 };
 use crate::operators::spill::Splitter;
 
@@ -42,14 +42,9 @@ const SAMPLE_ROWS: usize = 256;
 
 /// Whether the node's states are narrow and of fixed width.
 pub(super) fn supports(spec: &Spec, input: &Schema) -> bool {
-    let states = || spec.state_schema.fields().iter().map(|field| field.data_type()).skip(spec.keys.len());
-    let has_states = if spec.merges {
-        input.fields().iter().map(|field| field.data_type()).skip(spec.keys.len()).eq(states())
-    } else {
-        spec.calls.iter().all(|call| call.function.groups_accumulator_supported())
-    };
-    let bytes: Option<usize> = states().map(width_of).sum();
-    has_states && spec.sets.is_empty() && bytes.is_some_and(|bytes| bytes <= MAX_STATE_BYTES)
+    let states = spec.state_schema.fields().iter().skip(spec.keys.len());
+    let bytes: Option<usize> = states.map(|field| width_of(field.data_type())).sum();
+    has_row_states(spec, input) && spec.sets.is_empty() && bytes.is_some_and(|bytes| bytes <= MAX_STATE_BYTES)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,10 @@
-//! Decides whether a partial aggregate's table is worth keeping, and whether grouping is worth it at all.
+//! Decides whether a partial aggregate's table is worth keeping, and whether grouping before a shuffle or a spill is worth it.
 //!
 //! A table pays if new groups get rarer as it grows. If they do not, only frequent or adjacent keys repeat, and a small
 //! table in the processor's cache finds those as well. Samples grow with the input, so that a long input with many groups
 //! is grouped in the end.
+//!
+//! A table that fills the memory is also judged by its bytes: few groups save nothing if their states hold all values.
 
 /// New groups are getting rarer if their rate falls below this part of the earlier one.
 const DECLINE: f64 = 0.96;
@@ -35,11 +37,18 @@ pub(super) struct Reduction {
     start: usize,
     /// The table's rows and groups when it was last sampled.
     sample: Option<(usize, usize)>,
+    /// The rows of a full table that had few enough groups, and the bytes of its output so far.
+    emitted: Option<(usize, usize)>,
 }
 
 impl Reduction {
     pub(super) fn new(min_rows: usize, max_ratio: f64) -> Self {
-        Self { min_rows, max_ratio: max_ratio.min(MAX_RATIO), rows: 0, start: 0, sample: None }
+        Self { min_rows, max_ratio: max_ratio.min(MAX_RATIO), rows: 0, start: 0, sample: None, emitted: None }
+    }
+
+    /// For an aggregate whose tables end only when they are full.
+    pub(super) fn of_spills() -> Self {
+        Self::new(0, MAX_RATIO)
     }
 
     /// Counts a batch, and returns whether it passes through.
@@ -62,10 +71,30 @@ impl Reduction {
         if !is_full && !self.grows_steadily(rows, groups) {
             return false;
         }
-        let is_poor = self.rows >= self.min_rows && groups as f64 > self.max_ratio * rows as f64;
+        let is_judged = self.rows >= self.min_rows;
+        let is_poor = is_judged && groups as f64 > self.max_ratio * rows as f64;
         self.start = if is_poor { self.rows.saturating_mul(SKIP_FACTOR) } else { self.rows };
         self.sample = None;
+        self.emitted = (is_full && is_judged && !is_poor).then_some((rows, 0));
         true
+    }
+
+    /// Whether the last table is yet to be judged by [`Self::weigh`].
+    pub(super) fn is_weighing(&self) -> bool {
+        self.emitted.is_some()
+    }
+
+    pub(super) fn count_output(&mut self, bytes: impl FnOnce() -> usize) {
+        if let Some((_, total)) = &mut self.emitted {
+            *total += bytes();
+        }
+    }
+
+    /// Once the table is emitted: compares it with its rows, each of which would have passed through in `row_bytes`.
+    pub(super) fn weigh(&mut self, row_bytes: f64) {
+        if self.emitted.take().is_some_and(|(rows, bytes)| bytes as f64 > self.max_ratio * row_bytes * rows as f64) {
+            self.start = self.rows.saturating_mul(SKIP_FACTOR);
+        }
     }
 
     /// Samples the table each time that its rows have doubled.
@@ -110,6 +139,18 @@ mod tests {
             (last.unwrap_or(80)..80).filter(|_| reduction.skips(1000)).count()
         };
         assert_eq!([skipped(4), skipped(16), skipped(256)], [0, 54, 54]);
+    }
+
+    #[test]
+    fn a_full_table_must_have_fewer_groups_and_fewer_bytes_than_its_rows() {
+        for (groups, bytes, skipped) in [(900, 0, 3), (10, 190_000, 3), (10, 2000, 0)] {
+            let mut reduction = Reduction::of_spills();
+            assert!(!reduction.skips(1000) && reduction.ends_table(groups, true));
+            reduction.count_output(|| bytes);
+            reduction.weigh(200.0);
+            assert!(!reduction.is_weighing());
+            assert_eq!((0..5).filter(|_| reduction.skips(1000)).count(), skipped, "{groups} groups");
+        }
     }
 
     #[test]

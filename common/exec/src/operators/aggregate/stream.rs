@@ -3,7 +3,8 @@
 //! A hash table that outgrows the cache moves to radix partitions.
 //!
 //! When the pool refuses, a partial aggregate emits its groups and starts again. Any other writes their states to hash
-//! partitions on disk, and later merges each partition by itself, splitting it again if need be.
+//! partitions on disk, and later merges each partition by itself, splitting it again if need be. If a table has not
+//! reduced its rows, the next ones bypass it on their way to the consumer or to the disk.
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -29,9 +30,9 @@ use super::{
     partitioned::{Partitioned, Phase},
     reduction::{Reduction, first_sample},
     sets::{Expansion, SETS_IN_MEMORY},
-    table::{Output, Table},
+    table::{Output, Table, has_row_states},
 };
-use crate::operators::spill::{Partitioner, Spilled, offload};
+use crate::operators::spill::{Partitioner, Spilled, offload, used_bytes};
 
 pub(super) const SPILL_FILES: usize = 16;
 
@@ -50,6 +51,9 @@ const MIN_SPILL_BYTES: usize = 1 << 20;
 /// Group numbers have 32 bits.
 const MAX_GROUPS: usize = 1 << 30;
 
+/// The metric of the rows that have bypassed the table.
+const SKIPPED_ROWS: &str = "skipped_aggregation_rows";
+
 /// Longest time between two returns to the runtime.
 pub(super) const TURN: Duration = Duration::from_millis(10);
 
@@ -64,17 +68,20 @@ pub(super) fn aggregate(
 ) -> Result<SendableRecordBatchStream> {
     let schema = Arc::clone(&spec.schema);
     let options = &context.session_config().options().execution;
-    let reduction = spec.is_partial.then(|| {
+    let reduction = if spec.is_partial {
         let min_rows = first_sample(options.skip_partial_aggregation_probe_rows_threshold, streams);
-        let reduction = Reduction::new(min_rows, options.skip_partial_aggregation_probe_ratio_threshold);
-        (reduction, MetricBuilder::new(metrics).counter("skipped_aggregation_rows", partition))
-    });
+        Reduction::new(min_rows, options.skip_partial_aggregation_probe_ratio_threshold)
+    } else {
+        Reduction::of_spills()
+    };
     let consumer = MemoryConsumer::new(format!("HashAggregate[{partition}]")).with_can_spill(true);
     let aggregation = Aggregation {
         table: Table::new(&spec, false)?,
         reservation: consumer.register(context.memory_pool()),
         baseline: BaselineMetrics::new(metrics, partition),
         spill_metrics: SpillMetrics::new(metrics, partition),
+        skipped_rows: spec.is_partial.then(|| MetricBuilder::new(metrics).counter(SKIPPED_ROWS, partition)),
+        has_row_states: has_row_states(&spec, &input.schema()),
         input: Some(input),
         splits: 0,
         partitioned: None,
@@ -117,13 +124,16 @@ struct Aggregation {
     partitioner: Option<Partitioner>,
     /// Spilled partitions, with their number of splits.
     waiting: Vec<(Spilled, u32)>,
-    /// For a partial aggregate, with the rows that have passed through.
-    reduction: Option<(Reduction, Count)>,
+    /// Of `input`.
+    reduction: Reduction,
+    /// Whether rows can be spilled without being grouped.
+    has_row_states: bool,
     reservation: MemoryReservation,
     baseline: BaselineMetrics,
     spill_metrics: SpillMetrics,
-    /// Registered in `metrics` when it is first needed.
+    /// These two are registered in `metrics` when they are first needed.
     radix_rows: Option<Count>,
+    skipped_rows: Option<Count>,
     metrics: ExecutionPlanMetricsSet,
     partition: usize,
     turn: Instant,
@@ -169,7 +179,8 @@ impl Aggregation {
     fn consume(&mut self, batch: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
         let Some(batch) = batch else {
             if let Some(input) = self.input.take()
-                && self.reduction.as_ref().is_some_and(|(reduction, _)| !reduction.has_seen_rows())
+                && self.spec.is_partial
+                && !self.reduction.has_seen_rows()
             {
                 self.expansion = Expansion::of_no_rows(&self.spec, &input.schema())?;
             }
@@ -178,11 +189,15 @@ impl Aggregation {
         if batch.num_rows() == 0 {
             return Ok(None);
         }
-        if let Some((reduction, skipped)) = &mut self.reduction
-            && reduction.skips(batch.num_rows())
-        {
-            skipped.add(batch.num_rows());
-            return self.table.states_of(&batch, &self.spec.schema).map(Some);
+        if self.reduction.is_weighing() {
+            self.reduction.weigh(self.table.row_bytes(&batch)?);
+        }
+        if self.reduction.skips(batch.num_rows()) {
+            let counter = || MetricBuilder::new(&self.metrics).counter(SKIPPED_ROWS, self.partition);
+            self.skipped_rows.get_or_insert_with(counter).add(batch.num_rows());
+            let schema = if self.spec.is_partial { &self.spec.schema } else { &self.spec.state_schema };
+            let states = self.table.states_of(&batch, schema)?;
+            return self.deliver(states, None);
         }
         if let Some(partitioned) = &mut self.partitioned {
             partitioned.push(&self.table.states_of(&batch, &self.spec.state_schema)?)?;
@@ -210,10 +225,10 @@ impl Aggregation {
         if refusal.is_some() && self.partitioned.as_mut().is_some_and(Partitioned::start_shrinking) {
             return Ok(());
         }
-        if let Some((reduction, _)) = &mut self.reduction {
+        if self.spec.is_partial {
             // Coarser sets reduce the rows even if the finest does not.
             let is_full = refusal.is_some();
-            if (self.spec.sets.is_empty() && reduction.ends_table(groups, is_full)) || is_full {
+            if (self.spec.sets.is_empty() && self.reduction.ends_table(groups, is_full)) || is_full {
                 self.flush()?;
             }
         } else if let Some(refusal) = refusal {
@@ -223,6 +238,9 @@ impl Aggregation {
             if self.partitioner.is_none() {
                 let (schema, metrics) = (Arc::clone(&self.spec.state_schema), self.spill_metrics.clone());
                 self.partitioner = Some(Partitioner::new(&self.context, schema, SPILL_FILES, self.splits, metrics)?);
+            }
+            if self.has_row_states {
+                self.reduction.ends_table(groups, true);
             }
             self.flush()?;
         }
@@ -287,6 +305,7 @@ impl Aggregation {
 
     /// Spills or returns groups. `file` is the one that all of them belong to, if that is known.
     fn deliver(&mut self, batch: RecordBatch, file: Option<usize>) -> Result<Option<RecordBatch>> {
+        self.reduction.count_output(|| used_bytes(&batch));
         match (&mut self.partitioner, file) {
             (None, _) => return Ok(Some(batch)),
             (Some(partitioner), Some(file)) => partitioner.push_to(file, &batch)?,
@@ -334,7 +353,8 @@ impl Aggregation {
             self.waiting.extend(partitions.map(|partition| (partition, splits)));
         }
         let Some((partition, splits)) = self.waiting.pop() else { return Ok(false) };
-        self.input = Some(partition.read()?);
+        self.input = Some(partition.scan());
+        self.reduction = Reduction::of_spills();
         self.splits = splits;
         self.table = Table::new(&self.spec, true)?;
         Ok(true)

@@ -21,6 +21,11 @@ impl Dictionary {
         self.table.size()
     }
 
+    /// Of the strings that are not inline.
+    pub(super) fn text_bytes(&self) -> usize {
+        self.table.text_bytes()
+    }
+
     /// Frees what only [`Self::encode`] needs, which must not be called again.
     pub(super) fn close(&mut self) {
         self.table.close();
@@ -45,7 +50,6 @@ impl Dictionary {
     }
 
     /// The strings of some codes, in buffers of their own.
-    #[expect(unsafe_code, reason = "validating the strings again takes longer than copying them")]
     pub(super) fn decode(&self, codes: &[i64]) -> StringViewArray {
         let is_small = self.len() <= codes.len() / 2 && self.table.text_bytes() <= size_of::<u128>() * codes.len();
         let (views, buffers): (Vec<u128>, Vec<Vec<u8>>) = if is_small {
@@ -57,8 +61,22 @@ impl Dictionary {
         };
         let valid = |null: usize| BooleanBuffer::collect_bool(codes.len(), |row| codes[row] != null as i64);
         let nulls = self.table.null_code().map(valid).map(NullBuffer::new).filter(|nulls| nulls.null_count() > 0);
-        let buffers: Vec<Buffer> = buffers.into_iter().map(Buffer::from_vec).collect();
-        // SAFETY: each view is empty, or names a whole copy of a string that `encode` got from a `StringViewArray`.
-        unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) }
+        array_of(views, buffers, nulls)
     }
+
+    /// The strings of all codes, where they are.
+    pub(super) fn into_array(self) -> StringViewArray {
+        let valid = |null: usize| BooleanBuffer::collect_bool(self.len(), |code| code != null);
+        let nulls = self.table.null_code().map(valid).map(NullBuffer::new);
+        let (views, buffers) = self.table.into_parts();
+        array_of(views, buffers, nulls)
+    }
+}
+
+/// For views and buffers from a dictionary's table only.
+#[expect(unsafe_code, reason = "validating the strings again takes longer than copying them")]
+fn array_of(views: Vec<u128>, buffers: Vec<Vec<u8>>, nulls: Option<NullBuffer>) -> StringViewArray {
+    let buffers: Vec<Buffer> = buffers.into_iter().map(Buffer::from_vec).collect();
+    // SAFETY: each view is empty, or names a whole copy of a string that `encode` got from a `StringViewArray`.
+    unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) }
 }

@@ -3,8 +3,9 @@ use std::{ops::Range, sync::Arc};
 
 use ancho_kernels::totals::Groups;
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch},
-    datatypes::SchemaRef,
+    array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array},
+    compute::take_record_batch,
+    datatypes::{Schema, SchemaRef},
 };
 use datafusion::{
     error::Result,
@@ -18,9 +19,13 @@ use super::{
     keys::{KeyList, Keys, copy_of},
     sums::{SLICE_ROWS, Sums},
 };
+use crate::operators::spill::used_bytes;
 
 /// Functions whose accumulators have no cost for each call. The adapter, for one, visits all groups.
 const CHEAP_TO_CALL: &[&str] = &["sum", "count", "avg", "min", "max", "ancho_float_min", "ancho_float_max"];
+
+/// Rows of a batch that show how large the state of a row is.
+const WEIGHED_ROWS: usize = 64;
 
 pub(super) struct Table {
     spec: Arc<Spec>,
@@ -51,6 +56,16 @@ fn is_cheap_to_call(call: &Call) -> bool {
     CHEAP_TO_CALL.contains(&call.function.fun().name())
         && call.function.field().data_type().is_primitive()
         && call.function.groups_accumulator_supported()
+}
+
+/// Whether [`Table::states_of`] is cheap for the node's input, and gives the types of spilled states.
+pub(super) fn has_row_states(spec: &Spec, input: &Schema) -> bool {
+    if spec.merges {
+        let states = spec.state_schema.fields().iter().map(|field| field.data_type()).skip(spec.keys.len());
+        input.fields().iter().map(|field| field.data_type()).skip(spec.keys.len()).eq(states)
+    } else {
+        spec.calls.iter().all(|call| call.function.groups_accumulator_supported())
+    }
 }
 
 pub(super) fn evaluate(exprs: &[Arc<dyn PhysicalExpr>], rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
@@ -185,6 +200,14 @@ impl Table {
             columns.extend(accumulator.convert_to_state(&arguments, filter)?);
         }
         Ok(RecordBatch::try_new(Arc::clone(schema), columns)?)
+    }
+
+    /// About the bytes of one of these rows with its keys, as a partial state. There must be a row.
+    pub(super) fn row_bytes(&self, rows: &RecordBatch) -> Result<f64> {
+        let step = rows.num_rows().div_ceil(WEIGHED_ROWS);
+        let sample = UInt32Array::from_iter_values((0..rows.num_rows() as u32).step_by(step));
+        let states = self.states_of(&take_record_batch(rows, &sample)?, &self.spec.state_schema)?;
+        Ok(used_bytes(&states) as f64 / sample.len() as f64)
     }
 
     /// The groups as the node's output, or as partial states to spill or partition.

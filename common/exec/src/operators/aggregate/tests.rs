@@ -1,6 +1,7 @@
 //! The group numbers against a plain model, and the operator against DataFusion's.
 use std::{collections::HashMap, sync::Arc};
 
+use ancho_core::ipc::string_views::{allocated_bytes, buffers};
 use ancho_semantics::exact::{average::exact_average, sum::checked_sum};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray},
@@ -155,6 +156,24 @@ fn equal_views_are_one_group_only_while_they_point_into_the_same_buffers() {
     assert_groups_match_the_model(&sizes.map(|(strings, rows)| some(strings, rows)));
 }
 
+/// Strings of 200 bytes, and NULL in place of 7.
+fn long_strings(numbers: impl Iterator<Item = usize>) -> ArrayRef {
+    Arc::new(numbers.map(|n| (n != 7).then(|| format!("{n:200}"))).collect::<StringViewArray>())
+}
+
+#[test]
+fn long_keys_go_out_in_the_buffers_of_their_table_unless_they_fill_little_of_them() {
+    let strings = long_strings(0..8000);
+    let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Utf8View, true)]));
+    let mut keys = Keys::new(&schema).unwrap();
+    keys.intern(std::slice::from_ref(&strings), &mut Vec::new()).unwrap();
+    let list = keys.finish().unwrap();
+    let [first, second, few] = [0..4000, 4000..8000, 5000..5010].map(|groups| list.columns(groups).unwrap().remove(0));
+    assert!(buffers(first.as_ref()).last().unwrap().ptr_eq(&buffers(second.as_ref())[0]));
+    assert!(allocated_bytes(second.as_ref()) <= 4000 * 300 && allocated_bytes(few.as_ref()) == 10 * 200);
+    assert_groups_match_the_model(&[vec![strings], vec![long_strings(7000..9000)]]);
+}
+
 pub(super) fn source(batches: Vec<RecordBatch>) -> Arc<dyn ExecutionPlan> {
     let schema = batches[0].schema();
     MemorySourceConfig::try_new_exec(&[batches], schema, None).unwrap()
@@ -233,6 +252,29 @@ async fn all_modes_equal_datafusion_with_and_without_memory() {
         let last = || node(AggregateMode::Final, source(states.clone()), &raw);
         assert!(sorted(&run(&last(), pool).await.0) == expected, "{distinct} keys");
         assert!(by_datafusion(last()).await == expected, "{distinct} keys");
+    }
+}
+
+#[tokio::test]
+async fn rows_are_spilled_without_a_table_after_one_that_did_not_reduce_them() {
+    let mut random = Random(5);
+    let batch = |number: usize| {
+        let columns = [
+            ("k", long_strings((number * 6000..).take(6000).map(|row| row % 15_000)), true),
+            ("v", column(&random.numbers(6000, 1000), &DataType::Int64), true),
+            ("f", column(&random.numbers(6000, 2), &DataType::Boolean), true),
+        ];
+        RecordBatch::try_from_iter_with_nullable(columns).unwrap()
+    };
+    let raw = source((0..3).map(batch).collect());
+    let expected = by_datafusion(node(AggregateMode::Single, Arc::clone(&raw), &raw)).await;
+    let (states, _) = run(&node(AggregateMode::Partial, Arc::clone(&raw), &raw), 1).await;
+    for (mode, input) in [(AggregateMode::Single, Arc::clone(&raw)), (AggregateMode::Final, source(states))] {
+        let (result, metrics) = run(&node(mode, input, &raw), 1).await;
+        assert!(sorted(&result) == expected, "{mode:?}");
+        // The first table is full after at most 6000 rows.
+        assert!(metrics.sum_by_name("skipped_aggregation_rows").unwrap().as_usize() >= 12_000, "{mode:?}");
+        assert_eq!(metrics.spilled_rows(), Some(18_000), "{mode:?}");
     }
 }
 
