@@ -139,11 +139,13 @@ impl Arranged {
     }
 
     fn texts(mut self) -> Result<ArrayRef> {
-        let values = self.take_values()?;
-        let (values, delimiter) = (values.as_string::<i64>(), delimiter(&self.call).as_bytes());
-        let ends = values.value_offsets();
+        self.sort()?;
+        let (values, delimiter) = (self.columns[0].as_string::<i64>(), delimiter(&self.call).as_bytes());
+        // The strings are joined from where they are, so that each is copied once.
+        let values: Vec<&str> = self.rows.iter().map(|row| values.value(*row as usize)).collect();
         let length = |group: Range<usize>| {
-            (ends[group.end] - ends[group.start]) as usize + group.len().saturating_sub(1) * delimiter.len()
+            let delimiters = group.len().saturating_sub(1) * delimiter.len();
+            values[group].iter().map(|value| value.len()).sum::<usize>() + delimiters
         };
         let offsets = OffsetBuffer::<i64>::from_lengths(slices(&self.offsets).map(length));
         memory::check("string_agg", offsets.lengths().max().unwrap_or(0) as u64, 1)?;
@@ -155,7 +157,7 @@ impl Arranged {
                     [byte] => text.push(*byte),
                     bytes => text.extend_from_slice(bytes),
                 }
-                text.extend_from_slice(values.value(row).as_bytes());
+                text.extend_from_slice(values[row].as_bytes());
             }
         }
         Ok(Arc::new(LargeStringArray::try_new(offsets, Buffer::from_vec(text), self.empty_as_null())?))
