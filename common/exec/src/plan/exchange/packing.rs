@@ -16,6 +16,7 @@ use ancho_kernels::{
     groups::{StringTable, Strings},
     narrow::{narrow, widen},
 };
+use ancho_semantics::functions::vectorized::views::compacted;
 use arrow::{
     array::{
         Array, ArrayData, ArrayRef, AsArray, Int64Array, LargeBinaryArray, LargeStringArray, RecordBatch,
@@ -51,13 +52,23 @@ pub fn can_pack(schema: &Schema) -> bool {
 }
 
 pub(super) fn pack(rows: &RecordBatch) -> Result<RecordBatch> {
-    let mut writer = Writer { bytes: Vec::with_capacity(8 * rows.num_rows() * rows.num_columns()), ends: vec![0] };
+    let dictionaries: Vec<Option<Dictionary>> =
+        rows.columns().iter().map(|column| dictionary(column.as_string_view_opt()?)).collect();
+    // With room for all text, which a buffer that grows would copy again.
+    let mut capacity = 8 * rows.num_rows() * rows.num_columns();
+    for (column, dictionary) in rows.columns().iter().zip(&dictionaries) {
+        let strings = dictionary.as_ref().map(|(_, distinct)| distinct).or_else(|| column.as_string_view_opt());
+        capacity += strings.into_iter().flat_map(lengths).map(|length| length as usize).sum::<usize>();
+    }
+    let mut writer = Writer { bytes: Vec::with_capacity(capacity), ends: vec![0] };
     writer.count(rows.num_rows());
-    for column in rows.columns() {
-        writer.column(column)?;
+    for (column, dictionary) in rows.columns().iter().zip(dictionaries) {
+        writer.column(column, dictionary)?;
     }
     // Queues charge the memory pool with the capacity.
-    writer.bytes.shrink_to_fit();
+    if writer.bytes.capacity() - writer.bytes.len() > writer.bytes.len() / 8 {
+        writer.bytes.shrink_to_fit();
+    }
     let parts = LargeBinaryArray::try_new(OffsetBuffer::new(writer.ends.into()), Buffer::from_vec(writer.bytes), None)?;
     Ok(RecordBatch::try_new(Arc::clone(&SCHEMA), vec![Arc::new(parts)])?)
 }
@@ -117,14 +128,14 @@ impl Writer {
         self.end_part();
     }
 
-    fn column(&mut self, column: &ArrayRef) -> Result<()> {
+    fn column(&mut self, column: &ArrayRef, dictionary: Option<Dictionary>) -> Result<()> {
         if let Some(width) = column.data_type().primitive_width() {
             let data = column.to_data();
             self.validity(column);
             self.values(&data.buffers()[0].as_slice()[data.offset() * width..][..data.len() * width], width);
         } else if let Some(strings) = column.as_string_view_opt() {
             self.validity(column);
-            if let Some((codes, distinct)) = dictionary(strings) {
+            if let Some((codes, distinct)) = dictionary {
                 self.values(codes.to_byte_slice(), size_of::<i64>());
                 self.strings(&distinct);
             } else {
@@ -143,13 +154,9 @@ impl Writer {
     }
 
     fn strings(&mut self, strings: &StringViewArray) {
-        let mut lengths: Vec<u32> = strings.lengths().collect();
-        if let Some(nulls) = strings.nulls() {
-            (!nulls.inner()).set_indices().for_each(|row| lengths[row] = 0);
-        }
+        let lengths = lengths(strings);
         self.count(lengths.len());
         self.values(lengths.to_byte_slice(), size_of::<u32>());
-        self.bytes.reserve(lengths.iter().map(|length| *length as usize).sum());
         for string in strings.iter().flatten() {
             self.bytes.extend_from_slice(string.as_bytes());
         }
@@ -157,8 +164,20 @@ impl Writer {
     }
 }
 
-/// The code of each row and the distinct strings, if strings repeat enough.
-fn dictionary(strings: &StringViewArray) -> Option<(Vec<i64>, StringViewArray)> {
+/// That of NULL is 0.
+fn lengths(strings: &StringViewArray) -> Vec<u32> {
+    let mut lengths: Vec<u32> = strings.lengths().collect();
+    if let Some(nulls) = strings.nulls() {
+        (!nulls.inner()).set_indices().for_each(|row| lengths[row] = 0);
+    }
+    lengths
+}
+
+/// The code of each row, and the distinct strings.
+type Dictionary = (Vec<i64>, StringViewArray);
+
+/// `None` unless strings repeat enough.
+fn dictionary(strings: &StringViewArray) -> Option<Dictionary> {
     if strings.len() < MIN_DICTIONARY_ROWS {
         return None;
     }
@@ -211,13 +230,13 @@ impl<'a> Reader<'a> {
             return read_batch(self.part()?)?.columns().first().cloned().ok_or_else(malformed);
         }
         let nulls = self.validity(rows)?;
-        let column: ArrayRef = match self.part()? {
-            [] => Arc::new(self.strings(nulls)?),
-            codes => {
-                let codes = Int64Array::try_new(widened(codes, size_of::<i64>(), rows)?.into(), nulls)?;
-                take(&self.strings(None)?.gc(), &codes, None)?
-            }
-        };
+        let codes = self.part()?;
+        if codes.is_empty() {
+            let column: ArrayRef = Arc::new(self.strings(nulls)?);
+            return Ok(compacted(&column)?.unwrap_or(column));
+        }
+        let codes = Int64Array::try_new(widened(codes, size_of::<i64>(), rows)?.into(), nulls)?;
+        let column = take(&self.strings(None)?.gc(), &codes, None)?;
         Ok(string_views::compact(&column, &|_| false).unwrap_or(column))
     }
 
@@ -291,6 +310,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn long_strings_stay_in_the_first_buffer_that_they_are_copied_to() {
+        // The first string is inline. A second copy would leave it out of the buffer.
+        let rows = batch(strings(|n| if n == 0 { "short".to_owned() } else { format!("{n:200}") }));
+        let (packed, text) = (pack(&rows).unwrap(), 5 + 200 * (ROWS as usize - 1));
+        assert_eq!(packed.column(0).as_binary::<i64>().values().capacity(), 2 * (text + 8 * ROWS as usize));
+        let unpacked = unpack(&packed, rows.schema_ref()).unwrap();
+        assert_eq!((string_views::held_bytes(unpacked.column(1).as_ref()), unpacked), (text, rows));
     }
 
     #[test]
