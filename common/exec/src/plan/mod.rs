@@ -31,6 +31,7 @@
 //! * [`session`] – what every session has in common, on schedulers and executors
 pub mod aggregate_call;
 pub mod aggregate_scan;
+mod back_pressure;
 #[doc(hidden)]
 pub mod bucket_route;
 #[doc(hidden)]

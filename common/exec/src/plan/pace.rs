@@ -177,7 +177,7 @@ impl ExecutionPlan for PacedExec {
             joins::link(&self.input, &build.join_input, &probe.join_input);
         }
         super::join_filters::link(&self.input);
-        let rows = self.join_input.watch(stream, self.input.execute(stream, Arc::clone(&context))?);
+        let rows = self.join_input.watch(stream, super::back_pressure::execute(&self.input, stream, &context)?);
         let rows = counted(rows, Figures::of_passage(&self.metrics, stream));
         let end = || context.session_config().get_extension::<EndOfTask>().map(|end| end.0.clone());
         Ok(match self.pace {

@@ -29,7 +29,7 @@ use datafusion_distributed::{
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::{
-    budget,
+    back_pressure, budget,
     calls::{NodeName, WorkerCalls},
     channels::Channels,
     codec::AnchoCodec,
@@ -228,7 +228,7 @@ fn worker_session(
         task_span::start(builder.config().get_or_insert_default(), &context.headers, &end);
         builder.config().get_or_insert_default().set_extension(Arc::new(EndOfTask(end)));
     }
-    Ok(builder.with_runtime_env(runtime))
+    Ok(builder.with_runtime_env(back_pressure::runtime_of_task(&runtime)))
 }
 
 fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {

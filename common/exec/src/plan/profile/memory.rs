@@ -1,9 +1,13 @@
 //! The most memory that the operators of one task reserve at once.
 use std::sync::{Arc, OnceLock};
 
-use datafusion::execution::{TaskContext, memory_pool::PeakRecordingPool, runtime_env::RuntimeEnv};
+use datafusion::execution::{
+    TaskContext,
+    memory_pool::{MemoryPool, PeakRecordingPool},
+    runtime_env::RuntimeEnv,
+};
 
-use crate::operators::task_context;
+use crate::{operators::task_context, plan::back_pressure::wrap_plain_pool};
 
 #[derive(Debug, Default)]
 pub(in crate::plan) struct TaskMemory(OnceLock<Arc<PeakRecordingPool>>);
@@ -12,8 +16,9 @@ impl TaskMemory {
     /// The context for a decoded plan, with a pool that records.
     pub(in crate::plan) fn measuring(&self, context: &TaskContext) -> Arc<TaskContext> {
         let mut runtime = RuntimeEnv::clone(&context.runtime_env());
-        let pool = self.0.get_or_init(|| Arc::new(PeakRecordingPool::new(Arc::clone(context.memory_pool()))));
-        runtime.memory_pool = pool.clone();
+        runtime.memory_pool = wrap_plain_pool(context.memory_pool(), |plain| -> Arc<dyn MemoryPool> {
+            self.0.get_or_init(|| Arc::new(PeakRecordingPool::new(plain))).clone()
+        });
         task_context(context, context.session_config().clone(), Arc::new(runtime))
     }
 
