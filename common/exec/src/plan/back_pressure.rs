@@ -3,7 +3,14 @@
 //! `RepartitionExec` reads on while any of its queues is empty, and spills what the pool refuses. The library puts it on top of
 //! a task, where it cannot be replaced. So a task's pool lets a full queue overdraw, and the first pace below holds its rows
 //! back until the consumer has taken as much. The nodes below that pace use the plain pool.
-use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
+//!
+//! Nobody waits for a consumer that has not begun to read, such as a join that is still at its build side.
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
 use arrow::array::RecordBatch;
 use datafusion::{
@@ -36,12 +43,18 @@ struct Backlog {
     has_stalled: bool,
     /// The bytes that each full queue has beyond what the pool granted, by the ID of its memory consumer.
     overdrawn: HashMap<usize, usize>,
+    /// The queues whose consumers have taken a batch.
+    read: HashSet<usize>,
 }
 
 impl Backlog {
     /// Returns whether the queue may have the bytes.
     fn overdraw(&mut self, queue: usize, bytes: usize, most: usize) -> bool {
-        let may = self.is_paced && !self.has_stalled && self.overdrawn.values().sum::<usize>() + bytes <= most;
+        // An unread queue gets one batch. Only a batch in memory shows when its consumer begins.
+        let may = self.is_paced
+            && !self.has_stalled
+            && (self.read.contains(&queue) || !self.overdrawn.contains_key(&queue))
+            && self.overdrawn.values().sum::<usize>() + bytes <= most;
         if may {
             *self.overdrawn.entry(queue).or_default() += bytes;
         }
@@ -50,6 +63,7 @@ impl Backlog {
 
     /// Returns whether the queue was overdrawn.
     fn repay(&mut self, queue: usize, bytes: usize) -> bool {
+        self.read.insert(queue);
         let Some(owed) = self.overdrawn.remove(&queue) else { return false };
         if owed > bytes {
             self.overdrawn.insert(queue, owed - bytes);
@@ -117,7 +131,7 @@ async fn held_back(
     patience: Duration,
 ) -> Result<RecordBatch> {
     let (batch, mut changes) = (batch?, backlog.subscribe());
-    while is_overdrawn(&mut changes) {
+    while must_wait(&mut changes) {
         if timeout(patience, changes.changed()).await.is_err() {
             backlog.send_modify(|backlog| {
                 backlog.has_stalled = true;
@@ -128,8 +142,9 @@ async fn held_back(
     Ok(batch)
 }
 
-fn is_overdrawn(changes: &mut watch::Receiver<Backlog>) -> bool {
-    !changes.borrow_and_update().overdrawn.is_empty()
+fn must_wait(changes: &mut watch::Receiver<Backlog>) -> bool {
+    let backlog = changes.borrow_and_update();
+    backlog.overdrawn.keys().any(|queue| backlog.read.contains(queue))
 }
 
 impl fmt::Display for QueuePool {
@@ -157,7 +172,10 @@ impl MemoryPool for QueuePool {
 
     fn shrink(&self, reservation: &MemoryReservation, bytes: usize) {
         self.inner.shrink(reservation, bytes);
-        self.backlog.send_if_modified(|backlog| backlog.repay(reservation.consumer().id(), bytes));
+        let consumer = reservation.consumer();
+        if consumer.name().starts_with(QUEUE) {
+            self.backlog.send_if_modified(|backlog| backlog.repay(consumer.id(), bytes));
+        }
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, bytes: usize) -> Result<()> {
@@ -244,10 +262,21 @@ mod tests {
     #[tokio::test]
     async fn the_queue_of_a_consumer_that_waits_for_the_other_spills() {
         let (shuffle, context) = shuffle(Duration::from_millis(1));
+        let [first, mut second] = [0, 1].map(|stream| shuffle.execute(stream, Arc::clone(&context)).unwrap());
+        let begun = second.next().await.unwrap().unwrap().num_rows();
+        let rows = begun + consume(first, &context, 0).await.0 + consume(second, &context, 0).await.0;
+        assert_eq!((rows, context.memory_pool().reserved()), (ROWS, 0));
+        assert!(shuffle.metrics().unwrap().spilled_rows() > Some(0));
+    }
+
+    #[tokio::test]
+    async fn nobody_waits_for_a_consumer_that_has_not_begun() {
+        let (shuffle, context) = shuffle(PATIENCE);
         let [first, second] = [0, 1].map(|stream| shuffle.execute(stream, Arc::clone(&context)).unwrap());
         let rows = consume(first, &context, 0).await.0 + consume(second, &context, 0).await.0;
         assert_eq!((rows, context.memory_pool().reserved()), (ROWS, 0));
         assert!(shuffle.metrics().unwrap().spilled_rows() > Some(0));
+        assert!(!context.memory_pool().downcast_ref::<QueuePool>().unwrap().backlog.borrow().has_stalled);
     }
 
     #[test]
