@@ -279,7 +279,7 @@ impl<'a> Scales<'a> {
     /// The heaviest unit that takes neither end of a gap past the average, otherwise the lightest that brings them closer
     /// together; the first of several that weigh the same. Each of `sets` comes with the most that its units may weigh.
     fn choose(&self, units: &[Unit], gap: &Gap, sets: &[(&ByWeight, u64)]) -> Option<usize> {
-        let up_to = |weight: u64, most: u64| ..=(weight.min(most).min(gap.width - 1), Reverse(0_usize));
+        let up_to = |weight: u64, most: u64| ..=(weight.min(most).min(gap.most), Reverse(0_usize));
         let fits = |(_, Reverse(position)): &(u64, Reverse<usize>)| {
             self.has_room(&gap.to, units[*position].disk_bytes) && self.keeps_apart(&units[*position], &gap.to)
         };
@@ -381,6 +381,8 @@ struct Gap {
     width: u64,
     /// What may go from the one to the other without taking either past the average.
     room: u64,
+    /// The most that may go at all. A heavier unit would narrow the gap by too little for what it copies.
+    most: u64,
 }
 
 impl Gap {
@@ -395,7 +397,9 @@ impl Gap {
             .iter()
             .map(|(from, weight)| {
                 let room = weight.saturating_sub(average).min(average.saturating_sub(*least));
-                Self { from: from.clone(), to: to.clone(), width: weight - least, room }
+                let width = weight - least;
+                let most = (width.saturating_mul(100) / (100 + u64::from(tolerance))).min(width.saturating_sub(1));
+                Self { from: from.clone(), to: to.clone(), width, room, most }
             })
             .filter(|gap| gap.width > 0 && gap.width.saturating_mul(100) > average.saturating_mul(tolerance.into()))
             .collect();

@@ -142,6 +142,20 @@ fn who_drains_gives_all_away_and_gets_nothing() {
 }
 
 #[test]
+fn a_partition_does_not_move_to_gain_a_small_part_of_its_size() {
+    for (spread_mib, moves) in [(1, 0), (20, 1)] {
+        let mut state = cluster(2);
+        for (name, owner, mib) in [("a", "e0", 100), ("b", "e0", 100 + spread_mib), ("c", "e1", 100)] {
+            let mut new = whole(name);
+            new.partitions[0].owners = vec![id(owner)];
+            let table = create(&mut state, new);
+            fill(&mut state, table, mib << 20);
+        }
+        assert_eq!(rebalance(&state, &policy()).moves.len(), moves, "{spread_mib}");
+    }
+}
+
+#[test]
 fn a_table_that_is_being_loaded_and_what_is_down_stay() {
     let mut state = cluster(2);
     let table = create(&mut state, new_table("t", 4, &["e0"]));
