@@ -16,10 +16,10 @@ use super::{
     PlacementPolicy,
     groups::is_automatic,
     load::LEAST_WEIGHT,
-    units::{Family, Unit, reunite, units},
+    units::{Family, Unit, fix_moving_groups, is_draining, reunite, units},
     zones::{self, neighbours, zone_of},
 };
-use crate::state::{ClusterState, Command, NewMove, Relieves};
+use crate::state::{ClusterState, Command, MovePhase, NewMove, Relieves};
 
 /// An executor has too little if it has less than this part of what all have on average.
 const TOO_LITTLE: u64 = 4;
@@ -89,19 +89,51 @@ impl fmt::Display for MovePlan {
     }
 }
 
-/// What is to be moved without being asked for. Nothing while moves go on.
+/// What is to be moved without being asked for. While moves go on, that is only what empties an executor.
 #[must_use]
 pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     // Those that are over but for the former owner cannot be moved again yet, and a plan without them would not be even.
     let busy = !state.moves.is_empty();
     let is_full = state.live_executors().any(|executor| !state.has_room(&executor.id, 0));
     if busy {
-        MovePlan::default()
+        drain_beside_moves(state, policy)
     } else if is_full || lacks(state) || leaves(state) || has_uneven_table(state) || has_strays(state) {
         rebalance(state, policy)
     } else {
         separate(state, policy)
     }
+}
+
+/// An executor is being emptied, and owns a partition that is not moving.
+pub(crate) fn has_waiting_drain(state: &ClusterState) -> bool {
+    let waits = |id: &ExecutorId| state.owned_by(id).any(|(_, partition)| !state.moves.contains_key(&partition.id));
+    state.live_executors().any(|e| e.draining && waits(&e.id))
+}
+
+/// The moves off executors that are being emptied, for a state that has other moves. These count as done.
+fn drain_beside_moves(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
+    if !has_waiting_drain(state) {
+        return MovePlan::default();
+    }
+    let mut units = units(state);
+    fix_moving_groups(state, &mut units);
+    let mut received = reunite(state, &mut units);
+    for (id, known) in state.moves.iter().filter(|(_, known)| known.phase != MovePhase::Leaving) {
+        let bytes = state.find_partition(*id).map_or(0, |(table, partition)| table.disk_bytes(partition));
+        let taken = received.entry(known.to.clone()).or_default();
+        *taken = taken.saturating_add(bytes.saturating_sub(known.copied_bytes));
+    }
+    let mut scales = Scales { received, ..Scales::of(state, &units) };
+    scales.empty_those_that_leave(&mut units);
+    let under_way = state.moves.values().filter(|known| is_draining(state, &known.from)).count();
+    let mut moves = Vec::new();
+    for unit in &units {
+        let own: Vec<PlannedMove> = moves_of(unit).filter(|planned| is_draining(state, &planned.from)).collect();
+        if under_way + moves.len() + own.len() <= policy.max_placements {
+            moves.extend(own);
+        }
+    }
+    MovePlan { moves }
 }
 
 fn separate(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
@@ -162,20 +194,18 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     scales.empty_those_that_leave(&mut units);
     // Each round takes something off an uneven family, or leaves them and takes something off uneven executors: it ends.
     while scales.even_families(&mut units, policy.tolerance) | scales.even_executors(&mut units, policy.tolerance) {}
-    let mut moves: Vec<PlannedMove> = units
-        .iter()
-        .flat_map(|unit| {
-            unit.parts.iter().filter(|part| part.from != unit.owner).map(move |part| PlannedMove {
-                partition: part.partition,
-                epoch: part.epoch,
-                from: part.from.clone(),
-                to: unit.owner.clone(),
-                bytes: part.bytes,
-            })
-        })
-        .collect();
-    moves.truncate(policy.max_placements);
-    MovePlan { moves }
+    MovePlan { moves: units.iter().flat_map(moves_of).take(policy.max_placements).collect() }
+}
+
+/// What brings the partitions of a unit to its owner.
+fn moves_of(unit: &Unit) -> impl Iterator<Item = PlannedMove> {
+    unit.parts.iter().filter(move |part| part.from != unit.owner).map(move |part| PlannedMove {
+        partition: part.partition,
+        epoch: part.epoch,
+        from: part.from.clone(),
+        to: unit.owner.clone(),
+        bytes: part.bytes,
+    })
 }
 
 /// Positions of units by weight; of those that weigh the same, the first one comes last.

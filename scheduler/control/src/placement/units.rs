@@ -162,7 +162,17 @@ pub(super) fn reunite(state: &ClusterState, units: &mut Vec<Unit>) -> BTreeMap<E
     received
 }
 
-fn is_draining(state: &ClusterState, id: &ExecutorId) -> bool {
+/// Keeps all of a group in place while a part of it moves. Planned in parts, it could end up on several executors.
+pub(super) fn fix_moving_groups(state: &ClusterState, units: &mut [Unit]) {
+    for group in units.chunk_by_mut(|a, b| a.family == b.family && a.position == b.position) {
+        let is_moving = group.iter().flat_map(|unit| &unit.parts).any(|part| state.moves.contains_key(&part.partition));
+        for unit in group {
+            unit.fixed |= is_moving;
+        }
+    }
+}
+
+pub(super) fn is_draining(state: &ClusterState, id: &ExecutorId) -> bool {
     state.executors.get(id).is_some_and(|executor| executor.draining)
 }
 

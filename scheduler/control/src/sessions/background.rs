@@ -214,7 +214,8 @@ impl Balance {
             return None;
         }
         self.looked = Some(now);
-        if !state.moves.is_empty() {
+        let is_busy = !state.moves.is_empty();
+        if is_busy && !placement::moves::has_waiting_drain(state) {
             (self.wanted, self.even) = (None, None);
             return None;
         }
@@ -225,23 +226,25 @@ impl Balance {
             return None;
         }
         let (looked_at, policy) = (Arc::clone(state), inner.options.placement.clone());
-        let find = if self.capped { placement::moves::rebalance } else { placement::moves::due };
+        let find = if self.capped && !is_busy { placement::moves::rebalance } else { placement::moves::due };
         let (mut plan, promotions) = off_thread(move || {
             let plan = find(&looked_at, &policy);
             let promotions = plan.is_empty().then(|| placement::primaries::even_out(&looked_at, &policy)).flatten();
             (plan, promotions)
         })
         .await?;
-        self.even = (plan.is_empty() && promotions.is_none()).then(|| (Arc::clone(state), now));
-        if self.even.is_some() {
-            (self.wanted, self.capped) = (None, false);
+        let has_nothing = plan.is_empty() && promotions.is_none();
+        // A plan beside other moves says nothing of the balance.
+        self.even = (has_nothing && !is_busy).then(|| (Arc::clone(state), now));
+        if has_nothing {
+            (self.wanted, self.capped) = (None, self.capped && is_busy);
             return None;
         }
         if now.duration_since(*self.wanted.get_or_insert(now)) < inner.options.settle {
             return None;
         }
         self.wanted = None;
-        self.capped = plan.moves.len() >= inner.options.placement.max_placements;
+        self.capped = (self.capped && is_busy) || plan.moves.len() >= inner.options.placement.max_placements;
         if promotions.is_some() {
             tracing::info!("evening out primaries");
             return promotions;

@@ -132,7 +132,9 @@ impl MoveWatch {
         self.observe(state, now);
         let mut lanes = Lanes::of(state, &self.options);
         let mut steps = Vec::new();
-        for (id, known) in &state.moves {
+        let (urgent, others): (Vec<_>, Vec<_>) =
+            state.moves.iter().partition(|(id, known)| is_urgent(state, **id, known));
+        for (id, known) in urgent.into_iter().chain(others) {
             if let Some(action) = self.action(state, (*id, known), copies, &mut lanes, now) {
                 steps.push(MoveStep { partition: *id, epoch: known.epoch, action });
             }
@@ -215,6 +217,13 @@ impl MoveWatch {
     }
 }
 
+/// Whether a missing replica or a drain waits for a move. It gets its turn before those that only even out.
+fn is_urgent(state: &ClusterState, id: PartitionId, known: &Move) -> bool {
+    let drains = |owner: &ExecutorId| state.executors.get(owner).is_some_and(|e| e.draining);
+    let holds_up_drain = || state.find_partition(id).is_some_and(|(_, partition)| partition.owners.iter().any(drains));
+    known.phase == MovePhase::Waiting && (known.adds || holds_up_drain())
+}
+
 /// A small partition takes less time to copy than to be told of. Where many moves wait, so many of them count as one copy.
 const SMALL_PER_COPY: usize = 64;
 const SMALL_BYTES: u64 = 4 << 20;
@@ -267,7 +276,7 @@ mod tests {
 
     use super::*;
     use crate::state::{
-        Command, NewMove, Request, StagedPart,
+        Command, NewMove, Relieves, Request, StagedPart,
         testing::{id, new_table, register},
         violations,
     };
@@ -399,6 +408,25 @@ mod tests {
         cluster.apply(Command::ExecutorDown { executor: id("b"), incarnation: "1".into() });
         assert_eq!(cluster.steps(52), [(two, MoveAction::Abandon)]);
         assert_eq!(cluster.state.find_partition(two).unwrap().1.owners, [id("a")]);
+    }
+
+    #[test]
+    fn a_new_replica_and_a_drain_get_their_turn_first() {
+        for (relieves, drains, first) in
+            [(Relieves::Primary, false, 0), (Relieves::Nobody, false, 1), (Relieves::Primary, true, 1)]
+        {
+            let mut cluster = crate::state::testing::Cluster::with_executors(&["a", "b", "c"]);
+            let table = cluster.create(new_table("t", 2, &["a", "b"]));
+            let parts = [0, 1].map(|number| cluster.part(table, number, 1));
+            let ids = parts.each_ref().map(|part| part.partition);
+            cluster.ok(crate::state::testing::write(table, WriteId::new(), parts.into()));
+            let to_c = |partition, relieves| NewMove { relieves, partition, epoch: 1, to: id("c") };
+            cluster.ok(Command::StartMoves { moves: vec![to_c(ids[0], Relieves::Primary), to_c(ids[1], relieves)] });
+            cluster.ok(Command::SetDraining { executor: id("b"), draining: drains });
+            let mut watch = MoveWatch::new(MovingOptions { copies_per_target: 1, ..MovingOptions::default() });
+            let steps = watch.steps(&cluster.0, &Copies::default(), Instant::now());
+            assert_eq!(steps, [MoveStep { partition: ids[first], epoch: 1, action: MoveAction::Copy }]);
+        }
     }
 
     #[test]

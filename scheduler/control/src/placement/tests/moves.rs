@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::placement::moves::{MovePlan, due, rebalance};
-use crate::state::{MoveAction, MovePhase, MoveStep};
+use crate::state::{MoveAction, MovePhase, MoveStep, NewMove, Relieves};
 
 fn policy() -> PlacementPolicy {
     PlacementPolicy::default()
@@ -139,6 +139,37 @@ fn who_drains_gives_all_away_and_gets_nothing() {
     let plan = due(&state, &policy());
     carry_out(&mut state, &plan);
     assert_eq!(owners(&state, buckets), ["e1"; 12]);
+}
+
+#[test]
+fn a_drain_begins_beside_other_moves_and_keeps_groups_together() {
+    let mut state = cluster(3);
+    let tables = ["orders", "lines"].map(|name| create(&mut state, new_table(name, 12, &[])));
+    for table in tables {
+        fill(&mut state, table, 5 << 20);
+    }
+    apply(&mut state, register("e3", "1"));
+    // One bucket of e1 is on its way, so far in one of the tables.
+    let partition = state.tables[&tables[0]].partitions.owned_by(&id("e1")).next().unwrap().id;
+    let moves = vec![NewMove { partition, epoch: 1, to: id("e3"), relieves: Relieves::Primary }];
+    apply(&mut state, Command::StartMoves { moves });
+    assert!(due(&state, &policy()).is_empty(), "the newcomer's share waits");
+
+    apply(&mut state, Command::SetDraining { executor: id("e1"), draining: true });
+    let few = PlacementPolicy { max_placements: 4, ..policy() };
+    assert_eq!(due(&state, &few).moves.len(), 2, "one is under way, and a group is not cut");
+    let plan = due(&state, &policy());
+    assert_eq!(plan.moves.len(), 6, "{plan}");
+    assert!(plan.moves.iter().all(|m| m.from == id("e1") && m.to == id("e3")), "{plan}");
+    apply(&mut state, plan.into_command());
+    assert!(due(&state, &policy()).is_empty());
+
+    carry_out(&mut state, &MovePlan::default());
+    let rest = due(&state, &policy());
+    assert_eq!(rest.moves.len(), 1, "{rest}");
+    carry_out(&mut state, &rest);
+    assert_eq!(state.owned_by(&id("e1")).count(), 0);
+    assert_eq!(owners(&state, tables[0]), owners(&state, tables[1]));
 }
 
 #[test]
