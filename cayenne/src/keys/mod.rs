@@ -30,6 +30,8 @@ pub(crate) mod key_set;
 pub(crate) mod map;
 pub(crate) mod memory;
 pub(crate) mod position;
+#[cfg(test)]
+mod scale;
 pub(crate) mod spec;
 pub(crate) mod store;
 pub(crate) mod times;

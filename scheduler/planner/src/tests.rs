@@ -1,4 +1,6 @@
 //! Plans of a cluster of two executors: where rows are shuffled, where they need not be, and what the guard refuses.
+mod full;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::chunks::MAX_SNAPSHOT_BYTES;
 
 /// The compressed JSON of a value, and the size of that JSON, which is never in memory as a whole. Blocks.
-pub(super) fn compress(value: &impl Serialize) -> io::Result<(Vec<u8>, u64)> {
+pub(crate) fn compress(value: &impl Serialize) -> io::Result<(Vec<u8>, u64)> {
     let mut encoder = zstd::Encoder::new(Vec::new(), zstd::DEFAULT_COMPRESSION_LEVEL)?;
     encoder.include_checksum(true)?;
     let mut writer = BufWriter::new(Counted { inner: encoder, bytes: 0 });

@@ -7,7 +7,7 @@ mod catalog;
 mod channels;
 mod chunks;
 mod coalesce;
-mod compression;
+pub(crate) mod compression;
 mod database;
 mod error;
 mod forming;

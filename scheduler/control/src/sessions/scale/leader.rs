@@ -92,14 +92,20 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    /// The state of a cluster of this size, without sessions.
-    pub(super) fn build(size: Size) -> Result<Self> {
-        let mut leader = Self { executors: size.executors, ..Self::default() };
+    /// A cluster without tables and sessions.
+    pub(super) fn with_executors(executors: usize) -> Result<Self> {
+        let mut leader = Self { executors, ..Self::default() };
         leader.apply(Command::InitCluster { cluster_id: "scale".into() })?;
         leader.apply(Command::RaiseClusterVersion { to: Release::BUILT.cluster_versions.max })?;
-        for number in 0..size.executors {
+        for number in 0..executors {
             leader.apply(Claims::new(hello(number)).registration())?;
         }
+        Ok(leader)
+    }
+
+    /// The state of a cluster of this size, without sessions.
+    pub(super) fn build(size: Size) -> Result<Self> {
+        let mut leader = Self::with_executors(size.executors)?;
         for first in (0..size.partitions).step_by(size.partitions_per_table) {
             let buckets = size.partitions_per_table.min(size.partitions - first);
             leader.apply(creation(&format!("t{first}"), buckets, size.replicas))?;
@@ -136,6 +142,10 @@ impl Leader {
         self.cost = Cost::default();
         let (outcome, time) = timed(|| work(self));
         outcome.map(|()| Cost { time, ..self.cost })
+    }
+
+    pub(super) fn state(&self) -> &ClusterState {
+        &self.state
     }
 
     pub(super) fn state_json_bytes(&self) -> usize {
@@ -202,7 +212,7 @@ impl Leader {
     }
 
     /// Applies an entry while the former state is still shared, and shows the new one to the sessions that it concerns.
-    fn apply(&mut self, command: Command) -> Result<()> {
+    pub(super) fn apply(&mut self, command: Command) -> Result<()> {
         let mut request = request(command);
         placement::stamp(&self.state, &mut request);
         let bytes = serde_json::to_vec(&request).map_or(0, |json| json.len());
@@ -223,7 +233,7 @@ impl Leader {
     }
 
     /// Goes on until the executors know their assignments and the state their reports.
-    fn settle(&mut self) -> Result<()> {
+    pub(super) fn settle(&mut self) -> Result<()> {
         for _ in 0..MOST_ROUNDS {
             let mut corrections = Vec::new();
             for executor in std::mem::take(&mut self.awake) {
@@ -247,11 +257,11 @@ impl Leader {
     }
 }
 
-fn request(command: Command) -> Request {
+pub(super) fn request(command: Command) -> Request {
     Request { id: RequestId::new(), now_ms: 1_700_000_000_000, command }
 }
 
-fn hello(number: usize) -> v1::Hello {
+pub(super) fn hello(number: usize) -> v1::Hello {
     v1::Hello {
         executor_id: Uuid::from_u128((number as u128 + 1) << 96).to_string(),
         incarnation: INCARNATION.into(),
@@ -268,7 +278,7 @@ fn creation(name: &str, buckets: usize, replicas: usize) -> Command {
 }
 
 /// A few rows that all owners have prepared.
-fn staged(partition: &Partition) -> Option<StagedPart> {
+pub(super) fn staged(partition: &Partition) -> Option<StagedPart> {
     let (primary, followers) = partition.owners.split_first()?;
     let followers = followers.iter().map(|id| (id.clone(), INCARNATION.to_owned())).collect();
     let column = |min: &str, max: &str| ColumnSummary { nulls: Some(0), min: Some(min.into()), max: Some(max.into()) };

@@ -3,6 +3,8 @@
 mod leader;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod warehouse;
 
 use std::time::{Duration, Instant};
 

@@ -27,6 +27,8 @@ fn a_heartbeat_and_a_commit_cost_the_same_in_a_larger_cluster() {
 }
 
 mod full {
+    mod ten_terabytes;
+
     use super::*;
 
     #[test]
