@@ -16,10 +16,14 @@ output. A failed request is answered with {"error": ...} and leaves the process 
 {"op": "clients", "scripts": [[text]]}
     Runs the scripts at the same time, each on a connection of its own. Answer: {"ms": the time of all,
     "clients": [[{"ms": ..., "rows": n}]]}.
+{"op": "mixed", "queries": [text], "writes": [text], "interval": seconds}
+    Repeats the queries while another connection runs one write in each interval. Answer: {"queries": [run],
+    "writes": [run]}, where a run is {"start_ms": ..., "ms": ..., "rows": n}.
 """
 
 import threading
 import time
+from typing import Any
 
 import duckdb
 import pyarrow
@@ -107,7 +111,17 @@ def clients(request):
     return run_clients(request["scripts"], cursors, fetch)
 
 
-OPERATIONS = {"open": open_database, "load": load, "query": query, "update": update, "clients": clients}
+def mixed(request: dict[str, Any]) -> dict[str, Any]:
+    with connection.cursor() as writer:
+        writer.execute("SET enable_progress_bar = false")
+        return run_mixed(
+            request,
+            lambda sql: connection.sql(sql).to_arrow_table().num_rows,
+            lambda sql: writer.execute(sql).fetchall()[0][0],
+        )
+
+
+OPERATIONS = {"open": open_database, "load": load, "query": query, "update": update, "clients": clients, "mixed": mixed}
 
 
 def roll_back():

@@ -142,12 +142,12 @@ mod conditions {
         #[test]
         fn aged_measures_every_target_and_agrees_with_duckdb() {
             let dir = tempfile::tempdir().expect("a directory");
-            let flags = "--rows 5000 --repeat 1 --settle 1s --buckets 2 --data-dir data";
+            let flags = "--rows 5000 --repeat 1 --commit-every 50ms --settle 1s --buckets 2 --data-dir data";
             let (text, report) = bench_with(dir.path(), &format!("aged {flags}"));
             assert!(text.ends_with("failures: 0\n"), "{text}");
             assert_eq!(
                 aims(&report),
-                [1.0, 0.8, 2.0, 0.7, 3.0, 2.0, 2.0, 2.0, 4.0, 4.0, 4.0, 1.2, 1.2, 1.0, 1.0],
+                [1.0, 0.95, 0.8, 2.0, 0.7, 3.0, 2.0, 2.0, 2.0, 4.0, 4.0, 4.0, 1.2, 1.2, 1.0, 1.0],
                 "{text}"
             );
             let measures = report["measures"].as_array().expect("measures");
@@ -157,6 +157,20 @@ mod conditions {
             let compaction = measures.iter().find(|measure| measure["name"] == "rows that compaction rewrote");
             assert_eq!(compaction.and_then(|measure| measure["peer_figure"].as_f64()), Some(1030.0), "{text}");
             assert_eq!(text.matches(", first run").count(), 12, "{text}");
+            let runs = report["sections"]["queries"]["runs"].as_array().expect("runs");
+            for engine in ["ancho", "duckdb"] {
+                let spans = |labels: &[&str]| -> Vec<[f64; 2]> {
+                    let is_meant = |label: &str| labels.iter().any(|start| label.starts_with(start));
+                    let own = runs.iter().filter(|run| run["engine"] == engine);
+                    let own = own.filter(|run| run["label"].as_str().is_some_and(is_meant));
+                    own.map(|run| ["start", "end"].map(|key| run[key].as_f64().expect("a time"))).collect()
+                };
+                let (writes, all) =
+                    (spans(&["during writes: upsert", "during writes: delete"]), spans(&["during writes: "]));
+                assert_eq!(writes.len(), 20, "{engine}");
+                let overlaps = |run: &&[f64; 2]| writes.iter().any(|write| run[0] < write[1] && write[0] < run[1]);
+                assert!(all.iter().filter(overlaps).count() > writes.len(), "no query of {engine} ran beside a write");
+            }
             assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
         }
 

@@ -1,11 +1,13 @@
-//! The sections that write: scattered upserts and deletes between queries, deletes by key, and updates of one column.
+//! The sections that write: scattered upserts and deletes beside queries, deletes by key, and updates of one column.
+
+use std::time::Duration;
 
 use anyhow::Context;
 
 use super::{
     AgedBench,
     queries::{OF_ORDERS, labels},
-    script::{Runs, Step},
+    script::{Commit, Runs, Step},
     tables::{Keys, Table},
 };
 use crate::{
@@ -16,6 +18,7 @@ use crate::{
 /// The rows of a small commit.
 const FEW: u64 = 20;
 
+const BETWEEN: &str = "between commits";
 const DURING: &str = "during writes";
 const AFTER: &str = "right after";
 
@@ -27,8 +30,8 @@ pub struct Changed {
     live_bytes: f64,
 }
 
-fn delete(keys: &mut Keys, count: u64) -> Step {
-    Step::write(&delete_label(count), format!("DELETE FROM orders WHERE id IN ({})", keys.list(count)), count)
+fn delete(keys: &mut Keys, count: u64) -> Commit {
+    Commit::new(&delete_label(count), format!("DELETE FROM orders WHERE id IN ({})", keys.list(count)), count)
 }
 
 fn delete_label(count: u64) -> String {
@@ -49,17 +52,18 @@ impl AgedBench<'_> {
         Step::query("checksum", &table.checksum(self.rows))
     }
 
-    /// Queries `orders` when it is fresh, while a fifth of its rows change, and right after.
+    /// Queries `orders` when it is fresh, while a fifth of its rows change, and right after. Each of the first commits is
+    /// followed by one query. The others come from a second connection, one in each `interval`.
     ///
     /// # Errors
     /// A statement fails, or the answers differ.
-    pub async fn scattered_writes(&mut self) -> anyhow::Result<Changed> {
+    pub async fn scattered_writes(&mut self, interval: Duration) -> anyhow::Result<Changed> {
         let loaded_bytes = self.loaded_bytes().await?;
         self.at_rest("fresh", None).await?;
 
-        let (rows, many, during) = (self.rows, self.many(), labels(DURING));
+        let (rows, many) = (self.rows, self.many());
         // Whether a commit deletes, and its rows. With 8 commits and 9 queries, each query follows each commit.
-        let commits = [
+        let kinds = [
             (false, many),
             (false, FEW),
             (false, many),
@@ -69,30 +73,38 @@ impl AgedBench<'_> {
             (true, many),
             (true, FEW),
         ];
-        let (mut keys, mut deleted, mut steps) = (Keys::new(rows), 0, Vec::new());
-        for ((deletes, count), (label, (_, sql))) in
-            commits.into_iter().cycle().zip(during.iter().zip(OF_ORDERS).cycle())
-        {
+        let (mut keys, mut deleted, mut commits) = (Keys::new(rows), 0, Vec::new());
+        for (deletes, count) in kinds.into_iter().cycle() {
             if keys.taken >= rows / 5 {
                 break;
             }
             if deletes {
                 deleted += count;
-                steps.push(delete(&mut keys, count));
+                commits.push(delete(&mut keys, count));
             } else {
                 let query = Table::Orders.rows_of(rows, &keys.query(count), 1);
-                steps.push(Step::upsert(&upsert_label(count), Table::Orders.name(), &query, count));
+                commits.push(Commit::upsert(&upsert_label(count), Table::Orders.name(), &query, count));
             }
-            steps.push(Step::query(label, sql));
         }
+        let concurrent = commits.split_off((commits.len() / 4).max(OF_ORDERS.len()).min(commits.len()));
+        let (between, mut steps) = (labels(BETWEEN), Vec::new());
+        for (commit, (label, (_, sql))) in commits.into_iter().zip(between.iter().zip(OF_ORDERS).cycle()) {
+            steps.extend([Step::commit(commit), Step::query(label, sql)]);
+        }
+        steps.push(Step::mixed(DURING, &OF_ORDERS, concurrent, interval));
         steps.extend(self.passes(AFTER));
         steps.push(self.check(Table::Orders));
         self.run(&steps).await?;
 
+        self.report_phase(BETWEEN, Runs::All, None);
         self.report_phase(DURING, Runs::All, Some(1.0));
-        for label in [upsert_label(FEW), upsert_label(many), delete_label(FEW), delete_label(many)] {
-            self.report(&format!("{DURING}: {label}"), &label, Runs::All, None);
+        let writes = [upsert_label(FEW), upsert_label(many), delete_label(FEW), delete_label(many)]
+            .map(|label| format!("{DURING}: {label}"));
+        for label in &writes {
+            self.report(label, label, Runs::All, None);
         }
+        // An engine that falls behind leaves more time to its queries.
+        self.report_rate(&format!("{DURING}: commits"), &writes, 0.95);
         self.report_passes(AFTER, Some(0.8));
         let changed = Changed { rows: keys.taken, live_bytes: loaded_bytes * (rows - deleted) as f64 / rows as f64 };
         self.report_disk(AFTER, &changed)?;
@@ -122,7 +134,7 @@ impl AgedBench<'_> {
     pub async fn deletes(&mut self) -> anyhow::Result<()> {
         let (mut keys, mut steps, counts) = (Keys::new(self.rows), Vec::new(), [FEW, self.many()]);
         for count in counts {
-            steps.extend((0..=self.repeat).map(|_| delete(&mut keys, count)));
+            steps.extend((0..=self.repeat).map(|_| Step::commit(delete(&mut keys, count))));
         }
         steps.push(self.check(Table::Orders));
         self.run(&steps).await?;

@@ -1,6 +1,6 @@
 //! Runs the same statements on both engines, compares their answers, and reports their times.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
@@ -8,7 +8,7 @@ use super::AgedBench;
 use crate::{
     compare::{RowSet, diff},
     findings::percentile,
-    runner::{ADDED_MS, DuckDbEngine, Observations, SqlEngine, unix_seconds},
+    runner::{ADDED_MS, DuckDbEngine, MixedLoad, Observations, SqlEngine, unix_seconds},
 };
 
 /// One run of a statement. Runs with the same label make one figure.
@@ -19,8 +19,39 @@ pub(super) struct Step {
 
 enum Statement {
     Query(String),
-    /// DuckDB's text, Ancho's, and the rows that each must change.
-    Write([String; 2], u64),
+    Write(Commit),
+    /// Named queries beside commits at an interval. What a query sees depends on its timing, so no answer is compared.
+    Mixed(&'static [(&'static str, &'static str)], Vec<Commit>, Duration),
+}
+
+/// A statement that writes.
+pub(super) struct Commit {
+    label: String,
+    /// DuckDB's, and Ancho's.
+    texts: [String; 2],
+    /// The rows that it must change.
+    rows: u64,
+}
+
+impl Commit {
+    pub(super) fn new(label: &str, sql: String, rows: u64) -> Self {
+        Self { label: label.to_owned(), texts: [sql.clone(), sql], rows }
+    }
+
+    /// In Ancho, a plain `INSERT` replaces the rows of its keys.
+    pub(super) fn upsert(label: &str, table: &str, query: &str, rows: u64) -> Self {
+        let texts = ["INSERT OR REPLACE", "INSERT"].map(|verb| format!("{verb} INTO {table} {query}"));
+        Self { label: label.to_owned(), texts, rows }
+    }
+
+    fn text(&self, engine: &str) -> &str {
+        &self.texts[usize::from(engine != DuckDbEngine::NAME)]
+    }
+
+    fn check(&self, changed: u64) -> anyhow::Result<()> {
+        ensure!(changed == self.rows, "{changed} rows changed instead of {}", self.rows);
+        Ok(())
+    }
 }
 
 impl Step {
@@ -29,16 +60,24 @@ impl Step {
     }
 
     pub(super) fn write(label: &str, sql: String, rows: u64) -> Self {
-        Self { label: label.to_owned(), statement: Statement::Write([sql.clone(), sql], rows) }
+        Self::commit(Commit::new(label, sql, rows))
     }
 
-    /// In Ancho, a plain `INSERT` replaces the rows of its keys.
-    pub(super) fn upsert(label: &str, table: &str, query: &str, rows: u64) -> Self {
-        let texts = ["INSERT OR REPLACE", "INSERT"].map(|verb| format!("{verb} INTO {table} {query}"));
-        Self { label: label.to_owned(), statement: Statement::Write(texts, rows) }
+    pub(super) fn commit(commit: Commit) -> Self {
+        Self { label: commit.label.clone(), statement: Statement::Write(commit) }
     }
 
-    /// Returns no rows for a write.
+    /// The labels of its runs begin with the phase.
+    pub(super) fn mixed(
+        phase: &str,
+        queries: &'static [(&'static str, &'static str)],
+        commits: Vec<Commit>,
+        interval: Duration,
+    ) -> Self {
+        Self { label: phase.to_owned(), statement: Statement::Mixed(queries, commits, interval) }
+    }
+
+    /// Returns rows only for a query.
     async fn run(&self, engine: &mut dyn SqlEngine, observed: &mut Observations) -> anyhow::Result<RowSet> {
         let (start, timer) = (unix_seconds(), Instant::now());
         let (elapsed, batches) = match &self.statement {
@@ -46,10 +85,26 @@ impl Step {
                 let result = engine.run_timed(sql).await?;
                 (result.elapsed, result.batches)
             }
-            Statement::Write([theirs, ours], rows) => {
-                let sql = if engine.name() == DuckDbEngine::NAME { theirs } else { ours };
+            Statement::Write(commit) => {
+                let sql = commit.text(engine.name());
                 let changed = engine.run_update(sql).await?;
-                ensure!(u64::try_from(changed) == Ok(*rows), "{changed} rows changed instead of {rows}");
+                commit.check(u64::try_from(changed)?)?;
+                (timer.elapsed(), Vec::new())
+            }
+            Statement::Mixed(queries, commits, interval) => {
+                let load = MixedLoad {
+                    queries: queries.iter().map(|(_, sql)| (*sql).to_owned()).collect(),
+                    writes: commits.iter().map(|commit| commit.text(engine.name()).to_owned()).collect(),
+                    interval: *interval,
+                };
+                let runs = engine.run_mixed(&load).await?;
+                for ((name, _), timing) in queries.iter().cycle().zip(runs.queries) {
+                    observed.add_timing(format!("{}: {name}", self.label), engine.name(), start, timing);
+                }
+                for (commit, timing) in commits.iter().zip(runs.writes) {
+                    commit.check(timing.rows)?;
+                    observed.add_timing(format!("{}: {}", self.label, commit.label), engine.name(), start, timing);
+                }
                 (timer.elapsed(), Vec::new())
             }
         };
@@ -108,6 +163,12 @@ impl AgedBench<'_> {
     pub(super) fn report_with_first(&mut self, label: &str, aim: f64) {
         self.report(label, label, Runs::Later, Some(aim));
         self.report(&format!("{label}, first run"), label, Runs::First, None);
+    }
+
+    /// Reports how many of these statements ran in a second.
+    pub(super) fn report_rate(&mut self, name: &str, labels: &[String], aim: f64) {
+        let [ours, theirs] = [self.ancho.name(), self.duckdb.name()].map(|engine| self.observed.rate(labels, engine));
+        self.findings.rate(name, ours, (DuckDbEngine::NAME, theirs), Some(aim));
     }
 
     /// Reports the geometric mean of the statements' times, each with [`ADDED_MS`].

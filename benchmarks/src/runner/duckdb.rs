@@ -2,6 +2,7 @@
 
 use super::embedded::{Embedded, Program};
 use super::engine::{ConcurrentRun, SqlEngine, TimedResult};
+use super::mixed::{MixedLoad, MixedRun};
 use crate::dataset::{Benchmark, Dataset};
 use crate::python::PythonEnv;
 use crate::tpch::GeneratedData;
@@ -116,6 +117,10 @@ impl SqlEngine for DuckDbEngine {
 
     async fn run_update(&mut self, sql: &str) -> anyhow::Result<i64> {
         self.database.update(sql).await
+    }
+
+    async fn run_mixed(&mut self, load: &MixedLoad) -> anyhow::Result<MixedRun> {
+        self.database.run_mixed(load).await
     }
 
     async fn restart_processes(&mut self) -> anyhow::Result<()> {

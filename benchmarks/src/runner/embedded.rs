@@ -1,6 +1,7 @@
 //! A database embedded in a Python child process. `python/duckdb_peer.py` describes the protocol.
 
 use super::engine::{ConcurrentRun, TimedResult};
+use super::mixed::{MixedLoad, MixedRun};
 use crate::dataset::Dataset;
 use crate::peer::Peer;
 use crate::python::PythonEnv;
@@ -105,6 +106,13 @@ impl Embedded {
     pub(super) async fn update(&mut self, sql: &str) -> anyhow::Result<i64> {
         let answer = self.peer.request(json!({"op": "update", "sql": sql})).await?;
         answer["rows"].as_i64().with_context(|| format!("{} reported no row count", self.title))
+    }
+
+    pub(super) async fn run_mixed(&mut self, load: &MixedLoad) -> anyhow::Result<MixedRun> {
+        let MixedLoad { queries, writes, interval } = load;
+        let request = json!({"op": "mixed", "queries": queries, "writes": writes, "interval": interval.as_secs_f64()});
+        let answer = self.peer.request(request).await?;
+        serde_json::from_value(answer).with_context(|| format!("read {}'s answer", self.title))
     }
 
     async fn load(&mut self, data: &Dataset) -> anyhow::Result<()> {

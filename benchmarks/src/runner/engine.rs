@@ -1,5 +1,6 @@
 //! What the suite asks of an engine.
 
+use super::mixed::{MixedLoad, MixedRun};
 use ancho_macros::async_trait;
 use arrow::record_batch::RecordBatch;
 use serde::Deserialize;
@@ -77,6 +78,12 @@ pub trait SqlEngine: Send {
     #[doc(hidden)]
     async fn run_update(&mut self, _sql: &str) -> anyhow::Result<i64> {
         anyhow::bail!("writes are not supported for {}", self.name())
+    }
+
+    /// Runs queries while another connection writes.
+    #[doc(hidden)]
+    async fn run_mixed(&mut self, _load: &MixedLoad) -> anyhow::Result<MixedRun> {
+        anyhow::bail!("a second connection is not supported for {}", self.name())
     }
 
     /// Stops the engine and starts it again on the same files.

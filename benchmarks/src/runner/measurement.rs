@@ -3,6 +3,7 @@
 use super::conditions::each_file;
 use super::duckdb::DuckDbEngine;
 use super::engine::SqlEngine;
+use super::mixed::Timing;
 use super::report::Report;
 use crate::resident::peak_resident_bytes;
 use serde::Serialize;
@@ -70,7 +71,10 @@ pub fn unix_seconds() -> f64 {
 }
 
 /// The size of an engine's files.
-pub(crate) fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
+///
+/// # Errors
+/// They cannot be listed.
+pub fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
     let mut bytes = engine.recorded_stored_bytes().unwrap_or(0);
     for path in engine.stored_paths() {
         each_file(&path, &mut |file| file.metadata().map(|found| bytes += found.len()))?;
@@ -84,6 +88,20 @@ impl Observations {
         let ms = elapsed.map(|time| time.as_secs_f64() * 1e3);
         self.runs.push(Run { label, engine: engine.name().to_owned(), start, end: unix_seconds(), ms });
         self.add_peaks(engine);
+    }
+
+    /// Records a run of a mixed load that `began` at this Unix time.
+    pub(crate) fn add_timing(&mut self, label: String, engine: &str, began: f64, timing: Timing) {
+        let start = began + timing.start_ms / 1e3;
+        let end = start + timing.ms / 1e3;
+        self.runs.push(Run { label, engine: engine.to_owned(), start, end, ms: Some(timing.ms) });
+    }
+
+    /// The runs per second of statements with these labels, from the first start to the last end.
+    pub(crate) fn rate(&self, labels: &[String], engine: &str) -> f64 {
+        let runs: Vec<&Run> =
+            self.runs.iter().filter(|run| run.engine == engine && labels.contains(&run.label)).collect();
+        runs.first().zip(runs.last()).map_or(f64::NAN, |(first, last)| runs.len() as f64 / (last.end - first.start))
     }
 
     /// Records the engine's peak memory so far.

@@ -24,6 +24,7 @@ mod flight_sql;
 mod growth;
 #[cfg(not(feature = "no-bench"))]
 mod measurement;
+mod mixed;
 #[cfg(not(feature = "no-bench"))]
 mod recording;
 #[cfg(not(feature = "no-bench"))]
@@ -53,10 +54,12 @@ pub use flight_sql::FlightSqlEngine;
 #[doc(hidden)]
 pub use growth::Growth;
 #[cfg(not(feature = "no-bench"))]
-pub(crate) use measurement::{ADDED_MS, stored_bytes};
+pub(crate) use measurement::ADDED_MS;
 #[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
-pub use measurement::{Measurement, Observations, unix_seconds};
+pub use measurement::{Measurement, Observations, stored_bytes, unix_seconds};
+#[doc(hidden)]
+pub use mixed::{MixedLoad, MixedRun, Timing};
 #[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
 pub use recording::record;

@@ -33,8 +33,10 @@ use crate::{
     values::{bytes, duration},
 };
 
-/// What a section may take beyond `--settle`, for each 10 million rows.
+/// What a section may take for each 10 million rows, beyond `--settle` and the intervals of its commits.
 const TIMEOUT: Duration = Duration::from_secs(3600);
+/// The commits of both engines in as many rows, at most.
+const COMMITS: u32 = 800;
 
 /// Executors update their counters of compaction every 10 s.
 const COUNTER_DELAY: Duration = Duration::from_secs(11);
@@ -82,6 +84,9 @@ pub(crate) struct Args {
     /// Runs of each statement after its first
     #[arg(long, value_name = "R", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=50))]
     repeat: u64,
+    /// The time from one commit to the next while queries run beside them
+    #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = duration)]
+    commit_every: Duration,
     /// The least time that compaction gets after the last write
     #[arg(long, value_name = "TIME", default_value = "6m", value_parser = duration)]
     settle: Duration,
@@ -160,7 +165,8 @@ impl Setup<'_> {
             ..Cluster { dir: self.dir, executors, streams: None, keep: false }.options()
         };
         let flags = ["--memory".to_owned(), args.memory.to_string(), "--metrics-port=0".to_owned()];
-        let limit = TIMEOUT.mul_f64((args.rows as f64 / 1e7).max(1.0)).saturating_add(args.settle);
+        let limit = TIMEOUT.saturating_add(args.commit_every.saturating_mul(COMMITS));
+        let limit = limit.saturating_mul(u32::try_from(args.rows.div_ceil(10_000_000))?).saturating_add(args.settle);
         let measure = async |url: String, _: Vec<PathBuf>| -> anyhow::Result<()> {
             let scratch = tempfile::tempdir_in(self.dir).context("create a directory for DuckDB")?;
             let mut duckdb = empty_duckdb(scratch.path(), None).await?;
@@ -210,7 +216,7 @@ impl Setup<'_> {
     ) -> anyhow::Result<()> {
         match section {
             Section::Queries => {
-                let changed = bench.scattered_writes().await?;
+                let changed = bench.scattered_writes(self.args.commit_every).await?;
                 sleep(self.args.settle).await;
                 settle(url, pids).await?;
                 sleep(COUNTER_DELAY).await;

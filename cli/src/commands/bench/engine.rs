@@ -1,7 +1,7 @@
 //! A local cluster as an engine that can be restarted, and whose processes and files are known.
 use std::{path::PathBuf, time::Duration};
 
-use ancho_benchmarks::runner::{ConcurrentRun, FlightSqlEngine, SqlEngine};
+use ancho_benchmarks::runner::{ConcurrentRun, FlightSqlEngine, MixedLoad, MixedRun, SqlEngine};
 use ancho_macros::async_trait;
 use arrow::record_batch::RecordBatch;
 
@@ -54,6 +54,11 @@ impl SqlEngine for ClusterEngine {
 
     async fn run_update(&mut self, sql: &str) -> anyhow::Result<i64> {
         self.sql.update(sql).await
+    }
+
+    async fn run_mixed(&mut self, load: &MixedLoad) -> anyhow::Result<MixedRun> {
+        let mut writer = Self::connect(&self.options, &self.executor_flags, &self.url).await?;
+        load.run(&mut self.sql, &mut writer).await
     }
 
     async fn restart_processes(&mut self) -> anyhow::Result<()> {
