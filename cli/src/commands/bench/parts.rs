@@ -1,11 +1,15 @@
 //! `ancho bench tpch --parts`: the disk holds one part of the generated files, and one engine's tables.
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset, DatasetTable},
-    runner::{DuckDbEngine, SqlEngine, SuiteOptions, Workload, record},
+    runner::{DuckDbEngine, SqlEngine, SuiteOptions, Workload, record, stored_bytes},
     tpch::{Table, parquet::write_part, schema::create_table_sql},
 };
+use ancho_common::{disk::Disk, plan::host::VERSION_RETENTION};
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
@@ -21,6 +25,10 @@ use crate::{connection::Connection, tpch::check_rows};
 
 /// Files of each large table in a part, which are generated in parallel.
 const FILES: u32 = 4;
+/// About what an engine's tables, or the generated files, take for each unit of the scale.
+const BYTES_PER_SCALE: f64 = 0.3e9;
+/// Executors look for expired versions more often than this.
+const SWEEP: Duration = Duration::from_secs(30);
 
 /// TPC-H at one scale, which is generated anew for each engine.
 pub(super) struct Parts {
@@ -41,6 +49,10 @@ pub(super) async fn measure(
     options: &SuiteOptions,
 ) -> anyhow::Result<Outcome> {
     let parts = Parts::new(dir, options.scale, count);
+    // A kept cluster has taken its room already.
+    if with_duckdb || !suite.conditions.reuse {
+        parts.check_room()?;
+    }
     let mut peers = Vec::new();
     if with_duckdb {
         peers.push(until_signal(parts.record_duckdb(suite, options)).await?);
@@ -66,6 +78,44 @@ impl Parts {
         Self { data, work_dir: dir.to_owned(), scale, count }
     }
 
+    fn free_bytes(&self) -> anyhow::Result<u64> {
+        let disk = Disk::of(&self.work_dir, 0).with_context(|| format!("measure {}", self.work_dir.display()))?;
+        Ok(disk.free_bytes)
+    }
+
+    /// Refuses a disk that cannot hold one engine's tables and one part.
+    fn check_room(&self) -> anyhow::Result<()> {
+        let needed = self.scale * BYTES_PER_SCALE * (1.0 + 1.0 / f64::from(self.count));
+        let free = self.free_bytes()? as f64;
+        ensure!(
+            free >= needed,
+            "scale {} in {} parts needs about {:.1} GB, and {} has {:.1} GB free",
+            self.scale,
+            self.count,
+            needed / 1e9,
+            self.work_dir.display(),
+            free / 1e9
+        );
+        Ok(())
+    }
+
+    /// Files that compaction has replaced stay while former versions do. Waits for their removal until the free space is so
+    /// many `times` theirs.
+    async fn make_room(&self, cluster: &ClusterEngine, url: &str, times: u64) -> anyhow::Result<()> {
+        let status = Connection::open(url).await?.cluster_status().await?;
+        let live: u64 = status.tables.iter().map(|table| table.bytes).sum();
+        let started = Instant::now();
+        while started.elapsed() < VERSION_RETENTION + SWEEP {
+            let replaced = stored_bytes(cluster)?.saturating_sub(live);
+            if replaced.saturating_mul(times) <= self.free_bytes()? {
+                break;
+            }
+            eprintln!("waiting for the removal of {} MiB of replaced files", replaced >> 20);
+            tokio::time::sleep(SWEEP).await;
+        }
+        Ok(())
+    }
+
     /// The files of a part, counted from 1, and the tables that have rows in it.
     async fn generate(&self, part: u32) -> anyhow::Result<(TempDir, Vec<(String, u64)>)> {
         eprintln!("part {part} of {}", self.count);
@@ -75,7 +125,7 @@ impl Parts {
         Ok((files, rows.into_iter().collect()))
     }
 
-    /// Creates the tables, imports each part with `program`, and waits for compaction.
+    /// Creates the tables, imports each part with `program`, and waits for compaction and for room on the disk.
     pub(super) async fn append(
         &self,
         cluster: &mut ClusterEngine,
@@ -91,6 +141,7 @@ impl Parts {
             table.rows = 0;
         }
         for part in 1..=self.count {
+            self.make_room(cluster, url, 1).await?;
             let (files, tables) = self.generate(part).await?;
             for (name, rows) in tables {
                 import(program, url, files.path(), &name, &[]).await?;
@@ -99,7 +150,9 @@ impl Parts {
             }
         }
         check_rows(&mut Connection::open(url).await?, &appended).await?;
-        settle(url, &cluster.pids()).await
+        settle(url, &cluster.pids()).await?;
+        // The queries need the room for their spills.
+        self.make_room(cluster, url, 10).await
     }
 
     /// Returns an engine that repeats DuckDB's answers and times.
@@ -126,5 +179,18 @@ impl Parts {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scale_that_the_disk_cannot_hold_is_refused() {
+        let dir = tempfile::tempdir().expect("a directory");
+        Parts::new(dir.path(), 0.001, 2).check_room().expect("room");
+        let error = Parts::new(dir.path(), 1e8, 2).check_room().expect_err("no room").to_string();
+        assert!(error.contains("in 2 parts needs about 45000000.0 GB"), "{error}");
     }
 }
