@@ -124,7 +124,7 @@ pub(super) fn append(table: &Table, rows: u64, row_bytes: u64) -> Command {
 }
 
 fn creation(name: &str, columns: [&str; 5]) -> Command {
-    let mut fields = Vec::new();
+    let mut fields: Vec<Field> = Vec::new();
     for (names, data_type) in columns.into_iter().zip(TYPES) {
         fields.extend(names.split_whitespace().map(|name| Field::new(name, data_type.clone(), false)));
     }
