@@ -32,7 +32,7 @@ const SETUP: [&str; 7] = [
 ];
 
 /// A statement, its count or SQLSTATE, and its path.
-const STATEMENTS: [(&str, Result<i64, &str>, bool); 27] = [
+const STATEMENTS: [(&str, Result<i64, &str>, bool); 29] = [
     ("DELETE FROM @.t WHERE k = 1", Ok(1), SHORT),
     ("DELETE FROM @.t WHERE k = 1", Ok(0), SHORT),
     ("DELETE FROM @.t r WHERE r.k = 2 OR r.k = 3 OR r.k = 2", Ok(2), SHORT),
@@ -49,6 +49,8 @@ const STATEMENTS: [(&str, Result<i64, &str>, bool); 27] = [
     ("UPDATE @.t SET n = CASE WHEN n > 0 THEN 1 ELSE 2.5 END WHERE k = 32", Ok(1), ORDINARY),
     ("DELETE FROM @.t WHERE k = 33 AND n IN (1, 2, 3, 4, 5, 6, 7, 8, 9)", Ok(1), ORDINARY),
     ("DELETE FROM @.t WHERE k = 34 AND NOT k IN (31, 32, 33, 34, 35, 36, 37, 38, 39)", Ok(0), ORDINARY),
+    ("DELETE FROM @.t WHERE k = 34 AND (k IN (31, 32, 33, 34, 35, 36, 37, 38, 39)) = false", Ok(0), ORDINARY),
+    ("DELETE FROM @.t WHERE k = 34 AND n + k IN (34, 36, 37, 38, 39, 40, 41, 42, 43)", Ok(0), ORDINARY),
     ("DELETE FROM @.t WHERE k = 34 OR n = 6", Ok(2), ORDINARY),
     ("DELETE FROM @.c WHERE a = 'x' AND b IN (0, 1, 2, 3, 4, 5, 6, 7, 8, 99)", Ok(9), SHORT),
     (
@@ -132,6 +134,7 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
         assert_eq!(changed, ["1 1 2.50 new", "20 -2 2.25 it's", "22 NULL 2.50 NEW", "60 -2 4.00 x"]);
         a_request_is_applied_once(&paths).await?;
         concurrent_changes_lose_nothing(&cluster.client(0)?).await?;
+        a_timeout_ends_the_look_up(&paths).await?;
         cluster.stop().await
     });
 }
@@ -161,6 +164,17 @@ async fn a_request_is_applied_once(paths: &Paths<'_>) -> Result<()> {
     }
     assert_eq!(lines(&paths.short, "SELECT n FROM a.t WHERE k = 70").await?, ["2"]);
     assert_eq!(paths.taken().await? - before, 1.0);
+    Ok(())
+}
+
+/// Otherwise it would wait for the look-up to give up, and leave the error to the ordinary path.
+async fn a_timeout_ends_the_look_up(paths: &Paths<'_>) -> Result<()> {
+    let (client, before) = (paths.cluster.client(0)?, paths.taken().await?);
+    client.update("SET statement_timeout = '500ms'").await?;
+    (0..2).try_for_each(|executor| paths.cluster.pause_executor(executor, true))?;
+    let deleted = outcome(client.update("DELETE FROM a.t WHERE k = 71").await);
+    (0..2).try_for_each(|executor| paths.cluster.pause_executor(executor, false))?;
+    assert_eq!((deleted, paths.taken().await? - before), (Err("57014"), 1.0));
     Ok(())
 }
 

@@ -11,7 +11,7 @@ mod values;
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Result},
     ids::PartitionId,
     sql_text::{List, Shape, Text},
     trace::Span,
@@ -91,7 +91,7 @@ pub(super) async fn run(
     {
         return None;
     }
-    let (template, state) = match Template::of(runner, caller.context(), shape).await {
+    let (template, state) = match caller.unless_gone(Template::of(runner, caller.context(), shape)).await {
         Ok(found) => found?,
         Err(error) => return Some(Err(error)),
     };
@@ -114,7 +114,10 @@ pub(super) async fn run(
             let partition = run.table.partitions.get(&PartitionId(request.partition_id))?;
             asked.push((run.state.serving_primary(partition)?, request));
         }
-        lookups.get(asked).await?
+        match caller.unless_gone(lookups.get(asked).map(Ok::<_, Error>)).await {
+            Ok(found) => found?,
+            Err(error) => return Some(Err(error)),
+        }
     };
     let bytes: usize = found.iter().map(|result| result.rows.as_ref().map_or(0, |rows| rows.len())).sum();
     let is_light = bytes <= MAX_LIGHT_BYTES && run.template.plan.steps.are_light() && !run.template.has_constraints;

@@ -47,11 +47,11 @@ impl List {
         self.literals.is_empty()
     }
 
-    /// What the key of a shape has in its place.
+    /// What the key of a shape has in its place. The last mark keeps the next token apart from the number.
     pub(super) fn key(&self) -> String {
         match self.is_bound() {
-            true => format!("IN ?${}", self.parameters.end),
-            false => format!("IN ?{}", self.parameters.len()),
+            true => format!("IN ?${}?", self.parameters.end),
+            false => format!("IN ?{}?", self.parameters.len()),
         }
     }
 
@@ -180,6 +180,14 @@ mod tests {
         assert_ne!(shape("k = ANY($1)").unwrap().key, of(9).unwrap().key);
         assert!(of(100_000).is_none());
         assert!(shape(&format!("k IN ({}) AND v = '{}'", numbers(9), "x".repeat(MAX_SHORT_BYTES))).is_none());
+    }
+
+    #[test]
+    fn a_stray_digit_does_not_give_it_the_key_of_another_list() {
+        let key = |condition: &str| shape(condition).unwrap().key;
+        assert_ne!(key("k = ANY($1)1"), key("k = ANY($11)"));
+        let rows = vec![format!("({})", numbers(12)); 9].join(", ");
+        assert_ne!(key(&format!("k IN ({})2", numbers(9))), key(&format!("k IN ({rows})")));
     }
 
     #[test]
