@@ -29,14 +29,6 @@ pub(super) enum Piece {
 }
 
 impl Piece {
-    /// In memory.
-    pub(super) fn held_bytes(&self) -> usize {
-        match self {
-            Self::Held(batch) => batch.get_array_memory_size(),
-            Self::Spilled { .. } => 0,
-        }
-    }
-
     fn bytes(&self) -> usize {
         match self {
             Self::Held(batch) => slice_bytes(batch) as usize,

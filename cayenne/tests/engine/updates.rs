@@ -267,6 +267,67 @@ async fn a_delete_that_overtakes_carried_rows_is_a_conflict() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_updates_that_derive_one_file_lose_nothing_in_any_order() {
+    let rows = first_rows(ROWS);
+    let beginning = Beginning::new(async |dir: &Path| table(dir, by_id(), options(None), &rows).await).await;
+    // What happens after the first is prepared, and whether they have rows in common.
+    for (next, overlaps) in [("publish", false), ("publish", true), ("prepare", false), ("overtake", false)] {
+        let (home, what) = (TempDir::new().unwrap(), format!("{next}, {overlaps}"));
+        let (dir, others) = (home.path().join("p"), move |id: i64| (2..4).contains(&(id % 5 + i64::from(overlaps))));
+        beginning.copy(&dir);
+        let partition = Partition::open(&dir, options(None)).unwrap();
+        let snapshot = newest(&partition);
+        let mut second = set(&snapshot, others, 7).await.unwrap();
+        second.write_update(true).await.unwrap();
+        let (first, _) = finish(set(&snapshot, two_fifths, 5).await.unwrap(), None).await.unwrap();
+        let mut expected = after(&rows, two_fifths, 5);
+        if next == "publish" {
+            publish_next(&partition, first).await;
+            let prepared = finish(second, None).await;
+            if overlaps {
+                assert!(matches!(prepared, Err(Error::WriteConflict { .. })), "{prepared:?}");
+            } else {
+                publish_next(&partition, prepared.unwrap().0).await;
+                assert_eq!(files(&partition), [(2000, 800), (2000, 1200)]);
+                expected = after(&expected, others, 7);
+            }
+        } else {
+            let (second, _) = finish(second, None).await.unwrap();
+            let (winner, loser) = if next == "prepare" { (first, second) } else { (second, first) };
+            publish_next(&partition, winner).await;
+            let refused = partition.rebase(loser, partition.version()).await;
+            assert!(matches!(refused, Err(Error::WriteConflict { .. })), "{what}: {refused:?}");
+            partition.discard(loser).await.unwrap();
+            if winner == second {
+                expected = after(&rows, others, 7);
+            }
+        }
+        check(&newest(&partition), &expected, &what).await;
+        let mut upsert = begin(&partition, KeyRule::LastArrival).unwrap();
+        upsert.write(batch(&rows)).await.unwrap();
+        assert_eq!(upsert.finish().await.unwrap().keys.unwrap().replaced, 2000, "{what}: each key is found");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_take_no_memory_after_each_spill() {
+    let (dir, rows) = (TempDir::new().unwrap(), first_rows(ROWS));
+    let partition = table(dir.path(), by_id(), options(None), &rows).await;
+    let mut writer = begin(&partition, KeyRule::Unique).unwrap();
+    for rest in [1, 0] {
+        for ids in row_ids(&newest(&partition), |id| id % 5 == rest).await {
+            let values = nullable(first_column(std::slice::from_ref(&ids)).into_iter().map(|id| id + 5));
+            writer.update_rows(&with_values(&ids, "n", values), true).unwrap();
+        }
+        assert!(writer.update_bytes() >= 400 * 12);
+        writer.spill_updates().await.unwrap();
+        assert_eq!(writer.update_bytes(), 0);
+    }
+    commit(&partition, writer).await;
+    check(&newest(&partition), &after(&rows, two_fifths, 5), "spilled twice").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_waits_for_carried_rows_and_follows_them() {
     let (dir, rows) = (TempDir::new().unwrap(), first_rows(ROWS));
     let partition = table(dir.path(), by_id(), options(None), &rows).await;

@@ -71,7 +71,10 @@ struct Waiting {
     /// Its rows that were not deleted when the first values came.
     live: u64,
     rows: u64,
+    /// The spilled ones come first.
     pieces: Vec<Piece>,
+    /// The memory of the others. Shuffled rows make a piece for each batch and file, too many to visit for each batch.
+    held_bytes: usize,
 }
 
 struct Derived {
@@ -234,10 +237,12 @@ impl StagedWriter {
                     live,
                     rows: 0,
                     pieces: Vec::new(),
+                    held_bytes: 0,
                 })
             }
         };
         waiting.rows += piece.num_rows() as u64;
+        waiting.held_bytes += piece.get_array_memory_size();
         waiting.pieces.push(Piece::Held(piece));
         Ok(())
     }
@@ -245,7 +250,7 @@ impl StagedWriter {
     /// The memory of the values that wait.
     pub fn update_bytes(&self) -> usize {
         let waiting = self.updates.iter().flat_map(|updates| updates.waiting.values());
-        waiting.flat_map(|waiting| &waiting.pieces).map(Piece::held_bytes).sum()
+        waiting.map(|waiting| waiting.held_bytes).sum()
     }
 
     /// Moves the values that wait into a temporary file.
@@ -259,8 +264,12 @@ impl StagedWriter {
             inner.check_space()?;
             let failed = |source| Error::io("spill an update in", &inner.dir, source);
             let mut spill = spill.map_or_else(|| Spill::create(&inner.dir), Ok).map_err(failed)?;
-            for piece in waiting.values_mut().flat_map(|waiting| &mut waiting.pieces) {
-                spill.take(piece).map_err(failed)?;
+            for of_file in waiting.values_mut() {
+                let spilled = of_file.pieces.partition_point(|piece| matches!(piece, Piece::Spilled { .. }));
+                for piece in &mut of_file.pieces[spilled..] {
+                    spill.take(piece).map_err(failed)?;
+                }
+                of_file.held_bytes = 0;
             }
             Ok((waiting, spill))
         };
