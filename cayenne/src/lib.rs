@@ -128,6 +128,8 @@ pub use scan::scan_balanced;
 #[doc(hidden)]
 pub use scan::scan_plain;
 pub use scan::table::CayenneTable;
+#[doc(hidden)]
+pub use scan::top_rows::scan_top;
 pub use scan::{ScanRequest, scan, scan_cached};
 pub use schema::SchemaChange;
 pub use schema::check::check_schema;

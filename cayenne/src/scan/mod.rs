@@ -15,6 +15,7 @@
 //! * [`reader`]: a file with its pin and its wanted rows;
 //! * `memory`: charges what a stream holds to a pool;
 //! * [`selected`]: rows of one file by position, deleted or not;
+//! * [`top_rows`]: finds the first rows of an order by their keys, and then reads them by position;
 //! * `facts`: shows the pruning in `EXPLAIN`;
 //! * [`table`]: a set of partitions as a DataFusion table.
 
@@ -33,6 +34,7 @@ pub(crate) mod reader;
 pub(crate) mod selected;
 pub(crate) mod split;
 pub(crate) mod table;
+pub(crate) mod top_rows;
 
 use std::collections::HashSet;
 use std::num::NonZeroUsize;

@@ -7,17 +7,20 @@ use arrow::array::{
     ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int8Array, Int64Array, RecordBatch,
     StringArray, StringViewArray, StructArray, TimestampMicrosecondArray, UInt32Array,
 };
-use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
+use arrow::compute::{
+    SortOptions, concat_batches, filter_record_batch, lexsort_to_indices, sort_to_indices, take_record_batch,
+};
 use arrow::datatypes::Int64Type;
 use cayenne::{
     Checksum, Error, Partition, PartitionOptions, ReadCache, ScanRequest, WriteMode, join_key_hint, scan_cached,
+    scan_top,
 };
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::GreedyMemoryPool;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr, lit};
+use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionContext;
 use futures::TryStreamExt;
@@ -343,6 +346,43 @@ async fn a_top_k_gets_the_best_rows_first_and_few_others() {
     }
     assert_eq!(seen[..10], (ROWS - 10..ROWS).rev().collect::<Vec<_>>());
     assert!(seen.len() < 500, "{} rows", seen.len());
+}
+
+#[tokio::test]
+async fn only_the_first_rows_of_an_order_are_read_whole() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    let gone = |id: i64| id % 1000 == 0;
+    delete(&partition, gone).await;
+    let rows = filter_record_batch(&rows, &(0..ROWS).map(|id| Some(!gone(id))).collect::<BooleanArray>()).unwrap();
+    let pins = [partition.pin(None).unwrap()];
+    for (sql, key, descending, nulls_first) in [
+        ("kind LIKE '%7%'", "tiny", true, false),
+        ("id >= 0", "price", false, true),
+        ("name ~ '0.*9'", "name", true, true),
+        ("tiny > 0", "-ratio", false, false),
+        ("id BETWEEN 998 AND 1002", "day", false, false),
+        ("id < 0", "wide", true, true),
+    ] {
+        let first = PhysicalSortExpr::new(predicate(&rows, key), SortOptions { descending, nulls_first });
+        let order = [first, PhysicalSortExpr::new_default(Arc::new(Column::new("id", 0)))];
+        let request = ScanRequest { predicates: vec![predicate(&rows, sql)], streams: 2, ..ScanRequest::default() };
+        let plan = scan_top(&pins, &request, 2, &order, 10).unwrap();
+
+        let passing = filtered(&rows, &request.predicates[0]);
+        let keys: Vec<_> = order.iter().map(|key| key.evaluate_to_sort_column(&passing).unwrap()).collect();
+        let mut wanted = lexsort_to_indices(&keys, None).unwrap().values().to_vec();
+        wanted.truncate(10);
+        wanted.sort_unstable();
+        let expected = take_record_batch(&passing, &UInt32Array::from(wanted)).unwrap();
+        assert_eq!(by_id(Arc::clone(&plan)).await.columns(), expected.columns(), "{sql} by {key}");
+        assert_eq!(metric(&plan, "rows_read_late"), expected.num_rows(), "{sql} by {key}");
+    }
+    let order = [PhysicalSortExpr::new_default(Arc::new(Column::new("id", 0)))];
+    let narrow = ScanRequest { projection: Some(vec![0, 1]), ..ScanRequest::default() };
+    for (request, wanted) in [(narrow, 10), (ScanRequest::default(), 10_000)] {
+        assert_eq!(scan_top(&pins, &request, 1, &order, wanted).unwrap().name(), "BlockScanExec");
+    }
 }
 
 #[tokio::test]

@@ -3,9 +3,10 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    ids::PartitionId,
     plan::{
         budget::SharedPool,
-        host::{LocalAggregate, LocalScan, ScanHost, StoredScan},
+        host::{LocalAggregate, LocalScan, ScanHost, StoredScan, TopRows},
         join_filters::{IndexLookup, ScanFilter},
         stable_scan::cache::SmallTableCache,
     },
@@ -47,33 +48,12 @@ impl ScanHost for PartitionHost {
         lookups: Vec<IndexLookup>,
         cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        self.lease.check_read(&self.executor_id.0)?;
-        if request.streams == 0 {
-            return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
-        }
-        metrics::counter!(metric::SCANS).increment(1);
-        let mut pins = Vec::with_capacity(request.partitions.len());
-        for wanted in &request.partitions {
-            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
-            check_columns(&request, &pin)?;
-            pins.push((wanted.partition, pin));
-        }
+        let pins = self.pins_of_scan(&request).await?;
         let wanted = WantedColumns::of(&request);
-        let scan = ScanRequest {
-            projection: Some(wanted.own.clone()),
-            predicates: request.predicates.clone(),
-            limit: request.limit,
-            streams: request.streams,
-            row_ids: wanted.names_rows(),
-            count_zones: request.count_zones,
-            memory_pool: self.memory_pool().map(SharedPool::of_scan),
-            ..ScanRequest::default()
-        };
+        let scan = self.storage_request(&request, &wanted);
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
         let scanned = wanted.scanned(&request.schema)?;
-        // A plan has two streams even if fewer were offered, and more than were offered only by the scheduler's `--streams`.
-        // Each stream with rows fills a partial aggregate of its own.
-        let max_used = if request.streams <= 2 { self.streams } else { request.streams };
+        let max_used = self.max_used_streams(&request);
         let plan = |pins: &[PinnedVersion], scan: &ScanRequest, stream: Option<usize>| {
             let scan = with_filters(&request, scan, &filters, stream);
             let lookups = lookups.iter().filter(|lookup| lookup.stream.is_none() || lookup.stream == stream);
@@ -85,6 +65,17 @@ impl ScanHost for PartitionHost {
         }?;
         let schema = projected(&request.schema, request.projection.as_deref())?;
         Ok(wanted.complete(rows, schema, &pins))
+    }
+
+    async fn scan_top(&self, request: LocalScan, top: TopRows) -> Result<Arc<dyn ExecutionPlan>> {
+        let wanted = WantedColumns::of(&request);
+        if wanted.names_rows() || request.stream_of.is_some() || request.partitions.is_empty() {
+            return self.scan(request).await;
+        }
+        let pins: Vec<PinnedVersion> = self.pins_of_scan(&request).await?.into_iter().map(|(_, pin)| pin).collect();
+        let scan = self.storage_request(&request, &wanted);
+        cayenne::scan_top(&pins, &scan, self.max_used_streams(&request), &top.order, top.rows)
+            .map_err(|e| from_storage(&format!("reading table {}", request.table), e))
     }
 
     async fn scan_aggregate(&self, request: LocalScan, aggregate: LocalAggregate) -> Result<Arc<dyn ExecutionPlan>> {
@@ -111,6 +102,43 @@ impl ScanHost for PartitionHost {
 
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError {
         failure_as(table, error, |error| self.excuse(error))
+    }
+}
+
+impl PartitionHost {
+    /// The versions that a valid request reads.
+    async fn pins_of_scan(&self, request: &LocalScan) -> Result<Vec<(PartitionId, PinnedVersion)>> {
+        self.lease.check_read(&self.executor_id.0)?;
+        if request.streams == 0 {
+            return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
+        }
+        metrics::counter!(metric::SCANS).increment(1);
+        let mut pins = Vec::with_capacity(request.partitions.len());
+        for wanted in &request.partitions {
+            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
+            check_columns(request, &pin)?;
+            pins.push((wanted.partition, pin));
+        }
+        Ok(pins)
+    }
+
+    fn storage_request(&self, request: &LocalScan, wanted: &WantedColumns) -> ScanRequest {
+        ScanRequest {
+            projection: Some(wanted.own.clone()),
+            predicates: request.predicates.clone(),
+            limit: request.limit,
+            streams: request.streams,
+            row_ids: wanted.names_rows(),
+            count_zones: request.count_zones,
+            memory_pool: self.memory_pool().map(SharedPool::of_scan),
+            ..ScanRequest::default()
+        }
+    }
+
+    fn max_used_streams(&self, request: &LocalScan) -> usize {
+        // A plan has two streams even if fewer were offered, and more than were offered only by the scheduler's `--streams`.
+        // Each stream with rows fills a partial aggregate of its own.
+        if request.streams <= 2 { self.streams } else { request.streams }
     }
 }
 

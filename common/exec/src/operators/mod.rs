@@ -28,6 +28,7 @@ use datafusion_distributed::NetworkBoundaryExt;
 
 use self::node::ReplacedExec;
 pub(crate) use self::sort::SeparateStreams;
+pub(crate) use self::switches::LATE_COLUMNS;
 pub use self::switches::{BLOCK_SCAN, Switches, rule_names};
 
 /// Runs one plan node in place of DataFusion's implementation, with the same inputs, schema, partitioning and order.

@@ -8,11 +8,13 @@ const HEADER: &str = "x-ancho-disabled";
 
 /// The scan over cached, decoded column blocks.
 pub const BLOCK_SCAN: &str = "ancho_block_scan";
+/// Below a sort with a limit, that scan reads the other columns only for the first rows.
+pub(crate) const LATE_COLUMNS: &str = "ancho_late_columns";
 
 /// The names that `disable_rules` takes for them.
 #[must_use]
 pub fn rule_names() -> Vec<&'static str> {
-    [aggregate::RULES, join::RULES, sort::RULES, window::RULES, &[per_value::RULE, BLOCK_SCAN]].concat()
+    [aggregate::RULES, join::RULES, sort::RULES, window::RULES, &[per_value::RULE, BLOCK_SCAN, LATE_COLUMNS]].concat()
 }
 
 /// In a session's configuration. By default all are on.

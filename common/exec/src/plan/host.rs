@@ -11,7 +11,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::{
     error::DataFusionError,
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::PhysicalExpr,
+    physical_expr::{PhysicalExpr, PhysicalSortExpr},
     physical_plan::ExecutionPlan,
 };
 
@@ -60,6 +60,16 @@ pub struct LocalScan {
     pub streams: usize,
     /// If given: stream `stream_of[i]` reads `partitions[i]`. Otherwise files are spread freely.
     pub stream_of: Option<Vec<usize>>,
+}
+
+/// The only rows of a [`LocalScan`] that are needed: the first in an order, over all its streams.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct TopRows {
+    /// Over the schema of the whole table.
+    pub order: Vec<PhysicalSortExpr>,
+    /// How many.
+    pub rows: usize,
 }
 
 /// The maintained aggregate that is wanted of the rows of a [`LocalScan`].
@@ -115,6 +125,15 @@ pub trait ScanHost: Debug + Send + Sync {
         _lookups: Vec<IndexLookup>,
         _cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        self.scan(request).await
+    }
+
+    /// As [`scan`](Self::scan), but other rows than those of `top` may be left out.
+    ///
+    /// # Errors
+    /// Those of `scan`.
+    #[doc(hidden)]
+    async fn scan_top(&self, request: LocalScan, _top: TopRows) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await
     }
 

@@ -10,6 +10,7 @@
 //! * [`row_ids`] – hidden columns that name stored rows
 //! * [`pace`], [`pacing`] – what keeps operators from holding a thread for long, and where it goes
 //! * [`join_filters`] – the keys of a join's build side filter the scans on its probe side
+//! * `top_rows` – a sort with a limit lets its scan read only the first rows whole
 //! * [`group_top_n`] – drops rows that cannot be among the first of their group
 //! * [`salt`] – an extra join key that spreads the rows of hot keys
 //! * [`exchange`] – fewer streams and bytes between stages
@@ -91,6 +92,7 @@ mod task_span;
 pub mod teardown;
 #[doc(hidden)]
 pub mod template;
+mod top_rows;
 mod undelivered;
 pub mod write;
 

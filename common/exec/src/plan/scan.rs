@@ -11,7 +11,7 @@
 use std::{
     fmt::{self, Formatter},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
     task::Poll,
@@ -33,7 +33,10 @@ use datafusion::{
     },
     error::{DataFusionError, Result},
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr, expressions::Column, utils::collect_columns},
+    physical_expr::{
+        EquivalenceProperties, Partitioning, PhysicalExpr, PhysicalSortExpr, expressions::Column,
+        utils::collect_columns,
+    },
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, apply_expression_roots,
         execution_plan::{Boundedness, EmissionType},
@@ -49,12 +52,12 @@ use parking_lot::Mutex;
 
 use super::{
     aggregate_scan::{AggregateScan, Candidate},
-    host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition},
+    host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition, TopRows},
     join_filters::{IndexLookup, ScanFilter},
     local_plan::LocalPlan,
     pacing::pace,
 };
-use crate::operators::{BLOCK_SCAN, Switches};
+use crate::operators::{BLOCK_SCAN, LATE_COLUMNS, Switches};
 
 /// One position of the query's executor list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -139,6 +142,8 @@ pub struct CayenneScanExec {
     /// Added by the joins above, where the task runs. They do not travel.
     join_filters: Arc<Mutex<Vec<ScanFilter>>>,
     index_lookups: Arc<Mutex<Vec<IndexLookup>>>,
+    /// Likewise set by the sort above.
+    top: Arc<OnceLock<TopRows>>,
     /// The maintained aggregates that could stand in for its rows. They do not travel.
     candidates: Arc<[Candidate]>,
     /// If set, the source's schema is that of the aggregate's states.
@@ -224,6 +229,7 @@ impl CayenneScanExec {
             ended: Arc::default(),
             join_filters: Arc::default(),
             index_lookups: Arc::default(),
+            top: Arc::default(),
             candidates: Arc::default(),
             aggregate: None,
         })
@@ -454,6 +460,7 @@ impl CayenneScanExec {
             ended: Arc::default(),
             join_filters: Arc::default(),
             index_lookups: Arc::default(),
+            top: Arc::default(),
             ..self.clone()
         })
     }
@@ -490,6 +497,15 @@ impl CayenneScanExec {
     /// Has no effect once the scan is executed.
     pub(super) fn add_index_lookup(&self, lookup: IndexLookup) {
         self.index_lookups.lock().push(lookup);
+    }
+
+    /// Only so many first rows are needed, in an order over the output. Has no effect once the scan is executed.
+    pub(super) fn want_only_first(&self, order: &[PhysicalSortExpr], rows: usize) {
+        let over_table =
+            |key: &PhysicalSortExpr| Some(PhysicalSortExpr::new(self.over_table(&key.expr).ok()?, key.options));
+        if let Some(order) = order.iter().map(over_table).collect::<Option<Vec<_>>>() {
+            self.top.get_or_init(|| TopRows { order, rows });
+        }
     }
 
     /// Whether a condition is about the names of rows.
@@ -538,7 +554,7 @@ fn for_storage(mut request: LocalScan) -> LocalScan {
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
-const READING: [&str; 19] = [
+const READING: [&str; 20] = [
     "reads_ahead",
     "blocks_cached",
     "blocks_decoded",
@@ -558,17 +574,18 @@ const READING: [&str; 19] = [
     "bytes_read",
     "reads",
     "rows_by_key",
+    "rows_read_late",
 ];
 /// Begin those that say which secondary index served, what the index of the primary key did, and where the states of a
 /// maintained aggregate came from.
 const LOOKUPS: [&str; 3] = ["lookup_index", "key_lookup", "aggregate_"];
 
-/// Takes over what the leaves of the engine's plan say about reading.
+/// Takes over what the leaves of the engine's plan say about reading, and the node that reads the first rows again.
 fn add_reading(plan: &dyn ExecutionPlan, metrics: &mut MetricsSet) {
     for child in plan.children() {
         add_reading(child.as_ref(), metrics);
     }
-    if plan.children().is_empty() {
+    if plan.children().is_empty() || plan.name() == "TopRowsExec" {
         let leaf = plan.metrics().unwrap_or_default();
         let is_shown = |name: &str| READING.contains(&name) || LOOKUPS.iter().any(|begin| name.starts_with(begin));
         leaf.iter().filter(|metric| is_shown(metric.value().name())).for_each(|m| metrics.push(Arc::clone(m)));
@@ -654,7 +671,9 @@ impl ExecutionPlan for CayenneScanExec {
         let local = self.local.cell(&context);
         let filters = self.join_filters.lock().clone();
         let lookups = self.index_lookups.lock().clone();
-        let cached = context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(BLOCK_SCAN));
+        let is_on = |name| context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(name));
+        let cached = is_on(BLOCK_SCAN);
+        let top = self.top.get().filter(|_| cached && is_on(LATE_COLUMNS)).cloned();
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
         let aggregate = self.aggregate.clone();
         let states = aggregate.clone().map(|aggregate| (aggregate, self.projection.clone(), self.schema()));
@@ -663,8 +682,13 @@ impl ExecutionPlan for CayenneScanExec {
                 // Here, since only one of the streams opens the scan.
                 let request = for_storage(request);
                 let Some(aggregate) = &aggregate else {
+                    // No join filters a scan through a limit.
+                    let plan = match top {
+                        Some(top) => opener.scan_top(request, top).await,
+                        None => opener.scan_filtered(request, filters, lookups, cached).await,
+                    };
                     // Slow predicates are in a filter of this plan.
-                    let plan = pace(opener.scan_filtered(request, filters, lookups, cached).await?)?;
+                    let plan = pace(plan?)?;
                     return crate::operators::replace(plan, context.session_config(), |_| {});
                 };
                 let (group_by, measures) = (aggregate.group_by.clone(), aggregate.measures.clone());

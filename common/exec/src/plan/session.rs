@@ -232,6 +232,7 @@ fn worker_session(
 }
 
 fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {
+    super::top_rows::link(&event.plan);
     let plan = operators::replace(event.plan, event.session_config, super::pace::PacedExec::allow_whole_batches)?;
     Ok(WorkerPlanRewriteEventResponse::new(task_root::wrap(plan, event.session_config)))
 }

@@ -267,6 +267,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_window_frames", Part, "Computes other window functions for many frames and partitions at once"),
         optional("ancho_once_per_value", Part, "Evaluates a costly expression of one column once for each value"),
         optional("ancho_block_scan", Part, "Filters and caches compressed columns"),
+        optional("ancho_late_columns", Part, "Under `ORDER BY … LIMIT`, that scan reads only the first rows whole"),
     ]),
 ];
 
