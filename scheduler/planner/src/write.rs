@@ -37,7 +37,7 @@ use datafusion::{
 use crate::{
     distribute::topology::{FEW_PARTITIONS, Topology},
     file_write::FileWriteNode,
-    optimizer::join_selection::ChosenJoinPlanner,
+    optimizer::{hot_windows::PiecesPlanner, join_selection::ChosenJoinPlanner},
 };
 
 /// Writes the rows of its input.
@@ -218,7 +218,7 @@ pub fn without_final_sort(plan: &LogicalPlan) -> Option<LogicalPlan> {
     }
 }
 
-/// The default planner plus Ancho's write and its choices for joins; the distribution library wraps it.
+/// The default planner plus Ancho's write and its choices for joins and windows; the distribution library wraps it.
 #[derive(Debug)]
 pub struct AnchoQueryPlanner;
 
@@ -226,7 +226,11 @@ pub struct AnchoQueryPlanner;
 impl QueryPlanner for AnchoQueryPlanner {
     async fn create_physical_plan(&self, plan: &LogicalPlan, session: &dyn Session) -> Result<Arc<dyn ExecutionPlan>> {
         static PLANNER: LazyLock<DefaultPhysicalPlanner> = LazyLock::new(|| {
-            DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(WritePlanner), Arc::new(ChosenJoinPlanner)])
+            DefaultPhysicalPlanner::with_extension_planners(vec![
+                Arc::new(WritePlanner),
+                Arc::new(ChosenJoinPlanner),
+                Arc::new(PiecesPlanner),
+            ])
         });
         PLANNER.create_physical_plan(plan, session).await
     }

@@ -30,6 +30,7 @@ use self::node::ReplacedExec;
 pub(crate) use self::sort::SeparateStreams;
 pub(crate) use self::switches::LATE_COLUMNS;
 pub use self::switches::{BLOCK_SCAN, Switches, rule_names};
+pub(crate) use self::window::cumulative;
 
 /// Runs one plan node in place of DataFusion's implementation, with the same inputs, schema, partitioning and order.
 trait Operator: Debug + Send + Sync {

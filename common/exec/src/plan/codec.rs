@@ -43,6 +43,7 @@ use super::{
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
     source_scan::SourceScanExec,
     stable_scan::{StableScanExec, small_table::SmallTableExec},
+    window_pieces::WindowPiecesExec,
     write::{PartitionWriteExec, WriteTarget},
 };
 
@@ -61,6 +62,7 @@ const STABLE_SCAN: u8 = 13;
 const JOIN_KEYS: u8 = 14;
 const SMALL_TABLE: u8 = 15;
 const SALT: u8 = 17;
+const WINDOW_PIECES: u8 = 18;
 const GROUP_TOP_N: u8 = 20;
 const SOURCE: u8 = 21;
 const AGGREGATE_SCAN: u8 = 24;
@@ -70,7 +72,7 @@ const RECEIVE: u8 = 31;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 22] = [
+pub(super) const TAGS: [(&str, u8); 23] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -87,6 +89,7 @@ pub(super) const TAGS: [(&str, u8); 22] = [
     ("join keys", JOIN_KEYS),
     ("small table", SMALL_TABLE),
     ("salt", SALT),
+    ("window pieces", WINDOW_PIECES),
     ("group top-n", GROUP_TOP_N),
     ("source", SOURCE),
     ("aggregate scan", AGGREGATE_SCAN),
@@ -364,6 +367,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&JOIN_KEYS, rest)) => decode_join_keys(rest, inputs),
             Some((&GROUP_TOP_N, rest)) => GroupTopNExec::decode(rest, inputs, context, converter),
             Some((&SALT, rest)) => Ok(Arc::new(SaltExec::decode(rest, inputs)?)),
+            Some((&WINDOW_PIECES, rest)) => Ok(Arc::new(WindowPiecesExec::decode(rest, inputs)?)),
             Some((&SEND, rest)) => Ok(Arc::new(SendExec::decode(rest, inputs)?)),
             Some((&RECEIVE, rest)) => Ok(Arc::new(ReceiveExec::decode(rest, inputs, context, converter)?)),
             Some((&POLLED, _)) => Ok(Arc::new(PacedExec::new(only_input(inputs)?, Pace::Polled))),
@@ -412,6 +416,8 @@ impl PhysicalExtensionCodec for AnchoCodec {
             (RECEIVE, receive.encode(converter)?)
         } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
             (SALT, salt.encode())
+        } else if let Some(pieces) = node.downcast_ref::<WindowPiecesExec>() {
+            (WINDOW_PIECES, pieces.encode())
         } else if let Some(keys) = node.downcast_ref::<JoinKeysExec>() {
             let indexes = if keys.indexes().is_empty() { Ok(Vec::new()) } else { serde_json::to_vec(keys.indexes()) };
             (JOIN_KEYS, indexes.map_err(|e| Error::internal(format!("the indexes of a join: {e}")))?)

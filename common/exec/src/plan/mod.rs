@@ -13,6 +13,7 @@
 //! * `top_rows` – a sort with a limit lets its scan read only the first rows whole
 //! * [`group_top_n`] – drops rows that cannot be among the first of their group
 //! * [`salt`] – an extra join key that spreads the rows of hot keys
+//! * [`window_pieces`] – cuts large window partitions into ranges of their order
 //! * [`exchange`] – fewer streams and bytes between stages
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
@@ -94,6 +95,8 @@ pub mod teardown;
 pub mod template;
 mod top_rows;
 mod undelivered;
+#[doc(hidden)]
+pub mod window_pieces;
 pub mod write;
 
 pub use ancho_core::row_ids;

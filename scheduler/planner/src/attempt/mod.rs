@@ -52,7 +52,7 @@ use crate::{
     catalog::{files, loads::LoadProgress},
     clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
+    optimizer::{cost_phase::CostPhase, rules, shared::Results, stages, windows},
     refusal::{PlanError, PlanResult, Replan},
     reuse::{
         self, ReusablePlan,
@@ -312,11 +312,14 @@ impl Attempt {
             Some((phase, (_, estimator))) => phase.select_joins(&plan, estimator, session)?.map(Box::new),
             None => None,
         };
+        let plain = &plan;
         let (plan, session) = match selected.as_deref() {
             Some((plan, session)) => (plan, session),
-            None => (&plan, session),
+            None => (plain, session),
         };
-        let physical = session.query_planner().create_physical_plan(plan, session).await;
+        let rewritten = windows::rewrite(plan, plain, estimator.as_ref(), session)?.map(Box::new);
+        let physical =
+            session.query_planner().create_physical_plan(rewritten.as_deref().unwrap_or(plan), session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
         let logical = costs.map_or(plan, |(_, (logical, _))| logical);
         let origin = rules::Origin { logical, estimator: estimator.unwrap_or_default(), session: &self.session };

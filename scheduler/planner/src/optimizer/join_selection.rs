@@ -201,7 +201,7 @@ fn partition_mode(join: &HashJoinExec, choice: &Choice) -> Result<PartitionMode>
 }
 
 /// DataFusion demands the logical names of an extension node's columns, which it does not of its own nodes.
-fn with_names(plan: Arc<dyn ExecutionPlan>, logical: &DFSchema) -> Result<Arc<dyn ExecutionPlan>> {
+pub(super) fn with_names(plan: Arc<dyn ExecutionPlan>, logical: &DFSchema) -> Result<Arc<dyn ExecutionPlan>> {
     let physical = plan.schema();
     if logical.matches_arrow_schema(&physical) {
         return Ok(plan);

@@ -1,4 +1,4 @@
-//! The frequent values of a join key, from the sample of its table.
+//! The frequent values of the key of a join or window, from the sample of its table.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::plan::salt::encode_keys;
@@ -33,7 +33,46 @@ pub(crate) struct Frequencies {
     pub frequent: BTreeMap<Vec<u8>, f64>,
 }
 
+/// A frequent value of a window's key, which may have NULLs.
+#[derive(Debug)]
+pub(crate) struct FrequentKey {
+    /// As [`encode_keys`] gives it; empty for a key of no expressions.
+    pub key: Vec<u8>,
+    pub rows: f64,
+    /// The leading sort keys of the sampled rows that have it.
+    pub order: Vec<ArrayRef>,
+}
+
 impl Estimator {
+    /// The frequent values of a window's key; `None` unless one sample has that key and the first sort key.
+    pub(crate) fn frequent_keys(&self, plan: &LogicalPlan, key: &[&Expr], order: &[&Expr]) -> Option<Vec<FrequentKey>> {
+        let profile = self.profile(plan);
+        if key.is_empty() && order.is_empty() {
+            return Some(vec![FrequentKey { key: Vec::new(), rows: profile.rows, order: Vec::new() }]);
+        }
+        let scope = Scope::of(plan.schema(), &profile);
+        let with_order = |count: usize| sampled(&scope, plan.schema(), &[key, &order[..count]].concat());
+        let sample = (order.len().min(1)..=order.len()).rev().find_map(with_order)?;
+        let (count, (keys, order)) = (sample[0].len(), sample.split_at(key.len()));
+        let keys = if keys.is_empty() { None } else { Some(encode_keys(keys).ok()?) };
+        let mut rows_of: BTreeMap<&[u8], Vec<u64>> = BTreeMap::new();
+        for row in 0..count {
+            let value = keys.as_ref().map(|keys| keys.row(row).data()).unwrap_or_default();
+            rows_of.entry(value).or_default().push(row as u64);
+        }
+        let columns: Vec<_> = key.iter().map(|part| scope.expression(part)).collect();
+        // After grouping, a sample shows repetitions that are gone.
+        let most = profile.rows - combinations(&columns, profile.rows) + 1.0;
+        let mut frequent = Vec::new();
+        for (value, own) in rows_of.into_iter().filter(|(_, own)| own.len() >= MIN_OCCURRENCES) {
+            let rows = (profile.rows * own.len() as f64 / count as f64).min(most);
+            let own = UInt64Array::from(own);
+            let order = order.iter().map(|values| take(values, &own, None).ok()).collect::<Option<_>>()?;
+            frequent.push(FrequentKey { key: value.to_vec(), rows, order });
+        }
+        Some(frequent)
+    }
+
     /// The frequencies of a key of one or more expressions over the plan's output.
     pub(crate) fn frequencies(&self, plan: &LogicalPlan, key: &[&Expr]) -> Frequencies {
         let profile = self.profile(plan);

@@ -6,7 +6,7 @@
 //! * `needs` – which statistics a plan needs; `collection` gets them from the `cache`, as `stored`, or else by `queries`
 //! * `table`, `sample` – what is collected
 //! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
-//! * `frequencies` – hot join keys; `scan_keys` – the estimate above a scan that a copy of join keys has filtered
+//! * `frequencies` – hot keys of joins and of `windows`; `scan_keys` – the estimate above a scan that a copy of join keys has filtered
 //! * `sample_filters` – evaluates predicates on samples; `group_totals` – those on counts and sums
 //! * `periods` – the values of a time that is rounded to days or the like
 mod cache;
@@ -31,14 +31,16 @@ mod stored;
 mod table;
 #[cfg(test)]
 mod tests;
+mod windows;
 
 pub(crate) use self::cache::Cache;
 pub(crate) use self::estimator::WeakEstimator;
-pub(crate) use self::frequencies::Frequencies;
+pub(crate) use self::frequencies::{Frequencies, FrequentKey};
 pub(crate) use self::generations::Generations;
 pub(crate) use self::scan_keys::SCAN_KEYS;
 pub(crate) use self::stored::AccountHeaders;
 pub(crate) use self::table::row_count;
+pub(crate) use self::windows::{LARGE_WINDOW_ROWS, large_windows};
 pub use self::{
     collection::{analyze, collect},
     estimator::Estimator,

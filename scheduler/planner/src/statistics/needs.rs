@@ -1,20 +1,22 @@
-//! Finds the table columns that a plan joins, groups or filters on.
+//! Finds the table columns that a plan joins, groups or filters on, and the keys of its large windows.
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ptr,
     sync::Arc,
 };
 
-use ancho_common::ids::TableId;
+use ancho_common::{ids::TableId, workarounds::logical::unaliased};
 use ancho_control::state::Table;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::Column,
-    logical_expr::{BinaryExpr, Distinct, Expr, LogicalPlan, Operator},
+    logical_expr::{BinaryExpr, Distinct, Expr, LogicalPlan, Operator, Window},
 };
 
 use super::{
     sample::{MAX_COLUMNS, can_sample},
     table::{TableStatistics, column_type, scanned_column},
+    windows::large_windows,
 };
 use crate::catalog::table::scanned_table;
 
@@ -58,9 +60,10 @@ fn can_count(data_type: &DataType) -> bool {
     can_sample(data_type) && !data_type.is_floating()
 }
 
-/// The tables of a plan with what it needs of each; nothing for a plan that neither joins nor groups.
+/// The tables of a plan with what it needs of each; nothing for a plan without a join, a grouping or a large window.
 pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<(Arc<Table>, Needs)> {
-    if !joins_or_groups(plan) {
+    let windows = large_windows(plan);
+    if windows.is_empty() && !joins_or_groups(plan) {
         return Vec::new();
     }
     let mut tables: BTreeMap<(TableId, u64), (Arc<Table>, Needs)> = BTreeMap::new();
@@ -73,7 +76,7 @@ pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<(Arc<Table>, Needs)> {
             all.keys.extend(needs.keys.iter().map(|output| scanned_column(scan, *output)));
             all.filtered.extend(needs.filtered.iter().map(|output| scanned_column(scan, *output)));
         }
-        stack.extend(of_inputs(node, needs));
+        stack.extend(of_inputs(node, needs, &windows));
     }
     tables.into_values().map(|(table, needs)| (Arc::clone(&table), needs.collectable(&table))).collect()
 }
@@ -90,7 +93,7 @@ fn joins_or_groups(plan: &LogicalPlan) -> bool {
 }
 
 /// What a node needs of its inputs, for itself and for the `needs` of its own output.
-fn of_inputs(node: &LogicalPlan, mut needs: Needs) -> Vec<(&LogicalPlan, Needs)> {
+fn of_inputs<'a>(node: &'a LogicalPlan, mut needs: Needs, windows: &[&Window]) -> Vec<(&'a LogicalPlan, Needs)> {
     let mut used = Used::default();
     match node {
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) | LogicalPlan::Distinct(Distinct::All(_)) => {
@@ -118,6 +121,13 @@ fn of_inputs(node: &LogicalPlan, mut needs: Needs) -> Vec<(&LogicalPlan, Needs)>
             used.keys.extend(join.on.iter().flat_map(|(left, right)| [left, right]).flat_map(columns));
             if let Some(filter) = &join.filter {
                 used.add_predicate(filter, true);
+            }
+        }
+        LogicalPlan::Window(window) if windows.iter().any(|large| ptr::eq(*large, window)) => {
+            if let Some(Expr::WindowFunction(call)) = window.window_expr.first().map(unaliased) {
+                let (keys, order) = (&call.params.partition_by, &call.params.order_by);
+                used.keys.extend(keys.iter().flat_map(columns));
+                used.filtered.extend(keys.iter().chain(order.iter().map(|key| &key.expr)).flat_map(columns));
             }
         }
         _ => {}

@@ -17,12 +17,12 @@ use datafusion::{
 use super::functions::is_unfiltered;
 
 /// Stands for NULL. No value of a supported type is this small.
-const NULL: i128 = i128::MIN;
+pub(crate) const NULL: i128 = i128::MIN;
 /// Stands for a sum that fits no type.
 const TOO_LARGE: i128 = i128::MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+pub(crate) enum Kind {
     Sum,
     Count,
     Min,
@@ -43,7 +43,7 @@ pub(super) struct Cumulative {
 
 /// The partition so far.
 #[derive(Debug, Clone, Copy, Default)]
-struct State {
+pub(crate) struct State {
     /// Values that are not NULL.
     count: i64,
     value: i128,
@@ -53,7 +53,7 @@ struct State {
 
 impl State {
     #[inline]
-    fn add(&mut self, kind: Kind, value: i128) {
+    pub(crate) fn add(&mut self, kind: Kind, value: i128) {
         self.value = match kind {
             Kind::Sum => {
                 let (sum, wrapped) = self.value.overflowing_add(value);
@@ -70,7 +70,7 @@ impl State {
     }
 
     #[inline]
-    fn result(&self, kind: Kind) -> i128 {
+    pub(crate) fn result(&self, kind: Kind) -> i128 {
         if kind == Kind::Count {
             i128::from(self.count)
         } else if self.count == 0 {
@@ -142,18 +142,7 @@ impl Cumulative {
                 return Err(self.overflow(*total));
             }
         }
-        let valid = BooleanBuffer::collect_bool(results.len(), |row| results[row] != NULL);
-        let nulls = Some(NullBuffer::new(valid)).filter(|nulls| nulls.null_count() > 0);
-        let values = results.iter().map(|value| if *value == NULL { 0 } else { *value });
-        let values = match self.data_type.primitive_width() {
-            Some(1) => Buffer::from_vec(values.map(|value| value as i8).collect::<Vec<_>>()),
-            Some(2) => Buffer::from_vec(values.map(|value| value as i16).collect::<Vec<_>>()),
-            Some(4) => Buffer::from_vec(values.map(|value| value as i32).collect::<Vec<_>>()),
-            Some(8) => Buffer::from_vec(values.map(|value| value as i64).collect::<Vec<_>>()),
-            _ => Buffer::from_vec(values.collect::<Vec<_>>()),
-        };
-        let data = ArrayData::builder(self.data_type.clone()).len(results.len()).add_buffer(values).nulls(nulls);
-        Ok(make_array(data.build()?))
+        narrowed(results, &self.data_type)
     }
 
     /// The error that `sum` itself raises for this total.
@@ -167,7 +156,7 @@ impl Cumulative {
     }
 }
 
-fn is_signed(data_type: &DataType) -> bool {
+pub(crate) fn is_signed(data_type: &DataType) -> bool {
     use DataType::{Date32, Date64, Decimal128, Timestamp};
     data_type.is_signed_integer() || matches!(data_type, Date32 | Date64 | Timestamp(..) | Decimal128(..))
 }
@@ -179,7 +168,7 @@ fn has_simple_peers(window: &dyn WindowExpr, input: &Schema) -> bool {
 }
 
 /// For a type that [`is_signed`].
-fn widened(data: &ArrayData) -> Vec<i128> {
+pub(crate) fn widened(data: &ArrayData) -> Vec<i128> {
     let rows = data.len();
     match data.data_type().primitive_width() {
         Some(1) => data.buffer::<i8>(0)[..rows].iter().map(|value| i128::from(*value)).collect(),
@@ -188,4 +177,20 @@ fn widened(data: &ArrayData) -> Vec<i128> {
         Some(8) => data.buffer::<i64>(0)[..rows].iter().map(|value| i128::from(*value)).collect(),
         _ => data.buffer::<i128>(0)[..rows].to_vec(),
     }
+}
+
+/// The reverse of [`widened`], with NULLs. The values must fit the type.
+pub(crate) fn narrowed(results: &[i128], data_type: &DataType) -> Result<ArrayRef> {
+    let valid = BooleanBuffer::collect_bool(results.len(), |row| results[row] != NULL);
+    let nulls = Some(NullBuffer::new(valid)).filter(|nulls| nulls.null_count() > 0);
+    let values = results.iter().map(|value| if *value == NULL { 0 } else { *value });
+    let values = match data_type.primitive_width() {
+        Some(1) => Buffer::from_vec(values.map(|value| value as i8).collect::<Vec<_>>()),
+        Some(2) => Buffer::from_vec(values.map(|value| value as i16).collect::<Vec<_>>()),
+        Some(4) => Buffer::from_vec(values.map(|value| value as i32).collect::<Vec<_>>()),
+        Some(8) => Buffer::from_vec(values.map(|value| value as i64).collect::<Vec<_>>()),
+        _ => Buffer::from_vec(values.collect::<Vec<_>>()),
+    };
+    let data = ArrayData::builder(data_type.clone()).len(results.len()).add_buffer(values).nulls(nulls);
+    Ok(make_array(data.build()?))
 }

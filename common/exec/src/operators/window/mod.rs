@@ -9,7 +9,7 @@
 //! `sliding` over the input.
 mod arguments;
 mod boundaries;
-mod cumulative;
+pub(crate) mod cumulative;
 mod framed;
 mod frames;
 mod functions;

@@ -21,7 +21,7 @@ pub(crate) mod index_keys;
 mod lineage;
 pub(crate) mod not_in;
 pub(crate) mod outer_joins;
-mod partials;
+pub(super) mod partials;
 pub(crate) mod running;
 pub(crate) mod scan_keys;
 pub(crate) mod semi_joins;

@@ -222,7 +222,7 @@ fn addend(argument: &Expr, input: &DFSchema) -> Option<Expr> {
 }
 
 /// Decimals are divided with four further digits, so that a cast to `average` rounds as `avg` does.
-fn quotient(sum: Expr, count: Expr, average: &DataType) -> Expr {
+pub(in crate::optimizer) fn quotient(sum: Expr, count: Expr, average: &DataType) -> Expr {
     match average {
         DataType::Decimal128(_, scale) => {
             cast(sum, DataType::Decimal256(70, *scale)) / cast(count, DataType::Decimal256(20, 0))

@@ -36,7 +36,7 @@ use self::{
     streams::FixedStreams,
     tasks::{SCHEDULER_ROWS, Tasks},
 };
-use super::{colocate, exchanges, hints::is_enabled};
+use super::{colocate, exchanges, hints::is_enabled, hot_windows};
 pub use crate::compat::rules::Switch;
 use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
 
@@ -57,13 +57,14 @@ const MAX_COUNTED_ROWS: f64 = 1e8;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Whether distinct counts are worth collecting for a plan that the cost-based phase has skipped.
+/// Whether statistics are worth collecting for a plan that the cost-based phase has skipped.
 #[must_use]
 pub fn needs_statistics(plan: &LogicalPlan, session: &SessionState) -> bool {
     let groups = |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(node) if !node.group_expr.is_empty());
-    sizes_stages(session)
+    let sizes_groups = sizes_stages(session)
         && plan.exists(|node| Ok(groups(node))).unwrap_or(false)
-        && largest_input(plan).is_some_and(|rows| rows > SCHEDULER_ROWS && rows <= MAX_COUNTED_ROWS)
+        && largest_input(plan).is_some_and(|rows| rows > SCHEDULER_ROWS && rows <= MAX_COUNTED_ROWS);
+    sizes_groups || hot_windows::may_split(plan, session)
 }
 
 fn sizes_stages(session: &SessionState) -> bool {
