@@ -17,6 +17,7 @@ mod shuffles;
 mod small_queries;
 mod stages;
 mod sums;
+mod windows;
 mod writes;
 
 use ancho_integration::Client;

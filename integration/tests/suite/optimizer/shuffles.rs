@@ -18,7 +18,7 @@ const TABLES: [&str; 6] = [
      FROM generate_series(1, 8000)",
 ];
 
-async fn check_same_answer(client: &Client, rule: &str, sql: &str) -> anyhow::Result<()> {
+pub(super) async fn check_same_answer(client: &Client, rule: &str, sql: &str) -> anyhow::Result<()> {
     let with = client.query(sql).await?.batches;
     let without = client.query(&format!("/*+ disable_rules({rule}) */ {sql}")).await?.batches;
     ensure!(with == without, "{sql}: {with:?}, and without {rule} {without:?}");
@@ -46,11 +46,11 @@ async fn keys_filter_scans_in_other_stages(client: &Client) -> anyhow::Result<()
     Ok(())
 }
 
-/// The percentage of the join's rows that its busiest task makes.
-async fn busiest_share(client: &Client, disabled: &str, sql: &str) -> anyhow::Result<u64> {
+/// The percentage of an operator's rows that its busiest task makes.
+pub(super) async fn busiest_share(client: &Client, disabled: &str, sql: &str, operator: &str) -> anyhow::Result<u64> {
     let plan = plan(client, disabled, &format!("VERBOSE {sql}")).await?;
-    let join = plan.lines().find(|line| line.contains("HashJoinExec"));
-    let tasks = join.and_then(|line| line.split_once("output_rows={")?.1.split('}').next());
+    let line = plan.lines().find(|line| line.contains(operator));
+    let tasks = line.and_then(|line| line.split_once("output_rows={")?.1.split('}').next());
     let mut rows = Vec::new();
     for (_, count) in tasks.with_context(|| plan.clone())?.split(',').filter_map(|task| task.split_once(':')) {
         rows.push(rows_in(&format!("output_rows={count}"), "")?);
@@ -61,7 +61,8 @@ async fn busiest_share(client: &Client, disabled: &str, sql: &str) -> anyhow::Re
 async fn hot_keys_are_spread(client: &Client) -> anyhow::Result<()> {
     for join in ["LEFT JOIN skewed s ON d.k = s.k", "FULL JOIN skewed s ON d.k = s.n"] {
         let sql = format!("SELECT count(*), count(s.v), sum(s.v + d.color) FROM dim d {join}");
-        let (with, without) = (busiest_share(client, "", &sql).await?, busiest_share(client, HOT_KEYS, &sql).await?);
+        let with = busiest_share(client, "", &sql, "HashJoinExec").await?;
+        let without = busiest_share(client, HOT_KEYS, &sql, "HashJoinExec").await?;
         ensure!(
             with < 75 && without > 85,
             "{sql}: one task makes {with} % of the rows, and {without} % without the rule"

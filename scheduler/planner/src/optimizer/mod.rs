@@ -7,6 +7,7 @@ pub(crate) mod cost;
 pub mod cost_phase;
 pub mod distinct;
 mod exchanges;
+mod first_rows;
 pub mod hints;
 pub mod hot_keys;
 pub(crate) mod hot_windows;

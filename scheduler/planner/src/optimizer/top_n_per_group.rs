@@ -110,6 +110,7 @@ fn wanted_rows(window: &BoundedWindowAggExec, column: usize, n: usize) -> Option
     let with_ties = match function_name(filtered)? {
         "row_number" => false,
         "rank" => true,
+        "dense_rank" if n == 1 => true,
         _ => return None,
     };
     let (partition_by, order_by) = (filtered.partition_by().to_vec(), filtered.order_by().to_vec());

@@ -2,7 +2,7 @@
 use ancho_common::tree::Tree;
 use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan};
 
-use super::{hot_windows};
+use super::{first_rows, hints::is_enabled, hot_windows};
 use crate::statistics::Estimator;
 
 /// The plan to run; `None` if it has no window. `plain` is the same plan without the choices for its joins.
@@ -18,6 +18,9 @@ pub(crate) fn rewrite(
     let mut plan = plan.clone();
     if let Some(estimator) = estimator {
         plan = hot_windows::rewrite(plan, plain, estimator, session)?;
+    }
+    if is_enabled(session, first_rows::NAME) {
+        plan = first_rows::rewrite(plan)?;
     }
     Ok(Some(plan))
 }

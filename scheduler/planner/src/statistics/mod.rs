@@ -40,7 +40,7 @@ pub(crate) use self::generations::Generations;
 pub(crate) use self::scan_keys::SCAN_KEYS;
 pub(crate) use self::stored::AccountHeaders;
 pub(crate) use self::table::row_count;
-pub(crate) use self::windows::{LARGE_WINDOW_ROWS, large_windows};
+pub(crate) use self::windows::{LARGE_WINDOW_ROWS, large_windows, upper_bound};
 pub use self::{
     collection::{analyze, collect},
     estimator::Estimator,

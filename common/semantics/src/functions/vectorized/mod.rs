@@ -34,4 +34,9 @@ pub mod views;
 
 pub(super) use self::function::registered;
 #[doc(hidden)]
-pub use self::{function::collects_rows, order::Comparator, rule::vectorize, strings::string_extremes};
+pub use self::{
+    function::collects_rows,
+    order::Comparator,
+    rule::{first_row, vectorize},
+    strings::string_extremes,
+};

@@ -168,7 +168,10 @@ fn vectorized(
 }
 
 /// `DISTINCT ON` is one `first_value` for each column, all in the same order. One call finds the row for all of them.
-fn first_row(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
+///
+/// # Errors
+/// Only what building a plan can raise.
+pub fn first_row(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
     let groups = &aggregate.group_expr;
     let mut calls = Vec::new();
     for expr in &aggregate.aggr_expr {

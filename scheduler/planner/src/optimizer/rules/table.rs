@@ -168,6 +168,8 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         cost_based("ancho_spread_hot_keys", Part, "Spreads a frequent key, or NULL, over all tasks of a shuffled join"),
         cost_based("ancho_split_hot_windows", Part,
             "Cuts a large window partition into ranges of its order, which run in many tasks"),
+        optional("ancho_first_row_per_group", Part,
+            "Computes a window under the filter `row_number() = 1` as `DISTINCT ON`"),
         optional("ancho_maintained_aggregates", Physical(|_| Arc::new(UseMaintainedAggregates)),
             "Reads the states of a maintained aggregate instead of the rows"),
         required("ancho_insert_barriers", Physical(|_| Arc::new(InsertBarriers)), "Hides inputs from faulty rules"),

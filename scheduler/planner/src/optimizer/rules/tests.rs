@@ -4,7 +4,7 @@ use datafusion::optimizer::Analyzer;
 
 use super::*;
 use crate::optimizer::{
-    exchanges, hints, hot_keys, hot_windows, join_filters, join_selection, shared, stages,
+    exchanges, first_rows, hints, hot_keys, hot_windows, join_filters, join_selection, shared, stages,
 };
 
 fn names(keep: fn(Step) -> bool) -> Vec<&'static str> {
@@ -51,7 +51,7 @@ fn rules_have_the_names_of_their_rows() {
 #[test]
 fn parts_have_the_names_that_their_steps_ask_for() {
     let mut asked = vec![ancho_sql::passes::SIMPLIFY_QUANTIFIERS, shared::NAME, join_selection::NAME, hot_keys::NAME];
-    asked.extend([hot_windows::NAME, stages::SHUFFLE_ONE_SIDE]);
+    asked.extend([hot_windows::NAME, first_rows::NAME, stages::SHUFFLE_ONE_SIDE]);
     asked.extend([stages::COLOCATE_BROADCASTS, stages::CACHE_SMALL_TABLES, stages::PRUNE_TASKS, stages::SIZE_STAGES]);
     asked.extend([join_filters::INDEX_JOINS, exchanges::NARROW, exchanges::MERGE_GROUPS, exchanges::PACK]);
     asked.extend([hints::REUSE_PHYSICAL_PLANS, hints::GENERIC_PLANS]);
