@@ -10,8 +10,10 @@
 //! * [`row_ids`] – hidden columns that name stored rows
 //! * [`pace`], [`pacing`] – what keeps operators from holding a thread for long, and where it goes
 //! * [`join_filters`] – the keys of a join's build side filter the scans on its probe side
+//! * `top_rows` – a sort with a limit lets its scan read only the first rows whole
 //! * [`group_top_n`] – drops rows that cannot be among the first of their group
 //! * [`salt`] – an extra join key that spreads the rows of hot keys
+//! * [`window_pieces`] – cuts large window partitions into ranges of their order
 //! * [`exchange`] – fewer streams and bytes between stages
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
@@ -94,7 +96,10 @@ mod task_span;
 pub mod teardown;
 #[doc(hidden)]
 pub mod template;
+mod top_rows;
 mod undelivered;
+#[doc(hidden)]
+pub mod window_pieces;
 pub mod write;
 
 pub use ancho_core::row_ids;

@@ -166,6 +166,10 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         cost_based("ancho_select_joins", Part,
             "Builds on the smaller input, and chooses between broadcast and shuffle"),
         cost_based("ancho_spread_hot_keys", Part, "Spreads a frequent key, or NULL, over all tasks of a shuffled join"),
+        cost_based("ancho_split_hot_windows", Part,
+            "Cuts a large window partition into ranges of its order, which run in many tasks"),
+        optional("ancho_first_row_per_group", Part,
+            "Computes a window under the filter `row_number() = 1` as `DISTINCT ON`"),
         optional("ancho_maintained_aggregates", Physical(|_| Arc::new(UseMaintainedAggregates)),
             "Reads the states of a maintained aggregate instead of the rows"),
         required("ancho_insert_barriers", Physical(|_| Arc::new(InsertBarriers)), "Hides inputs from faulty rules"),
@@ -267,6 +271,7 @@ pub static PHASES: &[(&str, &[Entry])] = &[
         optional("ancho_window_frames", Part, "Computes other window functions for many frames and partitions at once"),
         optional("ancho_once_per_value", Part, "Evaluates a costly expression of one column once for each value"),
         optional("ancho_block_scan", Part, "Filters and caches compressed columns"),
+        optional("ancho_late_columns", Part, "Under `ORDER BY … LIMIT`, that scan reads only the first rows whole"),
     ]),
 ];
 
