@@ -1,5 +1,6 @@
 //! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's zone maps and
 //! the position of every segment, and [`segments`]. Each has a bound of its own.
+pub(crate) mod admission;
 pub(crate) mod column_block;
 mod ledger;
 pub(crate) mod segments;
@@ -7,6 +8,7 @@ pub(crate) mod segments;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
+use ledger::Class;
 use segments::{SegmentStats, Segments};
 
 const SHARED_BYTES: usize = 128 << 20;
@@ -19,6 +21,19 @@ static SHARED: LazyLock<ReadCache> = LazyLock::new(|| ReadCache::new(SHARED_BYTE
 pub struct ReadCache {
     footers: Arc<Segments>,
     segments: Arc<Segments>,
+}
+
+/// Where the bytes of a [`ReadCache`] are.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CacheBytes {
+    pub footers: u64,
+    /// Of the segments: expanded chunks.
+    pub expanded: u64,
+    /// Of the segments, if they grow by need: chunks that the page cache has too.
+    pub copies: u64,
+    /// The part of the segments' limit that others use.
+    pub lent: u64,
 }
 
 impl ReadCache {
@@ -34,6 +49,35 @@ impl ReadCache {
     #[must_use]
     pub fn with_segments(self, bytes: u64) -> Self {
         Self { segments: Arc::new(Segments::new(bytes)), ..self }
+    }
+
+    /// The same, but chunks that are cheap to read again from the page cache take only `copy_bytes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_segments_by_need(self, bytes: u64, copy_bytes: u64) -> Self {
+        Self { segments: Arc::new(Segments::by_need(bytes, copy_bytes)), ..self }
+    }
+
+    /// Evicts segments that were not used for ten minutes, if they grow by need.
+    #[doc(hidden)]
+    pub fn release_idle(&self) {
+        self.segments.release_idle();
+    }
+
+    /// Leaves so many bytes of the segments' limit to others, until the next call.
+    #[doc(hidden)]
+    pub fn lend(&self, bytes: u64) {
+        self.segments.lend(bytes);
+    }
+
+    #[doc(hidden)]
+    pub fn bytes(&self) -> CacheBytes {
+        CacheBytes {
+            footers: self.footers.bytes_of(Class::Costly),
+            expanded: self.segments.bytes_of(Class::Expanded),
+            copies: self.segments.bytes_of(Class::Copy),
+            lent: self.segments.lent_bytes(),
+        }
     }
 
     /// How the segments stand.

@@ -1,11 +1,13 @@
 //! Pieces of data files in memory, under one bound: encoded chunks of columns, the files of the tail, and the blocks of rows
 //! and runs of indexes that gets use. Data files never change, so nothing here is ever out of date.
 //!
-//! The least recently used piece goes first, with two rules for scans:
+//! The least recently used piece goes first, with these rules for scans:
 //!
 //! * A chunk displaces only pieces that were not used since its own previous miss. So one scan evicts nothing, and repeated
 //!   scans of a table that is too large keep the same part of it.
 //! * Expanded chunks take only spare memory, and go before everything else.
+//! * In a cache that grows *by need*, mere copies of the page cache have a smaller bound, and go next. The rest of the memory
+//!   is for chunks that have earned it: see [`admission`](super::admission).
 //!
 //! A hit takes only the read lock of one shard. The bound and the order are those of the whole cache, so a change also locks the
 //! [`Ledger`].
@@ -22,8 +24,9 @@ use parking_lot::{Mutex, RwLock};
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
 
+use super::admission::{Cost, Uses};
 use super::column_block::{Chunk, Dictionary};
-use super::ledger::{Eviction, Ledger, Times, Weight};
+use super::ledger::{Class, Eviction, Ledger, QUEUES, Times, Weight, only_copies};
 use crate::schema::TableSchema;
 
 /// What an entry costs beside its content, in bytes.
@@ -31,7 +34,7 @@ const OVERHEAD: usize = 512;
 const SHARDS: usize = 128;
 /// Expanded chunks leave this part of the cache free, so that the next new chunk does not evict them.
 const HEADROOM_SHARE: u64 = 4;
-/// The memory of a piece that was not used for so long counts as spare.
+/// The memory of a piece that was not used for so long counts as spare. A cache that grows by need releases it.
 const IDLE: Duration = Duration::from_secs(600);
 
 /// Names a chunk of a column.
@@ -104,7 +107,7 @@ impl Piece {
         Some((Arc::as_ptr(dictionary).addr(), dictionary.bytes() as u64))
     }
 
-    fn weight(&self) -> Weight {
+    fn weight(&self, class: Class) -> Weight {
         let bytes = match self {
             Piece::Bytes(bytes) => bytes.len(),
             Piece::Rows(_, block) => {
@@ -114,7 +117,7 @@ impl Piece {
             Piece::Chunk(_, bytes, _) | Piece::Layout(_, bytes) => *bytes,
             Piece::Run(bytes) => bytes.len(),
         };
-        Weight { own: (bytes + OVERHEAD) as u64, shared: self.dictionary() }
+        Weight { class, own: (bytes + OVERHEAD) as u64, shared: self.dictionary() }
     }
 }
 
@@ -149,65 +152,112 @@ struct Shard {
 pub(crate) struct Segments {
     shards: Box<[Shard]>,
     limit_bytes: u64,
+    is_by_need: bool,
+    /// The part of the limit that others use at present.
+    lent_bytes: AtomicU64,
+    /// Of all chunks that were offered. It is a clock that stands still while the cache has what scans need.
+    missed_bytes: AtomicU64,
     started: Instant,
     /// It has the keys of all shards, and is locked before any of them is written.
     ledger: Mutex<Ledger>,
     /// Copies from the ledger, by which a full cache refuses pieces without a lock.
     free_bytes: AtomicU64,
-    oldest: [AtomicU64; 2],
+    free_copy_bytes: AtomicU64,
+    oldest: [AtomicU64; QUEUES],
 }
 
 impl Segments {
+    /// Any piece may fill it.
     pub(super) fn new(limit_bytes: u64) -> Self {
+        Self { is_by_need: false, ..Self::by_need(limit_bytes, 0) }
+    }
+
+    /// Copies of the page cache take at most `copy_bytes` of the limit.
+    pub(super) fn by_need(limit_bytes: u64, copy_bytes: u64) -> Self {
         Self {
             shards: (0..SHARDS).map(|_| Shard::default()).collect(),
             limit_bytes,
+            is_by_need: true,
+            lent_bytes: AtomicU64::new(0),
+            missed_bytes: AtomicU64::new(0),
             started: Instant::now(),
-            ledger: Mutex::new(Ledger::new(limit_bytes)),
+            ledger: Mutex::new(Ledger::new(limit_bytes, copy_bytes)),
             free_bytes: AtomicU64::new(limit_bytes),
-            oldest: [const { AtomicU64::new(u64::MAX) }; 2],
+            free_copy_bytes: AtomicU64::new(copy_bytes),
+            oldest: [const { AtomicU64::new(u64::MAX) }; QUEUES],
         }
     }
 
     pub(crate) fn get(&self, key: Key) -> Option<Piece> {
-        let (shard, now) = (&self.shards[key.shard()], self.now());
-        let found = shard.entries.read().get(&key).map(|entry| {
-            entry.used_at.store(now, Ordering::Relaxed);
-            entry.piece.clone()
-        });
-        // The look-up of its encoded form was counted.
-        if !matches!(key, Key::Expanded(_)) {
-            let count = if found.is_some() { &shard.hits } else { &shard.misses };
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        found
+        self.counted(key, self.touch(key))
     }
 
-    /// Does not count as a use.
-    pub(crate) fn contains(&self, key: Key) -> bool {
-        self.entries_of(key).read().contains_key(&key)
+    /// The fastest form of a chunk, and whether that is the expanded one.
+    pub(crate) fn chunk(&self, id: ChunkId) -> Option<(Arc<Chunk>, bool)> {
+        // A costly stored form stays in use, since the expanded one is evicted first.
+        let (stored, expanded) = (self.touch(Key::Chunk(id)), self.touch(Key::Expanded(id)));
+        let is_expanded = expanded.is_some();
+        let Piece::Chunk(chunk, ..) = self.counted(Key::Chunk(id), expanded.or(stored))? else { return None };
+        Some((chunk, is_expanded))
+    }
+
+    /// In either form. Does not count as a use.
+    pub(crate) fn has_chunk(&self, id: ChunkId) -> bool {
+        self.contains(Key::Chunk(id)) || self.contains(Key::Expanded(id))
     }
 
     pub(crate) fn put(&self, key: Key, piece: Piece) {
-        self.insert(key, piece, [u64::MAX; 2]);
+        self.insert(key, piece, Class::Costly, [u64::MAX; QUEUES]);
     }
 
-    /// Whether it keeps a piece that a scan has missed. The caller keeps `missed_at` for the piece, starting at 0.
-    pub(crate) fn offer(&self, key: Key, piece: Piece, missed_at: &AtomicU64) -> bool {
+    /// Keeps the expanded form of a chunk, in place of a stored form that is only a copy.
+    pub(crate) fn put_expanded(&self, id: ChunkId, expanded: &Arc<Chunk>) {
+        let piece = Piece::Chunk(Arc::clone(expanded), expanded.bytes(), None);
+        if self.insert(Key::Expanded(id), piece, Class::Expanded, [u64::MAX; QUEUES]) {
+            self.change([0; QUEUES], |ledger, _, gone| {
+                if ledger.class_of(Key::Chunk(id)) == Some(Class::Copy) {
+                    ledger.remove(Key::Chunk(id));
+                    self.take(&[Key::Chunk(id)], gone);
+                }
+            });
+        }
+    }
+
+    /// Whether it keeps a piece that a scan has missed.
+    pub(crate) fn offer(&self, key: Key, piece: Piece, cost: Cost, uses: &Uses) -> bool {
         let now = self.now();
-        let cutoffs = [u64::MAX, missed_at.swap(now, Ordering::Relaxed).max(idle_before(now))];
-        (self.is_free(piece.weight().own) || self.may_evict(cutoffs)) && self.insert(key, piece, cutoffs)
+        let (missed_at, is_cheap) = uses.miss(cost, now);
+        let class = match cost {
+            Cost::Remote => Class::Remote,
+            _ if is_cheap && self.is_by_need => Class::Copy,
+            _ => Class::Costly,
+        };
+        let (bytes, cutoff) = (piece.weight(class).own, missed_at.max(idle_before(now)));
+        self.missed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let cutoffs = [u64::MAX, cutoff, cutoff];
+        let may_fit = if class == Class::Copy && bytes > self.free_copy_bytes.load(Ordering::Relaxed) {
+            self.may_evict(only_copies(cutoffs))
+        } else {
+            self.is_free(bytes) || self.may_evict(cutoffs)
+        };
+        may_fit && self.insert(key, piece, class, cutoffs)
+    }
+
+    /// Notes a read of most of a chunk's rows, and returns how many came before. Reads count together only if a full cache
+    /// would have kept the chunk between them.
+    pub(crate) fn dense_read(&self, uses: &Uses) -> u64 {
+        uses.dense_read(self.missed_bytes.load(Ordering::Relaxed), self.limit_bytes)
     }
 
     /// Whether an expanded chunk of this size may be put. Evicts idle pieces for it.
     pub(crate) fn make_spare_room(&self, bytes: usize) -> bool {
-        let (wanted, cutoffs) = (bytes as u64 + self.limit_bytes / HEADROOM_SHARE, [idle_before(self.now()); 2]);
+        let (wanted, cutoffs) = (bytes as u64 + self.limit_bytes / HEADROOM_SHARE, [idle_before(self.now()); QUEUES]);
         if self.is_free(wanted) {
             return true;
         }
         self.may_evict(cutoffs)
             && self.change(cutoffs, |ledger, eviction, gone| {
-                let Some(victims) = ledger.make_room(wanted, eviction) else { return false };
+                let Some(victims) = ledger.make_room(wanted, Class::Expanded, eviction) else { return false };
                 self.take(&victims, gone);
                 true
             })
@@ -216,8 +266,34 @@ impl Segments {
     /// Evicts the pieces of files that only readers of former versions need.
     pub(crate) fn evict(&self, files: &[Uuid]) {
         for file in files {
-            self.change([0; 2], |ledger, _, gone| self.take(&ledger.remove_file(*file), gone));
+            self.change([0; QUEUES], |ledger, _, gone| self.take(&ledger.remove_file(*file), gone));
         }
+    }
+
+    /// If it grows by need, evicts the idle pieces that can be read again locally.
+    pub(super) fn release_idle(&self) {
+        let cutoffs = [idle_before(self.now()); QUEUES];
+        if self.is_by_need && self.may_evict(cutoffs) {
+            self.change(cutoffs, |ledger, eviction, gone| self.take(&ledger.release(eviction), gone));
+        }
+    }
+
+    /// Leaves so many bytes of the limit unused from now on, and evicts for them.
+    pub(super) fn lend(&self, bytes: u64) {
+        if self.lent_bytes.load(Ordering::Relaxed) != bytes {
+            self.change([u64::MAX; QUEUES], |ledger, eviction, gone| {
+                self.lent_bytes.store(bytes, Ordering::Relaxed);
+                self.take(&ledger.set_limit(self.limit_bytes.saturating_sub(bytes), eviction), gone);
+            });
+        }
+    }
+
+    pub(super) fn lent_bytes(&self) -> u64 {
+        self.lent_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn bytes_of(&self, class: Class) -> u64 {
+        self.ledger.lock().bytes_of(class)
     }
 
     pub(crate) fn limit_bytes(&self) -> u64 {
@@ -244,6 +320,25 @@ impl Segments {
         &self.shards[key.shard()].entries
     }
 
+    fn contains(&self, key: Key) -> bool {
+        self.entries_of(key).read().contains_key(&key)
+    }
+
+    /// Finds a piece and notes its use.
+    fn touch(&self, key: Key) -> Option<Piece> {
+        self.entries_of(key).read().get(&key).map(|entry| {
+            entry.used_at.store(self.now(), Ordering::Relaxed);
+            entry.piece.clone()
+        })
+    }
+
+    fn counted(&self, key: Key, found: Option<Piece>) -> Option<Piece> {
+        let shard = &self.shards[key.shard()];
+        let count = if found.is_some() { &shard.hits } else { &shard.misses };
+        count.fetch_add(1, Ordering::Relaxed);
+        found
+    }
+
     fn is_free(&self, bytes: u64) -> bool {
         bytes <= self.free_bytes.load(Ordering::Relaxed)
     }
@@ -253,8 +348,8 @@ impl Segments {
         self.oldest.iter().zip(cutoffs).any(|(oldest, cutoff)| oldest.load(Ordering::Relaxed) < cutoff)
     }
 
-    fn insert(&self, key: Key, piece: Piece, cutoffs: Times) -> bool {
-        let weight = piece.weight();
+    fn insert(&self, key: Key, piece: Piece, class: Class, cutoffs: Times) -> bool {
+        let weight = piece.weight(class);
         self.change(cutoffs, |ledger, eviction, gone| {
             let Some(victims) = ledger.insert(key, weight, eviction) else {
                 self.take(&[key], gone);
@@ -279,7 +374,8 @@ impl Segments {
         let mut gone = Vec::new();
         let mut ledger = self.ledger.lock();
         let result = change(&mut ledger, &Eviction { cutoffs, now: self.now(), used_at: &used_at }, &mut gone);
-        self.free_bytes.store(self.limit_bytes.saturating_sub(ledger.bytes()), Ordering::Relaxed);
+        self.free_bytes.store(ledger.free_bytes(), Ordering::Relaxed);
+        self.free_copy_bytes.store(ledger.free_copy_bytes(), Ordering::Relaxed);
         for (copy, time) in self.oldest.iter().zip(ledger.oldest()) {
             copy.store(time, Ordering::Relaxed);
         }
@@ -310,11 +406,24 @@ mod tests {
         Piece::Bytes(ByteBuffer::empty())
     }
 
+    fn histories(chunks: usize) -> Vec<Uses> {
+        (0..chunks).map(|_| Uses::default()).collect()
+    }
+
+    /// With limits in pieces.
+    fn by_need(limit: u64, copies: u64) -> Segments {
+        Segments::by_need(limit * OVERHEAD as u64, copies * OVERHEAD as u64)
+    }
+
     /// Reads chunks as a scan does, and counts the hits.
-    fn scan(cache: &Segments, missed_at: &[AtomicU64], chunks: Range<usize>) -> u64 {
+    fn scan(cache: &Segments, uses: &[Uses], chunks: Range<usize>) -> u64 {
+        scan_at(Cost::Copy, cache, uses, chunks)
+    }
+
+    fn scan_at(cost: Cost, cache: &Segments, uses: &[Uses], chunks: Range<usize>) -> u64 {
         let before = cache.stats().hits;
         for number in chunks.filter(|number| cache.get(Key::Chunk(id(*number))).is_none()) {
-            cache.offer(Key::Chunk(id(number)), piece(), &missed_at[number]);
+            cache.offer(Key::Chunk(id(number)), piece(), cost, &uses[number]);
         }
         assert!(cache.stats().bytes <= cache.limit_bytes());
         cache.stats().hits - before
@@ -322,20 +431,80 @@ mod tests {
 
     #[test]
     fn large_scans_keep_their_hits_and_a_new_working_set_gets_in() {
-        let (cache, missed_at) = (Segments::new(8 * OVERHEAD as u64), [const { AtomicU64::new(0) }; 100]);
+        let (cache, uses) = (Segments::new(8 * OVERHEAD as u64), histories(100));
         let scans = [0..40, 0..40, 0..40, 40..90, 0..8, 90..95, 90..95, 90..95];
-        assert_eq!(scans.map(|chunks| scan(&cache, &missed_at, chunks)), [0, 8, 8, 0, 8, 0, 0, 5]);
+        assert_eq!(scans.map(|chunks| scan(&cache, &uses, chunks)), [0, 8, 8, 0, 8, 0, 0, 5]);
     }
 
     #[test]
     fn expanded_chunks_take_only_spare_memory() {
-        let (cache, missed_at) = (Segments::new(8 * OVERHEAD as u64), [const { AtomicU64::new(0) }; 8]);
-        scan(&cache, &missed_at, 0..5);
+        let (cache, uses) = (Segments::new(8 * OVERHEAD as u64), histories(8));
+        scan(&cache, &uses, 0..5);
         assert!(cache.make_spare_room(OVERHEAD));
-        cache.put(Key::Expanded(id(0)), piece());
+        cache.insert(Key::Expanded(id(0)), piece(), Class::Expanded, [u64::MAX; QUEUES]);
         assert!(!cache.make_spare_room(OVERHEAD));
-        assert_eq!([0..8, 0..8].map(|chunks| scan(&cache, &missed_at, chunks)), [5, 8]);
+        assert_eq!([0..8, 0..8].map(|chunks| scan(&cache, &uses, chunks)), [5, 8]);
         assert!(!cache.contains(Key::Expanded(id(0))));
+    }
+
+    #[test]
+    fn copies_keep_to_their_bound_and_displace_no_other_piece() {
+        let (cache, uses) = (by_need(100, 8), histories(100));
+        scan_at(Cost::Decoding, &cache, &uses, 80..100);
+        let scans = [0..40, 0..40, 0..40, 40..45, 40..45, 40..45];
+        assert_eq!(scans.map(|chunks| scan(&cache, &uses, chunks)), [0, 8, 8, 0, 0, 5]);
+        assert_eq!((cache.entries(), cache.bytes_of(Class::Copy)), (28, 8 * OVERHEAD as u64));
+        assert_eq!(scan(&cache, &uses, 80..100), 20);
+    }
+
+    #[test]
+    fn hot_chunks_and_those_that_the_page_cache_loses_get_in() {
+        let (cache, uses) = (by_need(100, 8), histories(60));
+        let hits = [(); 100].map(|()| scan(&cache, &uses, 0..40));
+        assert_eq!((hits[4], hits[99]), (8, 40));
+        let cache = by_need(100, 0);
+        assert_eq!([(); 3].map(|()| scan_at(Cost::Disk, &cache, &uses, 40..60)), [0, 0, 20]);
+    }
+
+    #[test]
+    fn idle_pieces_are_released_unless_they_are_remote_or_the_size_was_given() {
+        for (mut cache, left) in [(by_need(100, 50), 13), (Segments::new(100 * OVERHEAD as u64), 30)] {
+            let uses = histories(30);
+            for (cost, chunks) in [(Cost::Copy, 0..10), (Cost::Decoding, 10..20), (Cost::Remote, 20..30)] {
+                scan_at(cost, &cache, &uses, chunks);
+            }
+            cache.release_idle();
+            assert_eq!(cache.entries(), 30);
+            cache.started -= IDLE * 2;
+            assert_eq!(scan(&cache, &uses, 8..11), 3);
+            cache.release_idle();
+            assert_eq!((cache.entries(), stored(&cache)), (left, left));
+        }
+    }
+
+    #[test]
+    fn lent_memory_comes_from_copies_first_and_is_used_again_afterwards() {
+        let (cache, uses) = (by_need(20, 10), histories(20));
+        scan_at(Cost::Decoding, &cache, &uses, 0..10);
+        scan(&cache, &uses, 10..20);
+        cache.lend(8 * OVERHEAD as u64);
+        assert_eq!((cache.entries(), scan(&cache, &uses, 0..10)), (12, 10));
+        cache.lend(u64::MAX);
+        assert_eq!((scan(&cache, &uses, 10..20), stored(&cache)), (0, 0));
+        cache.lend(0);
+        assert_eq!([(); 2].map(|()| scan(&cache, &uses, 10..20)), [0, 10]);
+    }
+
+    #[test]
+    fn an_expanded_chunk_replaces_only_a_copy() {
+        let chunk = Arc::new(Chunk::plain(Arc::new(arrow::array::Int64Array::from(vec![1]))));
+        for (cost, entries) in [(Cost::Copy, 1), (Cost::Remote, 2)] {
+            let cache = by_need(100, 10);
+            scan_at(cost, &cache, &histories(1), 0..1);
+            cache.put_expanded(id(0), &chunk);
+            assert!(cache.has_chunk(id(0)) && matches!(cache.chunk(id(0)), Some((_, true))));
+            assert_eq!((cache.entries(), stored(&cache), cache.stats().hits), (entries, entries, 1));
+        }
     }
 
     #[test]
@@ -397,13 +566,13 @@ mod tests {
         cache.put(Key::Chunk(id(0)), piece());
         let _ledger = cache.ledger.lock();
         assert!(cache.get(Key::Chunk(id(0))).is_some() && cache.get(Key::Chunk(id(1))).is_none());
-        assert!(!cache.offer(Key::Chunk(id(1)), piece(), &AtomicU64::new(0)));
+        assert!(!cache.offer(Key::Chunk(id(1)), piece(), Cost::Copy, &Uses::default()));
         assert!(!cache.make_spare_room(1));
     }
 
     #[test]
     fn threads_keep_the_limit_and_the_counts() {
-        let (cache, missed_at) = (&Segments::new(16 * OVERHEAD as u64), &[const { AtomicU64::new(0) }; 64]);
+        let (cache, uses) = (&Segments::new(16 * OVERHEAD as u64), &histories(64));
         std::thread::scope(|scope| {
             for thread in 0..8_usize {
                 scope.spawn(move || {
@@ -412,7 +581,7 @@ mod tests {
                         match (cache.get(key), number) {
                             (_, 63) => cache.evict(&[Uuid::nil()]),
                             (Some(found), _) => cache.put(key, found),
-                            (None, _) => _ = cache.offer(key, piece(), &missed_at[number]),
+                            (None, _) => _ = cache.offer(key, piece(), Cost::Copy, &uses[number]),
                         }
                         assert!(cache.stats().bytes <= cache.limit_bytes());
                     }
@@ -438,7 +607,8 @@ mod tests {
         });
         contention::compare("misses of a full segment cache", &|number| {
             let key = Key::Chunk(id(CHUNKS + number));
-            assert!(cache.get(key).is_none() && !cache.offer(key, Piece::Run(Bytes::new()), &AtomicU64::new(0)));
+            assert!(cache.get(key).is_none());
+            assert!(!cache.offer(key, Piece::Run(Bytes::new()), Cost::Copy, &Uses::default()));
         });
     }
 }

@@ -214,6 +214,29 @@ async fn only_chunks_that_are_read_often_are_expanded() {
     assert!(sizes[0] == sizes[3] && sizes[3] < sizes[17], "{sizes:?}");
 }
 
+#[tokio::test]
+async fn by_need_the_page_cache_serves_stored_chunks_and_the_cache_keeps_decoded_ones() {
+    let (dir, rows) = (TempDir::new().unwrap(), rows());
+    let cache = ReadCache::new(1 << 20).with_segments_by_need(256 << 20, 0);
+    let options = PartitionOptions { cache: cache.clone(), ..PartitionOptions::default() };
+    let partition = Partition::create(dir.path(), identity(), rows.schema(), options).unwrap();
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let names = rows.schema().index_of("name").unwrap();
+    let request = ScanRequest { projection: Some(vec![names]), streams: 1, ..ScanRequest::default() };
+    let (mut read, mut expanded) = (Vec::new(), Vec::new());
+    for _ in 0..6 {
+        let plan = scan_cached(&[partition.pin(None).unwrap()], &request).unwrap();
+        let found = concat_batches(&plan.schema(), &run(Arc::clone(&plan)).await).unwrap();
+        assert!(found.column(0) == rows.column(names));
+        read.push(metric(&plan, "blocks_decoded"));
+        expanded.push(cache.bytes().expanded > 0);
+    }
+    assert_eq!((expanded, cache.bytes().copies), (vec![false, false, false, false, true, true], 0));
+    // On a tmpfs every read counts as a wait, so the second one is kept.
+    let is_tmpfs = fstatfs(std::fs::File::open(data_file(&dir)).unwrap()).unwrap().filesystem_type() == TMPFS_MAGIC;
+    assert!(read[1] > 0 && (is_tmpfs || (read[4] == read[1] && read[5] < read[1])), "{read:?}");
+}
+
 /// IDs, values that do not compress, and structs whose fields have chunks and dictionaries of their own.
 fn large_rows() -> RecordBatch {
     let ids = || 0..140_000_i64;

@@ -90,19 +90,28 @@ impl Medium {
         }
     }
 
-    fn start(&self, range: Range<u64>) -> SpawnedTask<Result<ByteBuffer>> {
+    /// The task also tells whether it had to wait for the disk or the store.
+    fn start(&self, range: Range<u64>) -> SpawnedTask<Result<(ByteBuffer, bool)>> {
         match self.clone() {
-            Self::Tail(bytes) | Self::Resident(bytes) => SpawnedTask::spawn(std::future::ready(slice(&bytes, &range))),
+            Self::Tail(bytes) | Self::Resident(bytes) => {
+                SpawnedTask::spawn(std::future::ready(slice(&bytes, &range).map(|bytes| (bytes, false))))
+            }
             Self::Disk(inner, checked, sums) => SpawnedTask::spawn_blocking(move || {
+                // Other columns of a slow file may be in the page cache.
+                if let Ok(bytes) = read_disk(&checked, &sums, &range, Wait::Never) {
+                    return Ok((bytes, false));
+                }
                 let read = read_disk(&checked, &sums, &range, Wait::ForDisk).or_else(|error| match error.kind() {
                     io::ErrorKind::InvalidData => {
                         read_disk(&checked, &checksums::renew(&inner, &checked, &sums)?, &range, Wait::ForDisk)
                     }
                     _ => Err(error),
                 });
-                read.map_err(|source| failed(&checked.file, source))
+                read.map(|bytes| (bytes, true)).map_err(|source| failed(&checked.file, source))
             }),
-            Self::Cold(inner, file) => SpawnedTask::spawn(read_cold(inner, file, range)),
+            Self::Cold(inner, file) => {
+                SpawnedTask::spawn(async move { read_cold(inner, file, range).await.map(|bytes| (bytes, true)) })
+            }
         }
     }
 }
@@ -154,8 +163,9 @@ struct Started {
     /// The segments in it that are still to be taken.
     unread: Vec<Range<u64>>,
     /// `None` once the bytes are here.
-    task: Option<SpawnedTask<Result<ByteBuffer>>>,
+    task: Option<SpawnedTask<Result<(ByteBuffer, bool)>>>,
     bytes: ByteBuffer,
+    has_waited: bool,
 }
 
 /// See the module. The file is opened by the first read.
@@ -164,6 +174,7 @@ pub(super) struct FileBytes {
     pinned: PinnedFile,
     medium: Option<Medium>,
     is_slow: bool,
+    waits: usize,
     /// The end of the file and its offset, if the footer had to be read.
     end: Option<(u64, ByteBuffer)>,
     started: Vec<Started>,
@@ -173,10 +184,15 @@ impl FileBytes {
     pub(super) fn new(scan: Arc<BlockScan>, pinned: PinnedFile) -> Self {
         let file = &pinned.entry.file;
         let medium = file.cold().map(|_| Medium::Cold(Arc::clone(pinned.pin.inner()), Arc::clone(file)));
-        Self { scan, pinned, is_slow: medium.is_some(), medium, end: None, started: Vec::new() }
+        Self { scan, pinned, is_slow: medium.is_some(), waits: 0, medium, end: None, started: Vec::new() }
     }
 
-    fn is_cold(&self) -> bool {
+    /// How many of the segments so far were not in the page cache.
+    pub(super) fn waits(&self) -> usize {
+        self.waits
+    }
+
+    pub(super) fn is_cold(&self) -> bool {
         matches!(self.medium, Some(Medium::Cold(..)))
     }
 
@@ -221,15 +237,17 @@ impl FileBytes {
             return read;
         }
         self.is_slow = true;
-        joined(medium.start(range)).await
+        self.waits += 1;
+        joined(medium.start(range)).await.map(|(bytes, _)| bytes)
     }
 
     /// One of the segments of a started read.
     async fn finish(&mut self, at: usize, range: Range<u64>) -> Result<ByteBuffer> {
         let mut started = self.started.swap_remove(at);
         if let Some(task) = started.task.take() {
-            started.bytes = joined(task).await?;
+            (started.bytes, started.has_waited) = joined(task).await?;
         }
+        self.waits += usize::from(started.has_waited);
         if started.range == range {
             return Ok(started.bytes);
         }
@@ -270,7 +288,7 @@ impl FileBytes {
                 read.unread.push(range);
             } else {
                 let (unread, bytes) = (Vec::from([range.clone()]), ByteBuffer::empty());
-                reads.push(Started { range, unread, end_row: rows.end, task: None, bytes });
+                reads.push(Started { range, unread, end_row: rows.end, task: None, bytes, has_waited: false });
             }
         }
         self.scan.counts.reads_ahead.add(reads.len());

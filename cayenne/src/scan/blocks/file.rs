@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use arrow::array::{ArrayRef, new_null_array};
@@ -22,6 +21,7 @@ use super::exec::BlockScan;
 use super::layout::{ColumnLayout, FileLayout, Leaf, Source, Values};
 use super::zone_map::ZoneMap;
 use crate::cache::ReadCache;
+use crate::cache::admission::Cost;
 use crate::cache::column_block::{BLOCK_ROWS, Bounds, Chunk, ColumnBlock, Dictionary, ZONE_ROWS};
 use crate::cache::segments::{ChunkId, Key, Piece};
 use crate::file::sizes::detached;
@@ -33,8 +33,10 @@ use crate::schema::adapt::adapt;
 use crate::schema::table_schema::relabel;
 
 /// A chunk is expanded once decoding it has cost about as much as the page faults of its expanded form will.
-const TEXT_HITS_TO_EXPAND: u64 = 4;
-const HITS_TO_EXPAND: u64 = 16;
+const TEXT_READS_TO_EXPAND: u64 = 4;
+const READS_TO_EXPAND: u64 = 16;
+/// A chunk that takes more than so many times its stored bytes, with its dictionary, is no mere copy of them.
+const DECODED_GROWTH: usize = 2;
 
 /// Where the values of a column are.
 #[derive(Clone, Default)]
@@ -305,42 +307,46 @@ impl BlockFile {
 
     async fn hold(&mut self, column: usize, number: usize, leaf: &Leaf, is_dense: bool) -> Result<Arc<Chunk>> {
         let id = self.chunk_id(column, number);
-        let (chunk, own_bytes) = match self.cached(id, leaf, is_dense)? {
-            Some(chunk) => (chunk, 0),
+        let cached = self.cache().segments().chunk(id);
+        let may_expand = is_dense && !matches!(cached, Some((_, true)));
+        let (mut chunk, mut own_bytes) = match cached {
+            Some((chunk, _)) => {
+                self.scan.counts.chunks_cached.add(1);
+                (chunk, 0)
+            }
             None => Box::pin(self.read_chunk(column, id, leaf)).await?,
         };
+        if may_expand && let Some(expanded) = self.expand(id, leaf, &chunk)? {
+            (chunk, own_bytes) = (expanded, 0);
+        }
         self.held_bytes += own_bytes;
         self.columns[column].held.push(Held { number, chunk: Arc::clone(&chunk), own_bytes });
         Ok(chunk)
     }
 
-    /// The fastest cached form of a chunk. Only repeated hits expand it, so that the first scans do no extra work.
-    fn cached(&self, id: ChunkId, leaf: &Leaf, is_dense: bool) -> Result<Option<Arc<Chunk>>> {
+    /// Caches a faster form of a chunk. Only repeated reads do, so that the first scans do no extra work.
+    fn expand(&self, id: ChunkId, leaf: &Leaf, chunk: &Chunk) -> Result<Option<Arc<Chunk>>> {
         let cache = self.cache().segments();
-        let Some(Piece::Chunk(chunk, _, dictionary)) = cache.get(Key::Chunk(id)) else { return Ok(None) };
-        self.scan.counts.chunks_cached.add(1);
-        if let Some(Piece::Chunk(expanded, ..)) = cache.get(Key::Expanded(id)) {
-            return Ok(Some(expanded));
-        }
-        let hits = if chunk.text_lengths().is_some() { TEXT_HITS_TO_EXPAND } else { HITS_TO_EXPAND };
+        let reads = if chunk.text_lengths().is_some() { TEXT_READS_TO_EXPAND } else { READS_TO_EXPAND };
+        let is_due = |earlier: u64| earlier > 0 && earlier.is_multiple_of(reads);
         if matches!(self.scan.mode, Mode::Expanding | Mode::Balanced { .. })
-            && is_dense
-            && (leaf.dense_hits.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(hits)
+            && is_due(cache.dense_read(&leaf.uses))
             && chunk
                 .expanded_bytes()
                 .is_some_and(|bytes| bytes <= self.scan.buffer_bytes * 4 && cache.make_spare_room(bytes))
             && let Some(expanded) = chunk.expanded()?.map(Arc::new)
         {
-            cache.put(Key::Expanded(id), Piece::Chunk(Arc::clone(&expanded), expanded.bytes(), dictionary));
+            cache.put_expanded(id, &expanded);
             return Ok(Some(expanded));
         }
-        Ok(Some(chunk))
+        Ok(None)
     }
 
     /// Offers it to the cache. Returns it with the bytes that the cache does not count.
     async fn read_chunk(&mut self, column: usize, id: ChunkId, leaf: &Leaf) -> Result<(Arc<Chunk>, usize)> {
         tokio::task::coop::consume_budget().await;
         self.scan.counts.chunks_read.add(1);
+        let waits = self.bytes.waits();
         let dictionary = match &leaf.values {
             Some(values) => Some(self.dictionary(column, values).await?),
             None => None,
@@ -363,9 +369,25 @@ impl BlockFile {
         bytes += chunk.bytes();
         let (chunk, all) = (Arc::new(chunk), bytes + dictionary.as_ref().map_or(0, |dictionary| dictionary.bytes()));
         let piece = Piece::Chunk(Arc::clone(&chunk), bytes, dictionary);
+        let cost = self.cost(leaf, all, self.bytes.waits() > waits);
         let is_kept =
-            self.scan.mode != Mode::Plain && self.cache().segments().offer(Key::Chunk(id), piece, &leaf.missed_at);
+            self.scan.mode != Mode::Plain && self.cache().segments().offer(Key::Chunk(id), piece, cost, &leaf.uses);
         Ok((chunk, if is_kept { 0 } else { all }))
+    }
+
+    /// Of a chunk that was just read, and takes so many bytes.
+    fn cost(&self, leaf: &Leaf, bytes: usize, has_waited: bool) -> Cost {
+        let lengths = leaf.source.segments.iter().map(|segment| length(&segment.range));
+        let stored: usize = lengths.map(|length| length + slack(length)).sum();
+        if self.bytes.is_cold() {
+            Cost::Remote
+        } else if leaf.source.is_shared || bytes > stored * DECODED_GROWTH {
+            Cost::Decoding
+        } else if has_waited {
+            Cost::Disk
+        } else {
+            Cost::Copy
+        }
     }
 
     async fn dictionary(&mut self, column: usize, values: &Values) -> Result<Arc<Dictionary>> {
@@ -425,7 +447,7 @@ impl BlockFile {
             for (number, leaf) in layout.leaves.iter().enumerate().take(end).skip(now.start) {
                 if held.iter().any(|held| held.number == number)
                     || !is_wanted(leaf)
-                    || self.cache().segments().contains(Key::Chunk(self.chunk_id(*column, number)))
+                    || self.cache().segments().has_chunk(self.chunk_id(*column, number))
                 {
                     continue;
                 }

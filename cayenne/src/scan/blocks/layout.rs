@@ -3,7 +3,7 @@
 //! The pinned edition writes five layouts: struct, zoned, dictionary, chunked and flat.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::SystemTime;
 
@@ -27,6 +27,7 @@ use vortex::layout::layouts::struct_::Struct;
 use vortex::layout::layouts::zoned::Zoned;
 
 use super::zone_map::ZoneMap;
+use crate::cache::admission::Uses;
 use crate::cache::column_block::{Dictionary, ZONE_ROWS};
 use crate::format::session::read_session;
 
@@ -122,10 +123,7 @@ pub(super) struct Leaf {
     /// Codes, if there are values.
     pub(super) source: Source,
     pub(super) values: Option<Arc<Values>>,
-    /// For the cache's admission.
-    pub(super) missed_at: AtomicU64,
-    /// Cache hits that an expanded form would have served.
-    pub(super) dense_hits: AtomicU64,
+    pub(super) uses: Uses,
 }
 
 /// One column of a file, for reading it as one type.
@@ -215,8 +213,7 @@ impl FileLayout {
         for start in (0..all).step_by(usize::try_from(step)?) {
             let end = all.min(start + step);
             let (rows, source) = (first + start..first + end, self.source(layout, start..end)?);
-            let (missed_at, dense_hits) = (AtomicU64::new(0), AtomicU64::new(0));
-            leaves.push(Leaf { rows, source, values: values.cloned(), missed_at, dense_hits });
+            leaves.push(Leaf { rows, source, values: values.cloned(), uses: Uses::default() });
         }
         Ok(())
     }
