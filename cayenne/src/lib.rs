@@ -79,6 +79,8 @@ mod write;
 pub use aggregate::{AggregateCache, AggregateRequest};
 pub use analyze::{StatisticsRequest, VersionStatistics};
 pub use ancho_types::is_key_type;
+#[doc(hidden)]
+pub use cache::CacheBytes;
 pub use cache::{ReadCache, segments::SegmentStats};
 pub use row_order::RowOrder;
 
@@ -96,6 +98,8 @@ pub use file::cold::{ColdObject, ColdSection, cold_keys_in_use};
 pub use format::encoding::Checksum;
 pub use format::session::{Compression, use_refresh_encoders};
 pub use keyed::get::{GetOutcome, GetRequest};
+#[doc(hidden)]
+pub use keyed::sharing::share_key_memory;
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
 pub use metastore::{MetastoreUsage, metastore_usage};

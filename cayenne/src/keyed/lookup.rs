@@ -31,6 +31,7 @@ impl Partition {
     pub(super) async fn find_rows(&self, keys: &RecordBatch) -> Result<(PinnedVersion, Vec<Option<StoredRow>>)> {
         let inner = &self.inner;
         let keyed = inner.key()?;
+        keyed.demand.note_lookup();
         let columns = keyed.key_columns(&inner.place, &inner.schema(), keys)?;
         let encoded = keyed.encoder.encode(&columns)?;
         let mut wanted =
@@ -69,7 +70,7 @@ impl Partition {
     pub fn lacks_keys(&self) -> Result<bool> {
         let Some(keyed) = self.inner.unique_key() else { return Ok(false) };
         let pin = self.pin(None)?;
-        Ok(keyed.with_index(|indexed| !indexed.is_of(&pin)))
+        Ok(keyed.with_index(|indexed| !indexed.is_settled(&pin)))
     }
 
     /// Has the index of the primary key know the current version, so that rows are found by it; reads the keys of the files that it
@@ -81,7 +82,7 @@ impl Partition {
         let Some(keyed) = self.inner.unique_key() else { return Ok(()) };
         let guard = keyed.begin_commit().await;
         let pin = self.pin(None)?;
-        if keyed.with_index(|indexed| indexed.is_of(&pin)) {
+        if keyed.with_index(|indexed| indexed.is_settled(&pin)) {
             return Ok(());
         }
         keyed.cover(&pin, &guard).await

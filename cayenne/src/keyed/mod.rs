@@ -11,6 +11,7 @@
 //! that is only staged.
 //!
 //! * [`cover`]: brings the index of [`Keyed`](crate::partition::keyed::Keyed) up to date;
+//! * [`sharing`]: divides one memory among the indexes of partitions;
 //! * [`reader`]: keys of stored and staged files;
 //! * [`rows`]: the keys of a write while it is written;
 //! * [`resolve`]: a write against the stored rows;
@@ -29,3 +30,4 @@ pub(crate) mod lookup;
 pub(crate) mod reader;
 pub(crate) mod resolve;
 pub(crate) mod rows;
+pub(crate) mod sharing;

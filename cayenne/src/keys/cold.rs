@@ -29,6 +29,11 @@ impl ColdFilters {
         Self { filters: HashMap::new(), account }
     }
 
+    /// Applies from the next filter on.
+    pub(crate) fn set_budget(&mut self, budget: usize) {
+        self.account.set_budget(budget);
+    }
+
     pub(crate) fn insert(&mut self, file: Uuid, filter: BloomFilter) {
         self.filters.insert(file, filter);
         while !self.account.hold(self.memory()) {

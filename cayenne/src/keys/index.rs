@@ -20,6 +20,9 @@ use super::position::Position;
 use super::times::Times;
 use super::write_keys::{StoredRow, WriteKeys};
 
+/// What an integer key takes in an exact index that is full: itself, its position and its slot.
+const LEAST_BYTES_PER_KEY: u64 = 21;
+
 /// The keys of the newest version of a partition and, while it is exact, of recent ones.
 #[derive(Debug)]
 pub(crate) struct KeyIndex {
@@ -29,6 +32,10 @@ pub(crate) struct KeyIndex {
     numbers: HashMap<Uuid, u32>,
     content: Content,
     history: History,
+    /// Once it is filtered: the most that a key would take in an exact index.
+    bytes_per_key: u64,
+    /// Whether a filter was made smaller.
+    is_folded: bool,
 }
 
 #[derive(Debug)]
@@ -63,7 +70,16 @@ impl KeyIndex {
     /// An empty index that holds about as many bytes as it may.
     pub(crate) fn new(encoding: KeyEncoding, timed: bool, account: KeyMemory) -> Self {
         let content = Content::Exact { map: KeyMap::new(encoding), rows: Vec::new(), times: Times::default() };
-        Self { account, timed, files: Vec::new(), numbers: HashMap::new(), content, history: History::default() }
+        Self {
+            account,
+            timed,
+            files: Vec::new(),
+            numbers: HashMap::new(),
+            content,
+            history: History::default(),
+            bytes_per_key: 0,
+            is_folded: false,
+        }
     }
 
     /// The number of a file in positions. A file must be here before its keys.
@@ -207,13 +223,37 @@ impl KeyIndex {
         }
     }
 
+    /// About the bytes of an exact index of so many keys. While it is filtered, this errs on the high side.
+    pub(crate) fn exact_bytes(&self, keys: u64) -> u64 {
+        if self.is_exact() { (self.memory() as u64).max(keys * LEAST_BYTES_PER_KEY) } else { keys * self.bytes_per_key }
+    }
+
+    pub(crate) fn is_folded(&self) -> bool {
+        self.is_folded
+    }
+
+    /// Keeps to another budget, without reading any key again.
+    pub(crate) fn resize(&mut self, budget: usize, may_be_exact: bool) {
+        self.account.set_budget(budget);
+        if !self.is_exact() {
+            self.fit();
+        } else if !may_be_exact {
+            self.become_filtered();
+        }
+    }
+
     fn become_filtered(&mut self) {
         let mut filters: Vec<BloomFilter> =
             self.files.iter().map(|file| BloomFilter::with_capacity(file.rows)).collect();
         if let Content::Exact { map, rows, .. } = &self.content {
+            let mut key_bytes = 0_usize;
             for (key, at) in map.keys().iter().zip(rows) {
+                key_bytes += if let Key::Bytes(bytes) = key { bytes.len() } else { 0 };
                 filters[at.file as usize].add(key);
             }
+            // Each vector may have just doubled.
+            let more = key_bytes.div_ceil(map.len().max(1)) + if self.timed { 9 } else { 0 };
+            self.bytes_per_key = 2 * (LEAST_BYTES_PER_KEY + more as u64) + 1;
         }
         self.content = Content::Filtered(filters);
         self.history = History::default();
@@ -244,6 +284,7 @@ impl KeyIndex {
             if !folded {
                 return;
             }
+            self.is_folded = true;
         }
     }
 }
@@ -329,6 +370,27 @@ mod tests {
         assert!(!index.is_exact());
         let wrong = (100_000..200_000).filter(|value| index.find(Key::Int64(*value)) != Found::Absent).count();
         assert!(wrong < 3_000, "{wrong} of 100,000");
+    }
+
+    #[test]
+    fn a_filtered_index_knows_a_budget_in_which_it_would_be_exact() {
+        let texts: Vec<String> = (0..4097).map(|number| format!("a key of some length {number:04}")).collect();
+        let filled = |budget| {
+            let mut index = KeyIndex::new(KeyEncoding::Rows, true, KeyMemory::new(budget, None));
+            let file = index.add_file(Uuid::new_v4(), 4097);
+            for (text, row) in texts.iter().zip(0..) {
+                index.insert(Key::Bytes(text.as_bytes()), Position { file, row }, Some(0));
+            }
+            index
+        };
+        let small = filled(1000);
+        assert!(!small.is_exact() && small.is_folded());
+        let mut index = filled(small.exact_bytes(4097) as usize);
+        assert!(index.is_exact());
+        index.resize(1 << 20, false);
+        assert!(
+            !index.is_folded() && texts.iter().all(|text| index.find(Key::Bytes(text.as_bytes())) == Found::Unknown)
+        );
     }
 
     #[test]

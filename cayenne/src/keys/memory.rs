@@ -28,6 +28,11 @@ impl KeyMemory {
         Self { budget: usize::MAX, account: None }
     }
 
+    /// Applies from the next [`hold`](Self::hold) on.
+    pub(crate) fn set_budget(&mut self, budget: usize) {
+        self.budget = budget;
+    }
+
     /// Whether so many bytes may be held in all; if so, they are accounted.
     pub(crate) fn hold(&self, bytes: usize) -> bool {
         if bytes > self.budget {

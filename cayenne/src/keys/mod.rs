@@ -15,6 +15,7 @@
 //! * [`store`], [`map`], [`position`] and [`times`]: keys with what is known of each, in few bytes;
 //! * [`write_keys`]: repeats inside one write, over any number of batches;
 //! * [`bloom`] and [`index`]: the stored keys within a budget of memory, which [`memory`] keeps account of;
+//! * [`division`]: the budgets of partitions that share one memory, by their rows and their [`demand`];
 //! * [`cold`]: the filters of files in the cold tier;
 //! * `history`: where the index had keys in recent generations;
 //! * [`key_set`]: keys as bytes, for the metastore.
@@ -23,6 +24,8 @@
 
 pub(crate) mod bloom;
 pub(crate) mod cold;
+pub(crate) mod demand;
+pub(crate) mod division;
 pub(crate) mod encoder;
 mod history;
 pub(crate) mod index;

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 use arrow::array::{Array, ArrayRef};
 use arrow::record_batch::RecordBatch;
@@ -15,6 +16,8 @@ use super::pin::PinnedVersion;
 use crate::error::{Error, Place, Result};
 use crate::file::data_file::DataFile;
 use crate::keys::cold::{ColdFilters, stored_hash};
+use crate::keys::demand::Demand;
+use crate::keys::division::{Claim, LastUse, Share};
 use crate::keys::encoder::{Key, KeyEncoder};
 use crate::keys::index::KeyIndex;
 use crate::keys::memory::{KeyMemory, SMALL};
@@ -30,7 +33,8 @@ pub(crate) struct Keyed {
     /// Whether there is a time column besides the key.
     pub(crate) timed: bool,
     pub(crate) encoder: KeyEncoder,
-    /// Bytes for the index, and for the keys of each write.
+    pub(crate) demand: Demand,
+    /// Bytes for the keys of each write, and for an index that has no share.
     budget: AtomicUsize,
     /// Where they are accounted.
     pool: Option<Arc<dyn MemoryPool>>,
@@ -45,6 +49,10 @@ pub(crate) struct Indexed {
     pub(crate) index: KeyIndex,
     /// Bytes that it was made for.
     budget: usize,
+    /// Whether that is its share of a common memory.
+    pub(crate) is_shared: bool,
+    /// Its share has room for a better index. It serves until that is built.
+    is_outgrown: bool,
     pub(crate) covered: HashSet<Uuid>,
     /// Of the cold files that are covered without being in the index.
     pub(crate) cold: ColdFilters,
@@ -68,7 +76,8 @@ impl Keyed {
         let timed = spec.time.is_some();
         let index = Mutex::new(Indexed::new(timed, &encoder, budget, pool.as_ref()));
         let budget = AtomicUsize::new(budget);
-        Ok(Some(Self { settings: settings.clone(), timed, encoder, budget, pool, commits: Arc::default(), index }))
+        let (settings, demand) = (settings.clone(), Demand::default());
+        Ok(Some(Self { settings, timed, encoder, demand, budget, pool, commits: Arc::default(), index }))
     }
 
     pub(crate) fn budget(&self) -> usize {
@@ -82,14 +91,36 @@ impl Keyed {
 
     /// Bytes for keys that are looked at a share at a time: the budget, or what the pool has left.
     pub(crate) fn room(&self) -> usize {
-        let left = self.pool.as_ref().map_or(usize::MAX, |pool| match pool.memory_limit() {
-            MemoryLimit::Finite(limit) => limit.saturating_sub(pool.reserved()),
-            _ => usize::MAX,
-        });
-        self.budget().min(left.max(SMALL))
+        self.budget().min(self.left_in_pool().max(SMALL))
     }
 
-    /// Bytes from now on. The index is made anew with the next commit, before it is asked.
+    fn left_in_pool(&self) -> usize {
+        self.pool.as_ref().map_or(usize::MAX, |pool| match pool.memory_limit() {
+            MemoryLimit::Finite(limit) => limit.saturating_sub(pool.reserved()),
+            _ => usize::MAX,
+        })
+    }
+
+    /// Fits the index into its share. True if it should be built again, to use that share.
+    pub(crate) fn take_share(&self, claim: &Claim, share: Share, now: Instant) -> bool {
+        let mut indexed = self.index.lock();
+        let budget = share.budget as usize;
+        (indexed.budget, indexed.is_shared) = (budget, true);
+        indexed.index.resize(budget, share.is_exact);
+        indexed.cold.set_budget(budget);
+        let held = indexed.index.memory();
+        let is_cramped = indexed.index.is_folded() && claim.last_use != LastUse::Idle && 2 * held as u64 <= share.bytes;
+        // An index that was exact at the claim has not been weighed as a filtered one yet.
+        let is_outgrown = !claim.is_exact
+            && !indexed.index.is_exact()
+            && (share.is_exact || is_cramped)
+            && share.bytes <= self.left_in_pool().saturating_add(held) as u64
+            && self.demand.take_rebuild(now);
+        indexed.is_outgrown |= is_outgrown;
+        is_outgrown
+    }
+
+    /// Bytes from now on. An index without a share is made anew with the next commit, before it is asked.
     pub(crate) fn set_budget(&self, bytes: usize) {
         self.budget.store(bytes, Ordering::Relaxed);
     }
@@ -150,14 +181,19 @@ impl Keyed {
 
     /// As [`with_index`](Self::with_index); `None` rather than wait for a large write that has the index.
     pub(crate) fn try_with_index<T>(&self, work: impl FnOnce(&Indexed) -> T) -> Option<T> {
+        self.demand.note_lookup();
         self.index.try_lock_for(std::time::Duration::from_micros(100)).map(|indexed| work(&indexed))
     }
 
     /// Empties an index that was made for another budget or no longer suits the pinned version.
     pub(crate) fn reset_if_stale(&self, indexed: &mut Indexed, pin: &PinnedVersion) {
-        let budget = self.budget();
-        if indexed.budget != budget || indexed.index.is_stale(pin.files().len(), pin.summary().rows) {
-            *indexed = Indexed::new(self.timed, &self.encoder, budget, self.pool.as_ref());
+        let is_shared = indexed.is_shared;
+        let budget = if is_shared { indexed.budget } else { self.budget() };
+        if indexed.is_outgrown
+            || indexed.budget != budget
+            || indexed.index.is_stale(pin.files().len(), pin.summary().rows)
+        {
+            *indexed = Indexed { is_shared, ..Indexed::new(self.timed, &self.encoder, budget, self.pool.as_ref()) };
         }
     }
 
@@ -193,7 +229,7 @@ impl Indexed {
     fn new(timed: bool, encoder: &KeyEncoder, budget: usize, pool: Option<&Arc<dyn MemoryPool>>) -> Self {
         let index = KeyIndex::new(encoder.encoding(), timed, KeyMemory::new(budget, pool));
         let cold = ColdFilters::new(KeyMemory::new(budget, pool));
-        Self { index, budget, covered: HashSet::new(), cold, generation: None }
+        Self { index, budget, is_shared: false, is_outgrown: false, covered: HashSet::new(), cold, generation: None }
     }
 
     /// The positions in the pinned version of the cold files whose keys the index does not have. A key that the index does
@@ -211,6 +247,11 @@ impl Indexed {
             files.retain(|at| hashes.iter().copied().any(self.cold.of(pin.files()[*at].file.id)));
         }
         files
+    }
+
+    /// Whether there is nothing to read for it.
+    pub(crate) fn is_settled(&self, pin: &PinnedVersion) -> bool {
+        self.is_of(pin) && !self.is_outgrown
     }
 
     /// Whether what is found is true of the pinned version.

@@ -66,6 +66,7 @@ pub(crate) fn narrow(
 ) -> Result<Option<(Option<Vec<PinnedFile>>, KeyFacts)>> {
     let Some(keyed) = pin.inner().unique_key() else { return Ok(None) };
     let Some(columns) = fixed_keys(keyed, pin, predicates)? else { return Ok(None) };
+    keyed.demand.note_lookup();
     let keys = keyed.encoder.encode(&columns)?;
     let all = || (0..keys.len()).map(|index| keys.get(index));
     Ok(Some(keyed.with_index(|indexed| {

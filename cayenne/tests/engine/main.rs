@@ -19,6 +19,7 @@ mod get;
 mod harness;
 mod in_memory;
 mod join_lookups;
+mod key_sharing;
 mod key_speed;
 mod key_types;
 mod keyed;

@@ -49,6 +49,8 @@ impl PartitionHost {
         }
         self.renew_shares().await;
         self.renew_report();
+        self.share_key_memory().await;
+        self.options.partitions.cache.release_idle();
     }
 
     /// Bytes on disk of all current versions.

@@ -1,4 +1,6 @@
 //! Partitions follow the parameters of their table, and compaction looks after them.
+use std::time::Instant;
+
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
@@ -7,13 +9,14 @@ use cayenne::{CompactionReport, CompactionStats, Partition, RowOrder};
 use futures::future::join_all;
 use tracing::warn;
 
-use super::{Assignment, PartitionHost, shares::Shares};
+use super::{Assignment, Duty, PartitionHost, shares::Shares};
 use crate::storage::from_storage;
 
 impl PartitionHost {
     /// Puts the parameters of an assignment in force and has compaction look after the partition.
     pub(super) fn tend(&self, partition: &Partition, assignment: &Assignment, shares: &Shares) {
         let partitions = shares.of_table(assignment.table_id);
+        // It bounds the keys of a write, and the index until that has its share.
         let key_share = self.options.key_memory_bytes / shares.keyed().max(1);
         let tuning = assignment.tuning.for_partition(&self.options.partitions, partitions, key_share);
         let default_bytes = self.default_file_bytes(assignment.table_id, partitions);
@@ -31,6 +34,33 @@ impl PartitionHost {
         if let Some(runner) = self.compaction.read().as_ref() {
             runner.add(partition);
             if partition.lacks_indexes().unwrap_or(false) || partition.lacks_keys().unwrap_or(false) {
+                runner.written(partition);
+            }
+        }
+    }
+
+    /// Divides the memory for key indexes by rows and use, among the partitions whose tables set none of their own.
+    pub(super) async fn share_key_memory(&self) {
+        let (mut sharing, mut others) = (Vec::new(), Vec::new());
+        for slot in self.all_slots() {
+            if let (Some(assignment), Ok(partition)) = (slot.assignment(), slot.fit_partition())
+                && assignment.duty == Duty::Hold
+                && !assignment.settings.primary_key.is_empty()
+            {
+                let list = if assignment.tuning.key_memory_bytes.is_none() { &mut sharing } else { &mut others };
+                list.push(partition);
+            }
+        }
+        let bytes = self.options.key_memory_bytes;
+        let shared = tokio::task::spawn_blocking(move || {
+            for partition in &others {
+                partition.stop_sharing_key_memory();
+            }
+            cayenne::share_key_memory(&sharing, bytes, Instant::now())
+        });
+        let outgrown = shared.await.unwrap_or_default();
+        if let Some(runner) = self.compaction.read().as_ref() {
+            for partition in &outgrown {
                 runner.written(partition);
             }
         }
