@@ -19,6 +19,11 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     ancho_common::machine::parse_size(text)
 }
 
+/// As [`bytes()`], or `0`.
+pub(crate) fn bytes_or_zero(text: &str) -> Result<u64, String> {
+    if text.trim() == "0" { Ok(0) } else { bytes(text) }
+}
+
 /// A share from 0.05 to 0.5.
 ///
 /// # Errors
@@ -75,6 +80,7 @@ mod tests {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
         assert_eq!(bytes("4GiB"), Ok(4 << 30));
+        assert_eq!(["0", "1KiB"].map(bytes_or_zero), [Ok(0), Ok(1024)]);
         assert_eq!(bytes("1.5 mb"), Ok(1_500_000));
         for wrong in ["", "0", "GiB", "1XB", "1e300"] {
             assert!(bytes(wrong).is_err(), "{wrong}");

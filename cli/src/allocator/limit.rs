@@ -1,5 +1,5 @@
 //! Decides when freed memory returns to the system: late, since a page fault costs more than filling the page, but before an
-//! executor outgrows its limit.
+//! executor outgrows its limit, or far outgrows its need.
 use std::{
     ffi::{c_int, c_long},
     sync::{
@@ -10,9 +10,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::machine::resident_bytes;
+use ancho_common::{heap, machine::resident_bytes};
 
-use super::pool::{POOL, SMALLEST};
+use super::{
+    pool::{POOL, SMALLEST},
+    retention::Retention,
+};
 
 /// `mi_option_purge_delay` in mimalloc.h.
 const PURGE_DELAY: c_int = 15;
@@ -26,6 +29,10 @@ const SLACK: u64 = 64 << 20;
 /// Resident memory is read after this many bytes of new buffers, and by time for the sake of small blocks.
 const CHECK_BYTES: usize = 32 << 20;
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The pool of a watched process keeps this much for each core. The rest gives way to new buffers …
+const RESERVE_PER_CORE: usize = 16 << 20;
+/// … and at each timed check, this part of the pool is freed.
+const DECAY_SHARE: usize = 64;
 
 /// The limit of a watched process. It is locked during a check.
 static LIMIT: Mutex<Option<u64>> = Mutex::new(None);
@@ -42,6 +49,10 @@ unsafe extern "C" {
 /// Keeps freed pages for longer, unless the environment sets the delay. Call it before threads start.
 pub(crate) fn configure() {
     POOL.set_capacity(8 << 20);
+    heap::count_with(|| {
+        let idle = POOL.idle_bytes();
+        heap::Buffers { used: POOL.held_bytes().saturating_sub(idle), idle }
+    });
     mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
 }
 
@@ -54,10 +65,18 @@ pub(crate) fn fit(memory: u64) {
     let (Some(_), Ok(mut limit)) = (resident_bytes(), LIMIT.lock()) else { return };
     *limit = Some(memory);
     mi_option_set_default(PURGE_DELAY, WATCHED_DELAY_MS);
+    POOL.set_reserve(RESERVE_PER_CORE * thread::available_parallelism().map_or(1, usize::from));
     let watch = || {
+        let mut retention = Retention::default();
         loop {
             thread::sleep(CHECK_EVERY);
-            check(0);
+            if let Some(resident) = check(0) {
+                POOL.give_way(POOL.idle_bytes() / DECAY_SHARE);
+                if retention.is_exceeded(resident, POOL.take_peak() as u64) {
+                    mi_collect(true);
+                    retention.purged(resident, resident_bytes().unwrap_or(resident), POOL.held_bytes() as u64);
+                }
+            }
             // mimalloc purges only when it is called, which an idle process does not do.
             mi_collect(false);
         }
@@ -86,21 +105,30 @@ pub(super) fn is_tight() -> bool {
 /// Precedes a request to mimalloc.
 #[inline]
 pub(super) fn make_room(bytes: usize) {
-    if bytes >= SMALLEST && UNCHECKED_BYTES.fetch_add(bytes, Relaxed).saturating_add(bytes) >= CHECK_BYTES {
+    if bytes < SMALLEST {
+        return;
+    }
+    // Where memory is tight, the pages would go to the system instead.
+    if !is_tight() {
+        POOL.give_way(bytes);
+    }
+    if UNCHECKED_BYTES.fetch_add(bytes, Relaxed).saturating_add(bytes) >= CHECK_BYTES {
         UNCHECKED_BYTES.store(0, Relaxed);
         check(bytes as u64);
     }
 }
 
+/// Returns the resident bytes, if they are known to leave room.
 #[cold]
-fn check(wanted: u64) {
+fn check(wanted: u64) -> Option<u64> {
     // The lock also keeps the allocations of a check from starting another.
-    let Ok(guard) = LIMIT.try_lock() else { return };
-    let Some(limit) = *guard else { return };
+    let guard = LIMIT.try_lock().ok()?;
+    let limit = (*guard)?;
     let (was_tight, resident) = (is_tight(), || resident_bytes().unwrap_or(0));
     if !was_tight {
-        if resident().saturating_add(wanted) <= limit.saturating_add(SLACK) {
-            return;
+        let bytes = resident();
+        if bytes.saturating_add(wanted) <= limit.saturating_add(SLACK) {
+            return Some(bytes);
         }
         // This must come first: with no delay, mimalloc forgets the pages that wait for a purge.
         POOL.clear();
@@ -109,6 +137,7 @@ fn check(wanted: u64) {
     if must_be_tight(was_tight, resident(), limit) != was_tight {
         set_tight(!was_tight);
     }
+    None
 }
 
 /// By what is resident after a purge. The two thresholds keep it from switching back and forth.

@@ -3,6 +3,7 @@
 mod limit;
 mod pool;
 mod prefault;
+mod retention;
 
 use std::alloc::{GlobalAlloc, Layout};
 
@@ -30,10 +31,10 @@ fn buffer(layout: Layout) -> *mut u8 {
     let size = class.map_or(layout.size(), Class::size);
     limit::make_room(size);
     // This gives it pages of its own. The surplus is never touched, so it takes only address space.
-    let size = if limit::is_tight() { size.max(LARGEST_SHARED + 1) } else { size };
-    match Layout::from_size_align(size, layout.align().max(BUFFER_ALIGN)) {
+    let asked = if limit::is_tight() { size.max(LARGEST_SHARED + 1) } else { size };
+    match Layout::from_size_align(asked, layout.align().max(BUFFER_ALIGN)) {
         // SAFETY: the size is not zero.
-        Ok(layout) => unsafe { MiMalloc.alloc(layout) },
+        Ok(layout) => POOL.obtained(unsafe { MiMalloc.alloc(layout) }, size),
         Err(_) => std::ptr::null_mut(),
     }
 }
@@ -50,7 +51,7 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         if Class::of(layout.size()).is_none() {
             limit::make_room(layout.size());
-            return unsafe { MiMalloc.alloc_zeroed(layout) };
+            return POOL.obtained(unsafe { MiMalloc.alloc_zeroed(layout) }, layout.size());
         }
         let block = buffer(layout);
         if !block.is_null() {
@@ -63,7 +64,10 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         match Class::of(layout.size()) {
             Some(class) => unsafe { POOL.put(class, block) },
-            None => unsafe { MiMalloc.dealloc(block, layout) },
+            None => {
+                POOL.returned(layout.size());
+                unsafe { MiMalloc.dealloc(block, layout) }
+            }
         }
     }
 
@@ -74,7 +78,11 @@ unsafe impl GlobalAlloc for Allocator {
             // mimalloc may shrink in place, which frees nothing.
             (None, None) if layout.size() < SMALLEST || !limit::is_tight() => {
                 limit::make_room(size);
-                unsafe { MiMalloc.realloc(block, layout, size) }
+                let moved = POOL.obtained(unsafe { MiMalloc.realloc(block, layout, size) }, size);
+                if !moved.is_null() {
+                    POOL.returned(layout.size());
+                }
+                moved
             }
             _ => unsafe {
                 let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
@@ -123,8 +131,10 @@ mod tests {
                     layout = Layout::from_size_align(size, align).unwrap();
                     assert_eq!((block.cast::<[u8; 3]>().read(), block.addr() % align), (first, 0));
                 }
+                assert!(POOL.held_bytes() - POOL.idle_bytes() >= 50_000);
                 Allocator.dealloc(block, layout);
             }
+            assert_eq!(POOL.held_bytes(), POOL.idle_bytes());
         }
     }
 }

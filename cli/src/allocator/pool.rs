@@ -1,10 +1,11 @@
-//! A bounded pool of freed buffers. The one freed last is used first, while it is still mapped and in the CPU's cache.
+//! A bounded pool of freed buffers, and the count of all buffers. The one freed last is used first, while it is still mapped
+//! and in the CPU's cache.
 use std::{
     alloc::{GlobalAlloc, Layout},
     ptr::null_mut,
     sync::{
         Mutex,
-        atomic::{AtomicPtr, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicIsize, AtomicPtr, AtomicUsize, Ordering::Relaxed},
     },
 };
 
@@ -87,7 +88,12 @@ pub(super) struct Pool {
     stacks: [[Stack; SHARDS]; CLASSES],
     bytes: AtomicUsize,
     capacity: AtomicUsize,
+    /// What it keeps when it gives way.
+    reserve: AtomicUsize,
     evictions: AtomicUsize,
+    /// Of all blocks of at least [`SMALLEST`] bytes that mimalloc has given out, in use or here.
+    held: AtomicIsize,
+    peak: AtomicIsize,
 }
 
 impl Pool {
@@ -96,12 +102,49 @@ impl Pool {
             stacks: [const { [const { Stack::new() }; SHARDS] }; CLASSES],
             bytes: AtomicUsize::new(0),
             capacity: AtomicUsize::new(0),
+            reserve: AtomicUsize::new(usize::MAX),
             evictions: AtomicUsize::new(0),
+            held: AtomicIsize::new(0),
+            peak: AtomicIsize::new(0),
         }
     }
 
     pub(super) fn set_capacity(&self, bytes: usize) {
         self.capacity.store(bytes, Relaxed);
+    }
+
+    pub(super) fn set_reserve(&self, bytes: usize) {
+        self.reserve.store(bytes, Relaxed);
+    }
+
+    pub(super) fn idle_bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
+    pub(super) fn held_bytes(&self) -> usize {
+        usize::try_from(self.held.load(Relaxed)).unwrap_or(0)
+    }
+
+    /// The most of [`held_bytes`](Self::held_bytes) since the last call.
+    pub(super) fn take_peak(&self) -> usize {
+        usize::try_from(self.peak.swap(0, Relaxed)).unwrap_or(0).max(self.held_bytes())
+    }
+
+    /// Counts a block that mimalloc has given out, if it is a buffer. Returns it.
+    #[inline]
+    pub(super) fn obtained(&self, block: *mut u8, size: usize) -> *mut u8 {
+        if size >= SMALLEST && !block.is_null() {
+            self.peak.fetch_max(self.held.fetch_add(size as isize, Relaxed) + size as isize, Relaxed);
+        }
+        block
+    }
+
+    /// Undoes [`obtained`](Self::obtained).
+    #[inline]
+    pub(super) fn returned(&self, size: usize) {
+        if size >= SMALLEST {
+            self.held.fetch_sub(size as isize, Relaxed);
+        }
     }
 
     /// The stacks of a class, that of this core first.
@@ -131,13 +174,30 @@ impl Pool {
             return;
         }
         unsafe { free(block) };
+        self.returned(class.size());
         // Sizes that nobody asks for any more must not keep the pool full.
-        self.evict(Class(self.evictions.fetch_add(1, Relaxed) % CLASSES));
+        self.evict(self.next_to_evict());
+    }
+
+    fn next_to_evict(&self) -> Class {
+        Class(self.evictions.fetch_add(1, Relaxed) % CLASSES)
     }
 
     fn evict(&self, class: Class) -> bool {
+        let Some(block) = self.take(class, 1) else { return false };
         // SAFETY: the pool owned the block.
-        self.take(class, 1).inspect(|block| unsafe { free(*block) }).is_some()
+        unsafe { free(block) };
+        self.returned(class.size());
+        true
+    }
+
+    /// Frees about so many bytes beyond the reserve, so that mimalloc can use their pages for other sizes.
+    pub(super) fn give_way(&self, bytes: usize) {
+        let (mut freed, mut empty) = (0, 0);
+        while freed < bytes && empty < CLASSES && self.idle_bytes() > self.reserve.load(Relaxed) {
+            let class = self.next_to_evict();
+            (freed, empty) = if self.evict(class) { (freed + class.size(), 0) } else { (freed, empty + 1) };
+        }
     }
 
     pub(super) fn clear(&self) {
@@ -192,6 +252,29 @@ mod tests {
     fn new_block(class: Class) -> *mut u8 {
         // SAFETY: the size is not zero.
         unsafe { MiMalloc.alloc(Layout::from_size_align(class.size(), 8).unwrap()) }
+    }
+
+    #[test]
+    fn idle_buffers_give_way_down_to_the_reserve() {
+        let pool = Pool::new();
+        pool.set_capacity(100 * SMALLEST);
+        pool.set_reserve(10 * SMALLEST);
+        let blocks = [(); 120].map(|()| pool.obtained(new_block(Class(0)), SMALLEST));
+        for block in &blocks[..50] {
+            // SAFETY: the block has the size of its class, and is not used again.
+            unsafe { pool.put(Class(0), *block) };
+        }
+        let counts = || [pool.idle_bytes(), pool.held_bytes(), pool.take_peak()].map(|bytes| bytes / SMALLEST);
+        pool.give_way(15 * SMALLEST);
+        assert_eq!(counts(), [35, 105, 120]);
+        pool.give_way(usize::MAX);
+        assert_eq!(counts(), [10, 80, 80]);
+        for block in &blocks[50..] {
+            // SAFETY: as above.
+            unsafe { pool.put(Class(0), *block) };
+        }
+        pool.clear();
+        assert_eq!(counts(), [0; 3]);
     }
 
     #[test]

@@ -7,8 +7,8 @@ use super::limit::{SMALL_MEMORY, free_without_purge};
 
 /// Queries on less data hardly grow the heap.
 const MIN_STORED: u64 = 32 << 20;
-/// More would still be faulting when the first queries come.
-const MAX_BYTES: u64 = 512 << 20;
+/// More might never be used: the cache leaves most of a large table to the page cache.
+const MAX_BYTES: u64 = 256 << 20;
 /// The longest delay of the start. The rest is done in the background.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 const PAGE_BYTES: usize = 4096;
@@ -46,9 +46,9 @@ mod tests {
 
     #[test]
     fn the_size_follows_the_data_and_the_limit() {
-        let cases = [(8192, 10), (8192, 100), (8192, 9000), (900, 9000), (256, 9000)];
+        let cases = [(8192, 10), (8192, 50), (8192, 9000), (600, 9000), (256, 9000)];
         let wanted = |(memory, stored): (u64, u64)| wanted_bytes(memory << 20, |limit| limit.min(stored << 20)) >> 20;
-        assert_eq!(cases.map(wanted), [0, 300, 512, 300, 0]);
+        assert_eq!(cases.map(wanted), [0, 150, 256, 200, 0]);
         assert_eq!(wanted_bytes(256 << 20, |_| panic!("a small executor does not measure its data")), 0);
     }
 }

@@ -11,7 +11,7 @@ use super::{
     server,
     tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
 };
-use crate::values::{bytes, fraction, http_url};
+use crate::values::{bytes, bytes_or_zero, fraction, http_url};
 
 /// Options of an executor.
 #[derive(Debug, clap::Args)]
@@ -55,7 +55,7 @@ pub struct Args {
     footer_cache: Option<u64>,
     /// Memory for segments of data files, decoded blocks and the rows of small writes; 0 for none; by default a quarter of --memory,
     /// and what exceeds that quarter comes on top of it
-    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    #[arg(long, value_name = "SIZE", value_parser = bytes_or_zero)]
     segment_cache: Option<u64>,
     /// Space that writes leave free on the disk of the data directory: with less no rows are taken in, and reads go on; by
     /// default a twentieth of the disk, at most 1GiB

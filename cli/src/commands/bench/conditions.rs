@@ -11,7 +11,7 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use crate::values::bytes;
+use crate::values::{bytes, bytes_or_zero};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ConditionArgs {
@@ -19,7 +19,7 @@ pub(super) struct ConditionArgs {
     #[arg(long, value_name = "SIZE", value_parser = bytes, conflicts_with = "url")]
     pub(super) memory: Option<u64>,
     /// The `--segment-cache` of each executor
-    #[arg(long, value_name = "SIZE", value_parser = bytes, conflicts_with = "url")]
+    #[arg(long, value_name = "SIZE", value_parser = bytes_or_zero, conflicts_with = "url")]
     segment_cache: Option<u64>,
     /// Time first runs: restart the cluster and DuckDB
     #[arg(long, value_name = "WHEN", value_enum, conflicts_with_all = ["url", "clients"])]

@@ -8,6 +8,8 @@ pub mod duration;
 pub mod duty;
 pub mod error;
 pub mod fingerprint;
+#[doc(hidden)]
+pub mod heap;
 pub mod identity;
 pub mod ids;
 pub mod machine;
