@@ -1,6 +1,7 @@
 //! Samples the state of the host and the session into metrics.
 use std::sync::Arc;
 
+use ancho_common::{heap, machine::resident_bytes};
 use cayenne::CompactionStats;
 use metrics::{counter, gauge};
 use tokio::sync::watch;
@@ -36,6 +37,22 @@ pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
     ];
     for (kind, bytes) in accounts {
         gauge!(MEMORY_BYTES, "kind" => kind).set(number(bytes));
+    }
+    let cached = host.partition_options().cache.bytes();
+    let buffers = heap::buffers();
+    let details = [
+        ("segment_cache_copies", Some(cached.copies)),
+        ("segment_cache_decoded", Some(cached.expanded)),
+        ("segment_cache_lent", Some(cached.lent)),
+        ("footer_cache", Some(cached.footers)),
+        ("buffers", buffers.map(|buffers| buffers.used as u64)),
+        ("idle_buffers", buffers.map(|buffers| buffers.idle as u64)),
+        ("resident", resident_bytes()),
+    ];
+    for (kind, bytes) in details {
+        if let Some(bytes) = bytes {
+            gauge!(MEMORY_BYTES, "kind" => kind).set(number(usize::try_from(bytes).unwrap_or(usize::MAX)));
+        }
     }
     gauge!(CACHED_FOOTERS).set(number(footers));
     if let Ok(metastores) = tokio::task::spawn_blocking(cayenne::metastore_usage).await {

@@ -21,7 +21,7 @@
 //! | `cayenne_segment_cache_reads_total` | counter | `outcome` | reads of data files: a `hit` or a `miss` of the cache |
 //! | `ancho_scan_rows_total` | counter | | rows that came out of them |
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
-//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may, `metastore_cache_limit` the most that the page caches of open metastores may |
+//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may, `metastore_cache_limit` the most that the page caches of open metastores may; docs/configuration/memory.md has the kinds that detail the caches and the process |
 //! | `dataset_acceleration_rows_superseded` | counter | `dataset`, `reason` | rows of committed writes that were not kept, since a row of their key was newer (`older`) or came later (`arrival`) |
 //! | `cayenne_lookup_index_probe_total` | counter | `table`, `shape` | look-ups in a secondary index, one for each partition |
 //! | `cayenne_lookup_index_files` | gauge | `table`, `shape`, `coverage` | data files that it has `covered` or left `uncovered` |

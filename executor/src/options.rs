@@ -25,7 +25,8 @@ pub struct ExecutorOptions {
     /// Memory in bytes for footers of data files, beside the other memory.
     pub footer_cache_bytes: u64,
     /// Bytes of data files and decoded blocks that are kept in memory; `None` for a quarter of `memory_bytes`. Up to that
-    /// quarter they are part of `memory_bytes`, except for the first 32 MiB.
+    /// quarter they are part of `memory_bytes`, except for the first 32 MiB. Only with `None` does the cache leave
+    /// cheap reads to the page cache, release idle entries, and give way to queries.
     pub segment_cache_bytes: Option<u64>,
     /// Bytes that writes leave free on the disk of the data directory; `None` for a twentieth of it, at most 1 GiB. With
     /// fewer free no rows are taken in, while reads go on.

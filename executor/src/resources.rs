@@ -4,7 +4,7 @@
 //! |---|---|
 //! | a fraction (0.2) | compaction: sorting, and the file that it writes |
 //! | an eighth | a pool of its own for primary keys: their indexes, and the keys of writes |
-//! | a quarter | the segment cache, whose first 32 MiB come on top |
+//! | a quarter | the segment cache, whose first 32 MiB come on top. Unless its size is given, it lends the rest to the pool |
 //! | the rest | one pool of queries and writes; each query has a share, and spills beyond it |
 //!
 //! What finds no room fails alone, with `RESOURCE_EXHAUSTED`. Spilled rows go to the disk of the data directory.
@@ -40,6 +40,10 @@ const KEY_SHARE: usize = 8;
 const SEGMENT_SHARE: u64 = 4;
 /// So much of the segment cache comes on top of the memory, so that a small executor keeps a usable pool.
 const UNCOUNTED_SEGMENT_BYTES: u64 = 32 << 20;
+/// Unless its size is given, the segment cache keeps so many bytes for each stream that the page cache has too.
+const COPY_BYTES_PER_STREAM: u64 = 128 << 20;
+/// It lends memory in these steps, so that few reservations have to evict.
+const LOAN_STEP: usize = 8 << 20;
 /// By default, each compaction thread takes so many streams and bytes of compaction's memory.
 const STREAMS_PER_COMPACTION: usize = 8;
 const BYTES_PER_COMPACTION: usize = 1 << 30;
@@ -62,7 +66,7 @@ pub(crate) struct Resources {
     keys: usize,
     key_pool: Arc<dyn MemoryPool>,
     threads: usize,
-    footers: usize,
+    cache: ReadCache,
     segments: u64,
     /// `None` where the disk has no room for a directory: then the system's temporary one is used.
     spill: Option<PathBuf>,
@@ -87,14 +91,24 @@ impl Resources {
             Some(bytes) => bytes,
             None => (DiskSpace::of(data_dir.path())?.total / RESERVE_SHARE).min(LARGEST_RESERVE),
         };
+        let cache = ReadCache::new(usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX));
+        let cached = counted(segments, memory);
+        let own = memory.saturating_sub(compaction + keys + cached);
+        let (cache, pool) = if options.segment_cache_bytes.is_some() {
+            (cache.with_segments(segments), SharedPool::new(own))
+        } else {
+            let copies = COPY_BYTES_PER_STREAM * u64::from(options.streams.max(1));
+            let cache = cache.with_segments_by_need(segments, copies);
+            (cache.clone(), borrowing_pool(own, cached, cache))
+        };
         Ok(Self {
             memory,
-            pool: Arc::new(SharedPool::new(memory.saturating_sub(compaction + keys + counted(segments, memory)))),
+            pool: Arc::new(pool),
             compaction,
             keys,
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),
             threads: compaction_threads(options, compaction),
-            footers: usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX),
+            cache,
             segments,
             spill: emptied(data_dir.path().join(SPILL))?,
             reserve,
@@ -108,7 +122,7 @@ impl Resources {
                 memory_pool: Some(Arc::clone(&self.pool)),
                 key_pool: Some(Arc::clone(&self.key_pool)),
                 disk: DiskLimit::keep_free(self.reserve),
-                cache: ReadCache::new(self.footers).with_segments(self.segments),
+                cache: self.cache.clone(),
                 ..options.partitions
             },
             key_memory_bytes: self.keys,
@@ -160,13 +174,20 @@ impl Resources {
             compaction_mib = self.compaction >> 20,
             compaction_threads = self.threads,
             keys_mib = self.keys >> 20,
-            footers_mib = self.footers >> 20,
+            footers_mib = self.cache.limit_bytes() >> 20,
             segments_mib = self.segments >> 20,
             disk_reserve_mib = self.reserve >> 20,
             spill = %self.spill.as_deref().unwrap_or(Path::new("(temporary directory of the system)")).display(),
             "memory and disk"
         );
     }
+}
+
+/// A pool that takes what it needs beyond its `own` bytes from the cache, up to `cached`.
+fn borrowing_pool(own: usize, cached: usize, cache: ReadCache) -> SharedPool {
+    SharedPool::observed(own + cached, move |reserved| {
+        cache.lend(reserved.saturating_sub(own).next_multiple_of(LOAN_STEP).min(cached) as u64);
+    })
 }
 
 fn compaction_threads(options: &ExecutorOptions, bytes: usize) -> usize {
@@ -209,6 +230,7 @@ mod tests {
     use ancho_common::error::ErrorKind;
     use arrow::error::ArrowError;
     use bytes::Bytes;
+    use datafusion::execution::memory_pool::MemoryConsumer;
     use futures::TryStreamExt;
 
     use super::*;
@@ -266,12 +288,31 @@ mod tests {
     }
 
     #[test]
+    fn the_default_segment_cache_gives_way_to_a_large_join() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = DataDir::open(dir.path()).unwrap();
+        let options = ExecutorOptions { memory_bytes: 1 << 30, ..ExecutorOptions::new(dir.path(), Vec::new()) };
+        let resources = Resources::new(&options, &data_dir).unwrap();
+        assert_eq!(resources.segments, 256 << 20);
+        let cache = resources.of_host(HostOptions::default()).partitions.cache;
+        let join = MemoryConsumer::new("HashJoinInput").register(resources.pool());
+        let all = (1 << 30) - resources.keys - resources.compaction;
+        let own = all - (224 << 20);
+        for (bytes, lent_mib) in [(own, 0), (own + 1, 8), (all, 224), (own + (40 << 20), 40), (0, 0)] {
+            join.try_resize(bytes).unwrap();
+            assert_eq!(cache.bytes().lent >> 20, lent_mib);
+        }
+        assert!(join.try_resize(all + 1).is_err());
+    }
+
+    #[test]
     fn the_memory_is_shared_out_once() {
         let dir = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(dir.path()).unwrap();
         let mut options = ExecutorOptions::new(dir.path(), Vec::new());
         options.memory_bytes = 1 << 30;
         options.disk_reserve_bytes = Some(7);
+        options.segment_cache_bytes = Some(256 << 20);
         let resources = Resources::new(&options, &data_dir).unwrap();
         let host = resources.of_host(HostOptions::default());
         assert_eq!(host.key_memory_bytes, 128 << 20);

@@ -157,7 +157,8 @@ fn skipped_zones_cached_segments_and_superseded_rows_are_counted() {
         })
         .await?;
         wait_until("the cache is in the metrics", Duration::from_secs(30), || async {
-            Ok((cluster.metric("cayenne_segment_cache_reads_total").await? > 0.0).then_some(()))
+            let footers = cluster.metric("cayenne_memory_account_bytes{kind=\"footer_cache\"}").await?;
+            Ok((footers > 0.0 && cluster.metric("cayenne_segment_cache_reads_total").await? > 0.0).then_some(()))
         })
         .await?;
         cluster.stop().await

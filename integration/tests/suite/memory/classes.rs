@@ -32,7 +32,7 @@ fn a_class_caps_the_memory_and_the_spill_files_of_its_statements() {
         client.update(&format!("INSERT INTO t SELECT value / 8000, value FROM range({ROWS})")).await?;
         let (spilling, pinned) = (halves("count(*)"), halves("nth_value(k, 2)"));
 
-        client.update("ALTER WORKLOAD CLASS \"default\" SET (memory_percent = 15)").await?;
+        client.update("ALTER WORKLOAD CLASS \"default\" SET (memory_percent = 11)").await?;
         answers(&client, &spilling, ROWS * ROWS / 2).await?;
         let spilled = "SELECT count(*) FROM system.queries WHERE spilled_bytes > 0";
         wait_until("the spill is reported", Duration::from_secs(60), || async {

@@ -55,6 +55,16 @@ struct Totals {
     small_bytes: AtomicIsize,
     large_bytes: AtomicIsize,
     large_queries: AtomicIsize,
+    observer: Option<Observer>,
+}
+
+/// Is told the node's bytes whenever they change.
+struct Observer(Box<dyn Fn(usize) + Send + Sync>);
+
+impl fmt::Debug for Observer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Observer")
+    }
 }
 
 /// What one holder adds to the totals.
@@ -81,6 +91,15 @@ impl SharedPool {
     #[must_use]
     pub fn new(size: usize) -> Self {
         Self::held_by(Holder::Writes, Arc::new(Totals { size, ..Totals::default() }))
+    }
+
+    /// The same, for memory that a cache uses while it is free. `observer` gets the reserved bytes after each change,
+    /// before the holder allocates them. Calls of several threads may arrive out of order.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observed(size: usize, observer: impl Fn(usize) + Send + Sync + 'static) -> Self {
+        let observer = Some(Observer(Box::new(observer)));
+        Self::held_by(Holder::Writes, Arc::new(Totals { size, observer, ..Totals::default() }))
     }
 
     /// The pool for a scan's buffers, which must not use up what `root` guarantees to writes.
@@ -138,6 +157,9 @@ impl SharedPool {
         change(&self.node.small_bytes, before.small_bytes, after.small_bytes);
         change(&self.node.large_bytes, before.large_bytes, after.large_bytes);
         change(&self.node.large_queries, before.large_queries, after.large_queries);
+        if let Some(Observer(observer)) = self.node.observer.as_ref().filter(|_| before.bytes != after.bytes) {
+            observer(read(&self.node.bytes));
+        }
     }
 
     /// Ends the queries that are furthest over their share, if that lets this one have `bytes` more. It may take them at
