@@ -71,7 +71,9 @@ pub fn scan_top(
     }
 
     let order = over_columns(order, &keys, &table)?;
-    let filter = order.iter().map(|key| Arc::clone(&key.expr)).collect();
+    // Only columns are its children: of two keys that contain one another, the outer one would be renumbered only in part.
+    let filter = order.iter().flat_map(|key| collect_columns(&key.expr));
+    let filter = filter.map(|column| Arc::new(column) as Expr).collect();
     let filter = Arc::new(DynamicFilterPhysicalExpr::new(filter, lit(true)));
     let mut narrow = ScanRequest { projection: Some(keys), row_ids: true, ..request.clone() };
     narrow.predicates.push(reassign_expr_columns(Arc::clone(&filter) as Expr, &table.logical)?);

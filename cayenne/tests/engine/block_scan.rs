@@ -386,6 +386,26 @@ async fn only_the_first_rows_of_an_order_are_read_whole() {
 }
 
 #[tokio::test]
+async fn a_sort_key_may_contain_another() {
+    let text = |value: fn(i64) -> String| Arc::new(StringViewArray::from_iter_values((0..ROWS).map(value))) as ArrayRef;
+    let columns: [(&str, ArrayRef); 4] = [
+        ("id", Arc::new(Int64Array::from_iter_values(0..ROWS))),
+        ("a", text(|_| "m".to_owned())),
+        ("b", text(|id| format!("b{:06}", ROWS - id))),
+        ("late", text(|id| id.to_string())),
+    ];
+    let rows = RecordBatch::try_from_iter_with_nullable(columns.map(|(name, values)| (name, values, true))).unwrap();
+    let dir = TempDir::new().unwrap();
+    let partition = Partition::create(dir.path(), identity(), rows.schema(), PartitionOptions::default()).unwrap();
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let order = ["a", "CASE WHEN b < a THEN b ELSE a END"];
+    let order = order.map(|key| PhysicalSortExpr::new_default(predicate(&rows, key)));
+    let plan = scan_top(&[partition.pin(None).unwrap()], &ScanRequest::default(), 1, &order, 3).unwrap();
+    assert_eq!(by_id(Arc::clone(&plan)).await.columns(), rows.slice(rows.num_rows() - 3, 3).columns());
+    assert_eq!(metric(&plan, "rows_read_late"), 3);
+}
+
+#[tokio::test]
 async fn floats_prune_only_zones_without_nan() {
     let special = [f64::NAN, -f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.0, 5.0];
     let value = |id: usize| (id % 100 != 1).then(|| if id % 8192 == 7 { special[id / 8192] } else { -1.0 });

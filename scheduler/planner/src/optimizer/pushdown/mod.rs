@@ -14,7 +14,10 @@ use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     config::ConfigOptions,
     error::{DataFusionError, Result},
-    physical_expr::{PhysicalExpr, expressions::Column},
+    physical_expr::{
+        PhysicalExpr,
+        expressions::{Column, DynamicFilterPhysicalExpr},
+    },
     physical_expr_common::physical_expr::is_volatile,
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
@@ -131,7 +134,7 @@ fn push_into(
     let mut given = Vec::new();
     let mut own_positions = Vec::new();
     for (position, filter) in own.iter().enumerate() {
-        if !is_volatile(filter) && may_take(filter)? {
+        if !is_volatile(filter) && !has_nested_keys(filter)? && may_take(filter)? {
             given.push(Arc::clone(filter));
             own_positions.push(position);
         }
@@ -166,6 +169,21 @@ fn push_into(
         answers.parents[position] = *answer;
     }
     Ok((pushed.updated_node.unwrap_or_else(|| Arc::clone(child)), answers))
+}
+
+/// Whether it is a dynamic filter with one key inside another, as for `ORDER BY a, a || b`. DataFusion renumbers the inner key
+/// first, and then misses the outer one, whose other columns keep their old positions.
+fn has_nested_keys(filter: &Filter) -> Result<bool> {
+    if !filter.is::<DynamicFilterPhysicalExpr>() {
+        return Ok(false);
+    }
+    let keys = filter.children();
+    for operand in keys.iter().flat_map(|key| key.children()) {
+        if operand.exists(|part| Ok(keys.iter().any(|key| key.as_ref() == part.as_ref())))? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// A filter over a node's output as one over a child's, if the child has all that it reads.
