@@ -70,8 +70,9 @@ fn bytes_into_the_scheduler_stay_level_at_ten_times_the_rows() {
         for rows in [8_000, 80_000] {
             client.update(&format!("CREATE TABLE s{rows} (k BIGINT, v BIGINT) {BUCKETS}")).await?;
             client.update(&format!("INSERT INTO s{rows} SELECT value, value * 98765432101 FROM range({rows})")).await?;
-            // The first join fetches a sample of the table.
+            // The first join and the first window fetch samples of the table.
             plan(&client, &format!("SELECT * FROM s{rows} a JOIN s{rows} b ON a.v = b.v")).await?;
+            plan(&client, &format!("SELECT lag(v) OVER (PARTITION BY k ORDER BY v) FROM s{rows}")).await?;
             for (sql, passes) in statements(rows) {
                 let before = relays.received(0);
                 client.query(&sql).await?;
