@@ -124,8 +124,9 @@ fn changes_by_key_do_what_the_ordinary_path_does() {
         for client in [&paths.short, &paths.ordinary] {
             client.update("SET dialect = 'postgresql'").await?;
         }
-        let sql = "UPDATE @.t SET n = n - 3, price = price + 1.5, note = 'x' WHERE k = 60";
-        paths.check(sql, None, Ok(1), SHORT).await?;
+        paths.check("UPDATE @.t SET n = n - 3, price = 2.5, note = 'x' WHERE k = 60", None, Ok(1), SHORT).await?;
+        // This dialect widens both sides of a decimal sum with a parameter.
+        paths.check("UPDATE @.t SET price = price + 1.5 WHERE k = 60", None, Ok(1), ORDINARY).await?;
         for table in ["t", "c", "u"] {
             let (a, b) = (format!("SELECT * FROM a.{table}"), format!("SELECT * FROM b.{table}"));
             assert_eq!(lines(&paths.short, &a).await?, lines(&paths.short, &b).await?);
