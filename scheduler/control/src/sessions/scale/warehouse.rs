@@ -120,7 +120,11 @@ pub(super) fn append(table: &Table, rows: u64, row_bytes: u64) -> Command {
         let columns = fields.map(|field| bounds(field.data_type(), rows, noise)).collect();
         Some(StagedPart { rows: own, bytes: own * row_bytes, columns, ..staged(partition)? })
     };
-    write(table.id, WriteId::new(), table.partitions.values().filter_map(part).collect())
+    let mut command = write(table.id, WriteId::new(), table.partitions.values().filter_map(part).collect());
+    if let Command::CommitWrite { schema_version, .. } = &mut command {
+        *schema_version = table.schema_version;
+    }
+    command
 }
 
 fn creation(name: &str, columns: [&str; 5]) -> Command {
