@@ -53,8 +53,8 @@ pub struct Args {
     /// Memory for footers of data files, beside the other memory; by default an eighth of that, at most 128MiB
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     footer_cache: Option<u64>,
-    /// Memory for segments of data files, decoded blocks and the rows of small writes; 0 for none; by default a quarter of --memory,
-    /// and what exceeds that quarter comes on top of it
+    /// Memory for segments of data files, decoded blocks and the rows of small writes; 0 for none; by default as needed, up to a
+    /// quarter of --memory. What exceeds that quarter comes on top of --memory
     #[arg(long, value_name = "SIZE", value_parser = bytes_or_zero)]
     segment_cache: Option<u64>,
     /// Space that writes leave free on the disk of the data directory: with less no rows are taken in, and reads go on; by
