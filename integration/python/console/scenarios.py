@@ -630,7 +630,8 @@ def a_user_sees_only_what_is_granted(world: World) -> None:
 
 def logins_fail_end_and_are_ended(world: World) -> None:
     tab = world.open(world.cluster.urls[1])
-    tab.allow("401 /v1/(login|sql)")
+    # The request for the profile of the last query may cross the logout.
+    tab.allow("401 /v1/(login|sql|queries/[^/]+/profile)")
     world.cluster.sql("CREATE USER ana PASSWORD 'first' ROLE read")
     tab.submit_login("ana", "wrong")
     expect(tab.page.get_by_role("alert")).to_be_visible()
