@@ -132,6 +132,10 @@ impl UndoStatement {
             }
             Self::PurgeHistory { table } => {
                 let table = existing(&state, &object_name(table)?)?;
+                if state.journals_async(&table) {
+                    // An upload that is in progress may name replaced files. It must have ended before the listing.
+                    caller.await_store(renew_journals(engine, table.id).boxed()).await?;
+                }
                 let checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
                 let purge = async {
                     renew_journals(engine, table.id).boxed().await?;
