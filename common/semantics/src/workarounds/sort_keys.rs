@@ -5,7 +5,7 @@ use ancho_core::{
     dialect::folded,
     walk::{Walk, walk_expressions},
 };
-use datafusion::logical_expr::sqlparser::ast::{Expr, Function};
+use datafusion::logical_expr::sqlparser::ast::{Expr, Function, TableFactor, Visitor};
 
 pub use crate::compat::sort_keys::{expr_planner, separate};
 
@@ -27,4 +27,30 @@ pub(crate) fn function_name(call: &Function) -> String {
 #[must_use]
 pub fn is_volatile(expr: &Expr) -> bool {
     matches!(expr, Expr::Function(call) if VOLATILE.contains(&function_name(call).as_str()))
+}
+
+/// Whether it has such a call, or a `TABLESAMPLE`.
+#[doc(hidden)]
+#[must_use]
+pub fn has_volatile_part(node: &impl Walk) -> bool {
+    node.walk(&mut FindsVolatile).is_break()
+}
+
+struct FindsVolatile;
+
+impl Visitor for FindsVolatile {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        match table {
+            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
+                ControlFlow::Break(())
+            }
+            _ => ControlFlow::Continue(()),
+        }
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        if is_volatile(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
 }

@@ -10,14 +10,14 @@ use ancho_core::{
 };
 use datafusion::logical_expr::sqlparser::ast::{Query, Visitor};
 
-use super::sort_keys::{contains, is_volatile};
+use super::sort_keys::has_volatile_part;
 
 /// Checks the `WITH` clauses of a statement.
 ///
 /// # Errors
 /// `Unsupported`, with what to write instead.
 pub fn check(statement: &impl Walk) -> Result<()> {
-    if !contains(statement, is_volatile) {
+    if !has_volatile_part(statement) {
         return Ok(());
     }
     statement.walk(&mut Check).break_value().map_or(Ok(()), Err)
@@ -42,7 +42,7 @@ impl Visitor for Check {
         let tables = query.with.as_ref().map_or(&[][..], |with| &with.cte_tables);
         let mut volatile: Vec<String> = Vec::new();
         for (position, table) in tables.iter().enumerate() {
-            if !contains(&table.query, is_volatile) && volatile.iter().all(|name| uses(&table.query, name) == 0) {
+            if !has_volatile_part(&table.query) && volatile.iter().all(|name| uses(&table.query, name) == 0) {
                 continue;
             }
             let name = folded(&table.alias.name);

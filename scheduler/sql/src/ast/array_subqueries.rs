@@ -4,7 +4,7 @@ use ancho_core::{
     error::{Error, Result},
     limits::too_complex,
 };
-use ancho_semantics::workarounds::sort_keys::is_volatile;
+use ancho_semantics::workarounds::sort_keys::has_volatile_part;
 use datafusion::logical_expr::sqlparser::ast::{
     Distinct, Expr, GroupByExpr, Ident, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem,
     SetExpr, TableFactor, Value,
@@ -58,7 +58,7 @@ pub(super) fn array(query: &Query) -> Result<Expr> {
 /// # Errors
 /// The query is too long, or its copies could read different rows.
 pub fn row(query: &Query, width: usize) -> Result<Vec<Expr>> {
-    if contains(query, is_volatile) {
+    if has_volatile_part(query) {
         return Err(Error::unsupported(
             "SET (…) = (SELECT …) with a volatile function is not supported; use UPDATE … FROM",
         ));
@@ -124,8 +124,9 @@ fn element_position(select: &mut Select) -> Option<Expr> {
         && !contains(&select.projection, may_aggregate);
     let [from] = select.from.as_mut_slice() else { return None };
     let (function, _) = set_functions::called(&from.relation)?;
+    let is_sampled = matches!(from.relation, TableFactor::Table { sample: Some(_), .. });
     let (is_numbered, _) = set_functions::clauses_of(&mut from.relation)?;
-    if !is_plain || *is_numbered || !from.joins.is_empty() || !set_functions::returns_rows(&function) {
+    if !is_plain || is_sampled || *is_numbered || !from.joins.is_empty() || !set_functions::returns_rows(&function) {
         return None;
     }
     *is_numbered = true;

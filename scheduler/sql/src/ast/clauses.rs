@@ -1,6 +1,7 @@
-//! Clauses that the parser accepts and the binder does not read: each is rewritten to what it means, or refused.
+//! Clauses that the parser accepts and the binder does not read: each is refused, or gets a notice if it is harmless.
 //!
-//! Those that are harmless, such as hints, get a notice instead. `fields` lists what becomes of every clause.
+//! `fields` lists what becomes of every clause. This pass also mends two misreadings of the parser: a file's name as that
+//! of a table, and the call that `IGNORE NULLS` belongs to.
 mod fields;
 mod statements;
 mod types;
@@ -18,24 +19,21 @@ use ancho_semantics::functions::functions;
 use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{
-        BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+        Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
         FunctionArguments, GroupByExpr, GroupByWithModifier, Join, JoinConstraint, JoinOperator, NullTreatment,
-        ObjectName, PipeOperator, Query, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor,
-        TableWithJoins, TypedString, VisitorMut, WildcardAdditionalOptions,
+        ObjectName, PipeOperator, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor,
+        TableWithJoins, TypedString, VisitorMut,
     },
 };
 
 #[doc(hidden)]
 pub use self::statements::resolve_drop;
-use super::{file_calls, sampling, set_functions};
-use crate::parse::{
-    parse_query,
-    query_forms::{BREADTH, CYCLE, DEPTH},
-};
+use super::{file_calls, sampling, set_functions, short_clauses::other_order};
+use crate::parse::query_forms::{BREADTH, CYCLE, DEPTH};
 
 const OPTIMIZER_HINT: &str = "an optimizer hint inside a statement";
 
-/// Rewrites or refuses such clauses. Doing so twice to a query changes nothing more.
+/// Refuses or notes such clauses. Doing so twice to a query changes nothing more.
 ///
 /// # Errors
 /// `Unsupported` names the clause; `Invalid` for a clause of aggregates on another function.
@@ -106,7 +104,7 @@ impl VisitorMut for Resolve {
 
     fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
         file_calls::call_for_file_name(table);
-        flow(of_table(table).and_then(|()| sampling::rewrite(table)))
+        flow(of_table(table).and_then(|()| sampling::percentage_of(table).map(drop)))
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
@@ -137,7 +135,7 @@ fn ignore(clauses: &[(bool, &str)]) {
     clauses.iter().filter(|(present, _)| *present).for_each(|(_, clause)| note(clause));
 }
 
-fn of_query(query: &mut Query) -> Result<()> {
+fn of_query(query: &Query) -> Result<()> {
     let is_ordered = |operator: &PipeOperator| {
         let PipeOperator::Aggregate { full_table_exprs, group_by_expr } = operator else { return false };
         full_table_exprs.iter().chain(group_by_expr).any(|e| e.order_by.asc.or(e.order_by.nulls_first).is_some())
@@ -158,8 +156,8 @@ fn of_query(query: &mut Query) -> Result<()> {
             "FOR UPDATE with SKIP LOCKED or NOWAIT is not supported: no row is ever locked",
         ));
     }
-    let Some(with) = &mut query.with else { return Ok(()) };
-    for cte in &mut with.cte_tables {
+    let Some(with) = &query.with else { return Ok(()) };
+    for cte in &with.cte_tables {
         of_alias(Some(&cte.alias))?;
         let writes = matches!(
             cte.query.body.as_ref(),
@@ -176,24 +174,23 @@ fn of_query(query: &mut Query) -> Result<()> {
     Ok(())
 }
 
-/// Of a set operation under `WITH RECURSIVE` the planner keeps the operands only.
-fn of_recursive(cte: &mut Cte) -> Result<()> {
-    let Query { with, body, order_by, limit_clause, fetch, pipe_operators, .. } = cte.query.as_ref();
+/// Whether it is a set operation with clauses of its own.
+pub(super) fn is_set_with_clauses(query: &Query) -> bool {
+    let Query { with, body, order_by, limit_clause, fetch, pipe_operators, .. } = query;
     let has_clauses =
         with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some() || !pipe_operators.is_empty();
-    if !has_clauses || !matches!(body.as_ref(), SetExpr::SetOperation { .. }) {
-        return Ok(());
-    }
+    has_clauses && matches!(body.as_ref(), SetExpr::SetOperation { .. })
+}
+
+/// Of a recursive query the binder reads the operands only.
+fn of_recursive(cte: &Cte) -> Result<()> {
     let name = folded(&cte.alias.name);
     let is_itself = |table: &ObjectName| match table.0.as_slice() {
         [only] if only.as_ident().is_some_and(|table| folded(table) == name) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    let is_recursive = walk_relations(body, is_itself).is_break();
-    refuse(&[(is_recursive, "WITH, ORDER BY, LIMIT or OFFSET on the UNION of a recursive query")])?;
-    let inner = mem::replace(&mut cte.query, parse_query("SELECT 1")?);
-    *cte.query.body = SetExpr::Query(inner);
-    Ok(())
+    let is_recursive = is_set_with_clauses(&cte.query) && walk_relations(&cte.query.body, is_itself).is_break();
+    refuse(&[(is_recursive, "WITH, ORDER BY, LIMIT or OFFSET on the UNION of a recursive query")])
 }
 
 fn of_select(select: &mut Select) -> Result<()> {
@@ -214,41 +211,13 @@ fn of_select(select: &mut Select) -> Result<()> {
         (!mem::take(&mut select.distribute_by).is_empty(), "DISTRIBUTE BY"),
     ]);
     select.from.iter().for_each(of_joins);
-    if select.flavor == SelectFlavor::FromFirstNoSelect {
-        select.flavor = SelectFlavor::Standard;
-        select.projection = vec![SelectItem::Wildcard(WildcardAdditionalOptions::default())];
+    match &select.group_by {
+        GroupByExpr::All(modifiers) => refuse(&[(!modifiers.is_empty(), "GROUP BY ALL with a modifier")]),
+        GroupByExpr::Expressions(_, modifiers) => match modifiers.as_slice() {
+            [] | [GroupByWithModifier::Rollup | GroupByWithModifier::Cube] => Ok(()),
+            [.., last] => refuse(&[(true, &format!("GROUP BY … {last}"))]),
+        },
     }
-    if let Some(first) = select.prewhere.take() {
-        let nested = |condition: Expr| Box::new(Expr::Nested(Box::new(condition)));
-        select.selection = Some(match select.selection.take() {
-            Some(second) => Expr::BinaryOp { left: nested(first), op: BinaryOperator::And, right: nested(second) },
-            None => first,
-        });
-    }
-    of_groups(&mut select.group_by)
-}
-
-/// `GROUP BY a, b WITH ROLLUP` is `GROUP BY ROLLUP (a, b)`.
-fn of_groups(group_by: &mut GroupByExpr) -> Result<()> {
-    let (keys, modifiers) = match group_by {
-        GroupByExpr::All(modifiers) => return refuse(&[(!modifiers.is_empty(), "GROUP BY ALL with a modifier")]),
-        GroupByExpr::Expressions(keys, modifiers) => (keys, mem::take(modifiers)),
-    };
-    let is_empty = |key: &Expr| matches!(key, Expr::Tuple(values) if values.is_empty());
-    if keys.iter().any(is_empty) {
-        keys.retain(|key| !is_empty(key));
-        if keys.is_empty() {
-            keys.push(Expr::GroupingSets(vec![Vec::new()]));
-        }
-    }
-    let sets = match modifiers.as_slice() {
-        [] => return Ok(()),
-        [GroupByWithModifier::Rollup] => Expr::Rollup,
-        [GroupByWithModifier::Cube] => Expr::Cube,
-        [.., last] => return refuse(&[(true, &format!("GROUP BY … {last}"))]),
-    };
-    *keys = vec![sets(mem::take(keys).into_iter().map(|key| vec![key]).collect())];
-    Ok(())
 }
 
 fn of_joins(from: &TableWithJoins) {
@@ -331,24 +300,6 @@ static WINDOW_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
 const TREAT_NULLS: [&str; 10] =
     ["lag", "lead", "first_value", "first", "last_value", "last", "nth_value", "array_agg", "list", "any_value"];
 
-/// With an `ORDER BY` among their arguments, the planner aggregates its key in place of the first argument.
-const PERCENTILES: [&str; 5] = [
-    "percentile_cont",
-    "quantile_cont",
-    "approx_percentile",
-    "approx_percentile_cont",
-    "approx_percentile_cont_with_weight",
-];
-
-fn is_same(a: &Expr, b: &Expr) -> bool {
-    match (a, b) {
-        (Expr::Identifier(a), Expr::Identifier(b)) => folded(a) == folded(b),
-        (Expr::Identifier(name), Expr::CompoundIdentifier(parts))
-        | (Expr::CompoundIdentifier(parts), Expr::Identifier(name)) => parts.last().map(folded) == Some(folded(name)),
-        _ => a.to_string().eq_ignore_ascii_case(&b.to_string()),
-    }
-}
-
 /// In `lag(upper(s) IGNORE NULLS)`, the parser gives the clause to the call that the last argument ends with.
 fn take_null_treatment(arguments: &mut [FunctionArg]) -> Option<NullTreatment> {
     let FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)) = arguments.last_mut()? else { return None };
@@ -368,22 +319,11 @@ fn of_arguments(call: &mut Function, name: &str) -> Result<()> {
     {
         list.clauses.insert(0, FunctionArgumentClause::IgnoreOrRespectNulls(nulls));
     }
-    let (mut treats_nulls, mut has_other_order) = (call.null_treatment.is_some(), false);
-    for clause in &list.clauses {
-        match (clause, list.args.as_slice()) {
-            (FunctionArgumentClause::IgnoreOrRespectNulls(_), _) => treats_nulls = true,
-            (FunctionArgumentClause::OrderBy(keys), [FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), _, ..])
-                if PERCENTILES.contains(&name) =>
-            {
-                has_other_order = keys.iter().any(|key| !is_same(&key.expr, value));
-                let is_unclear = has_other_order && keys.iter().any(|key| key.options.asc == Some(false));
-                refuse(&[(is_unclear, "a percentile of one expression in the descending order of another")])?;
-            }
-            _ => {}
-        }
-    }
-    if has_other_order {
-        list.clauses.retain(|clause| !matches!(clause, FunctionArgumentClause::OrderBy(_)));
+    let treats_nulls = call.null_treatment.is_some()
+        || list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::IgnoreOrRespectNulls(_)));
+    if let Some(keys) = other_order(call) {
+        let is_unclear = keys.iter().any(|key| key.options.asc == Some(false));
+        refuse(&[(is_unclear, "a percentile of one expression in the descending order of another")])?;
         note(format!("ORDER BY another expression in {name}"));
     }
     if treats_nulls && call.over.is_some() && !TREAT_NULLS.contains(&name) {
@@ -424,32 +364,4 @@ fn of_call(call: &mut Function) -> Result<()> {
     Err(Error::invalid(format!("{name} is not an aggregate function, and takes no {misplaced}"))
         .with(Condition::Syntax)
         .in_postgresql(Refinement::WrongObjectType))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clauses_become_what_they_mean() {
-        for (sql, expected) in [
-            ("FROM t", "SELECT * FROM t"),
-            ("SELECT a FROM t PREWHERE a OR b WHERE c", "SELECT a FROM t WHERE (a OR b) AND (c)"),
-            ("SELECT a FROM t GROUP BY a, b WITH CUBE", "SELECT a FROM t GROUP BY CUBE (a, b)"),
-            (
-                "WITH RECURSIVE c AS (SELECT 1 UNION SELECT 2 LIMIT 1) SELECT * FROM c",
-                "WITH RECURSIVE c AS ((SELECT 1 UNION SELECT 2 LIMIT 1)) SELECT * FROM c",
-            ),
-            (
-                "SELECT a FROM s.t TABLESAMPLE SYSTEM (2.5)",
-                "SELECT a FROM (SELECT * FROM s.t WHERE random() * 100 < 2.5) AS t",
-            ),
-        ] {
-            let mut query = parse_query(sql).unwrap();
-            for _ in 0..2 {
-                resolve(&mut query).unwrap();
-                assert_eq!(query.to_string(), expected);
-            }
-        }
-    }
 }

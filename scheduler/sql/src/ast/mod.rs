@@ -17,6 +17,7 @@ mod postgres_calls;
 pub mod row_values;
 pub mod sampling;
 pub(crate) mod set_functions;
+pub(crate) mod short_clauses;
 pub(crate) mod shorthands;
 pub(crate) mod templates;
 pub mod time_forms;

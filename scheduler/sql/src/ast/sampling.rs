@@ -1,8 +1,6 @@
-//! `TABLESAMPLE`, which DataFusion's planner ignores, as a filter that keeps each row with the given probability.
+//! `TABLESAMPLE` as a filter that keeps each row with the given probability.
 //!
 //! `SYSTEM` may choose rows in any way that gives the percentage on average, so it is the same as `BERNOULLI`.
-use std::mem;
-
 use ancho_core::error::{Condition, Error, Result};
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, SetExpr, TableAlias, TableFactor, TableSample, TableSampleKind, TableSampleUnit, Value, ValueWithSpan,
@@ -10,34 +8,46 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use crate::parse::parse_query;
 
-/// Turns a table with a sample clause into a subquery of the same name.
+/// The percentage of a table's sample clause.
 ///
 /// # Errors
 /// `Unsupported` for anything but a constant percentage; `Invalid` if that is not between 0 and 100.
-pub(super) fn rewrite(table: &mut TableFactor) -> Result<()> {
-    let (sample, alias) = match table {
-        TableFactor::Table { sample: sample @ Some(_), alias, name, .. } => {
-            let name = name.0.last().and_then(|part| part.as_ident()).cloned();
-            let own = name.map(|name| TableAlias { explicit: true, name, columns: Vec::new(), at: None });
-            (sample.take(), alias.take().or(own))
-        }
+pub(super) fn percentage_of(table: &TableFactor) -> Result<Option<f64>> {
+    match table {
         TableFactor::Derived { sample: Some(_), lateral: true, .. } => {
-            return Err(Error::unsupported("TABLESAMPLE of a LATERAL subquery is not supported"));
+            Err(Error::unsupported("TABLESAMPLE of a LATERAL subquery is not supported"))
         }
-        TableFactor::Derived { sample: sample @ Some(_), alias, .. } => (sample.take(), alias.take()),
-        _ => return Ok(()),
+        TableFactor::Table { sample: Some(kind), .. } | TableFactor::Derived { sample: Some(kind), .. } => {
+            let (TableSampleKind::BeforeTableAlias(sample) | TableSampleKind::AfterTableAlias(sample)) = kind;
+            percentage(sample).map(Some)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The subquery of the same name that a table with a sample clause is short for.
+pub(crate) fn expanded(table: &TableFactor) -> Result<Option<Box<TableFactor>>> {
+    let Some(percentage) = percentage_of(table)? else { return Ok(None) };
+    let mut whole = table.clone();
+    let alias = match &mut whole {
+        TableFactor::Table { sample, alias, name, .. } => {
+            *sample = None;
+            let name = name.0.last().and_then(|part| part.as_ident()).cloned();
+            alias.take().or(name.map(|name| TableAlias { explicit: true, name, columns: Vec::new(), at: None }))
+        }
+        TableFactor::Derived { sample, alias, .. } => {
+            *sample = None;
+            alias.take()
+        }
+        _ => None,
     };
-    let Some(TableSampleKind::BeforeTableAlias(sample) | TableSampleKind::AfterTableAlias(sample)) = sample else {
-        return Ok(());
-    };
-    let mut subquery = parse_query(&format!("SELECT * FROM t WHERE random() * 100 < {}", percentage(&sample)?))?;
+    let mut subquery = parse_query(&format!("SELECT * FROM t WHERE random() * 100 < {percentage}"))?;
     if let SetExpr::Select(select) = subquery.body.as_mut()
         && let Some(from) = select.from.first_mut()
     {
-        mem::swap(&mut from.relation, table);
+        from.relation = whole;
     }
-    *table = TableFactor::Derived { lateral: false, subquery, alias, sample: None };
-    Ok(())
+    Ok(Some(Box::new(TableFactor::Derived { lateral: false, subquery, alias, sample: None })))
 }
 
 fn percentage(sample: &TableSample) -> Result<f64> {

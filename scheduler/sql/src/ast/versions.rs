@@ -13,7 +13,8 @@ use datafusion::logical_expr::{
 };
 
 use super::{
-    array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, shorthands, time_forms,
+    array_strings, clauses::RECORD_FUNCTIONS, hypothetical, postgres_calls, set_functions, short_clauses, shorthands,
+    time_forms,
 };
 use crate::{
     dialect::{arrays::dimensions, spellings::element_by_name},
@@ -138,7 +139,7 @@ fn v4_form_of_call(call: &Function) -> Option<String> {
         [_, _] if name == "width_bucket" => "an array",
         [field, _] if name == "date_part" && is_v4_field(&field.to_string()) => "this field",
         [_, format] if name == "to_char" && format.to_string().to_uppercase().contains("Y,YYY") => "Y,YYY",
-        _ if is_ordered && call.over.is_some() => "ORDER BY and OVER",
+        _ if is_ordered && call.over.is_some() && short_clauses::other_order(call).is_none() => "ORDER BY and OVER",
         _ => return None,
     };
     Some(format!("{form} in {name}"))

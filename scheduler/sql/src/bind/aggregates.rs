@@ -29,7 +29,7 @@ use super::{
     scope::{Scope, table_name},
 };
 use crate::{
-    ast::{frame_exclusion, named_windows, time_forms},
+    ast::{frame_exclusion, named_windows, short_clauses, time_forms},
     dialect::numbers::type_of,
     syntax::function_name,
 };
@@ -93,6 +93,9 @@ fn starred(mut call: Expr) -> Expr {
 impl Binder<'_> {
     /// `None` if there is no such aggregate or window function.
     pub(super) fn over_rows(&mut self, name: &str, call: &ast::Function, scope: &Scope<'_>) -> Result<Option<Expr>> {
+        if let Some(unordered) = short_clauses::of_call(call) {
+            return self.over_rows(name, &unordered, scope);
+        }
         let aggregate = self.session.aggregate_functions().get(name);
         match (&call.over, aggregate) {
             (Some(_), _) => self.window_call(call, scope),

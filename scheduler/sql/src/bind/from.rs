@@ -21,7 +21,7 @@ use super::{
     table_functions,
     types::SqlType,
 };
-use crate::limits::size::check_columns;
+use crate::{ast::sampling, limits::size::check_columns};
 
 impl Binder<'_> {
     pub(super) fn from(&mut self, from: &[ast::TableWithJoins], outer: Option<&Scope<'_>>) -> Result<Relation> {
@@ -71,6 +71,9 @@ impl Binder<'_> {
         outer: Option<&Scope<'_>>,
     ) -> Result<(Relation, bool)> {
         checkpoint()?;
+        if let Some(filtered) = sampling::expanded(table)? {
+            return self.factor(&filtered, before, outer);
+        }
         let is_lateral =
             matches!(table, TableFactor::Derived { lateral: true, .. }) || table_functions::is_lateral(table);
         let rows = match is_lateral && !before.is_empty() {

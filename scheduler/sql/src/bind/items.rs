@@ -37,7 +37,7 @@ use super::{
     types::SqlType,
 };
 use crate::{
-    ast::{duplicate_columns::MARK, set_functions::SET_FUNCTIONS},
+    ast::{duplicate_columns::MARK, set_functions::SET_FUNCTIONS, short_clauses::column_name},
     dialect::{names, numbers::unconstrained},
     syntax::function_name,
 };
@@ -201,8 +201,8 @@ impl Binder<'_> {
             (_, Some(last)) if is_column => (folded(last), Source::Column),
             (_, Some(last)) if is_as_written => (folded(last), Source::Written),
             _ if !is_planned => (names::of_expr(written), Source::Written),
-            _ if (is_as_written || is_set) && !clauses.has_planned_names => (written.to_string(), Source::Written),
-            _ => (value.qualified_name().1, Source::Planned(written.to_string())),
+            _ if (is_as_written || is_set) && !clauses.has_planned_names => (column_name(written)?, Source::Written),
+            _ => (value.qualified_name().1, Source::Planned(column_name(written)?)),
         };
         if is_planned {
             value = value.unalias_nested().data;

@@ -25,7 +25,7 @@ use super::{
     scope::{Outputs, Relation, Scope},
 };
 use crate::{
-    ast::{casts, named_windows},
+    ast::{casts, named_windows, short_clauses},
     dialect::{comparisons::without_text_casts, refusals},
     syntax::contains,
 };
@@ -129,6 +129,9 @@ impl Binder<'_> {
         role: Role<'_>,
         outer: Option<&Scope<'_>>,
     ) -> Result<Relation> {
+        if let Some(standard) = short_clauses::of_select(select) {
+            return self.select(&standard, ordering, role, outer);
+        }
         if !select.cluster_by.is_empty() || !select.sort_by.is_empty() || !select.lateral_views.is_empty() {
             return unsupported("CLUSTER BY, SORT BY or LATERAL VIEW");
         }

@@ -14,7 +14,7 @@ use datafusion::{
 };
 
 use crate::{
-    ast::{calls, case_in_values, casts, clauses, duplicate_columns, forms, join_using, row_values},
+    ast::{calls, case_in_values, casts, clauses, duplicate_columns, forms, join_using, row_values, short_clauses},
     passes::{OF_PLAN, OF_STATEMENT, done},
 };
 
@@ -38,7 +38,7 @@ const DUPLICATE_COLUMNS: &str = "duplicate_columns";
 const REWRITES: &[(&str, Pass)] = &[
     ("double_columns", Pass::Result(mark_double_columns)),
     ("nesting", Pass::Query(|query| done(|| super::nesting::rewrite(query)))),
-    ("query_clauses", Pass::Query(clauses::resolve)),
+    ("query_clauses", Pass::Query(|query| clauses::resolve(query).and_then(|()| short_clauses::expand_all(query)))),
     ("forms", Pass::Query(|query| forms::simplify(&mut Shared(query)))),
     ("calls", Pass::Query(|query| calls::rewrite(&mut Shared(query)))),
     ("row_values", Pass::Query(|query| row_values::take_apart(&mut Shared(query)))),

@@ -26,7 +26,7 @@ pub(super) struct Target<'a> {
 impl<'a> Target<'a> {
     /// The name of a table that stands where only one can.
     pub(super) fn name(relation: &TableFactor) -> Result<TableName> {
-        let TableFactor::Table { name, .. } = relation else {
+        let TableFactor::Table { name, sample: None, .. } = relation else {
             return Err(Error::invalid(format!("{relation} is not a table, so its rows cannot be changed")));
         };
         object_name(name)

@@ -17,8 +17,8 @@ pub(crate) fn calls_set_config(statement: &DfStatement) -> bool {
     let DfStatement::Statement(sql) = statement else { return false };
     let Sql::Query(query) = sql.as_ref() else { return false };
     let Some(select) = query.body.as_select() else { return false };
-    if !select.from.is_empty() || select.selection.is_some() || select.having.is_some() || query.limit_clause.is_some()
-    {
+    let is_filtered = select.prewhere.is_some() || select.selection.is_some() || select.having.is_some();
+    if !select.from.is_empty() || is_filtered || query.limit_clause.is_some() {
         return false;
     }
     let mut calls = 0;
