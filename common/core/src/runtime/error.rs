@@ -5,11 +5,10 @@
 //! The kind travels where no value or identifier can reach: in the metadata of a gRPC status, and as the type inside
 //! [`DataFusionError::External`]. Between the tasks of a query only the string of that variant is kept, so an error displays
 //! as `ancho[code]: …`, or with a finer [`Condition`] as `ancho[code/sqlstate]: …`. This mark counts only at the very start.
-mod calls;
 mod condition;
 mod engine;
+mod in_message;
 mod panics;
-mod partition_keys;
 mod refinement;
 mod spelling;
 mod stores;
@@ -25,6 +24,9 @@ use tonic::Code;
 use variant::Variant;
 
 pub use condition::Condition;
+#[doc(hidden)]
+pub use in_message::culprit::Culprit;
+pub use in_message::files::{is_corrupt_parquet, is_file_changed};
 pub use panics::panic_text;
 #[doc(hidden)]
 pub use refinement::Refinement;
@@ -32,10 +34,10 @@ pub use refinement::Refinement;
 pub use spelling::is_misspelling;
 pub use stores::store_kind;
 #[doc(hidden)]
-pub use texts::{culprit::Culprit, questions::server_selection_cause};
+pub use texts::questions::server_selection_cause;
 pub use texts::{
     library_phrases,
-    questions::{is_corrupt_parquet, is_file_changed, is_join_out_of_memory, is_not_grpc, unknown_explain_format},
+    questions::{is_join_out_of_memory, is_not_grpc, unknown_explain_format},
     store::StoreResponse,
 };
 

@@ -1,7 +1,7 @@
 //! The conditions beyond those of the released [`Condition`], and errors whose SQLSTATE depends on the dialect.
 //!
 //! A new condition is a row of `refinements!`. Errors carry it in `Condition::Refined`, and between nodes as its SQLSTATE.
-use super::{Condition, Error, ErrorKind, texts};
+use super::{Condition, Error, ErrorKind, in_message::values, texts};
 
 macro_rules! refinements {
     ($($name:ident = $state:literal: $meaning:literal,)*) => {
@@ -155,7 +155,7 @@ impl Error {
 
     /// The error as the dialect `postgresql` reports it.
     pub(crate) fn into_postgresql(self) -> Self {
-        match (self.condition, texts::postgresql::refinement(&self)) {
+        match (self.condition, values::refinement(&self).or_else(|| texts::postgresql::refinement(&self))) {
             (Some(refined @ Condition::Refined(_)), _) => self.refined(refined),
             (_, Some(state)) => self.refined(state),
             (Some(Condition::BadCast), None) => self.refined(Refinement::BadText),

@@ -2,7 +2,6 @@
 //!
 //! A pattern names a variant and the start of its message. The libraries write that start themselves; values and
 //! identifiers come later, so they cannot select a pattern. `tests` provokes the real error of each one.
-pub(super) mod culprit;
 pub(super) mod postgresql;
 pub(super) mod questions;
 pub(super) mod status;

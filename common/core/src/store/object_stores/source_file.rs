@@ -141,7 +141,7 @@ impl SourceFile {
     }
 
     fn changed(&self) -> Error {
-        Error::conflict(format!("{} was changed or removed while it was read; try again", self.name()))
+        Error::file_changed(self.name())
     }
 }
 

@@ -2,12 +2,12 @@
 //!
 //! The suite's comparisons with PostgreSQL provoke them.
 use crate::runtime::error::{
-    Condition::{BadArgument, BadCast, BadDateTime, TypeMismatch, UnknownFunction},
+    Condition::{BadArgument, TypeMismatch, UnknownFunction},
     Error,
     Refinement::{self, Of},
 };
 
-/// The start of a message after its [rewording](super::wording), and its SQLSTATE.
+/// The start of a library's message, with its first word in [lower case](super::wording::lower_case), and its SQLSTATE.
 const STARTS: &[(&str, Refinement)] = &[
     ("cannot coerce arithmetic expression ", Of(UnknownFunction)),
     ("cannot infer common argument type for comparison ", Of(UnknownFunction)),
@@ -17,8 +17,6 @@ const STARTS: &[(&str, Refinement)] = &[
     ("cannot create filter with non-boolean ", Of(TypeMismatch)),
     ("incompatible inputs for Union", Of(TypeMismatch)),
     ("types don't match ", Of(TypeMismatch)),
-    ("there is no function coalesce(", Of(TypeMismatch)),
-    ("there is no function array_element(", Of(TypeMismatch)),
     ("failed to coerce then ", Of(TypeMismatch)),
     ("cannot automatically convert ", Of(TypeMismatch)),
     ("invalid Unicode scalar value", Of(BadArgument)),
@@ -33,21 +31,8 @@ const STARTS: &[(&str, Refinement)] = &[
 /// The SQLSTATE of a library's error, where PostgreSQL has another one.
 pub(crate) fn refinement(error: &Error) -> Option<Refinement> {
     let message = &error.message;
-    let unreadable = message.strip_prefix('\'').and_then(|rest| rest.rsplit_once("' cannot be read as "));
-    match (error.condition, unreadable) {
-        (Some(BadCast), Some((text, to))) if to.starts_with("Int") && text.parse::<i128>().is_ok() => {
-            Some(Refinement::NumberOutOfRange)
-        }
-        (Some(BadDateTime), Some((text, _))) if has_only_fields(text) => Some(Refinement::DateTimeOverflow),
-        (None, _) if message.starts_with('\'') && message.ends_with("can be viewed with 'SHOW'") => {
-            Some(Refinement::UnknownObject)
-        }
-        _ => STARTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, state)| *state),
+    if error.condition.is_none() && message.starts_with('\'') && message.ends_with("can be viewed with 'SHOW'") {
+        return Some(Refinement::UnknownObject);
     }
-}
-
-/// Whether a text has the form of a date or time, so that only the value of a field can be wrong.
-fn has_only_fields(text: &str) -> bool {
-    (text.contains(':') || text.matches('-').count() == 2)
-        && text.split(['-', ':', ' ', '.']).all(|field| field.parse::<u32>().is_ok())
+    STARTS.iter().find(|(start, _)| message.starts_with(start)).map(|(_, state)| *state)
 }

@@ -31,19 +31,6 @@ pub fn server_selection_cause(message: &str) -> (ErrorKind, &str) {
     (if cause.contains("certificate") { ErrorKind::Invalid } else { ErrorKind::Unavailable }, cause)
 }
 
-/// Whether a source file was overwritten or removed after it was listed. The error shares its kind and SQLSTATE with
-/// write conflicts, and only those and the text cross the network.
-#[must_use]
-pub fn is_file_changed(error: &Error) -> bool {
-    error.kind == ErrorKind::Conflict && error.message.contains(" was changed or removed while it was read")
-}
-
-/// Whether a source file could not be decoded as Parquet.
-#[must_use]
-pub fn is_corrupt_parquet(error: &Error) -> bool {
-    error.kind == ErrorKind::Invalid && error.message.contains(" cannot be read as Parquet: ")
-}
-
 #[cfg(test)]
 mod tests {
     use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};

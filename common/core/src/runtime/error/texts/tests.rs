@@ -220,6 +220,15 @@ async fn every_pattern_matches_a_real_error() {
 }
 
 #[tokio::test]
+async fn coalesce_of_unrelated_types_is_a_type_mismatch_in_postgresql() {
+    let context = context().await;
+    for (sql, state) in [("SELECT coalesce(d, TRUE) FROM t", "42804"), ("SELECT atan2(d, d) FROM t", "42883")] {
+        let error = Error::from(run(&context, sql).await.unwrap_err());
+        assert_eq!((error.sqlstate(), error.into_postgresql().sqlstate()), ("42883", state), "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn the_optimizer_names_its_failed_rules_and_its_subqueries() {
     let context = context().await;
     let optimized = async |sql: &str| context.sql(sql).await.unwrap().into_optimized_plan();

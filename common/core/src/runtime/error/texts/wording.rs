@@ -1,6 +1,8 @@
 //! Rewords library messages for whoever sent the statement. Where a meaning depends on more than the start of a
 //! message, it is read from the fixed end; searching inside only changes the wording.
-use crate::runtime::error::{Condition, DECIMAL_ADVICE, Error, Refinement, beyond_nanoseconds, is_misspelling};
+use crate::runtime::error::{
+    Condition, DECIMAL_ADVICE, Error, Refinement, beyond_nanoseconds, in_message::values, is_misspelling,
+};
 
 /// Functions, each with its names in other systems.
 const EQUIVALENTS: [(&str, &[&str]); 8] = [
@@ -55,10 +57,7 @@ pub(super) fn unreadable(message: &str) -> Error {
         return Error::invalid(plain(message)).with(Condition::BadCast);
     };
     let value = one_line(value.split_once('\'').map_or(value, |(_, value)| value));
-    let to = to.trim_end_matches(" type");
-    let temporal = ["Date", "Time", "Interval", "Duration"].iter().any(|name| to.starts_with(name));
-    let condition = if temporal { Condition::BadDateTime } else { Condition::BadCast };
-    Error::invalid(format!("'{value}' cannot be read as {to}")).with(condition)
+    values::unreadable(&value, to.trim_end_matches(" type"))
 }
 
 /// `Error parsing timestamp from 'x': error parsing date`
@@ -149,12 +148,23 @@ pub(super) fn wrong_arguments(message: &str) -> Error {
         let call = call.split_once("'. ").map_or(call, |(call, _)| call);
         match before.trim_end_matches([' ', '.']).rsplit_once(" expects ") {
             Some((function, count)) => format!("{} expects {count}", lower_case(function)),
-            None => format!("there is no function {call}; cast the arguments to types that it takes"),
+            None => return no_such_call(call),
         }
     } else {
         lower_case(message)
     };
     Error::invalid(text).with(Condition::UnknownFunction)
+}
+
+/// `call` is a function's name with the types of its arguments.
+fn no_such_call(call: &str) -> Error {
+    let error = Error::invalid(format!("there is no function {call}; cast the arguments to types that it takes"))
+        .with(Condition::UnknownFunction);
+    match call.split_once('(') {
+        // In PostgreSQL these are syntax, and no functions.
+        Some(("coalesce" | "array_element", _)) => error.in_postgresql(Condition::TypeMismatch),
+        _ => error,
+    }
 }
 
 /// What the errors of a function's signatures say was given: a type if one names it, otherwise the number of arguments.

@@ -1,5 +1,5 @@
 //! Finds the errors that may quote the key of a partition, which is made of a table's values.
-use super::{Error, ErrorKind};
+use crate::runtime::error::{Error, ErrorKind};
 
 impl Error {
     /// Whether it reports trouble with a partition of `table`. Only the text tells: refusals are stored in the cluster

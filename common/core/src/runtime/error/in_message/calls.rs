@@ -6,7 +6,7 @@ use std::{error::Error as StdError, iter::successors};
 
 use tonic::Status;
 
-use super::{Error, ErrorKind, texts::status};
+use crate::runtime::error::{Error, ErrorKind, texts::status};
 
 const START: &str = "the call from ";
 const TO: &str = " to ";
@@ -41,7 +41,7 @@ impl Error {
     }
 
     /// The length of the start of the message that names the ends of a failed call; 0 for other errors.
-    pub(super) fn call_prefix_len(&self) -> usize {
+    pub(in crate::runtime::error) fn call_prefix_len(&self) -> usize {
         self.failed_call().map_or(0, |(caller, url)| START.len() + caller.len() + TO.len() + url.len() + FAILED.len())
     }
 }
