@@ -16,16 +16,13 @@ use super::{
     error::{Result, invalid, unsupported},
     expr::unnested,
     scope::{Reach, Relation, Scope},
+    search::item,
     select::Clauses,
 };
 use crate::syntax::{binary, function, string};
 
 /// Most columns that `PIVOT` makes.
 const MAX_COLUMNS: usize = 1000;
-
-fn item(expr: ast::Expr, name: &str) -> SelectItem {
-    SelectItem::ExprWithAlias { expr, alias: quoted(name) }
-}
 
 /// A column's name, or a literal's text.
 fn label(value: &ExprWithAlias) -> String {

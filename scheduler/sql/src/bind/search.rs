@@ -31,7 +31,7 @@ pub(super) struct Added {
     goes_on: Option<ast::Expr>,
 }
 
-fn item(expr: ast::Expr, name: &str) -> SelectItem {
+pub(super) fn item(expr: ast::Expr, name: &str) -> SelectItem {
     SelectItem::ExprWithAlias { expr, alias: quoted(name) }
 }
 

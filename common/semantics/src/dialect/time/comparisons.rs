@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     calendar::instants::{is_utc, resolution, tick},
-    expressions::{columns_of, try_changed},
+    expressions::{columns_of, compares, try_changed},
     tree::Tree,
 };
 use arrow::datatypes::{DataType, TimeUnit};
@@ -52,7 +52,7 @@ fn compared(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         Ok(pair((left, schema), op, (right, schema))?.map(|(left, op, right)| binary_expr(left, op, right)))
     };
     match expr {
-        Expr::BinaryExpr(b) if is_comparison(b.op) => binary(&b.left, b.op, &b.right),
+        Expr::BinaryExpr(b) if compares(b.op) => binary(&b.left, b.op, &b.right),
         Expr::Between(b) => {
             let (low, high) = (binary(&b.expr, Operator::GtEq, &b.low)?, binary(&b.expr, Operator::LtEq, &b.high)?);
             if low.is_none() && high.is_none() {
@@ -87,11 +87,6 @@ fn compared(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         }
         _ => Ok(None),
     }
-}
-
-fn is_comparison(op: Operator) -> bool {
-    use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
-    matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
 }
 
 /// An expression and the columns that it refers to.
