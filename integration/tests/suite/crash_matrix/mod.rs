@@ -3,6 +3,8 @@
 pub(crate) mod disk;
 mod full;
 mod load;
+mod sorting;
+mod updates;
 mod upkeep;
 
 use std::{fs, path::Path, time::Duration};
@@ -83,11 +85,24 @@ fn start_unarmed(cluster: &mut Processes) -> anyhow::Result<()> {
     cluster.start_executor(VICTIM)
 }
 
+/// Waits until the victim has ended by itself.
+async fn wait_dead(cluster: &mut Processes, limit: Duration) -> anyhow::Result<()> {
+    wait_until("the executor dies", limit, || {
+        let ended = cluster.executor_ended(VICTIM);
+        async move { ended.map(|ended| ended.then_some(())) }
+    })
+    .await
+}
+
 /// Checks everything when all are up.
 async fn recover(cluster: &mut Processes, load: &mut Load) -> anyhow::Result<()> {
     cluster.wait_ready().await?;
     load.finish().await?;
     load.check().await?;
+    wait_tidy(cluster).await
+}
+
+async fn wait_tidy(cluster: &Processes) -> anyhow::Result<()> {
     let partitions = cluster.executor_dir(VICTIM).join("partitions");
     wait_until("no file is left that nothing names", Duration::from_secs(15), || async {
         disk::check_tidy(&partitions).map(Some)
@@ -120,10 +135,7 @@ fn killed(shard: usize) {
                     break;
                 }
             }
-            let died = wait_until("the executor dies", Duration::from_secs(5), || {
-                let ended = cluster.executor_ended(VICTIM);
-                async move { ended.map(|ended| ended.then_some(())) }
-            });
+            let died = wait_dead(&mut cluster, Duration::from_secs(5));
             died.await.with_context(|| format!("{failpoint} is never met"))?;
             start_unarmed(&mut cluster)?;
             recover(&mut cluster, &mut load).await.with_context(|| failpoint.clone())?;
@@ -145,11 +157,7 @@ async fn killed_while_it_clears_up(cluster: &mut Processes, load: &mut Load) -> 
     ensure!(disk::check_tidy(&partitions).is_err(), "files that nothing names are found");
     cluster.set_executor_env(VICTIM, VARIABLE, Some("RemoveOrphan:1:kill"));
     cluster.start_executor(VICTIM)?;
-    wait_until("the executor dies", Duration::from_secs(20), || {
-        let ended = cluster.executor_ended(VICTIM);
-        async move { ended.map(|ended| ended.then_some(())) }
-    })
-    .await?;
+    wait_dead(cluster, Duration::from_secs(20)).await?;
     start_unarmed(cluster)?;
     recover(cluster, load).await.context("RemoveOrphan")
 }

@@ -17,7 +17,7 @@ use ancho_integration::{
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 
-use super::{cluster_of, ledger::Ledger, lose, wait_whole};
+use super::{cluster_of, ledger::Ledger, lose, wait_drained, wait_whole};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const DOWNLOADS: &str = r#"cayenne_cold_transfer_bytes_total{direction="download"}"#;
@@ -196,11 +196,7 @@ fn replicas_and_moves_share_cold_files() {
 
         let executor = first_column(&client.query("SELECT min(executor_id) FROM system.executors").await?)?.remove(0);
         client.action("ancho.drain", format!(r#"{{"executor":"{executor}"}}"#)).await?;
-        let owned = format!("SELECT partitions FROM system.executors WHERE executor_id = '{executor}'");
-        wait_until("the executor is empty", PATIENCE, || async {
-            Ok((single_integer(&client.query(&owned).await?)? == 0).then_some(()))
-        })
-        .await?;
+        wait_drained(&client, &executor).await?;
         ensure!(lake.cluster.metric("ancho_executor_copied_bytes_total").await? == copied, "a move copied a file");
         let downloaded = lake.cluster.metric(DOWNLOADS).await? - downloaded;
         ensure!(downloaded < stored / 2.0, "{downloaded} of {stored} bytes were downloaded");
@@ -221,8 +217,13 @@ fn replicas_and_moves_share_cold_files() {
 }
 
 mod full {
+    use anyhow::Context;
+
     use super::*;
-    use crate::disaster::{lose_schedulers, restore};
+    use crate::{
+        disaster::{lose_schedulers, restore},
+        faults::wide::{Change, Wide, as_of, version},
+    };
 
     const STATE: &str = "runtime:\n  state:\n    location: s3://lake/state\ndatasets: []\n";
 
@@ -340,6 +341,37 @@ mod full {
                 Ok(lake.server.keys("cold").await?.is_empty().then_some(()))
             })
             .await?;
+            lake.cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn derived_files_go_cold_and_are_updated_there() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut lake = Lake::start(cluster_of(1)).await?;
+            let client = lake.cluster.client(0)?;
+            let mut wide = Wide::create(&client, &lake.options(1 << 30)).await?;
+            wide.change(&client, &[Change::Values]).await?;
+            let (former, at) = (wide.clone(), version(&client).await?);
+            wide.change(&client, &[Change::DeleteByKey, Change::Merge, Change::Notes]).await?;
+            client.update("ALTER TABLE t SET (cayenne_datalake_warm_max_bytes = '1')").await?;
+            lake.wait_for_disks(&[0], 0).await?;
+            let objects = lake.objects().await?;
+            lake.wait_for_cleanup(objects.first().context("no cold file")?).await?;
+
+            // A restart empties the caches.
+            lake.cluster.kill_executor(0)?;
+            lake.cluster.start_executor(0)?;
+            wide.check_all(&client).await?;
+            former.check(&client, &as_of(at)).await?;
+            ensure!(lake.cluster.metric(DOWNLOADS).await? > 0.0, "no cold file was read");
+
+            wide.change_by_key(&lake.cluster, &client).await?;
+            for change in [Change::Values, Change::Merge, Change::Optimize] {
+                wide.apply(&client, change).await?;
+                wide.check_all(&client).await?;
+            }
             lake.cluster.stop().await
         });
     }

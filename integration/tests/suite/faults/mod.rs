@@ -9,19 +9,23 @@ mod journals;
 pub(crate) mod ledger;
 mod model;
 mod replicas;
+pub(crate) mod row_order;
 mod scrub;
 mod serializable;
 mod series;
 mod source_writes;
+mod updates;
+pub(crate) mod wide;
 
 use std::{fs, path::Path, time::Duration};
 
 use ancho_integration::{
     Client,
-    client::single_integer,
+    client::{first_column, single_integer},
     cluster::processes::{ProcessBuilder, Processes},
     wait_until,
 };
+use anyhow::Context;
 
 use self::ledger::Ledger;
 
@@ -37,6 +41,36 @@ pub(crate) async fn wait_whole(client: &Client) -> anyhow::Result<()> {
                    WHERE p.replicas <> t.replicas";
     wait_until("all replicas are there", Duration::from_secs(90), || async {
         Ok((single_integer(&client.query(lacking).await?)? == 0).then_some(()))
+    })
+    .await
+}
+
+/// The ID of the executor that is the primary of the first partition.
+async fn primary(client: &Client) -> anyhow::Result<String> {
+    let owners = first_column(&client.query("SELECT owners FROM system.partitions ORDER BY partition_id").await?)?;
+    Ok(owners.first().and_then(|owners| owners.split(',').next()).context("no partition")?.to_owned())
+}
+
+/// The number of that executor, among so many.
+async fn primary_number(cluster: &Processes, client: &Client, executors: usize) -> anyhow::Result<usize> {
+    let id = primary(client).await?;
+    let has_id = |executor: &usize| {
+        fs::read_to_string(cluster.executor_dir(*executor).join("executor.json")).is_ok_and(|text| text.contains(&id))
+    };
+    (0..executors).find(has_id).with_context(|| format!("no executor is {id}"))
+}
+
+/// Begins to drain that executor, and returns its ID.
+async fn drain_primary(client: &Client) -> anyhow::Result<String> {
+    let id = primary(client).await?;
+    client.action("ancho.drain", format!(r#"{{"executor":"{id}"}}"#)).await?;
+    Ok(id)
+}
+
+async fn wait_drained(client: &Client, id: &str) -> anyhow::Result<()> {
+    let owned = format!("SELECT partitions FROM system.executors WHERE executor_id = '{id}'");
+    wait_until("the executor is empty", Duration::from_secs(120), || async {
+        Ok((single_integer(&client.query(&owned).await?)? == 0).then_some(()))
     })
     .await
 }

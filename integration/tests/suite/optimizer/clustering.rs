@@ -10,7 +10,7 @@ use ancho_integration::{
 };
 use anyhow::{Context, ensure};
 
-use super::{SCAN, analyzed_without, metric_in};
+use super::scan_metric;
 
 /// Its name must be quoted.
 const TABLE: &str = r#""My ""readings""""#;
@@ -22,8 +22,7 @@ async fn advice(client: &Client, table: &str, columns: &str) -> anyhow::Result<V
 }
 
 async fn pruned_zones(client: &Client, sql: &str) -> anyhow::Result<u64> {
-    let plan = analyzed_without(client, "", sql, "distributed_plan_with_metrics").await?;
-    metric_in(&plan, SCAN, "zones_pruned")
+    scan_metric(client, sql, "zones_pruned").await
 }
 
 #[test]

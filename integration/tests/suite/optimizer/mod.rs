@@ -57,6 +57,11 @@ async fn analyzed_without(client: &Client, disabled: &str, sql: &str, plan_type:
     anyhow::bail!("EXPLAIN ANALYZE {sql} has no {plan_type}")
 }
 
+/// Runs the query, and sums a count of its table scans.
+pub(crate) async fn scan_metric(client: &Client, sql: &str, metric: &str) -> anyhow::Result<u64> {
+    metric_in(&analyzed_without(client, "", sql, "distributed_plan_with_metrics").await?, SCAN, metric)
+}
+
 /// The executed plan with its metrics.
 async fn plan(client: &Client, disabled: &str, sql: &str) -> anyhow::Result<String> {
     analyzed(client, disabled, sql, "distributed_plan_with_metrics").await

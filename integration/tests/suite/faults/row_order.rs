@@ -1,0 +1,128 @@
+//! A partition that was sorted for its queries keeps its rows and its order through failover, restarts and moves.
+use ancho_integration::{Client, client::sorted_rows, wait_until};
+use anyhow::{Result, ensure};
+
+use super::wide::{Change, PATIENCE, Wide};
+use crate::optimizer::scan_metric;
+
+/// Some hundred of these make the partition take on the order of `g`.
+pub(crate) const HOT: &str = "SELECT count(*) FROM t WHERE g = 7";
+
+/// One partition of six zones, each of which has all values of `g`.
+pub(crate) async fn create_unsorted(client: &Client, replicas: usize) -> Result<Wide> {
+    let options = format!("replicas = {replicas}, spread = 'off', cayenne_compaction_background_interval_ms = 500");
+    let mut wide = Wide::load(client, 42_000, &options, "").await?;
+    wide.apply(client, Change::Optimize).await?;
+    ensure!(scan_metric(client, HOT, "zones_pruned").await? == 0, "the rows are sorted already");
+    Ok(wide)
+}
+
+/// Waits until a scan skips at least half of the zones.
+pub(crate) async fn wait_sorted(client: &Client) -> Result<()> {
+    wait_until("zones are skipped", PATIENCE, || async {
+        Ok((scan_metric(client, HOT, "zones_pruned").await? >= 3).then_some(()))
+    })
+    .await
+}
+
+async fn reorder(client: &Client) -> Result<Option<Vec<String>>> {
+    Ok(sorted_rows(&client.query("SELECT sorted_by, changes, changed_at FROM system.reorders").await?)?.pop())
+}
+
+/// Waits for the partition's row of `system.reorders`, which must show its first order.
+pub(crate) async fn wait_learned(client: &Client) -> Result<Vec<String>> {
+    let found = wait_until("the learned order", PATIENCE, || reorder(client)).await?;
+    ensure!(found[..2] == ["g", "1"], "{found:?}");
+    Ok(found)
+}
+
+mod full {
+    use std::time::Instant;
+
+    use ancho_integration::{cluster::processes::Processes, run, turns};
+    use anyhow::Context;
+
+    use super::*;
+    use crate::faults::{
+        cluster_of, drain_primary, lose, primary_number, wait_drained, wait_whole,
+        wide::{as_of, version},
+    };
+
+    /// Scans until the partition is sorted. Rows are changed by key before the sort, and as it begins.
+    async fn learn(cluster: &Processes, client: &Client, wide: &mut Wide) -> Result<()> {
+        wide.change_by_key(cluster, client).await?;
+        let begun = Instant::now();
+        while reorder(client).await?.is_none() {
+            ensure!(begun.elapsed() < 2 * PATIENCE, "no order is learned");
+            for _ in 0..10 {
+                client.query(HOT).await?;
+            }
+        }
+        for _ in 0..3 {
+            wide.change_by_key(cluster, client).await?;
+        }
+        wait_sorted(client).await
+    }
+
+    #[test]
+    fn a_learned_order_survives_a_new_leader_a_restart_and_a_move() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = cluster_of(2).schedulers(3).start().await?;
+            let leader = cluster.wait_leader(PATIENCE).await?;
+            let client = cluster.client(leader)?;
+            let mut wide = create_unsorted(&client, 1).await?;
+            let (unsorted, at) = (wide.clone(), version(&client).await?);
+            learn(&cluster, &client, &mut wide).await?;
+            let learned = wait_learned(&client).await?;
+            let owner = primary_number(&cluster, &client, 2).await?;
+
+            // Only the lost scheduler has seen the scans.
+            cluster.kill_scheduler(leader)?;
+            let client = cluster.client(cluster.wait_leader(PATIENCE).await?)?;
+            ensure!(wait_learned(&client).await? == learned, "with a new leader");
+            wide.change(&client, &[Change::Values]).await?;
+
+            cluster.kill_executor(owner)?;
+            cluster.start_executor(owner)?;
+            cluster.wait_executors_ready().await?;
+            ensure!(wait_learned(&client).await? == learned, "after a restart");
+            wide.check_all(&client).await.context("after a restart")?;
+            unsorted.check(&client, &as_of(at)).await.context("time travel")?;
+
+            let drained = drain_primary(&client).await?;
+            wait_drained(&client, &drained).await?;
+            ensure!(wait_learned(&client).await? == learned, "after a move");
+            wait_sorted(&client).await?;
+            // It assigns the column that the rows are sorted by.
+            wide.change(&client, &[Change::Merge]).await?;
+            wide.check_all(&client).await.context("after a move")?;
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn a_follower_that_becomes_the_primary_keeps_the_order() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = cluster_of(3).start().await?;
+            let client = cluster.client(0)?;
+            let mut wide = create_unsorted(&client, 2).await?;
+            wait_whole(&client).await?;
+            learn(&cluster, &client, &mut wide).await?;
+            wait_learned(&client).await?;
+            // The follower needs the sorted file for these.
+            wide.change_by_key(&cluster, &client).await?;
+
+            let lost = primary_number(&cluster, &client, 3).await?;
+            lose(&mut cluster, lost)?;
+            wide.check_all(&client).await.context("after the failover")?;
+            wait_sorted(&client).await?;
+            // Without an order, this compaction would sort by the key.
+            wide.change(&client, &[Change::Upsert, Change::Optimize, Change::Values]).await?;
+            wait_sorted(&client).await.context("after a compaction")?;
+            wide.check_all(&client).await?;
+            cluster.stop().await
+        });
+    }
+}
