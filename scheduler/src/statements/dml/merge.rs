@@ -69,7 +69,11 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
             value.map_or_else(|| c.kept(&old), |value| typed(value, field.data_type()))
         };
         let is_kept = clauses.iter().all(|c| value(c) == old);
-        let value = case(clauses.iter().filter(|_| !is_kept).map(|c| (c.condition(&target), value(c))), &old);
+        // Rows without a clause are dropped. So if each clause assigns a column, only its type is needed of the old value.
+        let is_unread =
+            is_cast(field.data_type()) && clauses.iter().all(|c| matches!(c.values.get(index), Some(Some(_))));
+        let otherwise = if is_unread && !is_kept { "NULL" } else { old.as_str() };
+        let value = case(clauses.iter().filter(|_| !is_kept).map(|c| (c.condition(&target), value(c))), otherwise);
         columns.push(format!("{value} AS {}", quoted(field.name())));
     }
     let names = row_ids::fields().iter().map(|field| target.named(field.name()).to_string());
@@ -203,7 +207,7 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
 
 /// A value in the column's type: all branches of a `CASE` must have one.
 pub(super) fn typed(value: &str, data_type: &DataType) -> String {
-    if data_type.is_nested() || matches!(data_type, DataType::Dictionary(..)) {
+    if !is_cast(data_type) {
         return format!("({value})");
     }
     // `arrow_cast` would take a string for its own bytes, or for a time in the column's zone.
@@ -217,6 +221,11 @@ pub(super) fn typed(value: &str, data_type: &DataType) -> String {
         _ => value.to_owned(),
     };
     format!("arrow_cast({value}, '{}')", data_type.to_string().replace('\'', "''"))
+}
+
+/// Whether [`typed`] gives a value this type.
+fn is_cast(data_type: &DataType) -> bool {
+    !data_type.is_nested() && !matches!(data_type, DataType::Dictionary(..))
 }
 
 fn case(branches: impl Iterator<Item = (String, String)>, otherwise: &str) -> String {
