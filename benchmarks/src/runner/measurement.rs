@@ -7,8 +7,9 @@ use super::mixed::Timing;
 use super::report::Report;
 use crate::resident::peak_resident_bytes;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Added to both sides of a ratio, so that a few milliseconds do not decide it.
@@ -76,8 +77,16 @@ pub fn unix_seconds() -> f64 {
 /// They cannot be listed.
 pub fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
     let mut bytes = engine.recorded_stored_bytes().unwrap_or(0);
+    // Hard links of one file count once.
+    let mut seen = HashSet::new();
     for path in engine.stored_paths() {
-        each_file(&path, &mut |file| file.metadata().map(|found| bytes += found.len()))?;
+        each_file(&path, &mut |file| {
+            let found = file.metadata()?;
+            if seen.insert((found.dev(), found.ino())) {
+                bytes += found.len();
+            }
+            Ok(())
+        })?;
     }
     Ok(bytes)
 }

@@ -1,5 +1,5 @@
 //! Default limits that follow from the machine: its memory or the limit of the process's cgroup, and the size of a disk.
-use std::{fs, path::Path};
+use std::{collections::HashSet, fs, os::unix::fs::MetadataExt, path::Path};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -106,13 +106,21 @@ pub fn directory_bytes(dir: &Path) -> u64 {
 #[doc(hidden)]
 #[must_use]
 pub fn directory_bytes_up_to(dir: &Path, limit: u64) -> u64 {
+    unseen_bytes(dir, limit, &mut HashSet::new())
+}
+
+/// A file with several hard links counts once: `seen` has the devices and inodes of such files.
+fn unseen_bytes(dir: &Path, limit: u64, seen: &mut HashSet<(u64, u64)>) -> u64 {
     let (mut entries, mut bytes) = (fs::read_dir(dir).into_iter().flatten().flatten(), 0);
     while bytes < limit
         && let Some(entry) = entries.next()
     {
         bytes += match entry.file_type() {
-            Ok(kind) if kind.is_dir() => directory_bytes_up_to(&entry.path(), limit - bytes),
-            _ => entry.metadata().map_or(0, |meta| meta.len().min(limit - bytes)),
+            Ok(kind) if kind.is_dir() => unseen_bytes(&entry.path(), limit - bytes, seen),
+            _ => match entry.metadata() {
+                Ok(meta) if meta.nlink() == 1 || seen.insert((meta.dev(), meta.ino())) => meta.len().min(limit - bytes),
+                _ => 0,
+            },
         };
     }
     bytes
@@ -163,6 +171,15 @@ mod tests {
             write(&format!("sys/fs/cgroup/{path}"), text);
         }
         available_memory(root.path())
+    }
+
+    #[test]
+    fn hard_links_of_one_file_count_once() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("a"), b"12345").unwrap();
+        fs::write(dir.path().join("b"), b"67").unwrap();
+        fs::hard_link(dir.path().join("a"), dir.path().join("c")).unwrap();
+        assert_eq!(directory_bytes(dir.path()), 7);
     }
 
     #[test]
