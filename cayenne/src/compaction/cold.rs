@@ -86,12 +86,14 @@ impl Partition {
         self.rewrite_picks(None, resources, pick).await
     }
 
-    /// Rewrites each cold file that has deleted rows, and uploads its replacement before the next is downloaded.
+    /// Rewrites each cold file that has deleted rows or a base, and uploads its replacement before the next is downloaded.
     pub(super) async fn purge_cold(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let mut report = CompactionReport::default();
         let thinned: Vec<Uuid> = {
             let pin = self.pin(None)?;
-            let thinned = pin.files().iter().filter(|entry| entry.file.cold().is_some() && entry.deleted_rows() > 0);
+            let cold = pin.files().iter().filter(|entry| entry.file.cold().is_some());
+            let thinned =
+                cold.filter(|entry| entry.deleted_rows() > 0 || crate::format::layout::has_base(entry.file.id));
             thinned.map(|entry| entry.file.id).collect()
         };
         for id in thinned {

@@ -117,13 +117,16 @@ impl Partition {
             .collect()
     }
 
-    /// Rewrites all local files as one, whether or not it is worth it, and each cold file that has deleted rows.
+    /// Rewrites all local files as one, whether or not it is worth it, and each cold file that has deleted rows or a base.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
     pub async fn compact_all(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let mut report = CompactionReport::default();
-        self.compact_once(resources, &mut report, |files, table| policy::pick_all(files, table.ordered)).await?;
+        // A base holds the values that updates have replaced.
+        let erases = self.tier_files().iter().any(|file| !file.is_cold && crate::format::layout::has_base(file.id));
+        self.compact_once(resources, &mut report, |files, table| policy::pick_all(files, table.ordered || erases))
+            .await?;
         report.add(&Box::pin(self.purge_cold(resources)).await?);
         Ok(report)
     }

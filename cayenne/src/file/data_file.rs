@@ -12,6 +12,7 @@ use super::checked::BlockSums;
 use super::cold::Cold;
 use super::record::{FileRecord, Storage};
 use super::resident::Resident;
+use crate::format::hash::HashState;
 use crate::format::layout;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
@@ -34,6 +35,8 @@ pub(crate) struct DataFile {
     pub(crate) sha256: [u8; 32],
     /// Of bytes that were found to have that hash. After a restart the first read loads them.
     pub(crate) sums: Mutex<Option<BlockSums>>,
+    /// As [`FileRecord::base`]. After a restart, the first file that is derived from it hashes the base again.
+    pub(crate) base: Mutex<Option<Arc<HashState>>>,
     /// As [`FileRecord::fills_budget`]. It is not stored, since the memory may be another after a restart.
     pub(crate) fills_budget: bool,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
@@ -75,6 +78,7 @@ impl DataFile {
             resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
             sha256: record.sha256,
             sums: Mutex::new(record.sums.clone()),
+            base: Mutex::new(record.base.clone()),
             fills_budget: record.fills_budget,
             summary: record.summary.clone(),
             statistics: Mutex::default(),

@@ -1,5 +1,6 @@
 //! Writes rows into as many data files as they need.
 
+pub(crate) mod base;
 pub(crate) mod derived;
 mod flat;
 

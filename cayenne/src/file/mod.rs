@@ -10,6 +10,7 @@ pub(crate) mod encoder_memory;
 pub(crate) mod file_set;
 pub(crate) mod index_collector;
 pub(crate) mod late_timestamps;
+pub(crate) mod new_file;
 pub(crate) mod positional;
 pub(crate) mod record;
 pub(crate) mod resident;

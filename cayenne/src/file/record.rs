@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::resident::Resident;
 use super::statistics::Entry;
+use crate::format::hash::HashState;
 use crate::lookup_index::record::RunRecord;
 use crate::stats::DataSummary;
 
@@ -34,6 +35,8 @@ pub(crate) struct FileRecord {
     pub(crate) sha256: [u8; 32],
     /// Of a file that was just read back.
     pub(crate) sums: Option<super::checked::BlockSums>,
+    /// When it is new: the hash after its base. A whole file is its own base, unless it is too small for one.
+    pub(crate) base: Option<Arc<HashState>>,
     /// When it is new: its values are so long that it could take no more rows.
     pub(crate) fills_budget: bool,
     pub(crate) storage: Storage,
@@ -50,4 +53,11 @@ pub(crate) struct FileRecord {
     pub(crate) runs: Vec<RunRecord>,
     /// Its optimizer statistics, when it is new.
     pub(crate) statistics: Vec<Entry>,
+}
+
+impl FileRecord {
+    /// Whether it is new, and [in pieces](crate::format::local_file).
+    pub(crate) fn shares_base(&self) -> bool {
+        self.base.as_ref().is_some_and(|base| base.bytes() < self.summary.bytes)
+    }
 }

@@ -9,17 +9,18 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
 use vortex::file::OpenOptionsSessionExt;
 
 use super::late_timestamps::IntegerColumns;
+use super::new_file::check_content;
 use super::record::{FileRecord, Storage};
-use super::writer::{check_content, vortex_error};
+use super::writer::vortex_error;
 use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
 use crate::file::context::FileContext;
+use crate::format::hash::Sha256;
 use crate::format::session::read_session;
 use crate::format::{flat_file, layout};
 use crate::schema::TableSchema;
@@ -38,11 +39,11 @@ pub(crate) fn encode(
     let Some((mut record, bytes)) = encode_flat(context, schema, ids, rows, LARGEST_TAIL_FILE)? else {
         return Ok(None);
     };
-    record.sha256 = Sha256::digest(&bytes).into();
+    record.sha256 = Sha256::of(&bytes);
     let buffer = ByteBuffer::from(bytes);
     let written = read_session().open_options().open_buffer(buffer.clone());
     let written = written.map_err(|source| vortex_error(context, "encode", &record.path, source))?;
-    check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
+    check_content(written.footer(), &record).map_err(|detail| damaged(context, &record.path, detail))?;
     context.options.cache.segments().put(Key::Tail(ids.0), Piece::Bytes(buffer));
     Ok(Some(record))
 }
@@ -68,6 +69,7 @@ pub(super) fn encode_flat(
     summary.update(rows);
     let record = FileRecord {
         sums: None,
+        base: None,
         fills_budget: false,
         schema_id: schema.id,
         path,

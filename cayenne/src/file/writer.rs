@@ -1,7 +1,5 @@
 //! Writes one Vortex file and checks it.
 
-use std::fs::File;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,30 +12,28 @@ use uuid::Uuid;
 use vortex::array::ArrayRef;
 use vortex::array::stream::ArrayStreamAdapter;
 use vortex::arrow::ArrowSessionExt;
-use vortex::buffer::ByteBuffer;
-use vortex::dtype::{DType, PType};
+use vortex::dtype::DType;
 use vortex::error::{VortexError, VortexResult};
 use vortex::expr::stats::Stat;
-use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
-use vortex::layout::layouts::struct_::StructLayoutEncoding;
+use vortex::file::WriteOptionsSessionExt;
 
-use super::checked::{BlockSums, read_back};
 use super::encoder_memory::{self, Budget};
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
+use super::new_file;
 use super::record::{FileRecord, Storage};
 use super::resident::{Reclaim, ResidentWriter};
 use super::statistics::StatisticsBuilder;
-use super::tail::damaged;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::context::FileContext;
 use crate::file::sizes::slice_bytes;
+use crate::format::hash::FileHasher;
 use crate::format::layout;
 use crate::format::session::{
-    BeginColumn, Compression, bounded_write_session, plain_strategy, read_session, write_session, write_strategy,
+    BeginColumn, Compression, bounded_write_session, plain_strategy, write_session, write_strategy,
 };
-use crate::format::sink::{DiskFile, FileDigest, HashingSink, Medium};
+use crate::format::sink::HashingSink;
 use crate::options::WriteOptions;
 use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
@@ -65,7 +61,7 @@ pub(crate) struct DataFileWriter {
     /// In the place of a file on disk.
     resident: Option<ResidentWriter>,
     batches: Option<mpsc::Sender<Rows>>,
-    encoder: JoinHandle<VortexResult<(u64, FileDigest, u32)>>,
+    encoder: JoinHandle<VortexResult<(u64, HashingSink)>>,
     written: Arc<AtomicU64>,
     raw_bytes: u64,
     target_bytes: u64,
@@ -101,27 +97,20 @@ impl DataFileWriter {
         );
         let index = Collector::new(context, schema, file, pool)?;
         let statistics = (!context.in_memory()).then(|| StatisticsBuilder::new(schema, file));
-        context.step(Step::CreateFile)?;
         let resident = context.in_memory().then(|| ResidentWriter::new(context, reclaim, rewrites));
-        let file: Box<dyn Medium> = match &resident {
-            Some(resident) => Box::new(resident.clone()),
-            None => {
-                Box::new(DiskFile::new(File::create_new(&path).map_err(|source| Error::io("create", &path, source))?))
-            }
-        };
-        context.step(Step::FileCreated)?;
         let written = Arc::new(AtomicU64::new(0));
-        let hook = Arc::clone(context);
-        let mut sink = HashingSink::new(file, Arc::clone(&written), move || {
-            hook.step(Step::WriteBytes).map_err(std::io::Error::other)
-        });
+        let mut sink = new_file::create(
+            context,
+            (path.as_path(), resident.as_ref()),
+            FileHasher::default(),
+            Arc::clone(&written),
+        )?;
         // One batch waits while one is being taken in: what is in memory is bounded by the encoder's own buffers.
         let (sender, mut receiver) = mpsc::channel::<Rows>(1);
         // A write that may not use the tail is meant to stay as it is, and in memory every byte counts.
         let may_be_light =
             (rewrites || options.tail_bytes > 0) && !context.in_memory() && encoding == DeltaEncoding::Auto;
         let begin = begin_column(context);
-        let hook = Arc::clone(context);
         // Compaction has threads of its own.
         let session = if rewrites { write_session() } else { bounded_write_session() };
         let encoder = tokio::spawn(async move {
@@ -145,12 +134,7 @@ impl DataFileWriter {
                 .with_file_statistics(vec![Stat::NullCount])
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
                 .await?;
-            let synced = tokio::task::spawn_blocking(move || {
-                hook.step(Step::SyncFile).map_err(std::io::Error::other)?;
-                sink.sync()
-            });
-            let (digest, crc) = synced.await.map_err(std::io::Error::other)??;
-            Ok((summary.row_count(), digest, crc))
+            Ok((summary.row_count(), sink))
         });
         Ok(Self {
             context: Arc::clone(context),
@@ -217,7 +201,7 @@ impl DataFileWriter {
         }
     }
 
-    async fn join(&mut self) -> Result<(u64, FileDigest, u32)> {
+    async fn join(&mut self) -> Result<(u64, HashingSink)> {
         match (&mut self.encoder).await {
             Ok(Ok(done)) => Ok(done),
             Ok(Err(source)) => {
@@ -235,7 +219,8 @@ impl DataFileWriter {
     /// Encodes what is buffered, syncs the file and checks that it holds what was written.
     pub(crate) async fn finish(mut self, write_id: Uuid) -> Result<FileRecord> {
         drop(self.batches.take());
-        let (rows, digest, crc) = self.join().await?;
+        let (rows, sink) = self.join().await?;
+        let bytes = sink.length();
         if rows != self.summary.rows() {
             return Err(self.damaged(format!("it holds {rows} rows and {} were written", self.summary.rows())));
         }
@@ -244,31 +229,21 @@ impl DataFileWriter {
         let record = FileRecord {
             schema_id: self.schema.id,
             path: self.name.clone(),
-            sha256: digest.sha256,
+            sha256: [0; 32],
             sums: None,
+            base: None,
             fills_budget: self.budget.is_exceeded(self.raw_bytes, rows),
             storage: self.resident.as_ref().map_or(Storage::File, |file| Storage::Memory(file.finish())),
-            summary: summary.finish(digest.bytes),
+            summary: summary.finish(bytes),
             added: None,
             removed: None,
             sequence: None,
             deleted_rows: 0,
             write_id,
             runs,
-            statistics: self.statistics.take().map(|builder| builder.finish(digest.bytes)).unwrap_or_default(),
+            statistics: self.statistics.take().map(|builder| builder.finish(bytes)).unwrap_or_default(),
         };
-        self.context.step(Step::VerifyFile)?;
-        Ok(FileRecord { sums: self.verify(&record, crc).await?, ..record })
-    }
-
-    /// Reads the file back: its checksum, its footer, the row count of each column and the statistics that Vortex kept.
-    async fn verify(&self, record: &FileRecord, crc: u32) -> Result<Option<BlockSums>> {
-        if let Storage::Memory(resident) = &record.storage {
-            let file = read_session().open_options().open_buffer(ByteBuffer::from(resident.bytes.clone()));
-            let file = file.map_err(|source| vortex_error(&self.context, "read back", &self.name, source))?;
-            return check_content(&file, record).map(|()| None).map_err(|detail| self.damaged(detail));
-        }
-        verify_on_disk(&self.context, record, crc).await.map(Some)
+        new_file::complete(&self.context, sink, record).await
     }
 }
 
@@ -305,90 +280,12 @@ pub(super) fn begin_column(context: &Arc<FileContext>) -> Option<BeginColumn> {
     })
 }
 
-/// Reads a new file back, whose bytes had this CRC-32.
-pub(super) async fn verify_on_disk(context: &FileContext, record: &FileRecord, crc: u32) -> Result<BlockSums> {
-    let (path, bytes) = (context.dir.join(&record.path), record.summary.bytes);
-    let read = path.clone();
-    let sums = tokio::task::spawn_blocking(move || read_back(&File::open(read)?, bytes, crc))
-        .await
-        .map_err(|error| context.died("reading a data file back", error))?
-        .map_err(|source| Error::io("read back", &path, source))?;
-    let Some(sums) = sums else {
-        return Err(damaged(context, &record.path, "what is on disk differs from what was written".to_owned()));
-    };
-    let file = open_vortex_file(&path, bytes)
-        .await
-        .map_err(|source| vortex_error(context, "read back", &record.path, source))?;
-    check_content(&file, record).map(|()| sums).map_err(|detail| damaged(context, &record.path, detail))
-}
-
 impl Drop for DataFileWriter {
     fn drop(&mut self) {
         self.encoder.abort();
     }
 }
 
-pub(crate) async fn open_vortex_file(path: &Path, bytes: u64) -> VortexResult<VortexFile> {
-    read_session().open_options().with_file_size(bytes).open_path(path).await
-}
-
-/// Compares a file's own account of itself with the metastore's.
-pub(crate) fn check_content(file: &VortexFile, record: &FileRecord) -> std::result::Result<(), String> {
-    let rows = record.summary.rows;
-    if file.row_count() != rows {
-        return Err(format!("its footer counts {} rows instead of {rows}", file.row_count()));
-    }
-    if file.footer().layout().is::<StructLayoutEncoding>() {
-        let columns = file.footer().layout().children().map_err(|error| error.to_string())?;
-        if let Some((index, column)) = columns.iter().enumerate().find(|(_, column)| column.row_count() != rows) {
-            return Err(format!("column {index} has {} rows instead of {rows}", column.row_count()));
-        }
-    }
-    let Some(statistics) = file.file_stats() else {
-        return Err("it has no statistics".to_owned());
-    };
-    let expected = record.summary.columns.len();
-    if statistics.stats_sets().len() != expected {
-        return Err(format!("it has {} columns instead of {expected}", statistics.stats_sets().len()));
-    }
-    for (index, column) in record.summary.columns.iter().enumerate() {
-        let (stats, _) = statistics.get(index);
-        let nulls = stats.get_as::<u64>(Stat::NullCount, &PType::U64.into()).as_exact();
-        if nulls.is_some_and(|nulls| nulls != column.null_count) {
-            return Err(format!(
-                "column {index} has {} NULLs instead of {}",
-                nulls.unwrap_or_default(),
-                column.null_count
-            ));
-        }
-    }
-    Ok(())
-}
-
 pub(crate) fn vortex_error(context: &FileContext, action: &'static str, file: &str, source: VortexError) -> Error {
     Error::Vortex { place: Arc::clone(&context.place), action, file: file.to_owned(), source: Box::new(source) }
-}
-
-#[cfg(test)]
-mod tests {
-    use vortex::io::VortexWrite;
-
-    use super::*;
-    use crate::file::checked::FileHasher;
-
-    #[tokio::test]
-    async fn reading_back_gives_the_checksums_of_what_was_written_or_none() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("file");
-        let file = DiskFile::new(File::create_new(&path).unwrap());
-        let (mut sink, mut hasher) =
-            (HashingSink::new(Box::new(file), Arc::default(), || Ok(())), FileHasher::default());
-        for (byte, length) in [(1_u8, 5), (2, 9 << 20), (3, 7)] {
-            hasher.update(&sink.write_all(vec![byte; length]).await.unwrap());
-        }
-        let (digest, crc) = sink.sync().unwrap();
-        let read = |bytes, crc| read_back(&File::open(&path).unwrap(), bytes, crc).unwrap();
-        assert!((digest.sha256, read(digest.bytes, crc).unwrap()) == hasher.finish());
-        assert!(read(digest.bytes - 1, crc).is_none() && read(digest.bytes, crc ^ 1).is_none());
-    }
 }

@@ -4,6 +4,7 @@
 //! <partition>/partition.db      metastore (SQLite; -wal and -shm beside it while open)
 //! <partition>/partition.lock    held while a writer has the partition open
 //! <partition>/files/<id>.vortex immutable data files
+//! <partition>/files/<id>.base   with <id>.suffix in the place of <id>.vortex: see `local_file`
 //! <partition>/cold/<id>.meta    checksums, key filter and statistics of a cold file; a copy of what the store has
 //! <partition>/lookup_index/<id>-<run>.idx  runs of secondary indexes, each of one data file
 //! ```
@@ -12,7 +13,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use uuid::Uuid;
+use uuid::{Builder, Timestamp, Uuid, Version};
 
 use crate::error::{Error, Result};
 
@@ -27,6 +28,7 @@ pub(crate) const RUNS: &str = "lookup_index";
 /// Metadata of cold files. Not there before the first one.
 pub(crate) const COLD: &str = "cold";
 const EXTENSION: &str = "vortex";
+const PIECE_EXTENSIONS: [&str; 2] = ["base", "suffix"];
 const RUN_EXTENSION: &str = "idx";
 
 /// A fresh id for a data file.
@@ -36,7 +38,7 @@ pub(crate) fn new_file_id() -> Uuid {
 
 /// A fresh id with the time of another one.
 pub(crate) fn new_file_id_as_old_as(other: Uuid) -> Uuid {
-    other.get_timestamp().map_or_else(new_file_id, Uuid::new_v7)
+    timestamp(other).map_or_else(new_file_id, Uuid::new_v7)
 }
 
 /// A fresh id with the lower half of another one, which decides the positions in a file's sample.
@@ -48,9 +50,29 @@ pub(crate) fn new_file_id_sampled_as(other: Uuid) -> Uuid {
     Uuid::from_u64_pair(upper, other.as_u64_pair().1)
 }
 
+/// The same id as a UUID of version 8, which marks a file that begins with a base.
+pub(crate) fn with_base(file: Uuid) -> Uuid {
+    Builder::from_bytes(file.into_bytes()).with_version(Version::Custom).into_uuid()
+}
+
+/// Whether a file begins with a base, and so still holds the values that updates have replaced. Copies do, too.
+pub(crate) fn has_base(file: Uuid) -> bool {
+    file.get_version() == Some(Version::Custom)
+}
+
+fn timestamp(file: Uuid) -> Option<Timestamp> {
+    let unmarked = Builder::from_bytes(file.into_bytes()).with_version(Version::SortRand).into_uuid();
+    if has_base(file) { unmarked.get_timestamp() } else { file.get_timestamp() }
+}
+
+/// The base and the suffix that may stand for the data file at this path.
+pub(crate) fn pieces(whole: &Path) -> [PathBuf; 2] {
+    PIECE_EXTENSIONS.map(|extension| whole.with_extension(extension))
+}
+
 /// The time in a file's id, in milliseconds since 1970.
 pub(crate) fn written_ms(file: Uuid) -> u64 {
-    let Some(timestamp) = file.get_timestamp() else { return 0 };
+    let Some(timestamp) = timestamp(file) else { return 0 };
     let (seconds, nanos) = timestamp.to_unix();
     seconds.saturating_mul(1_000).saturating_add(u64::from(nanos / 1_000_000))
 }
@@ -100,21 +122,24 @@ pub(crate) fn file_id(name: &str) -> Option<Uuid> {
     Uuid::try_parse(stem).ok().filter(|id| file_name(*id) == name)
 }
 
-/// The data files that exist, relative to the partition directory. Other files are left alone.
+/// The data files that exist, be it only a piece, relative to the partition directory. Other files are left alone.
 pub(crate) fn existing_data_files(dir: &Path) -> Result<Vec<String>> {
     let files = dir.join(FILES);
     let failed = |source| Error::io("list", &files, source);
     let mut names = Vec::new();
     for entry in fs::read_dir(&files).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let name = entry.file_name();
-        let is_data = Path::new(&name).extension().is_some_and(|extension| extension == EXTENSION);
-        match name.to_str() {
+        let name = PathBuf::from(entry.file_name());
+        let extension = name.extension().and_then(|extension| extension.to_str());
+        let is_data = extension.is_some_and(|found| found == EXTENSION || PIECE_EXTENSIONS.contains(&found));
+        let whole = name.with_extension(EXTENSION);
+        match whole.to_str() {
             Some(name) if is_data => names.push(format!("{FILES}/{name}")),
             _ => tracing::warn!(path = %entry.path().display(), "ignoring a file that is no data file"),
         }
     }
     names.sort();
+    names.dedup();
     Ok(names)
 }
 
@@ -132,8 +157,18 @@ pub(crate) fn create_directory(dir: &Path) -> Result<()> {
     }
 }
 
-/// Removes a file; fine if it is gone already.
+/// Removes a file, and a data file in either form; fine if it is gone already.
 pub(crate) fn remove_file(path: &Path) -> Result<()> {
+    unlink(path)?;
+    if path.extension().is_some_and(|extension| extension == EXTENSION) { remove_pieces(path) } else { Ok(()) }
+}
+
+/// Removes the [`pieces`] of a data file, if it has any.
+pub(crate) fn remove_pieces(whole: &Path) -> Result<()> {
+    pieces(whole).iter().try_for_each(|piece| unlink(piece))
+}
+
+fn unlink(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(source) if source.kind() != std::io::ErrorKind::NotFound => Err(Error::io("remove", path, source)),
         _ => Ok(()),

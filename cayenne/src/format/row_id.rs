@@ -1,6 +1,7 @@
 //! Names of rows: the file that holds a row and the row's position in it. They stay as long as the file does.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt64Array};
 use arrow::compute::{cast, take};
@@ -20,6 +21,19 @@ pub(crate) fn file_text(id: Uuid) -> String {
 
 /// The rows that a batch names; the message says what is wrong with it.
 pub(crate) fn rows_by_file(batch: &RecordBatch) -> Result<BTreeMap<Uuid, Vec<u64>>, String> {
+    Ok(named_rows(batch)?.into_iter().map(|(file, rows)| (file, rows.positions)).collect())
+}
+
+/// The rows of one file that a batch names.
+#[derive(Default)]
+pub(crate) struct NamedRows {
+    pub(crate) positions: Vec<u64>,
+    /// Where they are in the batch.
+    pub(crate) places: Vec<Range<u64>>,
+}
+
+/// As [`rows_by_file`], with their places in the batch.
+pub(crate) fn named_rows(batch: &RecordBatch) -> Result<BTreeMap<Uuid, NamedRows>, String> {
     let files = column(batch, FILE_COLUMN)?;
     let rows = typed(column(batch, ROW_COLUMN)?, ROW_COLUMN, &DataType::UInt64)?;
     let rows = rows.as_primitive::<UInt64Type>().values();
@@ -31,13 +45,15 @@ pub(crate) fn rows_by_file(batch: &RecordBatch) -> Result<BTreeMap<Uuid, Vec<u64
     });
     let texts = take(files, &starts, None).map_err(|error| format!("column '{FILE_COLUMN}': {error}"))?;
     let texts = typed(&texts, FILE_COLUMN, &DataType::Utf8View)?;
-    let mut by_file: BTreeMap<Uuid, Vec<u64>> = BTreeMap::new();
+    let mut by_file: BTreeMap<Uuid, NamedRows> = BTreeMap::new();
     for (run, start) in starts.values().iter().enumerate() {
         let text = texts.as_string_view().value(run);
         let end = starts.values().get(run + 1).map_or(rows.len(), |next| *next as usize);
         let file =
             Uuid::try_parse(text).map_err(|_| format!("'{text}' in column '{FILE_COLUMN}' names no data file"))?;
-        by_file.entry(file).or_default().extend_from_slice(&rows[*start as usize..end]);
+        let named = by_file.entry(file).or_default();
+        named.positions.extend_from_slice(&rows[*start as usize..end]);
+        named.places.push(*start..end as u64);
     }
     Ok(by_file)
 }

@@ -8,15 +8,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 
 use parking_lot::Mutex;
-use sha2::{Digest, Sha256};
 use vortex::io::{IoBuf, VortexWrite};
+
+use super::hash::{FileHasher, Sha256};
+use super::local_file::LocalFile;
 
 /// Small buffers wait for the next write up to this size, since a change of threads costs more than a copy.
 const HELD_BYTES: usize = 128 << 10;
 /// A sync begins in the background after so many bytes, which leaves little for the last one.
 const SYNC_AHEAD_BYTES: usize = 8 << 20;
 
-/// A closed file's length and hash, as they were handed to the operating system.
+/// A file's length and hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FileDigest {
     pub(crate) bytes: u64,
@@ -70,9 +72,7 @@ impl Medium for DiskFile {
 
 struct Inner {
     file: Box<dyn Medium>,
-    hasher: Sha256,
-    crc: crc32fast::Hasher,
-    bytes: u64,
+    hasher: FileHasher,
 }
 
 type BeforeWrite = dyn Fn() -> io::Result<()> + Send + Sync;
@@ -84,17 +84,21 @@ pub(crate) struct HashingSink {
     before_write: Arc<BeforeWrite>,
     held: Vec<Vec<u8>>,
     held_bytes: usize,
+    length: u64,
 }
 
 impl HashingSink {
     /// `written` follows the number of bytes written so far; `before_write` runs before each write and can fail it.
+    /// The file continues the bytes that `hasher` has seen.
     pub(crate) fn new(
         file: Box<dyn Medium>,
+        hasher: FileHasher,
         written: Arc<AtomicU64>,
         before_write: impl Fn() -> io::Result<()> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            inner: Arc::new(Mutex::new(Inner { file, hasher: Sha256::new(), crc: crc32fast::Hasher::new(), bytes: 0 })),
+            length: hasher.state().bytes(),
+            inner: Arc::new(Mutex::new(Inner { file, hasher })),
             written,
             before_write: Arc::new(before_write),
             held: Vec::new(),
@@ -102,13 +106,17 @@ impl HashingSink {
         }
     }
 
-    /// Makes the content durable, and gives its digest and CRC-32. Blocks.
-    pub(crate) fn sync(mut self) -> io::Result<(FileDigest, u32)> {
+    /// The offset of the next byte.
+    pub(crate) fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// Makes the content durable, and gives the hasher that has seen it. Blocks.
+    pub(crate) fn sync(mut self) -> io::Result<FileHasher> {
         self.after_held()(&[])?;
-        let inner = self.inner.lock();
+        let mut inner = self.inner.lock();
         inner.file.sync()?;
-        let digest = FileDigest { bytes: inner.bytes, sha256: inner.hasher.clone().finalize().into() };
-        Ok((digest, inner.crc.clone().finalize()))
+        Ok(std::mem::take(&mut inner.hasher))
     }
 
     /// A function that writes the held buffers and then its argument, and blocks.
@@ -122,8 +130,6 @@ impl HashingSink {
                 let mut inner = inner.lock();
                 inner.file.append(bytes)?;
                 inner.hasher.update(bytes);
-                inner.crc.update(bytes);
-                inner.bytes += bytes.len() as u64;
             }
             Ok(())
         }
@@ -138,6 +144,7 @@ impl VortexWrite for HashingSink {
     async fn write_all<B: IoBuf>(&mut self, buffer: B) -> io::Result<B> {
         let length = buffer.as_slice().len();
         self.written.fetch_add(length as u64, Ordering::Relaxed);
+        self.length += length as u64;
         self.held_bytes += length;
         if self.held_bytes <= HELD_BYTES {
             self.held.push(buffer.as_slice().to_vec());
@@ -159,17 +166,13 @@ impl VortexWrite for HashingSink {
 
 /// Length and SHA-256 of a file on disk. Blocks.
 pub(crate) fn hash_file(path: &std::path::Path) -> io::Result<FileDigest> {
-    let mut file = File::open(path)?;
-    let mut hasher = Sha256::new();
-    let mut buffer = vec![0; 1 << 20];
-    let mut bytes = 0;
-    loop {
-        let count = io::Read::read(&mut file, &mut buffer)?;
-        if count == 0 {
-            break;
-        }
-        hasher.update(&buffer[..count]);
-        bytes += count as u64;
+    const STRIDE: usize = 1 << 20;
+    let file = LocalFile::open(path)?;
+    let (bytes, mut hasher, mut buffer) = (file.bytes()?, Sha256::default(), vec![0_u8; STRIDE]);
+    for start in (0..bytes).step_by(STRIDE) {
+        let piece = &mut buffer[..(bytes - start).min(STRIDE as u64) as usize];
+        file.read_exact_at(piece, start)?;
+        hasher.update(piece);
     }
-    Ok(FileDigest { bytes, sha256: hasher.finalize().into() })
+    Ok(FileDigest { bytes, sha256: hasher.finish() })
 }

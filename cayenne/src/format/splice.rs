@@ -1,9 +1,10 @@
-//! Writes a Vortex file of which some columns are encoded, and the others are copied from another file as they are stored.
+//! Writes a Vortex file of which some columns are encoded, and the others are taken from another file as they are stored.
 //!
 //! ```text
-//! magic │ segments of the encoded columns │ copied segments, in their former order │ footer
+//! magic, or a base │ segments of the encoded columns │ copied segments, in their former order │ footer
 //! ```
 //!
+//! A base is the beginning of the other file. Its segments are not copied, and keep their numbers, also the unused ones.
 //! A stored array names its encoding by a position in its file's list. So the new file's list begins with the old one.
 
 use std::collections::{BTreeSet, HashMap};
@@ -40,7 +41,10 @@ use super::sink::HashingSink;
 pub(crate) struct StoredColumns {
     layouts: HashMap<String, LayoutRef>,
     encodings: Vec<Id>,
-    runs: Vec<Run>,
+    /// All of the file.
+    segments: Arc<[SegmentSpec]>,
+    /// Those of the columns, in the order of their numbers.
+    used: Vec<(u32, SegmentSpec)>,
 }
 
 /// Segments that follow each other in their file, with their numbers.
@@ -67,36 +71,36 @@ impl StoredColumns {
             }
             layouts.insert((*name).to_owned(), column);
         }
-        let mut runs: Vec<Run> = Vec::new();
-        for number in numbers {
-            let segment = footer.segment_map().get(number as usize).copied();
-            let segment = segment.ok_or_else(|| vortex_err!("a layout names a missing segment"))?;
-            match runs.last_mut() {
-                Some(run) if run.segments.last().is_some_and(|(last, _)| last + 1 == number) => {
-                    run.bytes.end = run.bytes.end.max(segment.byte_range().end);
-                    run.segments.push((number, segment));
-                }
-                _ => runs.push(Run { bytes: segment.byte_range(), segments: vec![(number, segment)] }),
-            }
-        }
-        Ok(Some(Self { layouts, encodings, runs }))
+        let segments = Arc::clone(footer.segment_map());
+        let find = |number: u32| segments.get(number as usize).map(|segment| (number, *segment));
+        let used: Option<Vec<_>> = numbers.into_iter().map(find).collect();
+        let used = used.ok_or_else(|| vortex_err!("a layout names a missing segment"))?;
+        Ok(Some(Self { layouts, encodings, segments, used }))
     }
 
-    pub(crate) fn runs(&self) -> &[Run] {
-        &self.runs
+    /// How many of the file's first `bytes` belong to these columns.
+    pub(crate) fn bytes_before(&self, bytes: u64) -> u64 {
+        let within = self.used.iter().filter(|(_, segment)| segment.byte_range().end <= bytes);
+        within.map(|(_, segment)| u64::from(segment.length)).sum()
+    }
+}
+
+impl Run {
+    /// Whether only padding lies between its end and this segment.
+    fn leads_to(&self, number: u32, segment: &SegmentSpec) -> bool {
+        self.segments.last().is_some_and(|(last, _)| last + 1 == number)
+            && segment.offset <= self.bytes.end.next_multiple_of(segment.alignment.as_usize() as u64)
     }
 }
 
 /// The file so far.
 struct Output {
     sink: HashingSink,
-    length: u64,
     segments: Vec<SegmentSpec>,
 }
 
 impl Output {
     async fn append<B: IoBuf>(&mut self, bytes: B) -> VortexResult<()> {
-        self.length += bytes.as_slice().len() as u64;
         self.sink.write_all(bytes).await?;
         Ok(())
     }
@@ -104,7 +108,7 @@ impl Output {
     /// Pads the file until its length has the same remainder as `offset`.
     async fn align(&mut self, alignment: Alignment, offset: u64) -> VortexResult<()> {
         let unit = alignment.as_usize() as u64;
-        let padding = (offset % unit + unit - self.length % unit) % unit;
+        let padding = (offset % unit + unit - self.sink.length() % unit) % unit;
         self.append(vec![0_u8; padding as usize]).await
     }
 
@@ -132,11 +136,11 @@ impl EncodedSegments {
         // The first buffer carries the alignment of the whole segment.
         let alignment = buffers.first().map_or_else(Alignment::none, |buffer| buffer.alignment());
         output.align(alignment, 0).await?;
-        let offset = output.length;
+        let offset = output.sink.length();
         for buffer in buffers {
             output.append(buffer).await?;
         }
-        let length = u32::try_from(output.length - offset)?;
+        let length = u32::try_from(output.sink.length() - offset)?;
         output.add(SegmentSpec { offset, length, alignment })
     }
 }
@@ -146,20 +150,28 @@ pub(crate) struct Splice {
     output: Output,
     encodings: ReadContext,
     encoded: LayoutRef,
-    /// The new numbers of the copied segments, by their former ones.
+    /// The new numbers of the segments that are in the base or copied, by their former ones.
     numbers: HashMap<u32, SegmentId>,
 }
 
 impl Splice {
-    /// Begins a file with the columns of `rows`.
+    /// Begins a file with the columns of `rows`. If the sink is not at its start, it continues a base.
     pub(crate) async fn encode(
         sink: HashingSink,
         stored: &StoredColumns,
         (strategy, session): (Arc<dyn LayoutStrategy>, &VortexSession),
         (dtype, rows): (DType, BoxStream<'static, ArrayRef>),
     ) -> VortexResult<Self> {
-        let mut output = Output { sink, length: 0, segments: Vec::new() };
-        output.append(MAGIC_BYTES).await?;
+        let base = sink.length();
+        let mut output = Output { sink, segments: Vec::new() };
+        let mut numbers = HashMap::new();
+        for segment in stored.segments.iter().take_while(|segment| segment.byte_range().end <= base) {
+            let number = output.add(*segment)?;
+            numbers.insert(*number, number);
+        }
+        if base == 0 {
+            output.append(MAGIC_BYTES).await?;
+        }
         let segments = Arc::new(EncodedSegments(Mutex::new(Some(output))));
         let encodings = ArrayContext::new(stored.encodings.clone())
             .with_allowed_ids(session.enabled_component_ids(ComponentKind::Array).into_iter().collect());
@@ -171,7 +183,7 @@ impl Splice {
         let shared: SegmentSinkRef = segments.clone();
         let encoded = strategy.write_stream(context, shared, chunks, end, session).await?;
         let output = segments.0.lock().await.take().ok_or_else(|| vortex_err!("the file has been taken"))?;
-        Ok(Self { output, encodings: ReadContext::new(encodings.to_ids()), encoded, numbers: HashMap::new() })
+        Ok(Self { output, encodings: ReadContext::new(encodings.to_ids()), encoded, numbers })
     }
 
     /// Of the encoded columns.
@@ -179,12 +191,27 @@ impl Splice {
         self.encoded.row_count()
     }
 
+    /// What is still to be copied of the stored columns.
+    pub(crate) fn runs(&self, stored: &StoredColumns) -> Vec<Run> {
+        let mut runs: Vec<Run> = Vec::new();
+        for (number, segment) in stored.used.iter().copied().filter(|(number, _)| !self.numbers.contains_key(number)) {
+            match runs.last_mut() {
+                Some(run) if run.leads_to(number, &segment) => {
+                    run.bytes.end = run.bytes.end.max(segment.byte_range().end);
+                    run.segments.push((number, segment));
+                }
+                _ => runs.push(Run { bytes: segment.byte_range(), segments: vec![(number, segment)] }),
+            }
+        }
+        runs
+    }
+
     /// Gives the segments of a run their places. Returns the bytes of the stored file that are to be appended next.
     pub(crate) async fn begin_run(&mut self, run: &Run) -> VortexResult<Range<u64>> {
         let alignment = run.segments.iter().map(|(_, segment)| segment.alignment).max().unwrap_or_else(Alignment::none);
         self.output.align(alignment, run.bytes.start).await?;
         for (number, segment) in &run.segments {
-            let offset = self.output.length + (segment.offset - run.bytes.start);
+            let offset = self.output.sink.length() + (segment.offset - run.bytes.start);
             self.numbers.insert(*number, self.output.add(SegmentSpec { offset, ..*segment })?);
         }
         Ok(run.bytes.clone())
@@ -218,7 +245,7 @@ impl Splice {
         let statistics = FileStatistics::new_with_dtype(counts, &dtype);
         let root = StructLayout::new(self.rows(), dtype, layouts).into_layout();
         let footer = Footer::new(root, self.output.segments.clone().into(), Some(statistics), self.encodings.clone());
-        footer.into_serializer().with_offset(self.output.length).serialize()
+        footer.into_serializer().with_offset(self.output.sink.length()).serialize()
     }
 
     /// The same layout over the copies of its segments.

@@ -175,6 +175,12 @@ impl ManifestFile {
         layout::file_name(self.id)
     }
 
+    /// Whether the partition in `dir` has it in two pieces, and so not under its [name](Self::name). Blocks.
+    #[doc(hidden)]
+    pub fn is_in_pieces(&self, dir: &std::path::Path) -> bool {
+        crate::format::local_file::is_in_pieces(&dir.join(self.name()))
+    }
+
     fn live_rows(&self) -> u64 {
         self.rows.saturating_sub(self.deleted.as_ref().map_or(0, |vector| vector.rows))
     }

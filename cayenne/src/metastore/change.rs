@@ -329,6 +329,9 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
         ])?;
         insert_runs(tx, &file.path, &file.runs)?;
         insert_statistics(tx, file)?;
+        if file.shares_base() {
+            differences::raise_format(tx)?;
+        }
         if let Storage::Cold(object) = &file.storage {
             super::cold::insert_cold(tx, &file.path, object)?;
         }

@@ -161,14 +161,22 @@ impl Metastore {
     }
 }
 
+/// Also for a data file in pieces, which older builds would take for missing.
+pub(super) fn raise_format(tx: &Transaction<'_>) -> rusqlite::Result<()> {
+    const RAISE: &str = "UPDATE settings SET value = ?1 WHERE key = 'format' AND value < ?1";
+    if tx.prepare_cached(RAISE)?.execute([DIFFERENCE_FORMAT])? > 0 {
+        tx.execute_batch(cold::TABLE)?;
+    }
+    Ok(())
+}
+
 /// Ends the newest vectors of files in a generation, and keeps only their differences.
 pub(super) fn store(tx: &Transaction<'_>, generation: u64, differences: &[NewDifference<'_>]) -> rusqlite::Result<()> {
-    const RAISE: &str = "UPDATE settings SET value = ?1 WHERE key = 'format' AND value < ?1";
     const END: &str = "UPDATE deletion_vectors SET removed_generation = ?2, rows = ?3, positions = ?4, sha256 = ?5
          WHERE file = ?1 AND removed_generation IS NULL
            AND added_generation = (SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1)";
-    if !differences.is_empty() && tx.prepare_cached(RAISE)?.execute([DIFFERENCE_FORMAT])? > 0 {
-        tx.execute_batch(cold::TABLE)?;
+    if !differences.is_empty() {
+        raise_format(tx)?;
     }
     for NewDifference { file, rows, encoded } in differences {
         let mut end = tx.prepare_cached(END)?;

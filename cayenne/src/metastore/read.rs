@@ -173,6 +173,7 @@ impl Metastore {
         let read = || -> rusqlite::Result<(FileRecord, String, Vec<u8>, Vec<u8>)> {
             let record = FileRecord {
                 sums: None,
+                base: None,
                 fills_budget: false,
                 schema_id: row.get(10)?,
                 path: row.get(0)?,

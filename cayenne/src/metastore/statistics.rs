@@ -105,7 +105,7 @@ fn insert(tx: &Transaction<'_>, file: &str, entries: &[Entry]) -> rusqlite::Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::file::checked::FileHasher;
+    use crate::format::hash::FileHasher;
 
     #[test]
     fn stored_checksums_keep_their_format_and_serve_only_their_file() {

@@ -19,7 +19,7 @@ use crate::error::Result;
 use crate::failpoint::Step;
 use crate::file::cold::{Cold, ColdObject};
 use crate::file::data_file::DataFile;
-use crate::format::layout;
+use crate::format::{layout, local_file};
 use crate::partition::cold::{ColdTier, read_checked};
 use crate::partition::pin::PinnedVersion;
 use crate::partition::{Inner, Partition};
@@ -106,7 +106,7 @@ async fn offload(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<DataFile>) -> 
     };
     let file = Arc::clone(file);
     let finish = move |inner: &Arc<Inner>| {
-        if file.cold().is_some() || !file.path.exists() {
+        if file.cold().is_some() || !local_file::exists(&file.path) {
             return Ok(());
         }
         if let Err(error) = keep_metadata(&inner.dir, file.id, &metadata) {

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 
 use super::offload;
 use crate::file::data_file::DataFile;
+use crate::format::local_file;
 use crate::partition::Partition;
 use crate::partition::cold::ColdTier;
 
@@ -50,7 +51,7 @@ impl ColdTier {
             match offload(&pin, self, &file).await {
                 Ok(()) => most_bytes = most_bytes.saturating_sub(file.summary.bytes),
                 // Its write was given up.
-                Err(_) if !file.path.exists() || partition.inner.check_writable().is_err() => {}
+                Err(_) if !local_file::exists(&file.path) || partition.inner.check_writable().is_err() => {}
                 Err(error) => {
                     tracing::warn!(%error, "a write keeps its files on disk for now");
                     *self.failed_at.lock() = Some(Instant::now());

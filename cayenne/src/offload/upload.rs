@@ -1,7 +1,9 @@
 //! Uploads one data file, with all that is needed to leave it in the store: block checksums, key filter and statistics.
 
+use std::fs::File;
+use std::io;
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,9 +17,11 @@ use crate::failpoint::Step;
 use crate::file::checked::CheckedFile;
 use crate::file::cold::{Cold, ColdObject, ColdSection, encode_entries};
 use crate::file::data_file::DataFile;
+use crate::file::file_set::CreatedFiles;
 use crate::file::statistics::{StatisticsBuilder, covered_columns};
 use crate::format::encoding::Checksum;
 use crate::format::layout;
+use crate::format::local_file::{self, LocalFile};
 use crate::keyed::reader::KeyReader;
 use crate::keys::bloom::BloomFilter;
 use crate::keys::cold::stored_hash;
@@ -62,7 +66,10 @@ pub(crate) async fn upload(pin: &PinnedVersion, tier: &ColdTier, file: &Arc<Data
     };
     inner.step(Step::Upload)?;
     let (bytes, sha256) = (file.summary.bytes, Checksum(file.sha256));
-    tier.store.put_file(&cold.object.data_key(), &file.path, bytes, sha256).await.map_err(failed)?;
+    let joined = if local_file::is_in_pieces(&file.path) { Some(join_pieces(pin, file).await?) } else { None };
+    let path = joined.as_ref().map_or(&file.path, |(path, _)| path);
+    tier.store.put_file(&cold.object.data_key(), path, bytes, sha256).await.map_err(failed)?;
+    drop(joined);
     inner.step(Step::Upload)?;
     tier.store.put(&cold.object.metadata_key(), metadata.clone()).await.map_err(failed)?;
     Ok(Uploaded { cold, metadata })
@@ -77,6 +84,26 @@ pub(crate) fn keep_metadata(dir: &Path, file: Uuid, metadata: &[u8]) -> Result<(
         made => made,
     };
     made.and_then(|()| std::fs::write(&path, metadata)).map_err(|source| Error::io("write", &path, source))
+}
+
+/// A temporary whole copy of a file that was derived before the table had a cold tier. The store checks its hash.
+async fn join_pieces(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<(PathBuf, CreatedFiles)> {
+    let file = Arc::clone(file);
+    let join = move |inner: &Arc<Inner>| {
+        // After a crash, it is an orphan like any other.
+        let name = layout::file_name(layout::new_file_id());
+        let (path, created) = (inner.dir.join(&name), CreatedFiles::of(&inner.context, vec![name]));
+        let copy = || -> io::Result<()> {
+            let (local, mut whole) = (LocalFile::open(&file.path)?, File::create_new(&path)?);
+            for piece in local.pieces() {
+                io::copy(&mut &piece.handle, &mut whole)?;
+            }
+            Ok(())
+        };
+        copy().map_err(|source| Error::io("copy", &file.path, source))?;
+        Ok((path, created))
+    };
+    pin.partition().blocking("copying a data file", join).await
 }
 
 async fn checksums(pin: &PinnedVersion, file: &Arc<DataFile>) -> Result<Vec<u8>> {

@@ -34,7 +34,7 @@ use crate::file::data_file::DataFile;
 use crate::file::file_set::FileSet;
 use crate::file::record::{FileRecord, Storage};
 use crate::file::resident::Resident;
-use crate::format::layout;
+use crate::format::{layout, local_file};
 use crate::keys::encoder::{KeyEncoder, KeyEncoding};
 use crate::keys::spec::{ConflictDetection, TableSettings};
 use crate::lookup_index::catalog::Catalog;
@@ -452,14 +452,14 @@ impl Inner {
 
     /// Whether a file on disk is there in full; answers when it was changed last. A cold file passes.
     pub(crate) fn check_length(&self, file: &DataFile) -> Result<Option<SystemTime>> {
-        match std::fs::metadata(&file.path) {
+        match local_file::metadata(&file.path) {
             _ if file.cold().is_some() => Ok(None),
-            Ok(metadata) if metadata.len() == file.summary.bytes => Ok(metadata.modified().ok()),
-            Ok(metadata) => Err(Error::FileLength {
+            Ok((found, modified)) if found == file.summary.bytes => Ok(modified),
+            Ok((found, _)) => Err(Error::FileLength {
                 place: Arc::clone(&self.place),
                 file: file.name.clone(),
                 expected: file.summary.bytes,
-                found: metadata.len(),
+                found,
             }),
             Err(source) if source.kind() == std::io::ErrorKind::NotFound => Err(self.missing(&file.name)),
             Err(source) => Err(Error::io("look at", &file.path, source)),

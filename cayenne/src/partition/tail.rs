@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 use vortex::buffer::ByteBuffer;
 
 use crate::cache::segments::{Key, Piece};
 use crate::error::Result;
 use crate::file::data_file::DataFile;
 use crate::file::tail::damaged;
+use crate::format::hash::Sha256;
 use crate::partition::{Inner, Partition};
 
 /// The bytes of a file of the tail as the metastore has them, checked. Blocks.
@@ -18,7 +18,7 @@ pub(crate) fn load(inner: &Inner, file: &DataFile) -> Result<Bytes> {
         Some(resident) => resident.bytes.clone(),
         None => inner.metastore.lock().tail_file(&file.name)?.ok_or_else(|| inner.missing(&file.name))?.into(),
     };
-    if <[u8; 32]>::from(Sha256::digest(&bytes)) != file.sha256 {
+    if Sha256::of(&bytes) != file.sha256 {
         return Err(damaged(inner, &file.name, "its SHA-256 differs from the recorded one".to_owned()));
     }
     Ok(bytes)

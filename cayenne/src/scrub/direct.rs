@@ -10,9 +10,10 @@ use nix::fcntl::{OFlag, PosixFadviseAdvice, posix_fadvise};
 /// Direct reads need their offset, length and buffer aligned to the device's blocks, which are no larger than this.
 const ALIGNMENT: usize = 4096;
 
-/// Reads a range that begins at an aligned offset. `O_DIRECT` neither uses nor displaces the pages that queries have cached.
-/// Blocks.
+/// Reads a range. `O_DIRECT` neither uses nor displaces the pages that queries have cached. Blocks.
 pub(super) fn read(path: &Path, offset: u64, length: usize, take: impl FnOnce(&[u8])) -> io::Result<()> {
+    let before = (offset % ALIGNMENT as u64) as usize;
+    let (offset, length) = (offset - before as u64, before + length);
     let padded = length.next_multiple_of(ALIGNMENT);
     let mut memory = vec![0_u8; padded + ALIGNMENT];
     let address = memory.as_ptr().addr();
@@ -27,7 +28,7 @@ pub(super) fn read(path: &Path, offset: u64, length: usize, take: impl FnOnce(&[
     if done < length {
         File::open(path)?.read_exact_at(&mut buffer[done..length], offset + done as u64)?;
     }
-    take(&buffer[..length]);
+    take(&buffer[before..length]);
     Ok(())
 }
 
@@ -47,7 +48,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (path, bytes) = (dir.path().join("f"), (0..10_001_u32).map(|n| (n % 251) as u8).collect::<Vec<u8>>());
         std::fs::write(&path, &bytes).unwrap();
-        for (offset, length) in [(0, 1), (0, 4096), (4096, 5905), (8192, 1809)] {
+        for (offset, length) in [(0, 1), (0, 4096), (4096, 5905), (8192, 1809), (5, 4096), (9000, 1001)] {
             let mut found = Vec::new();
             read(&path, offset as u64, length, |piece| found.extend_from_slice(piece)).unwrap();
             assert_eq!(found, bytes[offset..offset + length]);

@@ -12,13 +12,14 @@ use std::sync::Arc;
 
 use ancho_macros::async_trait;
 use rusqlite::ErrorCode;
-use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::file::checked::BLOCK;
 use crate::file::data_file::DataFile;
 use crate::file::tail::damaged;
+use crate::format::hash::Sha256;
+use crate::format::local_file::LocalFile;
 use crate::lookup_index::run::{Place, Run};
 use crate::metastore::Metastore;
 use crate::partition::{Inner, Partition};
@@ -191,7 +192,7 @@ impl FileScrub<'_> {
 
     async fn read_data(&self) -> Result<bool> {
         let bytes = self.file.summary.bytes;
-        let mut hasher = Sha256::new();
+        let mut hasher = Sha256::default();
         if self.file.in_tail {
             if !self.admit(bytes).await {
                 return Ok(false);
@@ -199,7 +200,7 @@ impl FileScrub<'_> {
             let read = |inner: &Inner, file: &DataFile| {
                 uncached(inner, |metastore| metastore.tail_file(&file.name))?.ok_or_else(|| inner.missing(&file.name))
             };
-            hasher.update(self.blocking(read).await?);
+            hasher.update(&self.blocking(read).await?);
         } else {
             for start in (0..bytes).step_by(STRIDE as usize) {
                 let length = STRIDE.min(bytes - start);
@@ -208,14 +209,17 @@ impl FileScrub<'_> {
                 }
                 let read = move |inner: &Inner, file: &DataFile| {
                     inner.check_length(file)?;
-                    direct::read(&file.path, start, length as usize, |piece| hasher.update(piece))
-                        .map_err(|source| Error::io("read", &file.path, source))?;
+                    let failed = |source| Error::io("read", &file.path, source);
+                    let local = LocalFile::open(&file.path).map_err(failed)?;
+                    for (piece, offset, length) in local.locate(start, length as usize) {
+                        direct::read(&piece.path, offset, length, |bytes| hasher.update(bytes)).map_err(failed)?;
+                    }
                     Ok(hasher)
                 };
                 hasher = self.blocking(read).await?;
             }
         }
-        if <[u8; 32]>::from(hasher.finalize()) != self.file.sha256 {
+        if hasher.finish() != self.file.sha256 {
             let detail = "its SHA-256 differs from the recorded one".to_owned();
             return Err(damaged(&self.partition.inner, &self.file.name, detail));
         }

@@ -24,11 +24,12 @@ use uuid::Uuid;
 use super::install::InstallOptions;
 use super::source::FileSource;
 use crate::error::{Error, Place, Result};
-use crate::file::checked::{BlockSums, FileHasher};
 use crate::file::resident::{Charge, Resident};
 use crate::format::encoding::Checksum;
+use crate::format::hash::{BlockSums, FileHasher};
 use crate::format::layout;
 use crate::format::layout::{PARTIAL, remove_partial};
+use crate::format::local_file::{self, LocalFile};
 use crate::format::sink::hash_file;
 use crate::manifest::partition::ManifestFile;
 use crate::partition::InMemory;
@@ -251,7 +252,7 @@ async fn read(
 }
 
 fn is_whole(path: &Path, file: &ManifestFile) -> bool {
-    let length = fs::metadata(path).is_ok_and(|metadata| metadata.len() == file.bytes);
+    let length = local_file::metadata(path).is_ok_and(|(found, _)| found == file.bytes);
     length && hash_file(path).is_ok_and(|digest| digest.sha256 == file.sha256.0)
 }
 
@@ -265,7 +266,7 @@ fn take_over(older: Option<&Path>, dir: &Path, file: &ManifestFile) -> Result<bo
     let target = dir.join(file.name());
     layout::remove_file(&target)?;
     // Another file system is no fault: the file is fetched then.
-    Ok(fs::hard_link(&source, &target).is_ok())
+    Ok(LocalFile::open(&source).and_then(|local| local.link(&target)).is_ok())
 }
 
 fn died(place: &Arc<Place>, error: &tokio::task::JoinError) -> Error {

@@ -22,7 +22,7 @@ use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
 use crate::file::record::Storage;
 use crate::format::encoding::{Blob, Checksum};
-use crate::format::layout;
+use crate::format::{layout, local_file};
 use crate::manifest::partition::ManifestFile;
 use crate::metastore::Metastore;
 use crate::partition::read::read_file;
@@ -69,8 +69,8 @@ impl Repair {
         let place = Arc::new(Place { table: identity.table, partition: identity.partition });
         let mut repairs = Vec::new();
         for record in records.iter().filter(|record| matches!(record.storage, Storage::File)) {
-            let is_corrupt = match fs::metadata(dir.join(&record.path)) {
-                Ok(found) => found.len() != record.summary.bytes,
+            let is_corrupt = match local_file::metadata(&dir.join(&record.path)) {
+                Ok((found, _)) => found != record.summary.bytes,
                 Err(error) => error.kind() == io::ErrorKind::NotFound,
             };
             if let Some(id) = layout::file_id(&record.path).filter(|_| is_corrupt) {
@@ -172,7 +172,8 @@ fn move_into_place(scratch: &Path, dir: &Path, id: Uuid) -> Result<()> {
     create_directory(&dir.join(layout::FILES))?;
     let name = layout::file_name(id);
     fs::rename(scratch.join(&name), dir.join(&name))
-        .map_err(|source| Error::io("move into place", dir.join(&name), source))
+        .map_err(|source| Error::io("move into place", dir.join(&name), source))?;
+    layout::remove_pieces(&dir.join(&name))
 }
 
 /// The directory of files may be new too.

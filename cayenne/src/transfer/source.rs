@@ -1,16 +1,15 @@
 //! Where the bytes of data files come from.
 
 use std::fmt::Debug;
-use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use ancho_macros::async_trait;
 use bytes::Bytes;
 
+use crate::format::local_file::LocalFile;
 use crate::manifest::partition::ManifestFile;
 use crate::manifest::run::ManifestRun;
 use crate::partition::pin::PinnedVersion;
@@ -63,7 +62,7 @@ impl FileSource for PinnedVersion {
 pub(super) async fn read_range(path: PathBuf, range: Range<u64>) -> io::Result<Bytes> {
     let read = move || -> io::Result<Bytes> {
         let mut bytes = vec![0; length(&range)?];
-        File::open(path)?.read_exact_at(&mut bytes, range.start)?;
+        LocalFile::open(&path)?.read_exact_at(&mut bytes, range.start)?;
         Ok(Bytes::from(bytes))
     };
     tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?

@@ -238,6 +238,7 @@ pub(super) fn record_of(
     let columns = columns_of(&file.statistics, schema)?;
     Ok(FileRecord {
         sums: None,
+        base: None,
         fills_budget: false,
         schema_id: schema.id,
         path: file.name(),

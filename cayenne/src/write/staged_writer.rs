@@ -48,6 +48,8 @@ pub struct StagedWriter {
     /// In a table that keeps one row per key.
     keys: Option<KeyedRows>,
     updates: Option<Box<Updates>>,
+    /// See [`expect_copies`](Self::expect_copies).
+    is_copied: bool,
     /// Last, so that the files go before the id is free again.
     _reserved: ReservedId,
 }
@@ -154,6 +156,7 @@ impl Partition {
             deletes: BTreeMap::new(),
             keys,
             updates: None,
+            is_copied: false,
             _reserved,
         })
     }
@@ -331,8 +334,19 @@ impl StagedWriter {
         while self.has_due_update(true) {
             Box::pin(self.write_update(true)).await?;
         }
-        let Self { partition, write_id, mode, base_version, files, complete, deletes, mut keys, updates, _reserved } =
-            self;
+        let Self {
+            partition,
+            write_id,
+            mode,
+            base_version,
+            files,
+            complete,
+            deletes,
+            mut keys,
+            updates,
+            _reserved,
+            ..
+        } = self;
         let finished = files.finish().await?;
         let deletes: Deletes =
             deletes.into_iter().map(|(file, positions)| (file, DeletionVector::new(positions))).collect();

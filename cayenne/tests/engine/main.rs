@@ -41,6 +41,7 @@ mod resources;
 mod roundtrip;
 mod same_rows;
 mod scrub;
+mod shared_bases;
 mod small_writes;
 mod statistics;
 mod table_order;

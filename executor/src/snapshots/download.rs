@@ -1,4 +1,5 @@
-//! A temporary local copy of a cold file. Snapshots and journals have their own copies, so that no clean-up depends on another.
+//! A temporary whole copy of a file that is cold or in pieces. Snapshots and journals have their own copies, so that no clean-up
+//! depends on another.
 use std::{
     fs::{self, File},
     io::Write,

@@ -29,13 +29,15 @@ pub(crate) async fn upload_files(
         let object =
             StoredObject { key: names::file(folder, file.id), bytes: file.bytes, sha256: file.sha256.to_string() };
         if file.bytes > LARGEST_TAIL_FILE {
-            let written = store.write_file(&object, dir.join(file.name())).await;
-            // Asked afterwards, since it may go cold at any time.
-            if written.is_err() && source.is_cold(file) {
+            let needs_copy = file.is_in_pieces(dir)
+                || match store.write_file(&object, dir.join(file.name())).await {
+                    // Asked afterwards, since it may go cold at any time.
+                    Err(_) if source.is_cold(file) => true,
+                    written => written.map(|()| false)?,
+                };
+            if needs_copy {
                 let download = Download::of(source, dir, file).await?;
                 store.write_file(&object, download.0.clone()).await?;
-            } else {
-                written?;
             }
         } else {
             // It may have no file of its own.

@@ -1,56 +1,54 @@
-//! Derived files: the rows of a stored file at the same positions, with some columns encoded anew and the others copied.
+//! Derived files: the rows of a stored file at the same positions, with some columns encoded anew.
+//!
+//! The others stay in a [base](super::base) that it shares with the stored file, or are copied.
 
-use std::fs::File;
-use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use arrow::record_batch::RecordBatch;
-use bytes::Bytes;
-use futures::future::{BoxFuture, try_join};
+use futures::future::try_join;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 use vortex::array::ArrayRef;
-use vortex::buffer::ByteBuffer;
 use vortex::error::vortex_err;
-use vortex::file::{DeserializeStep, Footer};
 
 use super::FileSet;
+use super::base::Base;
 use crate::error::{Error, Result};
-use crate::failpoint::Step;
 use crate::file::context::FileContext;
 use crate::file::data_file::DataFile;
 use crate::file::encoder_memory;
 use crate::file::index_collector::Collector;
 use crate::file::late_timestamps::IntegerColumns;
+use crate::file::new_file::{self, ReadBytes, read_footer};
 use crate::file::record::{FileRecord, Storage};
 use crate::file::statistics::Entry;
 use crate::file::statistics::derived::DerivedStatistics;
-use crate::file::writer::{begin_column, file_dtype, to_vortex, verify_on_disk, vortex_error};
+use crate::file::writer::{begin_column, file_dtype, to_vortex, vortex_error};
+use crate::format::hash::FileHasher;
 use crate::format::layout;
 use crate::format::null_values::zeros_under_nulls;
-use crate::format::session::{bounded_write_session, plain_strategy, read_session, write_strategy};
-use crate::format::sink::{DiskFile, HashingSink};
+use crate::format::session::{bounded_write_session, plain_strategy, write_strategy};
+use crate::format::sink::HashingSink;
 use crate::format::splice::{Splice, StoredColumns};
 use crate::lookup_index::definition::Definition;
 use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
 use crate::stats::{DataSummary, SummaryBuilder};
 
-/// Read from the end of a file for its footer.
-const END_BYTES: u64 = 64 << 10;
 /// Copied at a time.
-const COPIED_BYTES: u64 = 2 << 20;
-
-/// Gives checked bytes of the former file.
-pub(crate) type ReadBytes = Box<dyn Fn(Range<u64>) -> BoxFuture<'static, Result<Bytes>> + Send + Sync>;
+pub(super) const COPIED_BYTES: u64 = 2 << 20;
 
 /// What a derived file is made of. Columns are those of the write.
 pub(crate) struct Derivation {
     pub(crate) former: Arc<DataFile>,
+    /// Gives its bytes, checked.
     pub(crate) read: ReadBytes,
+    /// The new file may be in pieces.
+    pub(crate) may_share: bool,
     /// The columns that are not copied, in order.
     pub(crate) encoded: Vec<usize>,
     /// Those that hold timestamps as integers, by their place among them.
@@ -96,21 +94,6 @@ impl Derivation {
             }
         }
         columns
-    }
-
-    async fn footer(&self, context: &FileContext) -> Result<Footer> {
-        let failed = |source| vortex_error(context, "read", &self.former.name, source);
-        let size = self.former.summary.bytes;
-        let end = (self.read)(size.saturating_sub(END_BYTES)..size).await?;
-        let mut parser = Footer::deserializer(ByteBuffer::from(end), read_session().clone()).with_size(size);
-        loop {
-            let range = match parser.deserialize().map_err(failed)? {
-                DeserializeStep::NeedMoreData { offset, len } => offset..offset + len as u64,
-                DeserializeStep::Done(footer) if footer.row_count() == self.former.summary.rows => return Ok(footer),
-                _ => return Err(failed(vortex_err!("its footer does not count {} rows", self.former.summary.rows))),
-            };
-            parser.prefix_data(ByteBuffer::from((self.read)(range).await?));
-        }
     }
 }
 
@@ -172,12 +155,15 @@ impl FileSet {
         let (context, schema) = (Arc::clone(&self.context), Arc::clone(&self.schema));
         let names: Vec<&str> = schema.stored.fields().iter().map(|field| field.name().as_str()).collect();
         let copied: Vec<&str> = (0..names.len()).filter(|at| !from.encoded.contains(at)).map(|at| names[at]).collect();
-        let stored = StoredColumns::of(&from.footer(&context).await?, &copied);
+        let footer = read_footer(&context, &from.former.name, &from.former.summary, &from.read).await?;
+        let stored = StoredColumns::of(&footer, &copied);
         let Some(stored) = stored.map_err(|source| vortex_error(&context, "read", &from.former.name, source))? else {
             return Ok(None);
         };
-        let id = layout::new_file_id_sampled_as(from.former.id);
-        let name = layout::file_name(id);
+        context.check_space()?;
+        let base = Base::of(&context, &from, &stored).await?;
+        let (id, path, hasher) = self.place(from.former.id, base);
+        let (name, base) = (layout::file_name(id), layout::has_base(id).then(|| Arc::new(hasher.state().clone())));
         let failed = |source| vortex_error(&context, "write", &name, source);
         let mut intake = self.intake(&from, id)?;
         let _memory = match &self.pool {
@@ -192,7 +178,7 @@ impl FileSet {
                 write_strategy(&dtype, self.options.compression, light, begin_column(&context))
             }
         };
-        let sink = self.create_file(&name)?;
+        let sink = new_file::create(&context, (path.as_path(), None), hasher, Arc::default())?;
         let (sender, mut receiver) = mpsc::channel::<ArrayRef>(1);
         let arrays = stream::poll_fn(move |task| receiver.poll_recv(task)).boxed();
         let encoding = Splice::encode(sink, &stored, (strategy, bounded_write_session()), (dtype, arrays));
@@ -202,8 +188,8 @@ impl FileSet {
         if file.rows() != rows {
             return Err(failed(vortex_err!("it has {} rows instead of {}", file.rows(), rows)));
         }
-        for run in stored.runs() {
-            let bytes = file.begin_run(run).await.map_err(failed)?;
+        for run in file.runs(&stored) {
+            let bytes = file.begin_run(&run).await.map_err(failed)?;
             for start in bytes.clone().step_by(COPIED_BYTES as usize) {
                 let piece = (from.read)(start..bytes.end.min(start + COPIED_BYTES)).await?;
                 file.append(piece).await.map_err(failed)?;
@@ -221,6 +207,7 @@ impl FileSet {
             path: name.clone(),
             sha256: [0; 32],
             sums: None,
+            base,
             fills_budget: from.former.fills_budget,
             storage: Storage::File,
             summary,
@@ -234,6 +221,22 @@ impl FileSet {
         };
         self.unsynced = Some(Unsynced { sink, record });
         Ok(Some(id))
+    }
+
+    /// The ID of a file that is derived from `former`, where its bytes go, and the hasher of those before them.
+    fn place(&mut self, former: Uuid, base: Option<Base>) -> (Uuid, PathBuf, FileHasher) {
+        let id = layout::new_file_id_sampled_as(former);
+        if let Some(base) = base {
+            let name = layout::file_name(layout::with_base(id));
+            let [link, suffix] = layout::pieces(&self.context.dir.join(&name));
+            // It fails on a file system without hard links, and if the former file has gone cold meanwhile.
+            if std::fs::hard_link(&base.path, link).is_ok() {
+                self.created.add(name);
+                return (layout::with_base(id), suffix, base.hasher);
+            }
+        }
+        self.created.add(layout::file_name(id));
+        (id, self.context.dir.join(layout::file_name(id)), FileHasher::default())
     }
 
     fn intake(&mut self, from: &Derivation, file: Uuid) -> Result<Intake> {
@@ -255,44 +258,13 @@ impl FileSet {
         })
     }
 
-    /// Makes an empty file on disk.
-    pub(super) fn create_file(&mut self, name: &str) -> Result<HashingSink> {
-        self.context.check_space()?;
-        self.context.step(Step::CreateFile)?;
-        let path = self.context.dir.join(name);
-        let file = File::create_new(&path).map_err(|source| Error::io("create", &path, source))?;
-        self.created.add(name.to_owned());
-        self.context.step(Step::FileCreated)?;
-        let hook = Arc::clone(&self.context);
-        let before_write = move || hook.step(Step::WriteBytes).map_err(std::io::Error::other);
-        Ok(HashingSink::new(Box::new(DiskFile::new(file)), Arc::default(), before_write))
-    }
-
     /// Syncs the last derived file and checks it. That is mostly waiting for the disk.
     pub(crate) async fn sync_derived(&mut self) -> Result<()> {
         self.check_whole()?;
         let Some(Unsynced { sink, record }) = self.unsynced.take() else { return Ok(()) };
         self.broken = true;
-        self.derived.push(synced(&self.context, sink, record).await?);
+        self.derived.push(new_file::complete(&self.context, sink, record).await?);
         self.broken = false;
         Ok(())
     }
-}
-
-/// Makes a written file durable, reads it back, and completes its record.
-pub(super) async fn synced(
-    context: &Arc<FileContext>,
-    sink: HashingSink,
-    mut record: FileRecord,
-) -> Result<FileRecord> {
-    let (hook, path) = (Arc::clone(context), context.dir.join(&record.path));
-    let syncing = tokio::task::spawn_blocking(move || {
-        hook.step(Step::SyncFile)?;
-        sink.sync().map_err(|source| Error::io("sync", path, source))
-    });
-    let (digest, crc) = syncing.await.map_err(|error| context.died("syncing a data file", error))??;
-    (record.sha256, record.summary.bytes) = (digest.sha256, digest.bytes);
-    context.step(Step::VerifyFile)?;
-    record.sums = Some(verify_on_disk(context, &record, crc).await?);
-    Ok(record)
 }

@@ -9,12 +9,13 @@ use uuid::Uuid;
 use vortex::io::VortexWrite;
 
 use super::FileSet;
-use super::derived::synced;
 use crate::cache::column_block::ZONE_ROWS;
 use crate::error::{Error, Result};
+use crate::file::new_file;
 use crate::file::record::{FileRecord, Storage};
 use crate::file::sizes::detached;
 use crate::file::tail;
+use crate::format::hash::FileHasher;
 use crate::options::maintenance::DeltaEncoding;
 
 /// The most bytes of rows that stay uncompressed.
@@ -40,8 +41,11 @@ impl FileSet {
         let context = Arc::clone(&self.context);
         let encoded = tail::encode_flat(&context, &self.schema, (id, self.write_id), &own, 2 * FLAT_BYTES)?;
         let Some((record, bytes)) = encoded else { return Ok(None) };
-        let mut sink = self.create_file(&record.path)?;
-        sink.write_all(bytes).await.map_err(|source| Error::io("write", context.dir.join(&record.path), source))?;
-        synced(&context, sink, FileRecord { storage: Storage::File, ..record }).await.map(Some)
+        let path = context.dir.join(&record.path);
+        context.check_space()?;
+        self.created.add(record.path.clone());
+        let mut sink = new_file::create(&context, (path.as_path(), None), FileHasher::default(), Arc::default())?;
+        sink.write_all(bytes).await.map_err(|source| Error::io("write", &path, source))?;
+        new_file::complete(&context, sink, FileRecord { storage: Storage::File, ..record }).await.map(Some)
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! The values are collected by file. Then the file is derived, or else its updated rows are completed and added like new ones.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array, UInt64Array};
 use arrow::compute::take;
@@ -19,15 +19,18 @@ use uuid::Uuid;
 use super::StagedWriter;
 use crate::error::{Error, Result};
 use crate::file::data_file::{DataFile, Origin};
+use crate::file::file_set::base::UNUSED_ONE_IN;
 use crate::file::file_set::check_batch;
-use crate::file::file_set::derived::{Derivation, ReadBytes, knows_timestamps};
+use crate::file::file_set::derived::{Derivation, knows_timestamps};
 use crate::file::late_timestamps::IntegerColumns;
+use crate::file::new_file::ReadBytes;
 use crate::file::sizes::{detached, row_bytes};
 use crate::file::statistics::derived::copied_names;
 use crate::file::statistics::{Entry, MIN_ROWS};
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::layout;
-use crate::format::row_id::{self, FILE_COLUMN, ROW_COLUMN};
+use crate::format::local_file::MIN_BASE_BYTES;
+use crate::format::row_id::{self, FILE_COLUMN, NamedRows, ROW_COLUMN};
 use crate::keyed::rows::KeyedRows;
 use crate::lookup_index::definition::definitions;
 use crate::partition::pin::PinnedVersion;
@@ -43,6 +46,8 @@ use crate::write::updated_rows::updated_rows;
 
 /// Copying a value is taken to cost this many times less than decoding and encoding it.
 const COPY_ADVANTAGE: u64 = 16;
+/// A completed row is taken to be written so many times: by the update, and then by compaction.
+const COMPLETED_ROW_WRITES: u64 = 4;
 /// A file of its own is taken to cost as much as encoding so many bytes.
 const FILE_COST: u64 = 64 << 10;
 /// How often a transaction's statement looks whether it may go on.
@@ -55,9 +60,13 @@ pub(super) struct Updates {
     /// Those columns, and the positions.
     piece_schema: SchemaRef,
     may_carry: bool,
+    /// Nobody is about to copy or compare all bytes of a new file.
+    stays_local: bool,
     assigns_key: bool,
     assigns_time: bool,
     waiting: BTreeMap<Uuid, Waiting>,
+    /// Those of them whose values need not wait, or cannot be spilled.
+    ready: BTreeSet<Uuid>,
     spill: Option<Spill>,
     /// All that came. As many must be written.
     rows: u64,
@@ -95,17 +104,20 @@ impl Waiting {
 }
 
 impl Updates {
-    fn new(inner: &Inner, schema: &TableSchema, columns: Vec<usize>, may_carry: bool) -> Result<Self> {
+    fn new(inner: &Inner, schema: &TableSchema, columns: Vec<usize>, may_carry: bool, is_copied: bool) -> Result<Self> {
+        let is_compared = inner.large_files_kept.read().is_some_and(|until| Instant::now() < until);
         let spec = inner.keyed.as_ref().map(|keyed| keyed.spec(schema)).transpose()?;
         let mut fields: Vec<Field> = columns.iter().map(|column| schema.logical.field(*column).clone()).collect();
         fields.push(Field::new(ROW_COLUMN, DataType::UInt32, false));
         Ok(Self {
             piece_schema: Arc::new(Schema::new(fields)),
             may_carry,
+            stays_local: !is_copied && !is_compared && inner.cold_tier().is_none(),
             assigns_key: spec.as_ref().is_some_and(|spec| spec.columns.iter().any(|key| columns.contains(key))),
             assigns_time: spec.and_then(|spec| spec.time).is_some_and(|time| columns.contains(&time)),
             columns,
             waiting: BTreeMap::new(),
+            ready: BTreeSet::new(),
             spill: None,
             rows: 0,
             derived: Vec::new(),
@@ -125,9 +137,16 @@ impl Updates {
         if self.assigns_key || file.in_tail || file.cold().is_some() {
             return false;
         }
-        let all = row_bytes(schema, None) as u64;
-        let encoded = row_bytes(schema, Some(self.encoded_columns(waiting).as_slice())) as u64;
-        let cost = file.summary.rows * (encoded * COPY_ADVANTAGE + (all - encoded)) / COPY_ADVANTAGE + FILE_COST;
+        let bytes = |columns: &[usize]| row_bytes(schema, Some(columns)) as u64;
+        let (all, encoded) = (row_bytes(schema, None) as u64, bytes(&self.encoded_columns(waiting)));
+        let mut cost = file.summary.rows * (encoded * COPY_ADVANTAGE + (all - encoded)) / COPY_ADVANTAGE + FILE_COST;
+        if self.stays_local && file.summary.bytes >= MIN_BASE_BYTES && encoded * UNUSED_ONE_IN <= all {
+            // The other columns will stay in a base. Indexes are built again, for all rows.
+            let indexes = definitions(&waiting.pin.inner().tuning().indexes, waiting.schema());
+            let indexed: u64 = indexes.iter().map(|index| bytes(&index.columns)).sum();
+            let sharing = (file.summary.rows * encoded + FILE_COST) / COMPLETED_ROW_WRITES;
+            cost = cost.min(sharing + file.summary.rows * indexed);
+        }
         if waiting.rows * all < cost {
             return false;
         }
@@ -135,12 +154,9 @@ impl Updates {
         waiting.rows * 2 >= waiting.live || (self.may_carry && waiting.pin.inner().state.lock().can_carry(file.id))
     }
 
-    /// A file that is to be written now. Before the end, only one whose values need not wait, or cannot be spilled.
+    /// A file that is to be written now. Before the end, only one that is ready.
     fn due(&self, is_last: bool) -> Option<Uuid> {
-        let is_due = |waiting: &Waiting| {
-            is_last || waiting.pin.inner().in_memory() || (waiting.rows >= waiting.live && self.derives(waiting))
-        };
-        self.waiting.iter().find(|(_, waiting)| is_due(waiting)).map(|(file, _)| *file)
+        if is_last { self.waiting.keys().next().copied() } else { self.ready.first().copied() }
     }
 
     /// Hides the rows of derived files that were not updated. False if the write has other rows or deletes keys, or has lost
@@ -175,6 +191,12 @@ impl Updates {
 
 #[doc(hidden)]
 impl StagedWriter {
+    /// Says, before the first update, that the write's files go to a replica or a journal. Those get a derived file whole, so
+    /// it takes more updated rows for one to pay.
+    pub fn expect_copies(&mut self) {
+        self.is_copied = true;
+    }
+
     /// Gives new values to the rows that [`FILE_COLUMN`] and [`ROW_COLUMN`] of a batch name. Its other columns are the same
     /// ones of the table in every call. The write may also delete rows by position, but can neither add rows nor delete keys.
     /// With `may_carry`, it may conflict with deletes of other rows, unless it or they are a transaction's.
@@ -189,26 +211,28 @@ impl StagedWriter {
         let failed = |source| Error::Arrow { action: "cannot take in updated columns", source };
         let (columns, values) = assigned_columns(&inner, &schema, batch)?;
         if self.updates.is_none() {
-            self.updates = Some(Box::new(Updates::new(&inner, &schema, columns.clone(), may_carry)?));
+            self.updates = Some(Box::new(Updates::new(&inner, &schema, columns.clone(), may_carry, self.is_copied)?));
             self.files.allow_flat_file();
         }
         let Some(updates) = self.updates.as_mut().filter(|updates| updates.columns == columns) else {
             return Err(invalid(format!("write {} has updated other columns before", self.write_id)));
         };
-        let by_file = row_id::rows_by_file(batch).map_err(invalid)?;
-        let places = if by_file.len() > 1 { places_by_file(batch).map_err(invalid)? } else { BTreeMap::new() };
+        let by_file = row_id::named_rows(batch).map_err(invalid)?;
+        let is_split = by_file.len() > 1;
         updates.rows += batch.num_rows() as u64;
         let piece_schema = Arc::clone(&updates.piece_schema);
         let mut taken = 0;
-        for (file, positions) in by_file {
+        for (file, NamedRows { positions, places }) in by_file {
             let rows = self.delete_rows(file, positions.iter().copied())?;
             taken += rows;
             if rows < positions.len() as u64 {
                 continue;
             }
-            let mut piece = match places.get(&file) {
-                Some(places) => rows_at(&values, &UInt64Array::from(places.clone())).map_err(failed)?,
-                None => values.clone(),
+            let mut piece = match is_split {
+                true => {
+                    rows_at(&values, &UInt64Array::from_iter_values(places.into_iter().flatten())).map_err(failed)?
+                }
+                false => values.clone(),
             };
             // Files end before their positions need more bits.
             piece.push(Arc::new(UInt32Array::from_iter_values(positions.iter().map(|position| *position as u32))));
@@ -244,6 +268,9 @@ impl StagedWriter {
         waiting.rows += piece.num_rows() as u64;
         waiting.held_bytes += piece.get_array_memory_size();
         waiting.pieces.push(Piece::Held(piece));
+        if inner.in_memory() || (waiting.rows >= waiting.live && updates.derives(&updates.waiting[&file])) {
+            updates.ready.insert(file);
+        }
         Ok(())
     }
 
@@ -292,6 +319,7 @@ impl StagedWriter {
         let Some(mut waiting) = updates.due(is_last).and_then(|file| updates.waiting.remove(&file)) else {
             return Ok(());
         };
+        updates.ready.remove(&waiting.file().id);
         let (columns, encoded) = (updates.columns.clone(), updates.encoded_columns(&waiting));
         let mut derives = updates.derives(&waiting);
         while !waiting.pieces.is_empty() {
@@ -338,7 +366,10 @@ impl StagedWriter {
         let indexes = definitions(&self.partition.inner.tuning().indexes, schema);
         let read = reader(self.partition.clone(), Arc::clone(&former));
         let positions = all_rows(&former);
-        let from = Derivation { former, read, encoded, integers, indexes, statistics };
+        // The cold tier uploads whole files, also from a full disk.
+        let inner = &self.partition.inner;
+        let may_share = inner.cold_tier().is_none() && !inner.damage.lock().contains(&former.id);
+        let from = Derivation { former, read, may_share, encoded, integers, indexes, statistics };
         let rows = updated_rows(&waiting.pin, (positions, &from.decoded()), (assigned, columns))?;
         Box::pin(self.files.derive(from, rows)).await
     }
@@ -428,14 +459,6 @@ fn assigned_columns(inner: &Inner, schema: &TableSchema, batch: &RecordBatch) ->
     let values = values.columns().iter().zip(declared.logical.fields());
     let values = values.map(|(values, field)| relabel(values, field.data_type()));
     Ok((columns, values.collect::<std::result::Result<_, _>>().map_err(failed)?))
-}
-
-/// Where in the batch the rows of each file are.
-fn places_by_file(batch: &RecordBatch) -> std::result::Result<BTreeMap<Uuid, Vec<u64>>, String> {
-    let places: ArrayRef = Arc::new(UInt64Array::from_iter_values(0..batch.num_rows() as u64));
-    let files = batch.column_by_name(FILE_COLUMN).map(|files| (FILE_COLUMN, Arc::clone(files)));
-    let numbered = RecordBatch::try_from_iter(files.into_iter().chain([(ROW_COLUMN, places)]));
-    row_id::rows_by_file(&numbered.map_err(|error| error.to_string())?)
 }
 
 /// With strings of their own, so that each piece is counted and spilled alone.

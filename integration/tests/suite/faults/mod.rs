@@ -12,6 +12,7 @@ mod replicas;
 mod scrub;
 mod serializable;
 mod series;
+mod shared_bases;
 mod source_writes;
 
 use std::{fs, path::Path, time::Duration};
