@@ -1,7 +1,10 @@
 //! The task that writes one partition's part of one write, and the bounded channel that leads to it.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    plan::changes::UpdateForm,
+};
 use arrow::array::RecordBatch;
 use cayenne::{Partition, TransactionPart};
 use tokio::{
@@ -22,6 +25,7 @@ const WAITING_BATCHES: usize = 1;
 enum Message {
     Rows { sender: String, batch: RecordBatch, bytes: usize },
     Deletes(RecordBatch),
+    Updates(UpdateForm, RecordBatch),
     Finish(Option<TransactionPart>),
 }
 
@@ -88,6 +92,11 @@ impl FeedSender {
         self.hand_on(Message::Deletes(names)).await
     }
 
+    /// The same for new values of stored rows.
+    pub(super) async fn update(&self, form: UpdateForm, batch: RecordBatch) -> bool {
+        self.hand_on(Message::Updates(form, batch)).await
+    }
+
     /// Hands a sender's rows of about `bytes` on; waits while the writer is behind. `false` when the writer has ended.
     pub(super) async fn send(&self, sender: &str, batch: RecordBatch, bytes: usize) -> bool {
         self.hand_on(Message::Rows { sender: sender.to_owned(), batch, bytes }).await
@@ -128,6 +137,11 @@ async fn run(
                 biased;
                 () = write.cancel.cancelled() => return given_up(),
                 taken = part.take_in(&sender, batch, bytes) => taken?,
+            },
+            Some(Message::Updates(update, batch)) => tokio::select! {
+                biased;
+                () = write.cancel.cancelled() => return given_up(),
+                taken = Box::pin(part.update(update, batch)) => taken?,
             },
             Some(Message::Deletes(names)) => part.delete(&names)?,
             Some(Message::Finish(within)) => loop {

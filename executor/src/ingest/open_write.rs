@@ -80,6 +80,8 @@ pub(super) struct WriteForm {
     pub(super) id: WriteId,
     pub(super) mode: WriteMode,
     pub(super) options: WriteOptions,
+    /// Its files go to a replica or a journal.
+    pub(super) is_copied: bool,
 }
 
 /// What sealing takes out of a part.
@@ -201,7 +203,8 @@ impl OpenWrite {
         };
         // What replaces all rows is there to stay.
         let tail_bytes = if self.scope.overwrite { 0 } else { options.tail_bytes };
-        let form = WriteForm { id: self.id, mode, options: WriteOptions { key_rule, tail_bytes, ..options } };
+        let options = WriteOptions { key_rule, tail_bytes, ..options };
+        let form = WriteForm { id: self.id, mode, options, is_copied: false };
         let part = state.parts.entry(partition).or_insert_with(|| Part {
             epoch,
             place: place.to_owned(),

@@ -73,8 +73,11 @@ impl PartWriter {
     ) -> Result<Self> {
         let doing = format!("staging write {}", form.id);
         let base_version = partition.version();
-        let writer =
+        let mut writer =
             partition.begin_new_write(form.id.0, form.mode, form.options).map_err(|e| fault(partition, &doing, e))?;
+        if form.is_copied {
+            writer.expect_copies();
+        }
         Ok(Self {
             table: partition.identity().table.clone(),
             doing,
@@ -105,9 +108,6 @@ impl PartWriter {
 
     /// Takes in a sender's rows of about `bytes`. May wait for a file to be opened.
     pub(super) async fn take_in(&mut self, sender: &str, batch: RecordBatch, bytes: usize) -> Result<()> {
-        if is_update(&batch) {
-            return Box::pin(self.update(batch)).await;
-        }
         // Rows have the columns of the table as the sender knows it, which may be older or newer than what is here.
         if !same_types(&batch, &self.schema) {
             return Err(self.other_columns());
@@ -264,11 +264,6 @@ impl PartWriter {
         }
         Ok(())
     }
-}
-
-/// Whether a batch of rows has new values for stored ones, from cluster version 4 on. Each counts as a row and as a delete.
-pub(super) fn is_update(rows: &RecordBatch) -> bool {
-    rows.column_by_name(cayenne::FILE_COLUMN).is_some()
 }
 
 /// What the engine says, unless the reason is that the partition was made anew with other columns.

@@ -7,7 +7,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, TableId},
-    plan::changes::KeyRule,
+    plan::changes::{KeyRule, UpdateForm},
 };
 use ancho_proto::v1::{self as proto, stage_request::Body};
 use tonic::Streaming;
@@ -15,8 +15,7 @@ use tonic::Streaming;
 use super::{
     Ingest, decode,
     feed::{Feed, FeedSender},
-    open_write::{OpenWrite, Received, WriteScope},
-    part_writer::is_update,
+    open_write::{OpenWrite, Received, WriteForm, WriteScope},
 };
 use crate::ids::write_id;
 
@@ -134,11 +133,13 @@ impl Ingest {
                 continue;
             }
             self.host.cluster().check_storable(&rows)?;
+            let update = UpdateForm::of(rows.schema_ref().fields());
             let (taken, received) = if batch.deletes {
                 (route.feed.delete(rows).await, Received { rows: 0, deletes: count })
+            } else if let Some(form) = update {
+                (route.feed.update(form, rows).await, Received { rows: count, deletes: count })
             } else {
-                let deletes = if is_update(&rows) { count } else { 0 };
-                (route.feed.send(sender, rows, bytes).await, Received { rows: count, deletes })
+                (route.feed.send(sender, rows, bytes).await, Received { rows: count, deletes: 0 })
             };
             if !taken {
                 return Err(fault_of(write));
@@ -163,6 +164,7 @@ impl Ingest {
         }
         write.feed(partition, epoch, &assignment.place(), assignment.write_options, |write, form| {
             let turns = write.turns(assignment.tuning.write_concurrency.min(self.streams));
+            let form = WriteForm { is_copied: assignment.is_protected(), ..form };
             Feed::start(write, stored, form, &self.encoders, turns)
         })
     }

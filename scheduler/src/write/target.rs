@@ -9,7 +9,7 @@ use ancho_common::{
     ids::{TableId, WriteId},
     partition::PartitionSpec,
     plan::{
-        changes::{CARRY_COLUMN, WriteForm},
+        changes::{UpdateForm, WriteForm},
         router::Route,
         row_checks::RowChecks,
         row_ids::PARTITION_COLUMN,
@@ -24,7 +24,7 @@ use ancho_control::{
     state::{ClusterState, Partition, Table, read_only},
 };
 use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use arrow::datatypes::{FieldRef, Schema};
 use datafusion::{
     common::{
         DFSchema,
@@ -182,14 +182,12 @@ pub(crate) fn planned(
 /// The target as the senders of an update of some columns have it; `None` for another write. Its rows stay in their partitions.
 pub(super) fn narrowed(target: &WriteTarget, input: &LogicalPlan) -> Result<Option<Arc<WriteTarget>>> {
     let given = input.schema().fields();
-    if target.form != WriteForm::Changes || given.find(CARRY_COLUMN).is_none() {
-        return Ok(None);
-    }
+    let Some(form) = UpdateForm::of(given).filter(|_| target.form == WriteForm::Changes) else { return Ok(None) };
     let mut fields = Vec::new();
-    for field in given.iter().take_while(|field| field.name() != PARTITION_COLUMN) {
-        fields.push(match field.name().as_str() {
-            CARRY_COLUMN => Field::new(CARRY_COLUMN, DataType::Boolean, false),
-            name => target.schema.field_with_name(name)?.clone(),
+    for (place, field) in given.iter().take_while(|field| field.name() != PARTITION_COLUMN).enumerate() {
+        fields.push(match place == form.assigned() {
+            true => UpdateForm::marker(),
+            false => target.schema.field_with_name(field.name())?.clone(),
         });
     }
     let schema = Arc::new(Schema::new(fields));

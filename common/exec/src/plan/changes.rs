@@ -9,17 +9,50 @@ use ancho_core::{
 use arrow::{
     array::{Array, AsArray, BooleanArray, RecordBatch},
     compute::{and, filter_record_batch, is_not_null, not},
-    datatypes::{DataType, Field, FieldRef, Schema, UInt64Type},
+    datatypes::{DataType, Field, FieldRef, Fields, Schema, UInt64Type},
 };
 
 /// Whether the row's own columns are a row to add: `Boolean`.
 pub const NEW_COLUMN: &str = "__ancho_new";
 
-/// Marks an update of some columns, which needs cluster version 4: `Boolean`. Its target's schema has the assigned columns,
-/// this one, and those that only a `CHECK` reads. It says whether an owner may replace files with their other rows, which
-/// conflicts with deletes of these.
+/// Marks an [`UpdateForm`]: `Boolean`. It says whether an owner may replace files with their other rows, which conflicts with
+/// deletes of these.
+const CARRY_COLUMN: &str = "__ancho_carry";
+
+/// The form of [changes](WriteForm::Changes) that update some columns, which needs cluster version 4: the assigned columns, a
+/// marker, and then those that only a `CHECK` reads and that are not sent.
+///
+/// It travels as its marker, since [`WriteForm`], a write's target and its messages are released and take nothing new.
 #[doc(hidden)]
-pub const CARRY_COLUMN: &str = "__ancho_carry";
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UpdateForm {
+    assigned: usize,
+}
+
+impl UpdateForm {
+    /// Of a write's input, its target or a batch that was sent. `None` for any other form.
+    #[must_use]
+    pub fn of(columns: &Fields) -> Option<Self> {
+        columns.find(CARRY_COLUMN).map(|(assigned, _)| Self { assigned })
+    }
+
+    /// The column after the assigned ones.
+    #[must_use]
+    pub fn marker() -> Field {
+        Field::new(CARRY_COLUMN, DataType::Boolean, false)
+    }
+
+    /// How many columns are assigned.
+    #[must_use]
+    pub fn assigned(self) -> usize {
+        self.assigned
+    }
+
+    /// Takes the marker out of a batch of this form, and returns whether rows may be carried.
+    pub fn take_marker(self, batch: &mut RecordBatch) -> bool {
+        batch.remove_column(self.assigned).as_boolean_opt().is_some_and(|may| may.true_count() == may.len())
+    }
+}
 
 /// Which columns a write's input has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,6 +211,20 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn an_update_is_known_by_its_marker() {
+        let values = Field::new("a", DataType::Int64, true);
+        assert_eq!(UpdateForm::of(&Fields::from(vec![values.clone()])), None);
+        let schema = Arc::new(Schema::new(vec![values, UpdateForm::marker()]));
+        let form = UpdateForm::of(schema.fields()).unwrap();
+        for may_carry in [true, false] {
+            let columns: Vec<ArrayRef> =
+                vec![Arc::new(Int64Array::from(vec![1, 2])), Arc::new(BooleanArray::from(vec![true, may_carry]))];
+            let mut batch = RecordBatch::try_new(Arc::clone(&schema), columns).unwrap();
+            assert_eq!((form.take_marker(&mut batch), form.assigned(), batch.num_columns()), (may_carry, 1, 1));
+        }
+    }
 
     #[test]
     fn each_row_is_added_replaced_or_removed() {

@@ -38,7 +38,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 use self::encoding::{LARGEST_ROW, encode, is_on_other_host, own_texts};
 use super::{
-    changes::{CARRY_COLUMN, WriteForm, added_by_origin},
+    changes::{UpdateForm, WriteForm, added_by_origin},
     channels::Channels,
     packed_row_ids::packed,
     round_robin::RoundRobin,
@@ -148,8 +148,8 @@ pub struct RowRouter {
     partitioner: Arc<Partitioner>,
     /// Takes the partitioner's place for numbered partitions.
     round_robin: Option<RoundRobin>,
-    /// In an update of some columns, how many of the target's are sent.
-    updated_columns: Option<usize>,
+    /// Of an update of some columns.
+    update: Option<UpdateForm>,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
     /// What errors call this node: an executor's URL, which also tells its host, or a scheduler's name.
@@ -194,7 +194,7 @@ impl RowRouter {
         Self {
             partitioner,
             round_robin: RoundRobin::of(&target.partition_spec),
-            updated_columns: target.schema.fields().find(CARRY_COLUMN).map(|(marker, _)| marker + 1),
+            update: UpdateForm::of(target.schema.fields()),
             assigner,
             channels,
             caller: "this node".to_owned(),
@@ -268,8 +268,8 @@ impl RowRouter {
     /// row stays in its numbered partition, or restoring one partition from a snapshot would duplicate or lose it.
     #[doc(hidden)]
     pub async fn push_added(&mut self, added: &RecordBatch, input: &RecordBatch) -> Result<()> {
-        if let Some(columns) = self.updated_columns {
-            return self.push_updates(added, input, columns).await;
+        if let Some(update) = self.update {
+            return self.push_updates(added, input, update).await;
         }
         if self.round_robin.is_none() || self.target.form != WriteForm::Changes {
             return self.push_normalized(added).await;
@@ -337,7 +337,7 @@ impl RowRouter {
     /// # Errors
     /// A row is of a partition that the write does not know, or an owner refuses names.
     pub async fn delete(&mut self, names: &RecordBatch, replaced: bool) -> Result<()> {
-        if replaced && self.updated_columns.is_some() {
+        if replaced && self.update.is_some() {
             // They went with their values.
             return Ok(());
         }

@@ -1,21 +1,15 @@
 //! The part of an update that brings only row IDs and the values of some columns.
-use ancho_common::{
-    error::{Error, Result},
-    plan::changes::CARRY_COLUMN,
-};
-use arrow::array::{AsArray, RecordBatch};
+use ancho_common::{error::Result, plan::changes::UpdateForm};
+use arrow::array::RecordBatch;
 
 use super::{PartWriter, fault};
 use crate::storage::failure;
 
 impl PartWriter {
-    /// Takes in a batch with the assigned columns, [`CARRY_COLUMN`] and the IDs of its rows.
-    pub(super) async fn update(&mut self, mut batch: RecordBatch) -> Result<()> {
-        let Some((marker, _)) = batch.schema_ref().fields().find(CARRY_COLUMN) else {
-            return Err(Error::invalid(format!("table {}: updated rows lack the column {CARRY_COLUMN}", self.table)));
-        };
-        let may_carry = batch.remove_column(marker).as_boolean_opt().is_some_and(|may| may.true_count() == may.len());
-        let is_known = batch.schema_ref().fields()[..marker].iter().all(|given| {
+    /// Takes in a batch of this form, which ends with the IDs of its rows.
+    pub(in crate::ingest) async fn update(&mut self, form: UpdateForm, mut batch: RecordBatch) -> Result<()> {
+        let may_carry = form.take_marker(&mut batch);
+        let is_known = batch.schema_ref().fields()[..form.assigned()].iter().all(|given| {
             let own = self.schema.fields().find(given.name());
             own.is_some_and(|(_, own)| own.data_type().equals_datatype(given.data_type()))
         });

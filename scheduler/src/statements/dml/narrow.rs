@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::Result,
-    plan::changes::{CARRY_COLUMN, WriteForm},
+    plan::changes::{UpdateForm, WriteForm},
     release::ClusterVersion,
 };
 use ancho_control::state::{ClusterState, Table};
@@ -82,12 +82,12 @@ impl Change {
 }
 
 impl Narrow {
-    /// The statement's changes with only these of the table's columns, and [`CARRY_COLUMN`] between the two kinds.
+    /// The statement's changes with only these of the table's columns, as an [`UpdateForm`].
     pub(crate) fn project(&self, table: &Table, changes: LogicalPlan, may_carry: bool) -> Result<LogicalPlan> {
         let (given, fields) = (changes.schema().columns(), WriteForm::Changes.input(&table.schema.0));
         let column = |index: usize| Expr::Column(given[index].clone()).alias(fields[index].name());
         let mut columns: Vec<Expr> = self.assigned.iter().copied().map(column).collect();
-        columns.push(lit(may_carry).alias(CARRY_COLUMN));
+        columns.push(lit(may_carry).alias(UpdateForm::marker().name()));
         columns.extend(self.checked.iter().copied().chain(table.schema.0.fields().len()..fields.len()).map(column));
         Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(changes))?))
     }

@@ -8,11 +8,17 @@ use arrow::{
 };
 
 use super::{Content, RowRouter, by_partition, encoding::own_texts};
-use crate::plan::packed_row_ids::packed;
+use crate::plan::{changes::UpdateForm, packed_row_ids::packed};
 
 impl RowRouter {
-    /// Takes the first `columns` of the rows that a batch of the write's `input` updates.
-    pub(super) async fn push_updates(&mut self, rows: &RecordBatch, input: &RecordBatch, columns: usize) -> Result<()> {
+    /// Takes the assigned columns and the marker of the rows that a batch of the write's `input` updates.
+    pub(super) async fn push_updates(
+        &mut self,
+        rows: &RecordBatch,
+        input: &RecordBatch,
+        form: UpdateForm,
+    ) -> Result<()> {
+        let columns = form.assigned() + 1;
         let ids = self.target.form.split(input)?.replaced.filter(|ids| ids.num_rows() == rows.num_rows());
         let ids = ids.ok_or_else(|| Error::internal("an update of some columns has a row without an ID"))?;
         let parts = by_partition(&joined(rows, columns, &ids)?)?;
