@@ -13,6 +13,7 @@ pub(crate) mod row_order;
 mod scrub;
 mod serializable;
 mod series;
+mod shared_bases;
 mod source_writes;
 mod updates;
 pub(crate) mod wide;
