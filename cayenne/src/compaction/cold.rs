@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use uuid::Uuid;
 
-use super::pass::CompactionReport;
+use super::pass::{CompactionReport, Pass};
 use super::policy::{self, CompactionTrigger, FileFacts, Pick, TableFacts};
 use super::resources::CompactionResources;
 use crate::error::{Error, Result};
@@ -125,7 +125,8 @@ impl Partition {
         while !self.inner.tuning().follows {
             let pin = self.pin(None)?;
             let Some(chosen) = pick(&pin, &self.file_facts(&pin), self.table_facts()) else { break };
-            match self.rewrite(&pin, &chosen, target_bytes, resources).await {
+            let pass = Pass { pin: &pin, pick: &chosen, target_file_bytes: target_bytes, resources };
+            match pass.run().await {
                 Ok(done) => report.add(&done),
                 Err(Error::FilesChanged { .. }) => report.conflicts += 1,
                 Err(error) => return Err(error),

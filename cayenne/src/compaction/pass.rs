@@ -169,7 +169,8 @@ impl Partition {
                 return Ok(false);
             };
             self.inner.step(Step::CompactionPicked)?;
-            match self.rewrite(&pin, &chosen, None, resources).await {
+            let pass = Pass { pin: &pin, pick: &chosen, target_file_bytes: None, resources };
+            match pass.run().await {
                 Ok(done) => {
                     report.add(&done);
                     return Ok(true);
@@ -184,40 +185,73 @@ impl Partition {
         Ok(false)
     }
 
-    /// Rewrites the picked files in the order that suits them.
-    pub(super) async fn rewrite(
-        &self,
-        pin: &PinnedVersion,
-        pick: &Pick,
-        target_file_bytes: Option<u64>,
-        resources: &CompactionResources,
-    ) -> Result<CompactionReport> {
-        let picked = picked(pin, pick);
-        let order = Box::pin(self.pass_order(pin, &picked, false)).await;
-        match Box::pin(self.rewrite_in(&order, pin, pick, target_file_bytes, resources)).await {
+    pub(super) fn file_facts(&self, pin: &PinnedVersion) -> Vec<FileFacts> {
+        let held = self.held_files();
+        let added = self.inner.state.lock().added_generations();
+        pin.files()
+            .iter()
+            .map(|entry| {
+                let generation = added.get(&entry.file.id).copied().unwrap_or(entry.sequence);
+                FileFacts {
+                    bytes: entry.file.summary.bytes,
+                    rows: entry.file.summary.rows,
+                    deleted_rows: entry.deleted_rows(),
+                    tombstones: 0,
+                    generation,
+                    since_ms: written_ms(entry.file.id),
+                    // A rewritten file has seen the deletes of the generation it was read from, which is an older one.
+                    settled: entry.sequence < generation,
+                    busy: held.contains(&entry.file.id),
+                    in_tail: entry.file.in_tail,
+                    full: entry.file.fills_budget,
+                }
+            })
+            .collect()
+    }
+
+    pub(super) fn table_facts(&self) -> TableFacts {
+        let options = self.inner.tuning();
+        TableFacts {
+            keyless: self.inner.unique_key().is_none(),
+            ordered: options.row_order.is_sorting(),
+            target_bytes: options.target_file_bytes,
+            now_ms: self.inner.options.clock.now_ms(),
+        }
+    }
+}
+
+/// The rewriting of picked files of a pinned version.
+pub(super) struct Pass<'a> {
+    pub(super) pin: &'a PinnedVersion,
+    pub(super) pick: &'a Pick,
+    /// In place of the partition's.
+    pub(super) target_file_bytes: Option<u64>,
+    pub(super) resources: &'a CompactionResources,
+}
+
+impl Pass<'_> {
+    /// Rewrites the files in the order that suits them.
+    pub(super) async fn run(&self) -> Result<CompactionReport> {
+        let (partition, picked) = (self.pin.partition(), self.picked());
+        let order = Box::pin(partition.pass_order(self.pin, &picked, false)).await;
+        match Box::pin(self.run_in(&order)).await {
             Err(Error::DataFusion(error)) if order.is_automatic => {
-                tracing::debug!(partition = %self.inner.place, %error, "compaction begins again without sorting");
+                tracing::debug!(partition = %partition.inner.place, %error, "compaction begins again without sorting");
                 let unsorted = PassOrder::UNSORTED;
-                Box::pin(self.rewrite_in(&unsorted, pin, pick, target_file_bytes, resources)).await
+                Box::pin(self.run_in(&unsorted)).await
             }
             other => other,
         }
     }
 
     /// Sorting needs room for a few batches at least, so long rows are sorted in smaller ones.
-    pub(super) async fn rewrite_in(
-        &self,
-        order: &PassOrder,
-        pin: &PinnedVersion,
-        pick: &Pick,
-        target_file_bytes: Option<u64>,
-        resources: &CompactionResources,
-    ) -> Result<CompactionReport> {
+    pub(super) async fn run_in(&self, order: &PassOrder) -> Result<CompactionReport> {
         let mut rows = BATCH_ROWS;
         loop {
-            match self.rewrite_in_batches(order, pin, pick, target_file_bytes, resources, rows).await {
+            match self.attempt(order, rows).await {
                 Err(Error::DataFusion(error)) if is_short_of_memory(&error) && rows > FEWEST_BATCH_ROWS => {
-                    tracing::debug!(partition = %self.inner.place, %error, "compaction begins again with smaller batches");
+                    let place = &self.pin.inner().place;
+                    tracing::debug!(partition = %place, %error, "compaction begins again with smaller batches");
                     rows /= 8;
                 }
                 other => return other,
@@ -225,37 +259,35 @@ impl Partition {
         }
     }
 
-    async fn rewrite_in_batches(
-        &self,
-        order: &PassOrder,
-        pin: &PinnedVersion,
-        pick: &Pick,
-        target_file_bytes: Option<u64>,
-        resources: &CompactionResources,
-        batch_rows: usize,
-    ) -> Result<CompactionReport> {
-        let picked = picked(pin, pick);
+    fn picked(&self) -> Vec<&VisibleFile> {
+        self.pick.files.iter().filter_map(|index| self.pin.files().get(*index)).collect()
+    }
+
+    async fn attempt(&self, order: &PassOrder, batch_rows: usize) -> Result<CompactionReport> {
+        let Self { pin, pick, target_file_bytes, resources } = *self;
+        let (partition, picked) = (pin.partition(), self.picked());
         let ids: Vec<Uuid> = picked.iter().map(|entry| entry.file.id).collect();
         let schema = &pin.view().schema;
         let mut stored = DataSummary::empty(schema.columns());
         picked.iter().for_each(|entry| stored.merge(entry.summary()));
-        let options = self.inner.tuning();
+        let options = partition.inner.tuning();
         let writing =
             WriteOptions { compression: options.compaction.compression, target_file_bytes, ..WriteOptions::default() };
         // Before sorting takes what is left. The pool of writers is not for this.
         let _memory = encoder_memory::reserve_rewriting(
             resources.memory_pool(),
-            &self.inner.place,
+            &partition.inner.place,
             &schema.logical,
             stored.rows,
         )?;
-        let mut replacement = self.replace_files(pin, &ids, writing)?;
+        let mut replacement = partition.replace_files(pin, &ids, writing)?;
         let kept: u64 = picked
             .iter()
             .map(|entry| policy::kept_bytes(entry.file.summary.bytes, entry.file.summary.rows, entry.deleted_rows()))
             .sum();
         let frees_space = picked.iter().any(|entry| entry.deleted_rows() > 0);
-        replacement.for_compaction(frees_space && kept <= self.inner.options.disk.room_for_rewrite(&self.inner.dir));
+        replacement
+            .for_compaction(frees_space && kept <= partition.inner.options.disk.room_for_rewrite(&partition.inner.dir));
 
         let ids: HashSet<Uuid> = ids.into_iter().collect();
         let read = |file: Uuid| {
@@ -301,7 +333,7 @@ impl Partition {
         }
         let replaced = replacement.commit().await?;
         let gone: Vec<_> = picked.iter().map(|entry| Arc::clone(&entry.file)).collect();
-        self.evict_cached(&gone);
+        partition.evict_cached(&gone);
         Ok(CompactionReport {
             passes: 1,
             files_in: replaced.files_out,
@@ -314,44 +346,6 @@ impl Partition {
             ..CompactionReport::default()
         })
     }
-
-    pub(super) fn file_facts(&self, pin: &PinnedVersion) -> Vec<FileFacts> {
-        let held = self.held_files();
-        let added = self.inner.state.lock().added_generations();
-        pin.files()
-            .iter()
-            .map(|entry| {
-                let generation = added.get(&entry.file.id).copied().unwrap_or(entry.sequence);
-                FileFacts {
-                    bytes: entry.file.summary.bytes,
-                    rows: entry.file.summary.rows,
-                    deleted_rows: entry.deleted_rows(),
-                    tombstones: 0,
-                    generation,
-                    since_ms: written_ms(entry.file.id),
-                    // A rewritten file has seen the deletes of the generation it was read from, which is an older one.
-                    settled: entry.sequence < generation,
-                    busy: held.contains(&entry.file.id),
-                    in_tail: entry.file.in_tail,
-                    full: entry.file.fills_budget,
-                }
-            })
-            .collect()
-    }
-
-    pub(super) fn table_facts(&self) -> TableFacts {
-        let options = self.inner.tuning();
-        TableFacts {
-            keyless: self.inner.unique_key().is_none(),
-            ordered: options.row_order.is_sorting(),
-            target_bytes: options.target_file_bytes,
-            now_ms: self.inner.options.clock.now_ms(),
-        }
-    }
-}
-
-fn picked<'a>(pin: &'a PinnedVersion, pick: &Pick) -> Vec<&'a VisibleFile> {
-    pick.files.iter().filter_map(|index| pin.files().get(*index)).collect()
 }
 
 fn is_short_of_memory(error: &DataFusionError) -> bool {

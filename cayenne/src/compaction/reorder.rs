@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::cold::without_cold;
 use super::order::MIN_ROWS;
-use super::pass::CompactionReport;
+use super::pass::{CompactionReport, Pass};
 use super::policy::{CompactionTrigger, FileFacts, Pick};
 use super::resources::CompactionResources;
 use crate::error::{Error, Result};
@@ -36,7 +36,8 @@ impl Partition {
                 continue;
             }
             let pick = Pick { files: vec![at], trigger: CompactionTrigger::Age };
-            let done = self.rewrite_in(&order, &pin, &pick, None, resources).await;
+            let pass = Pass { pin: &pin, pick: &pick, target_file_bytes: None, resources };
+            let done = pass.run_in(&order).await;
             if matches!(done, Err(Error::FilesChanged { .. })) {
                 return Ok(CompactionReport { conflicts: 1, ..CompactionReport::default() });
             }
