@@ -3,13 +3,31 @@
 //! A vector is stored with a SHA-256 over the name of its file and its bytes, so that one that was changed, cut or
 //! attached to another file is noticed. It is never treated as empty: without it deleted rows would come back.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use roaring::RoaringTreemap;
 use sha2::{Digest, Sha256};
 
 /// The deleted positions of one file, at least one. Immutable; more deletes make a new vector.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug)]
 pub(crate) struct DeletionVector {
     positions: RoaringTreemap,
+    /// The bit masks that scans have made of it, by their first row.
+    masks: Mutex<BTreeMap<u64, Arc<[u64]>>>,
+}
+
+impl Clone for DeletionVector {
+    fn clone(&self) -> Self {
+        Self::new(self.positions.clone())
+    }
+}
+
+impl PartialEq for DeletionVector {
+    fn eq(&self, other: &Self) -> bool {
+        self.positions == other.positions
+    }
 }
 
 /// A vector as it is stored.
@@ -21,7 +39,7 @@ pub(crate) struct EncodedVector {
 
 impl DeletionVector {
     pub(crate) fn new(positions: RoaringTreemap) -> Self {
-        Self { positions }
+        Self { positions, masks: Mutex::default() }
     }
 
     /// How many rows are deleted.
@@ -31,6 +49,16 @@ impl DeletionVector {
 
     pub(crate) fn positions(&self) -> &RoaringTreemap {
         &self.positions
+    }
+
+    /// The bit mask of the block that begins at row `first`. What `make` gives is kept for later scans.
+    pub(crate) fn mask(&self, first: u64, make: impl FnOnce() -> Option<Arc<[u64]>>) -> Option<Arc<[u64]>> {
+        let known = self.masks.lock().get(&first).cloned();
+        known.or_else(|| {
+            let mask = make()?;
+            self.masks.lock().insert(first, Arc::clone(&mask));
+            Some(mask)
+        })
     }
 
     /// `file` is the file's name, which the checksum covers.
@@ -52,7 +80,7 @@ impl DeletionVector {
             Some(last) if last >= file_rows => {
                 Err(format!("it names position {last} and the file has {file_rows} rows"))
             }
-            Some(_) => Ok(Self { positions }),
+            Some(_) => Ok(Self::new(positions)),
         }
     }
 }
