@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, bail};
 
 use std::sync::{
-    Mutex, PoisonError,
+    Mutex, MutexGuard, PoisonError,
     atomic::{AtomicUsize, Ordering},
 };
 use tokio::{
@@ -67,7 +67,17 @@ struct Shared {
     puts: AtomicUsize,
     /// Requests that the present fault has counted.
     counted: AtomicUsize,
+    held: Mutex<HeldWrites>,
     server: String,
+}
+
+/// Writes that wait, numbered as they came.
+#[derive(Debug, Default)]
+struct HeldWrites {
+    /// A part of their keys.
+    part: Option<&'static str>,
+    arrived: usize,
+    released: usize,
 }
 
 impl StoreProxy {
@@ -91,6 +101,7 @@ impl StoreProxy {
             lost: AtomicUsize::new(0),
             puts: AtomicUsize::new(0),
             counted: AtomicUsize::new(0),
+            held: Mutex::default(),
             server: server.to_owned(),
         });
         let serve = Arc::clone(&shared);
@@ -134,6 +145,25 @@ impl StoreProxy {
     pub fn writes(&self) -> usize {
         self.shared.puts.load(Ordering::SeqCst)
     }
+
+    /// From now on, writes whose keys have this part wait until they are released.
+    #[doc(hidden)]
+    pub fn hold_writes(&self, part: &'static str) {
+        self.shared.held().part = Some(part);
+    }
+
+    /// How many such writes have come.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held_writes(&self) -> usize {
+        self.shared.held().arrived
+    }
+
+    /// Lets the first `count` of them go on, also those that are yet to come.
+    #[doc(hidden)]
+    pub fn release_writes(&self, count: usize) {
+        self.shared.held().released = count;
+    }
 }
 
 impl Drop for StoreProxy {
@@ -145,6 +175,19 @@ impl Drop for StoreProxy {
 impl Shared {
     fn fault(&self) -> Fault {
         *self.fault.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn held(&self) -> MutexGuard<'_, HeldWrites> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of a write that is to wait, counted from 1.
+    fn hold(&self, head: &str) -> Option<usize> {
+        let (line, mut held) = (head.lines().next()?, self.held());
+        held.part.is_some_and(|part| line.starts_with("PUT ") && line.contains(part)).then(|| {
+            held.arrived += 1;
+            held.arrived
+        })
     }
 
     async fn handle(&self, mut client: TcpStream) -> anyhow::Result<()> {
@@ -163,6 +206,11 @@ impl Shared {
         let length = header(&lower, "content-length").map_or(Ok(0), str::parse::<usize>)?;
         let mut body = rest;
         (&mut client).take(length.saturating_sub(body.len()) as u64).read_to_end(&mut body).await?;
+        if let Some(number) = self.hold(&head) {
+            while self.held().released < number {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
         let (fault, count) = (self.fault(), || self.counted.fetch_add(1, Ordering::SeqCst));
         match fault {
             Fault::Down => return Ok(()),

@@ -13,7 +13,7 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use std::time::Duration;
 
-use super::{PATIENCE, fails, fill, number, wipe};
+use super::{PATIENCE, fails, fill, number, wait_for_rows, wipe};
 
 async fn more(client: &Client, table: &str) -> anyhow::Result<()> {
     client.update(&format!("INSERT INTO {table} VALUES (0, 'one more')")).await?;
@@ -154,6 +154,50 @@ fn writes_that_wait_for_a_hung_store_hold_no_slot_and_can_be_ended() {
         ensure!(client.update("CREATE SNAPSHOT OF t").await? == 2);
         cluster.stop().await
     });
+}
+
+#[test]
+fn a_purge_removes_replaced_files_although_an_older_upload_overtakes_its_own() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let proxy = StoreProxy::start(&server.address()).await?;
+        let builder = ProcessBuilder::default().executors(2).partition_wait(PATIENCE);
+        let cluster = builder.s3(&server, &proxy.endpoint()).start().await?;
+        let client = cluster.client(0)?;
+        client.apply(&format!("runtime:\n  state:\n    location: s3://{}/a\ndatasets: []\n", S3Server::BUCKET)).await?;
+        client.update("CREATE TABLE t (k BIGINT) WITH (replicas = 2)").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 100)").await?;
+        let behind = "system.partitions WHERE NOT journaled";
+        wait_for_rows(&client, 0, behind).await?;
+        let replaced = stored_data_files(&server).await?;
+        ensure!(!replaced.is_empty());
+
+        // The upload of the delete names the files that `OPTIMIZE` replaces, and is recorded while the purge's waits.
+        proxy.hold_writes("/checkpoints/");
+        client.update("DELETE FROM t WHERE k = 7").await?;
+        wait_for_held_writes(&proxy, 1).await?;
+        client.update("OPTIMIZE TABLE t").await?;
+        let purging = cluster.client(0)?;
+        let purge = tokio::spawn(async move { purging.update("PURGE HISTORY OF t").await });
+        wait_for_held_writes(&proxy, 2).await?;
+        proxy.release_writes(1);
+        wait_for_rows(&client, 0, behind).await?;
+        proxy.release_writes(usize::MAX);
+        purge.await??;
+
+        let left = stored_data_files(&server).await?;
+        ensure!(left.len() == 1 && !replaced.contains(&left[0]), "{left:?} after {replaced:?}");
+        cluster.stop().await
+    });
+}
+
+async fn stored_data_files(server: &S3Server) -> anyhow::Result<Vec<String>> {
+    Ok(server.keys("a").await?.into_iter().filter(|key| key.ends_with(".vortex")).collect())
+}
+
+async fn wait_for_held_writes(proxy: &StoreProxy, count: usize) -> anyhow::Result<()> {
+    wait_until("a checkpoint's upload", PATIENCE, || async { Ok((proxy.held_writes() >= count).then_some(())) }).await
 }
 
 #[test]

@@ -79,8 +79,8 @@ async fn checkpoints_in(store: SnapshotStore, folder: String, id: PartitionId) -
     Ok((id, found.0.into_keys().filter(|key| key.ends_with(".cayenne")).collect()))
 }
 
-/// Removes the history of a table. `former` and `checkpoints` are from before its journals were renewed, and what only
-/// they name goes too.
+/// Removes the history of a table. `former` and `checkpoints` are from before the last renewal of its journals, and
+/// what only they name goes too.
 pub(crate) async fn purge_history(node: &RaftNode, former: &Table, checkpoints: Checkpoints) -> Result<()> {
     let state = node.linearizable().await?;
     node.check_before_cleanup().await?;

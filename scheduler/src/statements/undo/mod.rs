@@ -132,17 +132,12 @@ impl UndoStatement {
             }
             Self::PurgeHistory { table } => {
                 let table = existing(&state, &object_name(table)?)?;
-                if state.journals_async(&table) {
-                    // An upload that is in progress may name replaced files. It must have ended before the listing.
-                    caller.await_store(renew_journals(engine, table.id).boxed()).await?;
-                }
+                // One renewal is not enough. A synchronous journal keeps its former checkpoint to fall back on. In an
+                // asynchronous one, an upload that began at the same revision may be recorded in the renewal's place.
+                caller.await_store(renew_journals(engine, table.id).boxed()).await?;
                 let checkpoints = caller.await_store(stored_checkpoints(&state, &table).boxed()).await?;
                 let purge = async {
                     renew_journals(engine, table.id).boxed().await?;
-                    if !state.journals_async(&table) {
-                        // Such a journal keeps its former checkpoint to fall back on.
-                        renew_journals(engine, table.id).boxed().await?;
-                    }
                     purge_history(engine.node(), &table, checkpoints).boxed().await
                 };
                 // It does not go on in the background, where it would take the history of later writes too.
