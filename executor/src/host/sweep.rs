@@ -41,9 +41,12 @@ impl PartitionHost {
             if due {
                 self.try_again(&slot).await;
             }
-            if let Ok(partition) = slot.partition()
-                && let Err(error) = partition.collect_garbage(SystemTime::now()).await
-            {
+            let Ok(partition) = slot.partition() else { continue };
+            // No assignment changes when the cluster is finalized.
+            if let Some(table) = slot.table() {
+                self.settings.apply(&partition, table, self.cluster.version());
+            }
+            if let Err(error) = partition.collect_garbage(SystemTime::now()).await {
                 warn!(place = %slot.place(), %error, "cannot remove superseded versions");
             }
         }

@@ -6,6 +6,7 @@ use std::{
 
 use ancho_common::{
     ids::TableId,
+    release::ClusterVersion,
     table_options::{AutoVacuum, TableOptions},
 };
 use ancho_proto::v1 as proto;
@@ -70,11 +71,13 @@ impl KnownSettings {
     }
 
     /// Applies the options that are no part of [`cayenne::Tuning`].
-    pub(super) fn apply(&self, partition: &Partition, table: TableId) {
+    pub(super) fn apply(&self, partition: &Partition, table: TableId, version: ClusterVersion) {
         let options = self.options(table);
         partition.set_delta_encoding(delta_encoding(&options));
         partition.set_vacuum(vacuum(&options));
-        partition.set_reordering(options.reorders, options.sort_is_inferred && options.cluster_by.is_empty());
+        // Before that version, the option that turns it off is refused.
+        let reorders = options.reorders && version >= ClusterVersion::V4;
+        partition.set_reordering(reorders, options.sort_is_inferred && options.cluster_by.is_empty());
     }
 
     /// Logs what is in force, once for each table and again when its parameters change.

@@ -29,7 +29,7 @@ impl PartitionHost {
             // How rows are laid down is no reason to keep them from anybody.
             warn!(place = %assignment.place(), %error, "parameters of the table are not in force");
         }
-        self.settings.apply(partition, assignment.table_id);
+        self.settings.apply(partition, assignment.table_id, self.cluster.version());
         self.settings.log(partition, assignment);
         self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {
