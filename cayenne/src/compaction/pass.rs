@@ -216,6 +216,7 @@ impl Partition {
             ordered: options.row_order.is_sorting(),
             target_bytes: options.target_file_bytes,
             now_ms: self.inner.options.clock.now_ms(),
+            grace_ms: u64::try_from(self.inner.options.retention.grace.as_millis()).unwrap_or(u64::MAX),
         }
     }
 }

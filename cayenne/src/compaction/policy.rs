@@ -3,6 +3,9 @@
 //! A pass costs the bytes that it reads. It gains the rows that it drops or, if it merges, all but its largest file, which
 //! it only copies. By default it runs if a third of its cost is gain. Of several merges, that of the most files of like
 //! size runs. So each row is rewritten about as often as its file can multiply until it is no longer small.
+//!
+//! Each merged file stays on disk for the grace period of former versions. So recent ones wait until there are enough of them
+//! to start a merge by themselves.
 
 #[cfg(test)]
 mod histories;
@@ -18,6 +21,10 @@ const MAX_TARGETS: u64 = 4;
 /// A pick of up to this share of the target size is cheap: it runs for any gain. With more, a few single-row commits
 /// would rewrite megabytes, and evict them from the caches.
 const CHEAP_ONE_IN: u64 = 512;
+/// Copies of a file of up to this size take too little disk for it to wait.
+const TINY_BYTES: u64 = 32 << 10;
+/// Nor does a file wait that has lost one in so many rows: it would soon be rewritten alone.
+const HOT_ONE_IN: u64 = 8;
 /// On a full disk, a file is rewritten once one in so many of its rows is deleted.
 const RECLAIM_ONE_IN: u64 = 20;
 
@@ -59,6 +66,8 @@ pub(crate) struct TableFacts {
     /// How large rewritten files become. A file under a quarter of it is small.
     pub(crate) target_bytes: u64,
     pub(crate) now_ms: u64,
+    /// How long superseded versions keep their files.
+    pub(crate) grace_ms: u64,
 }
 
 /// Why files are rewritten.
@@ -88,7 +97,9 @@ pub(crate) struct Pick {
 
 /// What to rewrite now, if anything is worth it.
 pub(crate) fn pick(files: &[FileFacts], table: TableFacts, options: &CompactionOptions) -> Option<Pick> {
-    let policy = Policy { files, table, options };
+    let mut policy = Policy { files, table, options, spares_recent: false };
+    policy.spares_recent =
+        policy.free(|file| policy.small(file) && policy.is_recent(file)).len() < options.trigger_files;
     policy
         .by_tombstones()
         .or_else(|| policy.by_deleted_rows())
@@ -128,6 +139,8 @@ struct Policy<'a> {
     files: &'a [FileFacts],
     table: TableFacts,
     options: &'a CompactionOptions,
+    /// Recent files do not count as small.
+    spares_recent: bool,
 }
 
 impl Policy<'_> {
@@ -140,7 +153,15 @@ impl Policy<'_> {
     }
 
     fn small(&self, file: &FileFacts) -> bool {
-        !file.full && file.bytes < (self.table.target_bytes / 4).max(1)
+        let waits = self.spares_recent && self.is_recent(file);
+        !file.full && !waits && file.bytes < (self.table.target_bytes / 4).max(1)
+    }
+
+    /// A pass wrote it, and former versions may still keep the files that it replaced.
+    fn is_recent(&self, file: &FileFacts) -> bool {
+        let is_young = self.table.now_ms < file.since_ms.saturating_add(self.table.grace_ms);
+        let is_hot = file.deleted_rows.saturating_mul(HOT_ONE_IN) >= file.rows;
+        file.settled && is_young && !is_hot && file.bytes > TINY_BYTES
     }
 
     fn cheap_bytes(&self) -> u64 {
@@ -305,7 +326,7 @@ mod tests {
     }
 
     fn table(keyless: bool) -> TableFacts {
-        TableFacts { keyless, ordered: false, target_bytes: TARGET, now_ms: 1_000 }
+        TableFacts { keyless, ordered: false, target_bytes: TARGET, now_ms: 1_000, grace_ms: 0 }
     }
 
     fn quiet() -> CompactionOptions {
@@ -413,6 +434,24 @@ mod tests {
         assert_eq!(pick(&[file(32 << 20), new.clone(), new], table(false), &age), None);
     }
 
+    #[test]
+    fn recently_merged_files_wait_for_their_like_or_for_the_end_of_the_grace_period() {
+        let picked = |files: &[FileFacts], grace_ms: u64| {
+            pick(files, TableFacts { grace_ms, ..table(false) }, &quiet()).map(|pick| pick.files.len())
+        };
+        let files = |merged: usize, bytes: u64, new: usize| {
+            [vec![FileFacts { settled: true, ..file(bytes) }; merged], vec![file(bytes); new]].concat()
+        };
+        assert_eq!(picked(&files(7, 1 << 20, 7), 1_001), None);
+        assert_eq!(picked(&files(7, 1 << 20, 7), 1_000), Some(14));
+        assert_eq!(picked(&files(7, 1 << 20, 8), 1_001), Some(8));
+        assert_eq!(picked(&files(8, 1 << 20, 1), 1_001), Some(9));
+        assert_eq!(picked(&files(7, TINY_BYTES, 1), 1_001), Some(8));
+        let mut one_is_hot = files(1, 1 << 20, 7);
+        one_is_hot[0].deleted_rows = 125;
+        assert_eq!(picked(&one_is_hot, 1_001), Some(8));
+    }
+
     fn any_file() -> impl Strategy<Value = FileFacts> {
         let bytes = (0u32..30).prop_flat_map(|bits| 0..(2u64 << bits));
         (
@@ -451,7 +490,7 @@ mod tests {
                 trigger_age: Some(Duration::from_millis(300)),
                 ..CompactionOptions::default()
             };
-            let facts = TableFacts { keyless, ordered, target_bytes: TARGET, now_ms: 1_000 };
+            let facts = TableFacts { keyless, ordered, target_bytes: TARGET, now_ms: 1_000, grace_ms: 500 };
             if let Some(pick) = pick(&files, facts, &options) {
                 prop_assert!(!pick.files.is_empty() && pick.files.len() <= max_files);
                 prop_assert!(pick.files.windows(2).all(|pair| pair[0] < pair[1]), "ascending, none twice");
@@ -473,7 +512,7 @@ mod tests {
                 trigger_age: Some(Duration::from_millis(300)),
                 ..CompactionOptions::default()
             };
-            let facts = TableFacts { keyless, ordered, target_bytes: TARGET, now_ms: 1_000_000 };
+            let facts = TableFacts { keyless, ordered, target_bytes: TARGET, now_ms: 1_000_000, grace_ms: 600_000 };
             for pass in 0.. {
                 prop_assert!(pass < 200, "no end");
                 let Some(pick) = pick(&files, facts, &options) else { break };

@@ -74,7 +74,8 @@ impl Model {
     /// Checks the partition after so much time.
     fn check(&mut self, ms: u64) {
         self.now_ms += ms;
-        let table = TableFacts { keyless: false, ordered: false, target_bytes: TARGET, now_ms: self.now_ms };
+        let (now_ms, grace_ms) = (self.now_ms, 600_000);
+        let table = TableFacts { keyless: false, ordered: false, target_bytes: TARGET, now_ms, grace_ms };
         while let Some(pick) = pick(&self.files, table, &CompactionOptions::default()) {
             let old: Vec<FileFacts> = pick.files.iter().rev().map(|index| self.files.remove(*index)).collect();
             self.rewritten += old.iter().map(|file| file.rows).sum::<u64>();
@@ -123,11 +124,11 @@ fn changing_a_fifth_of_the_rows_leaves_the_loaded_file_at_any_rate() {
         for seed in 0..8 {
             let (model, changed) = change_a_fifth(seed, commits_a_second);
             assert_eq!((model.files[0].rows, model.files[0].deleted_rows), (625_000, changed));
-            assert!(model.most_files <= 7 && model.files.iter().all(|file| !file.in_tail), "{:?}", model.files);
+            assert!(model.most_files <= 14 && model.files.iter().all(|file| !file.in_tail), "{:?}", model.files);
             rewritten += model.rewritten;
             all_changed += changed;
         }
-        assert!(rewritten <= 3 * all_changed, "{rewritten} rows for {all_changed}, at {commits_a_second} a second");
+        assert!(rewritten <= 2 * all_changed, "{rewritten} rows for {all_changed}, at {commits_a_second} a second");
     }
 }
 
@@ -145,7 +146,7 @@ fn a_few_scattered_deletes_rewrite_nothing_of_a_large_table() {
 #[test]
 fn appends_are_rewritten_a_few_times_at_any_size_and_rate() {
     for (rows, pause_ms, times, files) in
-        [(1, 1_000, 7, 7), (1_000, 1_000, 6, 7), (1_000, 400_000, 16, 5), (50_000, 1_000, 4, 30)]
+        [(1, 1_000, 6, 8), (1_000, 1_000, 4, 14), (1_000, 400_000, 16, 6), (50_000, 1_000, 4, 30)]
     {
         let mut model = Model::default();
         for _ in 0..2_000 {
@@ -172,14 +173,14 @@ fn hot_keys_cost_what_they_change() {
 
 #[test]
 fn scattered_upserts_without_end_have_a_bounded_cost() {
-    for (rows, times) in [(1_000, 8), (20_000, 6)] {
+    for (rows, times) in [(1_000, 6), (20_000, 5)] {
         let mut model = Model::loaded(1, 1_000_000);
         for _ in 0..2_000 {
             model.delete_scattered(rows);
             model.append(rows);
             model.check(1_000);
         }
-        model.assert_at_most(times * 2_000 * rows, 7);
+        model.assert_at_most(times * 2_000 * rows, 14);
     }
 }
 
@@ -192,5 +193,5 @@ fn a_sliding_window_drops_its_deleted_rows() {
         model.check(10_000);
     }
     assert_eq!(model.live_rows(), 4 * FULL);
-    model.assert_at_most(3 * 2_000 * 200_000, 14);
+    model.assert_at_most(3 * 2_000 * 200_000, 22);
 }
