@@ -21,6 +21,7 @@ use vortex::session::VortexSession;
 use vortex_btrblocks::SchemeExt;
 use vortex_btrblocks::schemes::integer::IntDictScheme;
 use vortex_btrblocks::schemes::string::{FSSTScheme, OnPairScheme};
+use vortex_btrblocks::schemes::{float, integer};
 
 use super::columns::ColumnStrategy;
 
@@ -95,7 +96,7 @@ pub(crate) fn cores() -> usize {
 /// Called when a column is begun, by whoever encodes it.
 pub(crate) type BeginColumn = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
-/// What turns rows into a file. A `light` one trains no symbol tables for text.
+/// What turns rows into a file. A `light` one has Zstandard for text, which needs no training.
 pub(crate) fn write_strategy(
     rows: &DType,
     compression: Compression,
@@ -108,6 +109,9 @@ pub(crate) fn write_strategy(
         default = default.exclude_schemes([FSSTScheme.id(), OnPairScheme.id()]);
     }
     let compressor = match compression {
+        Compression::Btrblocks if light => {
+            default.with_compact().exclude_schemes([integer::PcoScheme.id(), float::PcoScheme.id()])
+        }
         Compression::Btrblocks => default,
         Compression::Zstd => default.with_compact(),
     };

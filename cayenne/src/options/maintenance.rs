@@ -8,7 +8,7 @@ pub enum DeltaEncoding {
     Auto,
     /// Not compressed.
     Plain,
-    /// Every encoding but the symbol tables for text, which are the slowest to make.
+    /// Zstandard for text in place of symbol tables, which are the slowest to make.
     Light,
     /// Every encoding.
     Full,

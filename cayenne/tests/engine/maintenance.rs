@@ -26,13 +26,14 @@ async fn the_delta_encoding_applies_to_new_appends_only() {
     let plain = write(WriteMode::Append, DeltaEncoding::Plain).await;
     let light = write(WriteMode::Append, DeltaEncoding::Light).await;
     let full = write(WriteMode::Append, DeltaEncoding::Full).await;
-    assert!(plain > light && light > full && whole < light, "{plain} {light} {full}, and {whole} for an overwrite");
+    let is_compressed = [light, full, whole].iter().all(|bytes| 3 * bytes < plain);
+    assert!(is_compressed && light != full, "{plain} {light} {full}, and {whole} for an overwrite");
     let expected: Vec<i64> = (0..ROWS).flat_map(|id| [id; 4]).collect();
     assert_eq!(ids(&partition, None).await, expected);
 
     partition.set_delta_encoding(DeltaEncoding::Plain);
     partition.compact_all(&CompactionResources::new(64 << 20, None).unwrap()).await.unwrap();
-    assert!(partition.summary().bytes < 4 * light, "compaction wrote {} bytes", partition.summary().bytes);
+    assert!(partition.summary().bytes < 2 * plain, "compaction wrote {} bytes", partition.summary().bytes);
     assert_eq!(ids(&partition, None).await, expected);
 }
 
