@@ -56,16 +56,15 @@ impl Metastore {
 
     /// The same, forgetting some files of the write that it replaces.
     pub(crate) fn seal_without(&mut self, write: &NewWrite<'_>, dropped: &[String]) -> Result<Committed> {
-        // A write that only deletes has no bounds. Their NULLs would spill its row of `writes` into overflow pages.
+        // Bounds spill a row of `writes` into an overflow page. A write that only deletes has none, and those of a single
+        // file are read from the file's row.
+        let data = &write.summary.data;
+        let is_its_file = matches!(write.files, [only]
+            if only.write_id == write.write_id && only.schema_id == write.schema.id && only.summary == *data);
         let unbounded = Schema::empty();
-        let bounded = if write.summary.data.files == 0 { &unbounded } else { write.schema.logical.as_ref() };
-        let stats = encode_columns(&write.summary.data.columns, bounded)?;
-        let file_stats = match write.files {
-            [only] if only.schema_id == write.schema.id && only.summary.columns == write.summary.data.columns => {
-                vec![stats.clone()]
-            }
-            files => self.file_stats(files)?,
-        };
+        let bounded = if data.files == 0 || is_its_file { &unbounded } else { write.schema.logical.as_ref() };
+        let stats = encode_columns(&data.columns, bounded)?;
+        let file_stats = self.file_stats(write.files)?;
         let deletes = write
             .deletes
             .iter()

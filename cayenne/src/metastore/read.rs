@@ -20,6 +20,13 @@ use crate::options::WriteMode;
 use crate::state::records::{Loaded, StagedDelete, VectorRecord, VersionRecord, WriteRecord};
 use crate::stats::{DataSummary, WriteSummary};
 
+/// The column statistics of a row of `writes`. A write that is just one file has that file's, as long as the file is recorded.
+pub(super) const WRITE_STATISTICS: &str = "coalesce(
+    (SELECT f.column_stats FROM files f
+     WHERE f.write_id = writes.write_id AND writes.files = 1 AND writes.repeated_rows = 0
+       AND f.schema_id = writes.schema_id AND f.rows = writes.rows AND f.bytes = writes.bytes),
+    writes.column_stats)";
+
 impl Metastore {
     /// Reads everything but published writes.
     pub(crate) fn load(&self) -> Result<Loaded> {
@@ -60,8 +67,7 @@ impl Metastore {
                 file.storage = Storage::Cold(Box::new(object));
             }
         }
-        let staged =
-            self.read_writes("SELECT * FROM writes WHERE version IS NULL ORDER BY sealed_ms, write_id", &[])?;
+        let staged = self.read_writes(WRITE_STATISTICS, "version IS NULL ORDER BY sealed_ms, write_id", &[])?;
         let vectors = self.vectors(&files)?;
         let staged_deletes = self.staged_deletes()?;
         let deleted_keys = self.deleted_keys(&staged)?;
@@ -212,11 +218,17 @@ impl Metastore {
         Uuid::parse_str(text).map_err(|_| self.damaged(format!("write id '{text}' is no UUID")))
     }
 
-    fn read_writes(&self, sql: &str, parameters: &[&dyn rusqlite::ToSql]) -> Result<Vec<WriteRecord>> {
+    /// `statistics` and `filter` are SQL.
+    fn read_writes(
+        &self,
+        statistics: &str,
+        filter: &str,
+        parameters: &[&dyn rusqlite::ToSql],
+    ) -> Result<Vec<WriteRecord>> {
         type Raw = (String, String, i64, [i64; 6], Vec<u8>, i64, Option<i64>, [Option<String>; 2], Option<Vec<u8>>);
         let raw: Vec<Raw> = self
             .connection()?
-            .prepare_cached(sql)
+            .prepare_cached(&format!("SELECT *, {statistics} AS statistics FROM writes WHERE {filter}"))
             .and_then(|mut statement| {
                 statement
                     .query_map(parameters, |row| {
@@ -232,7 +244,7 @@ impl Metastore {
                                 row.get("deleted_rows")?,
                                 row.get("repeated_rows")?,
                             ],
-                            row.get("column_stats")?,
+                            row.get("statistics")?,
                             row.get("sealed_ms")?,
                             row.get("version")?,
                             [row.get("key_rule")?, row.get("key_counts")?],
@@ -296,13 +308,12 @@ impl Metastore {
     /// A sealed write, staged or published.
     pub(crate) fn write(&self, write_id: Uuid) -> Result<Option<WriteRecord>> {
         let id = write_id.to_string();
-        Ok(self.read_writes("SELECT * FROM writes WHERE write_id = ?1", &[&id])?.pop())
+        Ok(self.read_writes(WRITE_STATISTICS, "write_id = ?1", &[&id])?.pop())
     }
 
-    /// The published writes that are remembered although their versions have expired.
+    /// The published writes that are remembered although their versions have expired, with the statistics of their own rows.
     pub(super) fn expired_writes(&self) -> Result<Vec<WriteRecord>> {
-        let sql = "SELECT * FROM writes WHERE version IS NOT NULL AND version NOT IN (SELECT version FROM versions)";
-        self.read_writes(sql, &[])
+        self.read_writes("column_stats", "version IS NOT NULL AND version NOT IN (SELECT version FROM versions)", &[])
     }
 
     /// The base version of a sealed write, and its own if it is published. Decodes no statistics.

@@ -7,6 +7,7 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
+use super::read::WRITE_STATISTICS;
 use super::runs::insert_runs;
 use super::{FORMAT, Metastore, new_database, signed, unsigned};
 use crate::error::{Error, Result};
@@ -153,7 +154,7 @@ impl Metastore {
                 rows: number("rows")?,
                 bytes: number("bytes")?,
                 files: number("files")?,
-                statistics: Blob(row.get("column_stats")?),
+                statistics: Blob(row.get("statistics")?),
                 sealed_ms: number("sealed_ms")?,
                 base_version: number("base_version")?,
                 deleted_rows: number("deleted_rows")?,
@@ -162,10 +163,8 @@ impl Metastore {
                 key_counts: row.get("key_counts")?,
             })
         };
-        self.connection()?
-            .query_row("SELECT * FROM writes WHERE write_id = ?1", params![id], write)
-            .optional()
-            .map_err(self.failed("export a write"))
+        let sql = format!("SELECT *, {WRITE_STATISTICS} AS statistics FROM writes WHERE write_id = ?1");
+        self.connection()?.query_row(&sql, params![id], write).optional().map_err(self.failed("export a write"))
     }
 
     fn export_files(&self, sql: &str, which: &dyn ToSql) -> Result<Vec<ManifestFile>> {

@@ -33,6 +33,29 @@ async fn a_small_commit_writes_few_pages() {
 }
 
 #[tokio::test]
+async fn the_bounds_of_a_write_of_one_file_are_stored_once() {
+    let column = |number: i64| (format!("c{number}"), Arc::new(Int64Array::from(vec![number, 100])) as ArrayRef);
+    let (rows, dir) = (RecordBatch::try_from_iter((0..8).map(column)).unwrap(), tempfile::tempdir().unwrap());
+    let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
+    let partition = Partition::create(dir.path(), identity, rows.schema(), PartitionOptions::default()).unwrap();
+    let id = uuid::Uuid::now_v7();
+    let mut writer = partition.begin_write(id, WriteMode::Append).await.unwrap();
+    writer.write(rows).await.unwrap();
+    writer.finish().await.unwrap();
+    let staged = partition.staged_write(id);
+    partition.close();
+
+    let partition = Partition::open(dir.path(), PartitionOptions::default()).unwrap();
+    assert!(staged.is_some() && partition.staged_write(id) == staged);
+    partition.publish(id, 1).await.unwrap();
+    let manifest = partition.pin(None).unwrap().export().await.unwrap();
+    assert_eq!(manifest.write.as_ref().unwrap().statistics.0, manifest.files[0].statistics.0);
+    let (metastore, sql) = (partition.inner.metastore.lock(), "SELECT length(column_stats) FROM writes");
+    let stored: i64 = metastore.connection().unwrap().query_row(sql, [], |row| row.get(0)).unwrap();
+    assert!(stored < 500, "{stored} bytes");
+}
+
+#[tokio::test]
 async fn expired_rows_leave_the_metastore_and_its_log() {
     const SECRET: &str = "mr-erased";
     // A single value is also the least and the greatest in the statistics of its write.
