@@ -16,7 +16,8 @@ pub struct MetastoreTuning {
     /// The commit that brings the log to so many pages writes it into the database. With 0 none does, and
     /// [`collect_garbage`](crate::Partition::collect_garbage) does it each time.
     pub checkpoint_pages: u64,
-    /// A longer log is cut to nothing when garbage is collected. After a minute without a commit, so is one above 256 KiB.
+    /// A longer log is cut to nothing when garbage is collected. The default is lowered to 1/32 of the data files, but
+    /// not below 256 KiB.
     pub truncate_bytes: u64,
 }
 

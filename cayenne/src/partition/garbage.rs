@@ -13,9 +13,9 @@ use crate::options::metastore::MetastoreTuning;
 use crate::options::{Retention, to_ms};
 use crate::partition::{Inner, Partition};
 
-/// After so long without a commit, the log of the metastore is cut. Sooner, commits would pay for growing it again.
-const PAUSE_MS: u64 = 60_000;
-/// A log of up to this size stays even then.
+/// By default, the log of the metastore is cut if it has more than this share of the data files' bytes …
+const LOG_ONE_IN: u64 = 32;
+/// … and more than these.
 const SHORT_LOG_BYTES: u64 = 256 << 10;
 
 /// What a garbage collection removed.
@@ -59,8 +59,7 @@ impl Partition {
             if is_quiet && let Err(error) = inner.metastore.lock().erase_expired(vacuum, &tuning) {
                 tracing::warn!(partition = %inner.place, %error, "the metastore keeps the bytes of expired files for now");
             }
-            let longest = if pauses(inner, now_ms) { SHORT_LOG_BYTES } else { u64::MAX };
-            let truncate_bytes = tuning.truncate_bytes.min(longest);
+            let truncate_bytes = longest_log(inner, tuning.truncate_bytes);
             inner.metastore.lock().drain_log(&MetastoreTuning { truncate_bytes, ..tuning })?;
             Ok(report)
         })
@@ -99,9 +98,13 @@ impl Partition {
     }
 }
 
-fn pauses(inner: &Inner, now_ms: u64) -> bool {
-    let state = inner.state.lock();
-    state.version_at(now_ms.saturating_sub(PAUSE_MS)) == Ok(state.current().version)
+/// A log keeps the size that it had at its checkpoint, which is more than a small partition's data.
+fn longest_log(inner: &Inner, truncate_bytes: u64) -> u64 {
+    if truncate_bytes != MetastoreTuning::default().truncate_bytes {
+        return truncate_bytes;
+    }
+    let data_bytes = inner.state.lock().current().summary.bytes;
+    (data_bytes / LOG_ONE_IN).clamp(SHORT_LOG_BYTES, truncate_bytes)
 }
 
 /// Whether a version stays, by its age and the time at which it was superseded. The current version has age 0, the one it

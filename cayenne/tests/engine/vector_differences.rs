@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cayenne::{FaultPart, FaultState, InstallOptions, Partition, PartitionOptions, WriteMode};
+use cayenne::{FaultPart, FaultState, InstallOptions, MetastoreTuning, Partition, PartitionOptions, Tuning, WriteMode};
 use tempfile::TempDir;
 
 use crate::harness::*;
@@ -116,13 +116,17 @@ async fn a_damaged_difference_is_repaired_or_refused() {
 }
 
 #[tokio::test]
-async fn the_log_is_cut_when_commits_pause_and_the_versions_stay() {
+async fn a_log_that_outgrows_the_data_is_cut_unless_its_limit_is_set_and_the_versions_stay() {
     let dir = TempDir::new().unwrap();
     let partition = filled(dir.path(), true).await;
     let log_bytes = || fs::metadata(dir.path().join("partition.db-wal")).unwrap().len();
-    partition.collect_garbage(SystemTime::now()).await.unwrap();
+    let collect = async |metastore: MetastoreTuning| {
+        partition.tune(Tuning { metastore, ..partition.tuning().as_ref().clone() }).unwrap();
+        partition.collect_garbage(SystemTime::now()).await.unwrap();
+    };
+    collect(MetastoreTuning { truncate_bytes: 64 << 20, ..MetastoreTuning::default() }).await;
     assert!(log_bytes() > 256 << 10, "{}", log_bytes());
-    partition.collect_garbage(SystemTime::now() + Duration::from_secs(61)).await.unwrap();
+    collect(MetastoreTuning::default()).await;
     assert_eq!(log_bytes(), 0);
     check_versions(&reopen(partition)).await;
 }
