@@ -200,7 +200,7 @@ table_options! {
     "cayenne_compression_strategy", Storage, Allowed,
     Words(&[("btrblocks", Compression::Btrblocks), ("zstd", Compression::Zstd)]);
 
-    /// how appended rows are compressed: 0 not at all, 1 to 6 without symbol tables for text, 7 to 10 fully
+    /// how appended rows are compressed: 0 not at all, 1 to 6 with zstd for text, 7 to 10 fully
     delta_encoding: Option<u64> = None, "`auto`: 1 for files up to 512 KiB, else 7";
     DELTA_ENCODING, Storage, Allowed, AtMost(10, AUTO);
 
@@ -245,7 +245,7 @@ table_options! {
     compaction_max_levels: u64 = 3;
     "cayenne_compaction_max_levels", Storage, Allowed, AtLeast(1, &[]);
 
-    /// when a delete meets a running compaction, `key` carries it over by primary key and `position` restarts the compaction
+    /// when a delete meets a running compaction of a table with a primary key, `key` carries it over to the new files and `position` restarts the compaction
     deletion_mode: DeletionMode = DeletionMode::Auto, "`auto`";
     DELETION_MODE, Storage, Fixed,
     Words(&[("auto", DeletionMode::Auto), ("key", DeletionMode::Key), ("position", DeletionMode::Position)]);
@@ -255,7 +255,7 @@ table_options! {
     PK_CONFLICT_DETECTION | CAYENNE_PK_CONFLICT_DETECTION, Storage, OnlyOff, Words(&[("auto", true), ("none", false)]);
 
     /// memory for the table's primary key index on each executor
-    pk_keyset_cache_mb: Option<u64> = None, "a share of an eighth of `--memory`";
+    pk_keyset_cache_mb: Option<u64> = None, "a share of an eighth of `--memory`, by rows and use";
     "cayenne_pk_keyset_cache_mb", Storage, Allowed, AtLeast(0, AUTO);
 
     /// a column whose type cannot be stored is stored as a string, or left out with or without a warning; with `error`,
@@ -294,7 +294,7 @@ table_options! {
     "cayenne_metastore_wal_autocheckpoint_pages", Storage, Allowed, AtMost(1 << 20, AUTO);
 
     /// garbage collection truncates a longer WAL
-    metastore_truncate_mb: u64 = 160;
+    metastore_truncate_mb: u64 = 160, "1/32 of the partition, from 256 KiB to 160";
     "cayenne_metastore_wal_truncate_threshold_mb", Storage, Allowed, AtMost(1 << 20, AUTO);
 
     /// when the metastore's free pages are given back: never, during garbage collection, or with each commit
