@@ -156,6 +156,11 @@ mod conditions {
             }
             let compaction = measures.iter().find(|measure| measure["name"] == "rows that compaction rewrote");
             assert_eq!(compaction.and_then(|measure| measure["peer_figure"].as_f64()), Some(1030.0), "{text}");
+            for kind in ["current data files", "former data files", "metastores", "logs of metastores"] {
+                let name = format!("disk in use, settled: {kind}");
+                let found = measures.iter().find(|measure| measure["name"] == name.as_str());
+                assert!(found.and_then(|measure| measure["ancho"].as_f64()).is_some(), "{name}: {text}");
+            }
             assert_eq!(text.matches(", first run").count(), 12, "{text}");
             let runs = report["sections"]["queries"]["runs"].as_array().expect("runs");
             for engine in ["ancho", "duckdb"] {

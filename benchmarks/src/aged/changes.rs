@@ -1,6 +1,6 @@
 //! The sections that write: scattered upserts and deletes beside queries, deletes by key, and updates of one column.
 
-use std::time::Duration;
+use std::{ffi::OsStr, path::Path, time::Duration};
 
 use anyhow::Context;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     compare::{RowSet, Value},
-    runner::{DuckDbEngine, stored_bytes},
+    runner::{DuckDbEngine, stored_bytes, stored_files},
 };
 
 /// The rows of a small commit.
@@ -42,6 +42,21 @@ fn upsert_label(count: u64) -> String {
     format!("upsert of {count} rows")
 }
 
+/// What the executors' directories hold beside data files.
+const OTHER_KINDS: [&str; 4] = ["metastores", "logs of metastores", "secondary indexes", "other files"];
+
+/// One of [`OTHER_KINDS`], or `None` for a data file.
+fn kind_of(file: &Path) -> Option<&'static str> {
+    let [metastores, logs, indexes, others] = OTHER_KINDS;
+    match file.extension().and_then(OsStr::to_str) {
+        Some("vortex") => None,
+        Some("db") => Some(metastores),
+        Some("db-wal" | "db-shm") => Some(logs),
+        Some("idx") => Some(indexes),
+        _ => Some(others),
+    }
+}
+
 impl AgedBench<'_> {
     /// The rows of a large commit.
     fn many(&self) -> u64 {
@@ -58,7 +73,7 @@ impl AgedBench<'_> {
     /// # Errors
     /// A statement fails, or the answers differ.
     pub async fn scattered_writes(&mut self, interval: Duration) -> anyhow::Result<Changed> {
-        let loaded_bytes = self.loaded_bytes().await?;
+        let loaded_bytes = self.table_bytes().await?;
         self.at_rest("fresh", None).await?;
 
         let (rows, many) = (self.rows, self.many());
@@ -107,7 +122,7 @@ impl AgedBench<'_> {
         self.report_rate(&format!("{DURING}: commits"), &writes, 0.95);
         self.report_passes(AFTER, Some(0.8));
         let changed = Changed { rows: keys.taken, live_bytes: loaded_bytes * (rows - deleted) as f64 / rows as f64 };
-        self.report_disk(AFTER, &changed)?;
+        self.report_disk(AFTER, &changed).await?;
         Ok(changed)
     }
 
@@ -121,7 +136,7 @@ impl AgedBench<'_> {
         self.run(&[self.check(Table::Orders)]).await?;
         let of_writes = ("changed rows", changed.rows as f64);
         self.findings.cost("rows that compaction rewrote", "rows", compacted as f64, of_writes, Some(3.0));
-        let ours = self.report_disk("settled", changed)?;
+        let ours = self.report_disk("settled", changed).await?;
         let theirs = stored_bytes(self.duckdb)? as f64 / 1e6;
         self.findings.cost("disk in use, settled, beside DuckDB", "MB", ours, (DuckDbEngine::NAME, theirs), None);
         Ok(())
@@ -176,17 +191,29 @@ impl AgedBench<'_> {
         Ok(())
     }
 
-    async fn loaded_bytes(&mut self) -> anyhow::Result<f64> {
+    async fn table_bytes(&mut self) -> anyhow::Result<f64> {
         let batches = self.ancho.run("SELECT bytes FROM system.tables WHERE table_name = 'orders'").await?;
         let found = RowSet::from_batches(&batches)?;
         found.rows.iter().flatten().find_map(Value::as_f64).context("system.tables has no size of orders")
     }
 
     /// Returns the megabytes in the executors' directories.
-    fn report_disk(&mut self, phase: &str, changed: &Changed) -> anyhow::Result<f64> {
-        let used = stored_bytes(self.ancho)? as f64 / 1e6;
+    async fn report_disk(&mut self, phase: &str, changed: &Changed) -> anyhow::Result<f64> {
+        let files = stored_files(self.ancho)?;
+        let megabytes = |kind: Option<&str>| {
+            files.iter().filter(|(file, _)| kind_of(file) == kind).map(|(_, bytes)| bytes).sum::<u64>() as f64 / 1e6
+        };
+        let (data, others) = (megabytes(None), OTHER_KINDS.map(|kind| (kind, megabytes(Some(kind)))));
+        let current = data.min(self.table_bytes().await? / 1e6);
+        let kinds =
+            [[("current data files", current), ("former data files", data - current)].as_slice(), others.as_slice()]
+                .concat();
+        let used: f64 = kinds.iter().map(|(_, size)| size).sum();
         let live = ("live bytes", changed.live_bytes / 1e6);
         self.findings.cost(&format!("disk in use, {phase}"), "MB", used, live, Some(2.0));
+        for (kind, size) in kinds {
+            self.findings.cost(&format!("disk in use, {phase}: {kind}"), "MB", size, live, None);
+        }
         Ok(used)
     }
 }

@@ -97,7 +97,8 @@ async fn update_all(engines: &mut [Box<dyn SqlEngine>], sql: &str) -> anyhow::Re
 /// Drops the engine's own files from the page cache.
 pub(super) fn evict(engine: &dyn SqlEngine) -> anyhow::Result<()> {
     for path in engine.stored_paths() {
-        each_file(&path, &mut evict_file).with_context(|| format!("drop {} from the page cache", path.display()))?;
+        each_file(&path, &mut |_, file| evict_file(file))
+            .with_context(|| format!("drop {} from the page cache", path.display()))?;
     }
     Ok(())
 }
@@ -116,12 +117,12 @@ fn evict_file(_: &File) -> io::Result<()> {
 }
 
 /// Visits the regular files at or below `path`. A running engine may delete some meanwhile.
-pub(super) fn each_file(path: &Path, visit: &mut dyn FnMut(&File) -> io::Result<()>) -> io::Result<()> {
+pub(super) fn each_file(path: &Path, visit: &mut dyn FnMut(&Path, &File) -> io::Result<()>) -> io::Result<()> {
     let visited = fs::symlink_metadata(path).and_then(|found| {
         if found.is_dir() {
             fs::read_dir(path)?.try_for_each(|entry| each_file(&entry?.path(), visit))
         } else if found.is_file() {
-            visit(&File::open(path)?)
+            visit(path, &File::open(path)?)
         } else {
             Ok(())
         }

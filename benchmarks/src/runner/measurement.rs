@@ -9,6 +9,7 @@ use crate::resident::peak_resident_bytes;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Added to both sides of a ratio, so that a few milliseconds do not decide it.
@@ -75,11 +76,17 @@ pub fn unix_seconds() -> f64 {
 /// # Errors
 /// They cannot be listed.
 pub fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
-    let mut bytes = engine.recorded_stored_bytes().unwrap_or(0);
-    for path in engine.stored_paths() {
-        each_file(&path, &mut |file| file.metadata().map(|found| bytes += found.len()))?;
+    let found: u64 = stored_files(engine)?.iter().map(|(_, bytes)| bytes).sum();
+    Ok(engine.recorded_stored_bytes().unwrap_or(0) + found)
+}
+
+/// The files of a running engine, with their sizes.
+pub(crate) fn stored_files(engine: &dyn SqlEngine) -> anyhow::Result<Vec<(PathBuf, u64)>> {
+    let mut files = Vec::new();
+    for root in engine.stored_paths() {
+        each_file(&root, &mut |path, file| file.metadata().map(|found| files.push((path.to_owned(), found.len()))))?;
     }
-    Ok(bytes)
+    Ok(files)
 }
 
 impl Observations {

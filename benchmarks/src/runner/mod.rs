@@ -54,7 +54,7 @@ pub use flight_sql::FlightSqlEngine;
 #[doc(hidden)]
 pub use growth::Growth;
 #[cfg(not(feature = "no-bench"))]
-pub(crate) use measurement::ADDED_MS;
+pub(crate) use measurement::{ADDED_MS, stored_files};
 #[cfg(not(feature = "no-bench"))]
 #[doc(hidden)]
 pub use measurement::{Measurement, Observations, stored_bytes, unix_seconds};
