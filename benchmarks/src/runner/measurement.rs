@@ -10,6 +10,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Added to both sides of a ratio, so that a few milliseconds do not decide it.
@@ -76,19 +77,23 @@ pub fn unix_seconds() -> f64 {
 /// # Errors
 /// They cannot be listed.
 pub fn stored_bytes(engine: &dyn SqlEngine) -> anyhow::Result<u64> {
-    let mut bytes = engine.recorded_stored_bytes().unwrap_or(0);
-    // Hard links of one file count once.
-    let mut seen = HashSet::new();
-    for path in engine.stored_paths() {
-        each_file(&path, &mut |file| {
+    let found: u64 = stored_files(engine)?.iter().map(|(_, bytes)| bytes).sum();
+    Ok(engine.recorded_stored_bytes().unwrap_or(0) + found)
+}
+
+/// The files of a running engine, with their sizes. Hard links of one file count once.
+pub(crate) fn stored_files(engine: &dyn SqlEngine) -> anyhow::Result<Vec<(PathBuf, u64)>> {
+    let (mut files, mut seen) = (Vec::new(), HashSet::new());
+    for root in engine.stored_paths() {
+        each_file(&root, &mut |path, file| {
             let found = file.metadata()?;
             if seen.insert((found.dev(), found.ino())) {
-                bytes += found.len();
+                files.push((path.to_owned(), found.len()));
             }
             Ok(())
         })?;
     }
-    Ok(bytes)
+    Ok(files)
 }
 
 impl Observations {
