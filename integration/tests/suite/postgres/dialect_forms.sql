@@ -171,7 +171,7 @@ SELECT q.* FROM links l, LATERAL (SELECT l.*, k FROM docs ORDER BY k LIMIT 1) q 
 SELECT a, k FROM links LEFT JOIN LATERAL (SELECT k FROM docs ORDER BY k DESC LIMIT a OFFSET b - 1) q ON true ORDER BY a, k
 SELECT a, (SELECT generate_series(5, 7) OFFSET a LIMIT 1) AS n, EXISTS (SELECT 1 FROM docs OFFSET a) AS e FROM links ORDER BY a
 SELECT a, sum(b) OVER (ORDER BY a ROWS 3 - 2 PRECEDING) AS r, sum(b) OVER (ORDER BY a RANGE BETWEEN (1) PRECEDING AND abs(-2) FOLLOWING) AS v FROM links ORDER BY a
-SELECT lag(a, b, 0) OVER w AS i, lead(a, 1, 0.5::real) OVER w AS r, lag(a, (SELECT min(k) FROM docs)) OVER w AS s, ntile(NULL) OVER w FROM links WINDOW w AS (ORDER BY a) ORDER BY a
+SELECT lag(a, b, 0) OVER w AS i, lead(a, 1, 0.5::real) OVER w AS r, lag(a, (SELECT min(k) FROM docs)) OVER w AS s, ntile(NULL) OVER w, ntile(NULL::int) OVER w AS typed FROM links WINDOW w AS (ORDER BY a) ORDER BY a
 SELECT length(s), strpos(s, 'y'), octet_length(s), bit_length(s) FROM (SELECT string_agg(note, ',' ORDER BY a) AS s FROM links) q
 CREATE RECURSIVE VIEW halves (n) AS VALUES (20) UNION ALL SELECT n / 2 FROM halves WHERE n > 1
 SELECT * FROM halves ORDER BY n

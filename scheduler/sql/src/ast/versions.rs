@@ -69,8 +69,16 @@ pub(crate) fn v4_form_of_arguments(function: &str, values: &[Bound]) -> Option<&
             Some("a column as the unit, stride or origin")
         }
         ("lag" | "lead", [_, offset, ..]) if varies(offset) => Some("a column as the offset"),
-        ("ntile", [Bound::Literal(count, _)]) if count.is_null() => Some("NULL as the argument"),
+        ("ntile", [count]) if is_null(count) => Some("NULL as the argument"),
         _ => None,
+    }
+}
+
+/// Whether a value is the literal NULL, perhaps cast.
+pub(crate) fn is_null(value: &Bound) -> bool {
+    match value {
+        Bound::Cast(cast) => is_null(&cast.expr),
+        other => matches!(other, Bound::Literal(literal, _) if literal.is_null()),
     }
 }
 

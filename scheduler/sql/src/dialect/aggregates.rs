@@ -6,12 +6,13 @@ use ancho_semantics::{
 };
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
+    common::{DFSchema, tree_node::TreeNodeRecursion},
     error::Result,
     logical_expr::{Expr, WindowFunctionDefinition, cast, lit, when},
 };
 
 use super::numbers::{WHOLE, cast_in_place, is_exact, narrow, replace, type_of, unify};
+use crate::ast::versions::is_null;
 
 /// Those whose result has a type that depends on that of their first argument.
 const TYPED_BY_VALUE: [&str; 13] = [
@@ -61,7 +62,7 @@ pub(super) fn adapt(mut call: Expr, schema: &DFSchema) -> Result<Expr> {
             }
             call
         }
-        "ntile" if value.as_literal().is_some_and(ScalarValue::is_null) => {
+        "ntile" if is_null(value) => {
             *value = lit(1_i64);
             when(lit(false), cast(call, DataType::Int32)).end()?
         }

@@ -237,7 +237,13 @@ async fn only_arguments_that_version_3_cannot_plan_are_held_back() {
     {
         database.bound(database.parse(&format!("SELECT {call} FROM x")).unwrap().0).await.unwrap();
     }
-    for call in ["lag(id, boss)", "lead(id, (SELECT boss))", "lag(id, (EXISTS (SELECT 1))::int)", "ntile(NULL)"] {
+    for call in [
+        "lag(id, boss)",
+        "lead(id, (SELECT boss))",
+        "lag(id, (EXISTS (SELECT 1))::int)",
+        "ntile(NULL)",
+        "ntile(NULL::int)",
+    ] {
         let error = Error::from(database.plan(&format!("SELECT {call} OVER () FROM x")).await.unwrap_err());
         assert!(error.message.contains("needs cluster version"), "{call}: {error}");
     }
